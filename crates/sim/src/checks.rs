@@ -11,8 +11,10 @@ mod agreement;
 mod backlog;
 mod coordinators;
 mod health;
+mod intact;
 mod partitions;
 mod quorum;
+mod repaired;
 mod replicas;
 mod restarted;
 mod tiers;
@@ -36,7 +38,7 @@ impl Checks {
     ///
     /// # Errors
     /// Something is true that must not be.
-    pub(crate) fn after_event(&mut self, hosts: &mut [Host]) -> Result<(), String> {
+    pub(crate) fn after_event(&mut self, hosts: &mut [Host], has_corruption: bool) -> Result<(), String> {
         let is_cluster = hosts.len() > 1;
         for (i, host) in hosts.iter_mut().enumerate() {
             if !host.has_changed_since(Look::Checks) {
@@ -45,6 +47,10 @@ impl Checks {
             let Some(node) = host.node.as_ref().filter(|_| host.is_dead().is_none()) else { continue };
             if let Some(trouble) = node.trouble() {
                 return Err(format!("the node on host {i} cannot go on: {trouble}"));
+            }
+            if has_corruption {
+                // The checks below read the logs through the node, which would show it the corruption.
+                continue;
             }
             self.partitions.check(i, node, host.a_disk_failed)?;
             self.coordinators.check(i, node, host.a_disk_failed)?;

@@ -1,5 +1,6 @@
 //! The clients of a run: producers (idempotent, careless and transactional), readers, group members, copiers that
-//! consume and produce in transactions, an administrator, and a guest with its guard.
+//! consume and produce in transactions, an administrator, and a guest with its guard. Runs with corruption
+//! add a writer of keys, a verifier and an operator.
 
 pub(crate) mod admin;
 pub(crate) mod auditor;
@@ -7,16 +8,22 @@ pub(crate) mod copier;
 pub(crate) mod guest;
 pub(crate) mod member;
 mod membership;
+mod operator;
 pub(crate) mod producer;
 pub(crate) mod reader;
 mod transactional;
 pub(crate) mod transactor;
+mod updater;
+pub(crate) mod verifier;
 
 pub(crate) use admin::Admin;
 pub(crate) use auditor::Auditor;
 pub(crate) use copier::Copier;
 pub(crate) use guest::{Guard, Guest};
 pub(crate) use member::Member;
+pub(crate) use operator::Operator;
 pub(crate) use producer::Producer;
 pub(crate) use reader::Reader;
 pub(crate) use transactor::Transactor;
+pub(crate) use updater::Updater;
+pub(crate) use verifier::Verifier;

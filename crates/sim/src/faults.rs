@@ -19,6 +19,7 @@ use crate::{
 mod balancing;
 mod cluster;
 mod corrupt_metadata;
+mod corruption;
 mod losses;
 mod lost_ends;
 mod open_files;
@@ -33,6 +34,10 @@ impl World {
     /// Something goes wrong.
     pub(crate) fn fault(&mut self) -> Result<(), String> {
         if self.work.needs_calm() {
+            return Ok(());
+        }
+        if self.options.corruption.is_some() && self.faults.u8(..5) > 0 {
+            self.corrupt();
             return Ok(());
         }
         let host = self.faults.usize(..self.hosts.len());
@@ -90,7 +95,9 @@ impl World {
     /// One of several log directories fails, and stays so until the node starts again. Whether that can be.
     fn fail_disk(&mut self, host: usize) -> bool {
         let dirs = &self.hosts[host].config.log_dirs;
-        if dirs.len() == 1 || !self.options.power_cuts || self.hosts[host].a_disk_failed {
+        // With corruption, no directory may go offline.
+        let is_allowed = self.options.power_cuts && self.options.corruption.is_none();
+        if dirs.len() == 1 || !is_allowed || self.hosts[host].a_disk_failed {
             return false;
         }
         let dir = dirs[self.faults.usize(1..dirs.len())].clone();
@@ -175,7 +182,7 @@ impl World {
             self.at(at, Event::Lost { connection: id, to: connection.from });
         }
         let limits = [1_000_000, 100_000_000, if self.work.needs_calm() { 100_000_000 } else { 10_000_000_000 }];
-        let limit = pick(&mut self.faults, &limits);
+        let limit = pick(&mut self.faults, &limits).min(self.options.outage_ns_max());
         let pause = WIRE_NS + self.faults.u64(..limit);
         self.after(pause, Event::Start { host });
     }
@@ -195,6 +202,9 @@ impl World {
             self.may_lose_disk(host);
             self.may_lose_log_ends(host);
             self.may_corrupt_metadata(host);
+        }
+        if may_fail && self.options.corruption.is_some() {
+            self.corrupt_stopped(host);
         }
         if may_fail && self.faults.u8(..4) == 0 {
             let limit = pick(&mut self.faults, &[3, 20]);

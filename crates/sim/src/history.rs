@@ -20,6 +20,7 @@
 //! The result of a request in doubt follows from the node's first state after a restart, because everything in progress
 //! ended with the old process.
 
+use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
@@ -30,11 +31,13 @@ use crate::clients::guest::Admission;
 
 mod copies;
 mod facts;
+mod ledger;
 mod log;
 mod transactions;
 
 pub(crate) use copies::{Copies, value as copy_value};
 pub(crate) use facts::{Facts, TopicFact};
+pub(crate) use ledger::{CommittedLog, Hole, Ledger};
 pub(crate) use log::{Held, Kept, PartitionLog, Seen};
 pub(crate) use transactions::{Fate, Transactions, value as transaction_value};
 
@@ -78,6 +81,8 @@ pub(crate) struct History {
     pub(crate) transactions: Transactions,
     /// The copies that other transactions made of their records.
     pub(crate) copies: Copies,
+    /// All committed records, in runs with corruption.
+    pub(crate) ledger: Ledger,
     /// Whether the guest may write.
     pub(crate) admission: Admission,
     /// What is known about the cluster's topics and configs.
@@ -174,6 +179,7 @@ impl History {
                 self.a_disk_failed
                     || self.a_disk_was_full
                     || self.a_log_lost_its_end
+                    || self.ledger.was_corrupted
                     || self.the_store_failed
                     || self.files_are_scarce
             }
@@ -354,7 +360,9 @@ impl History {
         let known = self.committed.entry((group.to_owned(), topic, partition)).or_default();
         let problem = match offset {
             Some(offset) if !known.tried.contains_key(&offset) => Some("nobody ever committed that"),
-            _ if offset < floor => Some("a committed offset regressed"),
+            _ if offset < floor && !self.ledger.has_lost_records(CONSUMER_OFFSETS) => {
+                Some("a committed offset regressed")
+            }
             _ => None,
         };
         known.floor = known.floor.max(offset);

@@ -86,6 +86,8 @@ pub(crate) enum Look {
     Checks,
     /// The check that compares it with the remote store.
     Store,
+    /// The check that its disk keeps intact records.
+    Intact,
 }
 
 /// A machine.
@@ -133,9 +135,9 @@ pub(crate) struct Host {
     /// How often its node may have done something.
     acts: u64,
     /// The same when each [`Look`] was taken.
-    looked: [u64; 5],
+    looked: [u64; 6],
     /// When the node that runs started.
-    born_ns: u64,
+    pub(crate) born_ns: u64,
     hands: Vec<Hand>,
     pub(crate) health_checks: HealthChecks,
     /// Whether the node was up, and its metadata, when it was asked how many there should be.
@@ -199,7 +201,7 @@ impl Host {
             quirks: Quirks::NONE,
             log_began_at: Offset::ZERO,
             acts: 0,
-            looked: [0; 5],
+            looked: [0; 6],
             born_ns: 0,
             hands: Vec::new(),
             health_checks: HealthChecks::default(),

@@ -36,6 +36,10 @@
 //! With [`Options::moves`], a command balances the cluster and empties brokers, with the plans of `milena cluster`. No
 //! partition may lose a replica by that, and once the faults have ended, nothing may be left to move.
 //!
+//! With [`Options::corruption`], files of any replica are corrupted or deleted, on stopped and running nodes. Clients
+//! must get exactly what was committed, no node may destroy the last intact copy of a record, and once the faults have
+//! ended, all replicas must be repaired.
+//!
 //! A run is a function of its seed and its [`Options`]. A seed that fails prints the command that replays it, with
 //! `--verbose` event by event.
 
@@ -50,6 +54,7 @@ mod host;
 mod outcome;
 mod peers;
 mod restores;
+mod segments;
 mod settings;
 mod store;
 mod trace;
@@ -58,5 +63,5 @@ mod world;
 
 pub use damage::{Harmed, damage};
 pub use outcome::{Failure, Summary};
-pub use settings::Options;
+pub use settings::{Corruption, Options};
 pub use world::run;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 use clap::Parser;
-use milena_sim::{Options, run};
+use milena_sim::{Corruption, Options, run};
 use protocol::sorted::SortedMap;
 
 /// Runs a node under a simulated disk, clock, network and clients, and looks for promises it does not keep.
@@ -56,6 +56,15 @@ struct Args {
     /// Lets the nodes open few files, and at times none.
     #[arg(long)]
     open_files: bool,
+    /// Corrupts and deletes the files of replicas; needs --hosts 3.
+    #[arg(
+        long,
+        value_name = "MODE",
+        num_args = 0..=1,
+        default_missing_value = "repairable",
+        conflicts_with_all = ["pipelines", "restores", "moves", "acls", "open_files", "lost_disks"],
+    )]
+    corruption: Option<Corruption>,
     /// Gives the nodes a known bug, by the name that `protocol::bugs::on` has for it.
     #[arg(long)]
     bug: Option<String>,
@@ -75,6 +84,9 @@ fn parse_seeds(text: &str) -> Result<(u64, u64), String> {
 
 fn main() -> Result<()> {
     let args = Args::parse();
+    if args.corruption.is_some() && args.hosts != 3 {
+        bail!("--corruption needs --hosts 3");
+    }
     let options = Options {
         hosts: args.hosts.into(),
         steps: args.steps,
@@ -87,6 +99,7 @@ fn main() -> Result<()> {
         moves: args.moves,
         acls: args.acls,
         open_files: args.open_files,
+        corruption: args.corruption,
         verbose: args.verbose,
     };
     if args.verbose {

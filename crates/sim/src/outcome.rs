@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::settings::Options;
+use crate::settings::{Corruption, Options};
 use protocol::sorted::SortedMap;
 
 /// A rule was broken, or the node did what it must not.
@@ -29,13 +29,18 @@ impl fmt::Display for Failure {
         let moves = if options.moves { " --moves" } else { "" };
         let acls = if options.acls { " --acls" } else { "" };
         let files = if options.open_files { " --open-files" } else { "" };
+        let corruption = match options.corruption {
+            None => "",
+            Some(Corruption::Repairable) => " --corruption",
+            Some(Corruption::Lossy) => " --corruption=lossy",
+        };
         let power = if options.power_cuts { "" } else { " --no-power-cuts" };
         let disks = if options.lost_disks || options.hosts == 1 { "" } else { " --no-lost-disks" };
         let room = if options.full_disks || options.hosts == 1 { "" } else { " --no-full-disks" };
         write!(
             f,
             "seed {seed}: {what}\nreplay: cargo run -p milena-sim -- --seed {seed}{hosts} --steps {}\
-             {crowd}{tiers}{restores}{moves}{acls}{files}{power}{disks}{room} --verbose",
+             {crowd}{tiers}{restores}{moves}{acls}{files}{corruption}{power}{disks}{room} --verbose",
             options.steps
         )
     }

@@ -20,6 +20,15 @@ pub(crate) const SESSION_MS: u64 = 3_000;
 /// The folder with the remote store. A single host may have it on its own disk.
 pub(crate) const ARCHIVE: &str = "/archive";
 
+/// How much of a committed record corruption may destroy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Corruption {
+    /// One intact copy of every batch is left.
+    Repairable,
+    /// No copy of some batches is left, and an operator discards their offsets.
+    Lossy,
+}
+
 /// What a person chooses about a run, apart from its seed.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -48,6 +57,8 @@ pub struct Options {
     pub acls: bool,
     /// Whether the nodes may open few files, and at times none.
     pub open_files: bool,
+    /// Whether the files of replicas are corrupted and deleted. This needs three hosts, whose disks are not lost.
+    pub corruption: Option<Corruption>,
     /// Whether each event is printed.
     pub verbose: bool,
 }
@@ -66,6 +77,7 @@ impl Default for Options {
             moves: false,
             acls: false,
             open_files: false,
+            corruption: None,
             verbose: false,
         }
     }
@@ -75,6 +87,11 @@ impl Options {
     /// Whether clients and nodes need many events for what they do, so that less may go wrong.
     pub(crate) fn is_long(&self) -> bool {
         self.pipelines || self.moves || self.restores
+    }
+
+    /// How long a node may be down or cut off. A run with corruption has only a few seconds.
+    pub(crate) fn outage_ns_max(&self) -> u64 {
+        if self.corruption.is_some() { 5_000_000_000 } else { u64::MAX }
     }
 }
 
@@ -98,8 +115,10 @@ impl Weather {
         Self {
             latency_us_max: pick(rng, &[1, 500, 5_000]),
             sync_delay_us_max: pick(rng, &[1, 2_000, 30_000]),
-            events_between_faults: pick(rng, &[30, 100, 400])
-                * if options.is_long() { 4 * options.hosts as u64 } else { 1 },
+            events_between_faults: pick(
+                rng,
+                if options.corruption.is_some() { &[30, 60, 120] } else { &[30, 100, 400] },
+            ) * if options.is_long() { 4 * options.hosts as u64 } else { 1 },
             torn_percent: pick(rng, &[0, 50, 100]),
             power_percent: if options.power_cuts { pick(rng, &[20, 50, 100]) } else { 0 },
         }
@@ -181,6 +200,9 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
     }
     // With the smaller one, the log soon begins with a snapshot.
     set("metadata.max.retention.bytes", pick(rng, &["5000", "104857600"]));
+    if options.corruption.is_some() {
+        shorten_timers(&mut set, rng);
+    }
     match ServerConfig::from_properties(&file).0 {
         Ok(mut config) => {
             // Producers run out of epochs after three transactions, and nodes out of producer ids.
@@ -199,4 +221,24 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
         }
         Err(errors) => panic!("the simulator's own settings are not accepted: {errors:?}"),
     }
+}
+
+/// Lets corruption be found and repaired within a few seconds, without spending most events on idle workers.
+fn shorten_timers(set: &mut impl FnMut(&str, &str), rng: &mut Rng) {
+    set("log.dirs", pick(rng, &["/disk-0", "/disk-0", "/disk-0,/disk-1"]));
+    set("offsets.topic.num.partitions", "1");
+    set("transaction.state.log.num.partitions", "1");
+    set("transaction.state.log.min.isr", "2");
+    set("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
+    set("broker.heartbeat.interval.ms", "1000");
+    set("broker.session.timeout.ms", "3000");
+    set("replica.lag.time.max.ms", "4000");
+    set("replica.alter.log.dirs.io.max.bytes.per.second", pick(rng, &["10000", "9223372036854775807"]));
+    set("log.flush.offset.checkpoint.interval.ms", "500");
+    set("log.cleaner.backoff.ms", pick(rng, &["300", "1000"]));
+    set("log.retention.check.interval.ms", "500");
+    set("remote.log.manager.task.interval.ms", "500");
+    set("milena.scrub.bytes.per.second", "4194304");
+    set("milena.scrub.interval.ms", pick(rng, &["1000", "4000"]));
+    set("metadata.log.max.record.bytes.between.snapshots", "20971520");
 }

@@ -32,12 +32,14 @@ use crate::{
     outcome::{Failure, Summary},
     peers::Link,
     restores::Restores,
+    segments::Replicas,
     settings::{Options, Weather},
     store::Store,
     trace::Trace,
     wires::{Connection, End},
 };
 
+mod corruption;
 pub(crate) mod set_up;
 
 /// After the faults have ended, everything has to settle within this much simulated time.
@@ -118,6 +120,8 @@ pub(crate) struct World {
     pub(crate) work: Operators,
     pub(crate) balancing: Balancing,
     pub(crate) restores: Restores,
+    /// What the disks contain, in runs with corruption.
+    pub(crate) replicas: Replicas,
     /// Nodes that stop one after the other.
     pub(crate) outage: Outage,
     /// The voters of the metadata quorum with their directories, as they were when a node died last.
@@ -184,6 +188,7 @@ impl World {
     #[must_use]
     pub(crate) fn new(seed: u64, options: Options) -> Self {
         let options = if options.restores { Options { tiers: true, lost_disks: false, ..options } } else { options };
+        let options = Options { lost_disks: options.lost_disks && options.corruption.is_none(), ..options };
         let mut rng = Rng::with_seed(seed);
         // Each part has its own chance, so that a draw more in one does not change the others.
         let (mut settings, disk) = (rng.fork(), rng.u64(..));
@@ -194,7 +199,11 @@ impl World {
         if options.hosts > 1 {
             hosts.iter_mut().for_each(|host| host.quirks = Quirks::draw(&mut settings));
         }
-        let joins = options.hosts > 1 && !options.restores && settings.bool();
+        if options.corruption.is_some() {
+            // Otherwise a tombstone from one host could be an hour overdue on another.
+            hosts.iter_mut().for_each(|host| host.quirks.ahead_ms = host.quirks.ahead_ms.min(30));
+        }
+        let joins = options.hosts > 1 && !options.restores && options.corruption.is_none() && settings.bool();
         if joins {
             hosts.iter_mut().for_each(Host::join_quorum);
         }
@@ -216,6 +225,7 @@ impl World {
             work: Operators::default(),
             balancing: Balancing::default(),
             restores: Restores::default(),
+            replicas: Replicas::default(),
             outage: Outage::default(),
             voters: Vec::new(),
             cuts: SortedSet::new(),
@@ -289,6 +299,9 @@ impl World {
             if self.hosts[host].a_disk_failed || self.hosts[host].dying.is_some() {
                 self.die(host, Death::PowerCut);
             }
+        }
+        if self.options.corruption.is_some() {
+            return self.await_repairs();
         }
         let mut until = self.time_ns + REST_NS;
         let mut is_draining = self.is_draining();
@@ -389,8 +402,11 @@ impl World {
             return Err(violation.to_owned());
         }
         let _waiting = wait_in_shortage();
-        self.checks.after_event(&mut self.hosts)?;
+        self.checks.after_event(&mut self.hosts, self.options.corruption.is_some())?;
         self.run_health_checks()?;
+        if self.options.corruption.is_some() {
+            return self.check_intact_copies();
+        }
         if let Some(image) = self.checks.newest_image() {
             self.history.note_late_deletions(|name| image.topics.by_name(name).is_some());
         }

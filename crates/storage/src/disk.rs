@@ -35,7 +35,7 @@ pub(crate) use descriptors::is_waiting;
 pub use descriptors::{Descriptors, OpenFileLimits, Waiting, wait_in_shortage};
 pub use far::FarFiles;
 #[cfg(feature = "fault")]
-pub use fault::{FaultDisk, FaultRule};
+pub use fault::{FaultDisk, FaultRule, FileView};
 pub use inspect::{FileId, Inspector, Permission};
 pub use mounted::MountedDisk;
 pub use os::OsDisk;

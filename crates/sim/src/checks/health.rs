@@ -1,8 +1,8 @@
 //! Runs the nodes' own health checks, and asserts that they raise no false alarm and write nothing.
 //!
-//! No simulated fault deletes a file under a running node, so any such report is wrong, as is any attempt to restore
-//! `meta.properties`. The checks run between events instead of being events: they have no side effects, so they should
-//! neither use up the steps of a run nor change its schedule.
+//! Without corruption, no fault deletes a file under a running node, so any such report is wrong, as is any attempt to
+//! restore `meta.properties`. The checks run between events instead of being events: they have no side effects, so
+//! they should neither use up the steps of a run nor change its schedule.
 
 use broker::{
     node::Node,
@@ -49,10 +49,12 @@ impl World {
             if names.is_empty() {
                 continue;
             }
-            if host.disk.changes() != changes {
+            // With corruption, each fault must be of a replica that was corrupted: see `intact`.
+            let is_healthy = self.options.corruption.is_none();
+            if is_healthy && host.disk.changes() != changes {
                 return Err(format!("host {i}: a health check wrote to the disk: {names:?}"));
             }
-            if let Some(fault) = false_alarm(host, node, now.mono) {
+            if let Some(fault) = false_alarm(host, node, now.mono, is_healthy) {
                 return Err(format!("host {i}: a health check reports a fault that was not injected: {fault}"));
             }
             names.into_iter().for_each(|name| *self.worked.entry(name).or_default() += 1);
@@ -61,10 +63,12 @@ impl World {
     }
 }
 
-fn false_alarm(host: &Host, node: &Node, now: Monotonic) -> Option<String> {
+fn false_alarm(host: &Host, node: &Node, now: Monotonic, are_logs_healthy: bool) -> Option<String> {
     let checks = &node.replicas.checks;
     // What a failing disk cannot read counts as corrupt.
     let is_injected = |fault: &LogFault| host.a_disk_failed && matches!(fault.kind, LogFaultKind::Corrupt { .. });
     let in_log = checks.logs().faults.items.iter().find(|fault| !is_injected(fault)).map(|fault| format!("{fault:?}"));
-    in_log.or_else(|| checks.directories(now).faults.first().map(|fault| format!("{fault:?}")))
+    in_log
+        .filter(|_| are_logs_healthy)
+        .or_else(|| checks.directories(now).faults.first().map(|fault| format!("{fault:?}")))
 }

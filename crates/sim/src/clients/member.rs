@@ -131,6 +131,12 @@ impl Member {
         }
     }
 
+    /// Waits up to `pace_us` between requests.
+    #[must_use]
+    pub(crate) fn with_pace(self, pace_us: u64) -> Self {
+        Self { pace_us, ..self }
+    }
+
     fn group(&self) -> Str<'static> {
         self.group.clone().into()
     }

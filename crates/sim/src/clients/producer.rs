@@ -149,6 +149,13 @@ impl Producer {
         }
     }
 
+    /// Writes uncompressed batches, with up to `pace_us` between them.
+    #[must_use]
+    pub(crate) fn slow(mut self, pace_us: u64) -> Self {
+        self.targets.iter_mut().for_each(|target| target.compression = Compression::NONE);
+        Self { pace_us, ..self }
+    }
+
     /// Sends everything that may be sent now.
     fn go_on(&mut self, cx: &mut Cx<'_>) {
         if self.is_idempotent {

@@ -53,6 +53,8 @@ pub(crate) struct Transactor {
     transaction: usize,
     /// The partitions that still need records, and how many.
     left: Vec<(usize, u16)>,
+    /// The longest pause between two transactions, if it pauses.
+    pace_us: Option<u64>,
 }
 
 impl Transactor {
@@ -67,7 +69,14 @@ impl Transactor {
             coordinator: None,
             transaction: usize::MAX,
             left: Vec::new(),
+            pace_us: None,
         }
+    }
+
+    /// Waits up to `pace_us` between transactions.
+    #[must_use]
+    pub(crate) fn with_pace(self, pace_us: u64) -> Self {
+        Self { pace_us: Some(pace_us), ..self }
     }
 
     fn begin(&mut self, cx: &mut Cx<'_>) {
@@ -200,8 +209,8 @@ impl Transactor {
                         self.producer.is_now(answer.producer_id, answer.producer_epoch);
                     }
                     self.begin(cx);
-                    if cx.is_calm {
-                        self.links.pause(cx, CALM_US);
+                    if let Some(pause_us) = cx.is_calm.then_some(CALM_US).or(self.pace_us) {
+                        self.links.pause(cx, pause_us);
                     }
                 }
                 answer.error_code

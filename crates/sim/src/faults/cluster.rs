@@ -27,7 +27,7 @@ impl World {
                 _ => {}
             }
         }
-        let limit = pick(&mut self.faults, &DURATIONS_NS);
+        let limit = pick(&mut self.faults, &DURATIONS_NS).min(self.options.outage_ns_max());
         let duration = self.faults.u64(..limit);
         let others = (0..self.hosts.len()).filter(|other| *other != host).collect::<Vec<_>>();
         let other = others[self.faults.usize(..others.len())];
@@ -64,7 +64,7 @@ impl World {
                 let hosts = if self.faults.bool() { 0..self.hosts.len() } else { host..host + 1 };
                 self.fill_disks(hosts, duration);
             }
-            7..10 if !self.options.restores => return self.operate(host),
+            7..10 if !self.options.restores && self.options.corruption.is_none() => return self.operate(host),
             _ => return false,
         }
         true

@@ -56,6 +56,11 @@ impl World {
             self.let_in(clients, &mut rng);
             return Ok(());
         }
+        if self.options.corruption.is_some() {
+            let clients = self.set_up_corruption(&mut rng)?;
+            self.let_in(clients, &mut rng);
+            return self.warm_up();
+        }
         if self.options.pipelines {
             return self.set_up_pipelines(&mut rng);
         }
@@ -235,7 +240,7 @@ impl World {
     }
 
     /// Every group is asked for every offset, and must know at least what was acknowledged.
-    fn fetch_all_offsets(&mut self) -> Result<(), String> {
+    pub(super) fn fetch_all_offsets(&mut self) -> Result<(), String> {
         let known = self.history.commits().map(|(group, topic, partition)| (group.to_owned(), topic, partition));
         for (group, topic, partition) in known.collect::<Vec<_>>() {
             let floor = self.history.committed_floor(&group, topic, partition);

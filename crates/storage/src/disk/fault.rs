@@ -16,7 +16,7 @@
 //! of death at every moment ([`FaultDisk::crash_by`]). Contents are shared until they change, so a fork is cheap.
 //!
 //! The process can have a limit on open files ([`FaultDisk::set_open_files_max`]), and the machine can run short of
-//! them ([`FaultDisk::run_short`]).
+//! them ([`FaultDisk::run_short`]). Files can be [corrupted](corruption) behind its back.
 
 use std::{
     io::{self, IoSlice},
@@ -30,13 +30,16 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
+use rustix::io::Errno;
 
 use super::{Descriptors, Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, Inspector, LockError, Open, Result};
 
+mod corruption;
 mod inspect;
 mod platter;
 mod process;
 
+pub use corruption::FileView;
 use platter::{Dir, DirChange, File, FileChange, Inode};
 use process::{Descriptor, Process};
 
@@ -85,6 +88,8 @@ struct State {
     torn: bool,
     /// The state of the disk before each change.
     history: Option<Vec<FaultDisk>>,
+    /// See [`FaultDisk::take_changed_paths`].
+    changed_paths: Option<Vec<PathBuf>>,
 }
 
 impl FaultDisk {
@@ -107,6 +112,7 @@ impl FaultDisk {
             stop_at: None,
             torn: false,
             history: None,
+            changed_paths: None,
         })
     }
 
@@ -252,6 +258,7 @@ impl State {
         self.rules.clear();
         self.stop_at = None;
         self.torn = false;
+        self.changed_paths = None;
         // No file is open any more, so files without a name, now or after a power cut, are gone.
         let mut reachable = vec![0];
         let mut next = 0;
@@ -298,6 +305,9 @@ impl State {
             self.history = Some(history);
         }
         self.changes += 1;
+        if operation != "sync" {
+            self.note_change(path);
+        }
         Ok(())
     }
 
@@ -645,8 +655,9 @@ impl DiskFile for FaultFile {
             let rest = file.content().get(position as usize..).unwrap_or(&[]);
             let len = rest.len().min(buffer.len());
             buffer[..len].copy_from_slice(&rest[..len]);
-            len
+            (!file.has_bad_sectors(position as usize..position as usize + len)).then_some(len)
         })?;
+        let len = len.ok_or_else(|| DiskError::new("read", &self.path, Errno::IO))?;
         self.disk.0.lock().bytes_read += len as u64;
         Ok(len)
     }

@@ -34,6 +34,11 @@ const MODES: &[&str] = &[
     "--hosts 3 --acls",
     "--hosts 3 --open-files",
     "--hosts 3 --open-files --tiers",
+    "--hosts 3 --corruption",
+    "--hosts 3 --corruption --no-power-cuts",
+    "--hosts 3 --corruption --tiers",
+    "--hosts 3 --corruption=lossy",
+    "--hosts 3 --corruption=lossy --tiers",
     "--hosts 4 --moves",
     "--hosts 5",
 ];

@@ -9,6 +9,7 @@
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     mem,
+    ops::Range,
     sync::Arc,
 };
 
@@ -34,6 +35,8 @@ pub(super) struct File {
     losses: u64,
     /// The number of reserved bytes.
     reserved: usize,
+    /// The bytes that cannot be read.
+    pub(super) bad_sectors: Range<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -91,6 +94,18 @@ impl File {
         &self.cached
     }
 
+    pub(super) fn share(&self) -> Arc<Vec<u8>> {
+        Arc::clone(&self.cached)
+    }
+
+    pub(super) fn synced_content(&self) -> &[u8] {
+        &self.durable
+    }
+
+    pub(super) fn has_bad_sectors(&self, bytes: Range<usize>) -> bool {
+        bytes.start.max(self.bad_sectors.start) < bytes.end.min(self.bad_sectors.end)
+    }
+
     pub(super) fn size(&self) -> usize {
         self.cached.len()
     }
@@ -105,8 +120,17 @@ impl File {
     }
 
     pub(super) fn change(&mut self, change: FileChange) {
-        if matches!(change, FileChange::Truncate { .. }) {
-            self.reserved = 0;
+        let bad = &mut self.bad_sectors;
+        match &change {
+            FileChange::Truncate { size } => {
+                self.reserved = 0;
+                *bad = bad.start.min(*size)..bad.end.min(*size);
+            }
+            // A disk remaps a bad sector when it is written.
+            FileChange::Write { position, bytes } if *position <= bad.start => {
+                bad.start = (position + bytes.len()).clamp(bad.start, bad.end);
+            }
+            FileChange::Write { .. } => {}
         }
         change.apply(Arc::make_mut(&mut self.cached));
         self.pending.push(change);
@@ -239,6 +263,10 @@ impl DirChange {
 impl Dir {
     pub(super) fn names(&self) -> &Arc<Names> {
         &self.cached
+    }
+
+    pub(super) fn synced_names(&self) -> &Names {
+        &self.durable
     }
 
     /// All entries, now or after a power cut.

@@ -1,0 +1,169 @@
+//! What must be true after each event of a run with corruption.
+//!
+//! - Every [required](crate::history::CommittedLog::is_required) record is intact on some disk or in the remote store.
+//! - No log starts after a required record, and no partition or log directory is offline.
+//! - Only a replica whose files were corrupted reports a hole.
+
+use std::{
+    ops::Range,
+    path::{Path, PathBuf},
+};
+
+use broker::replicas::partition::Partition;
+
+use crate::{
+    history::{Hole, Topic},
+    host::Look,
+    segments::overlap,
+    settings::ARCHIVE,
+    store::COPIES,
+    world::World,
+};
+
+impl World {
+    pub(crate) fn check_intact_copies(&mut self) -> Result<(), String> {
+        let changed = self.scan_disks();
+        for host in 0..self.hosts.len() {
+            let has_changed = self.hosts[host].has_changed_since(Look::Intact);
+            let Some(node) = self.hosts[host].node.clone().filter(|_| has_changed) else { continue };
+            if let Some(dir) = node.replicas.dirs.all().find(|dir| dir.is_offline()) {
+                return Err(format!("host {host}: the log directory {} is offline", dir.log_dir.path().display()));
+            }
+            for log in 0..self.replicas.len() {
+                let topic = node.replicas.topics.by_id(self.topic_of(log).id);
+                if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(0)) {
+                    let checked = self.check_replica(host, log, partition);
+                    checked.map_err(|problem| format!("host {host}, {partition:?}: {problem}"))?;
+                }
+            }
+        }
+        changed.into_iter().try_for_each(|log| self.check_last_copies(log))
+    }
+
+    pub(crate) fn topic_of(&self, log: usize) -> &Topic {
+        &self.history.topics[self.history.ledger.logs[log].topic]
+    }
+
+    /// Reads the segment files that have changed. Returns their logs.
+    pub(crate) fn scan_disks(&mut self) -> Vec<usize> {
+        let mut changed = Vec::new();
+        for (i, host) in self.hosts.iter().enumerate() {
+            let paths = host.disk.take_changed_paths();
+            for (log, committed) in self.history.ledger.logs.iter().enumerate() {
+                if may_affect(paths.as_deref(), &committed.name) {
+                    self.replicas[log].hosts[i].scan(&host.disk, &host.config.log_dirs, committed, self.time_ns);
+                    changed.push(log);
+                }
+            }
+        }
+        if let Some(store) = &self.store {
+            let paths = store.disk.take_changed_paths();
+            for (log, committed) in self.history.ledger.logs.iter().enumerate() {
+                if committed.is_tiered && paths.as_ref().is_none_or(|paths| !paths.is_empty()) {
+                    let name = format!("{}-0-{}", committed.name, self.history.topics[committed.topic].id);
+                    self.replicas[log].store.scan_store(&store.disk, &Path::new(ARCHIVE).join(COPIES).join(name));
+                    changed.push(log);
+                }
+            }
+        }
+        changed.sort_unstable();
+        changed.dedup();
+        changed
+    }
+
+    pub(crate) fn check_last_copies(&mut self, log: usize) -> Result<(), String> {
+        let (committed, copies) = (&self.history.ledger.logs[log], &mut self.replicas[log]);
+        copies.compare(committed);
+        let mut is_present = vec![false; committed.end() as usize];
+        copies.hosts.iter().chain([&copies.store]).for_each(|replica| replica.mark_records(&mut is_present));
+        match (0..committed.end()).find(|offset| !is_present[*offset as usize] && committed.is_required(*offset)) {
+            Some(offset) => Err(format!("{}-0: the last intact copy of offset {offset} is gone", committed.name)),
+            None => Ok(()),
+        }
+    }
+
+    fn check_replica(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
+        if partition.is_offline() {
+            return Err("the partition is offline".to_owned());
+        }
+        if !partition.is_open() {
+            return Ok(());
+        }
+        let (start, high_watermark, end) = (partition.log_start(), partition.high_watermark(), partition.log_end());
+        if start > high_watermark || high_watermark > end {
+            return Err(format!("it is not true that {start} <= {high_watermark} <= {end}"));
+        }
+        self.learn_committed(host, log, high_watermark.0)?;
+        let (committed, copies) = (&self.history.ledger.logs[log], &mut self.replicas[log]);
+        if committed.is_tiered {
+            copies.uploaded = copies.uploaded.max(partition.copied().0);
+        }
+        let replica = &mut copies.hosts[host];
+        let mut skipped = replica.checked_start..start.0.min(committed.end());
+        if let Some(offset) = skipped.find(|offset| !committed.may_be_skipped(*offset)) {
+            return Err(format!("the log starts at {start}, although offset {offset} was not deleted"));
+        }
+        replica.checked_start = replica.checked_start.max(start.0);
+        self.note_holes(host, log, partition)
+    }
+
+    /// Adds the batches below a replica's high watermark to the ledger. If its directory was deleted, the next replica
+    /// provides them.
+    fn learn_committed(&mut self, host: usize, log: usize, high_watermark: i64) -> Result<(), String> {
+        loop {
+            let committed = &mut self.history.ledger.logs[log];
+            if committed.end() >= high_watermark {
+                return Ok(());
+            }
+            // Newest first, because the corrupt base offset of an older batch may be the same.
+            let found = self.replicas[log].hosts[host].segments.iter().rev().find_map(|segment| {
+                let batch = segment.batches.iter().rfind(|batch| batch.offsets.start == committed.end())?;
+                Some(segment.parse(batch))
+            });
+            let Some(batch) = found.filter(|batch| batch.next_offset().0 <= high_watermark) else { return Ok(()) };
+            committed.commit(&batch)?;
+            let topic = committed.topic;
+            if self.history.lanes.iter().any(|lane| lane.topic == topic) {
+                // This finds duplicates, which a replica writes if corruption has made it forget a producer.
+                for record in batch.records(batch.body()).flatten() {
+                    self.history.was_read(topic, 0, record.offset.0, record.value.unwrap_or_default());
+                }
+            }
+        }
+    }
+
+    fn note_holes(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
+        let damage = partition.damage();
+        let holes = damage.iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0).collect::<Vec<_>>();
+        let replica = &mut self.replicas[log].hosts[host];
+        if holes == replica.holes {
+            return Ok(());
+        }
+        if let Some(hole) = damage.first().filter(|_| !replica.was_corrupted) {
+            return Err(format!("no file was corrupted, but it reports that {hole}"));
+        }
+        let before = std::mem::replace(&mut replica.holes, holes.clone());
+        let is_gone = |old: &&Range<i64>| !holes.iter().any(|hole| overlap(old, hole));
+        for hole in before.iter().filter(is_gone) {
+            let committed = &self.history.ledger.logs[log];
+            let is_lost = (hole.start.max(0)..hole.end.min(committed.end())).any(|at| committed.record(at).may_be_lost);
+            self.count(if is_lost { "holes closed that may have lost records" } else { "holes repaired" });
+        }
+        self.note(format_args!("host {host}, {partition:?} has the holes {holes:?}"));
+        let broker = self.hosts[host].id();
+        let reported = &mut self.history.ledger.holes;
+        reported.retain(|hole| (hole.broker, hole.log) != (broker, log));
+        reported.extend(holes.into_iter().map(|offsets| Hole { broker, log, offsets }));
+        Ok(())
+    }
+}
+
+/// Whether these changes of a disk may have changed the segments of a topic. `None` stands for any change.
+fn may_affect(paths: Option<&[PathBuf]>, topic: &str) -> bool {
+    paths.is_none_or(|paths| {
+        paths.iter().filter_map(|path| path.to_str()?.split_once(topic)).any(|(_, rest)| {
+            let file = rest.split_once('/');
+            file.is_none_or(|(_, name)| name.contains(".log"))
+        })
+    })
+}

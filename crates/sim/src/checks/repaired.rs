@@ -1,0 +1,125 @@
+//! What must be true at the end of a run with corruption: every replica has all required records and no corrupt byte,
+//! reports no fault, and gives a consumer exactly what was committed.
+
+use std::sync::Arc;
+
+use protocol::{
+    messages::{fetch::FetchRequest, list_offsets::ListOffsetsRequest},
+    types::LeaderEpoch,
+};
+
+use crate::{
+    clients::verifier::{FETCH, LIST_OFFSETS, Lookup, Read},
+    world::{World, set_up::answer},
+};
+
+/// How long a repaired replica may return nothing: a follower learns the high watermark with its next fetch.
+const STALL_NS: u64 = 20_000_000_000;
+
+/// How many timestamps are looked up in each log.
+const LOOKUPS: usize = 4;
+
+impl World {
+    /// Why the cluster is not repaired yet, if it is not.
+    pub(crate) fn unrepaired(&mut self) -> Option<String> {
+        for log in 0..self.replicas.len() {
+            self.replicas[log].compare(&self.history.ledger.logs[log]);
+            for host in 0..self.hosts.len() {
+                let holes = &self.replicas[log].hosts[host].holes;
+                let reported = (!holes.is_empty()).then(|| format!("it reports the holes {holes:?}"));
+                if let Some(flaw) = reported.or_else(|| self.flaw(host, log)).or_else(|| self.stale_index(host, log)) {
+                    return Some(format!("host {host}, {}-0: {flaw}", self.topic_of(log).name));
+                }
+            }
+        }
+        self.hosts.iter().enumerate().find_map(|(i, host)| {
+            let fault = host.node.as_ref()?.replicas.checks.logs().faults.items.first()?.clone();
+            Some(format!("host {i} reports {fault:?}"))
+        })
+    }
+
+    /// What is wrong with the segments of a replica.
+    pub(crate) fn flaw(&self, host: usize, log: usize) -> Option<String> {
+        let (committed, copies) = (&self.history.ledger.logs[log], &self.replicas[log]);
+        let replica = &copies.hosts[host];
+        for (i, segment) in replica.segments.iter().enumerate() {
+            let end = replica.segments.get(i + 1).map_or(committed.end(), |next| next.base);
+            if let Some(position) = segment.first_flaw(committed).filter(|_| end > committed.trim_requested) {
+                return Some(format!("{} is corrupt at byte {position}", segment.file.name));
+            }
+        }
+        let mut is_present = vec![false; committed.end() as usize];
+        if committed.is_tiered {
+            copies.store.mark_records(&mut is_present);
+            let local_start = replica.segments.first().map_or(0, |first| first.base);
+            is_present.iter_mut().skip(local_start as usize).for_each(|is_present| *is_present = false);
+        }
+        replica.mark_records(&mut is_present);
+        let missing =
+            (0..committed.end()).find(|offset| !is_present[*offset as usize] && !committed.may_be_skipped(*offset));
+        if let Some(offset) = missing {
+            return Some(format!("offset {offset} is missing"));
+        }
+        let (value, tombstone) = committed.find_undeleted(&is_present)?;
+        Some(format!("it has the value at {value}, but not its tombstone at {tombstone}"))
+    }
+
+    /// An index of a sealed segment that is still as the simulator left it.
+    fn stale_index(&self, host: usize, log: usize) -> Option<String> {
+        let replica = &self.replicas[log].hosts[host];
+        let dir = replica.dir.as_ref().filter(|_| !replica.corrupt_indexes.is_empty())?;
+        let files = self.hosts[host].disk.view(dir)?;
+        let (path, _) = replica.corrupt_indexes.iter().find(|(path, corrupt)| {
+            let file = files.iter().find(|file| dir.join(&*file.name) == *path);
+            let mut sealed = replica.segments.iter().rev().skip(1);
+            let is_needed = sealed.any(|segment| dir.join(&*segment.file.name) == path.with_extension("log"));
+            is_needed && file.is_some_and(|file| Arc::ptr_eq(&file.content, corrupt))
+        })?;
+        Some(format!("{} was not rebuilt", path.display()))
+    }
+
+    /// Reads every log from each of its replicas, and looks up some timestamps.
+    pub(crate) fn read_all_replicas(&mut self) -> Result<(), String> {
+        for log in 0..self.replicas.len() {
+            for host in 0..self.hosts.len() {
+                let read = self.read_replica(host, log).and_then(|()| self.look_up_timestamps(host, log));
+                read.map_err(|problem| format!("host {host}, {}-0, at the end: {problem}", self.topic_of(log).name))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read_replica(&mut self, host: usize, log: usize) -> Result<(), String> {
+        let committed = &self.history.ledger.logs[log];
+        let (mut offset, end) = (committed.trim_requested, committed.end());
+        let mut progress_ns = self.time_ns;
+        // Compaction and discarded offsets may leave nothing at the end of a log.
+        while (offset..end).any(|offset| self.history.ledger.logs[log].is_required(offset)) {
+            let read = Read { offset, is_read_committed: true, max_bytes: 1 << 20 };
+            let frame = self.ask(host, &read.request(&self.history.ledger.logs[log]), FETCH)?;
+            let response = answer::<FetchRequest<'_>>(&frame, FETCH)?;
+            let next = read.check(&response, log, &self.history)?;
+            if next > offset {
+                (offset, progress_ns) = (next, self.time_ns);
+            } else if self.time_ns > progress_ns + STALL_NS {
+                return Err(format!("a consumer is stuck at {offset}, before {end}: {response:?}"));
+            } else {
+                self.let_happen(50_000_000)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn look_up_timestamps(&mut self, host: usize, log: usize) -> Result<(), String> {
+        let topic = self.hosts[host].node.as_ref().and_then(|node| node.replicas.topics.by_id(self.topic_of(log).id));
+        let leads = topic.and_then(|topic| topic.partition(0)?.check_leader(LeaderEpoch::NONE).ok()).is_some();
+        for _ in 0..if leads { LOOKUPS } else { 0 } {
+            let committed = &self.history.ledger.logs[log];
+            let Some(lookup) = Lookup::draw(committed, &mut self.faults) else { break };
+            let request = lookup.request(committed);
+            let frame = self.ask(host, &request, LIST_OFFSETS)?;
+            lookup.check(&answer::<ListOffsetsRequest<'_>>(&frame, LIST_OFFSETS)?, log, &self.history)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,148 @@
+//! The operator of a cluster with corruption. It deletes old records and moves replicas between log directories, which
+//! both race with repairs.
+//!
+//! It also asks brokers to discard their holes, whether the records are lost or not: a broker must never give up a
+//! record that still exists. After the faults it does so only if records may be lost.
+
+use protocol::{
+    ErrorCode,
+    messages::{
+        alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest},
+        delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+    },
+    types::Offset,
+};
+
+use super::transactor::read;
+use crate::{
+    client::{Client, Cx, Heard, Input, Links},
+    history::{History, Hole},
+    settings::pick,
+};
+
+/// The version of both requests.
+const VERSION: i16 = 2;
+
+const PACE_US: u64 = 600_000;
+
+#[derive(Debug)]
+enum Action {
+    Trim { log: usize, before: i64 },
+    Move,
+    Discard,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Operator {
+    links: Links<Action>,
+    /// The log directories of each node.
+    log_dirs: Vec<Vec<String>>,
+}
+
+impl Operator {
+    pub(crate) fn new(log_dirs: Vec<Vec<String>>) -> Self {
+        Self { links: Links::new("operator".to_owned()), log_dirs }
+    }
+
+    fn act(&mut self, cx: &mut Cx<'_>) {
+        let ledger = &cx.history.ledger;
+        let log = cx.rng.usize(..ledger.logs.len());
+        let holes =
+            ledger.holes.iter().filter(|hole| !cx.is_ending || ledger.has_lost_records(&ledger.logs[hole.log].name));
+        let hole = cx.rng.choice(holes.collect::<Vec<_>>()).cloned();
+        match (cx.rng.u8(..6), hole) {
+            (0, _) if !cx.is_ending => self.trim(log, cx),
+            (1, _) if !cx.is_ending => self.move_replica(log, cx),
+            (_, Some(hole)) => self.discard(hole, cx),
+            _ => {}
+        }
+    }
+
+    fn trim(&mut self, log: usize, cx: &mut Cx<'_>) {
+        let committed = &cx.history.ledger.logs[log];
+        if committed.is_compacted || committed.name.starts_with("__") {
+            return;
+        }
+        let (topic, start) = (committed.topic, committed.trim_requested);
+        let before = cx.rng.i64(start..=start + (committed.end() - start) / 2);
+        let Some(leader) = self.links.leader(cx, topic, 0).filter(|to| self.links.reach(cx, *to)) else { return };
+        cx.history.ledger.logs[log].trim_requested = before;
+        cx.note(format_args!(
+            "operator deletes the records of {} before {before}",
+            cx.history.topics[topic].name.clone()
+        ));
+        let request = delete_records(cx, log, DeleteRecordsPartition::before(0, Offset(before)));
+        self.links.send(cx, leader, &request, VERSION, Action::Trim { log, before });
+    }
+
+    fn move_replica(&mut self, log: usize, cx: &mut Cx<'_>) {
+        let broker = pick(cx.rng, cx.nodes);
+        let dirs = &self.log_dirs[broker.0 as usize - 1];
+        if dirs.len() > 1 && self.links.reach(cx, broker) {
+            let (name, path) = (cx.history.ledger.logs[log].name.clone(), dirs[cx.rng.usize(..dirs.len())].clone());
+            cx.note(format_args!("operator moves {name} on broker {broker} to {path}"));
+            let topics = vec![AlterReplicaLogDirTopic { name: name.into(), partitions: vec![0] }];
+            let request = AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: path.into(), topics }] };
+            self.links.send(cx, broker, &request, VERSION, Action::Move);
+        }
+    }
+
+    fn discard(&mut self, hole: Hole, cx: &mut Cx<'_>) {
+        if self.links.reach(cx, hole.broker) {
+            cx.note(format_args!("operator discards {hole:?}"));
+            cx.history.ledger.logs[hole.log].discarded.push(hole.offsets.clone());
+            let request = delete_records(
+                cx,
+                hole.log,
+                DeleteRecordsPartition::discard(0, Offset(hole.offsets.start)..Offset(hole.offsets.end)),
+            );
+            self.links.send(cx, hole.broker, &request, VERSION, Action::Discard);
+        }
+    }
+
+    fn take(&mut self, action: &Action, body: &[u8], cx: &mut Cx<'_>) -> Result<(), String> {
+        let code = match action {
+            Action::Move => read::<AlterReplicaLogDirsRequest<'_>>(body, VERSION)?.results[0].partitions[0].error_code,
+            _ => read::<DeleteRecordsRequest<'_>>(body, VERSION)?.topics[0].partitions[0].error_code,
+        };
+        cx.note(format_args!("operator: {action:?}: {code:?}"));
+        match (action, code) {
+            (Action::Trim { log, before }, ErrorCode::NONE) => cx.history.ledger.logs[*log].trim_acknowledged = *before,
+            (_, ErrorCode::NONE) | (Action::Discard, ErrorCode::INVALID_REQUEST) => {}
+            // A new leader may not know yet how much was committed under the last one.
+            (_, ErrorCode::OFFSET_OUT_OF_RANGE) => {}
+            (_, code) if cx.history.may_refuse(code) => self.links.doubt(cx),
+            (_, code) => return Err(format!("operator: {action:?} fails with {code:?}")),
+        }
+        Ok(())
+    }
+}
+
+fn delete_records(cx: &Cx<'_>, log: usize, partition: DeleteRecordsPartition) -> DeleteRecordsRequest<'static> {
+    let topic =
+        DeleteRecordsTopic { name: cx.history.ledger.logs[log].name.clone().into(), partitions: vec![partition] };
+    DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000 }
+}
+
+impl Client for Operator {
+    fn name(&self) -> &str {
+        self.links.name()
+    }
+
+    fn on(&mut self, input: Input, cx: &mut Cx<'_>) {
+        if let Heard::Answer(_, action, body) = self.links.on(input, cx)
+            && let Err(problem) = self.take(&action, &body, cx)
+        {
+            cx.history.violated(problem);
+        }
+        if self.links.is_free() {
+            self.act(cx);
+            self.links.pause(cx, PACE_US);
+        }
+    }
+
+    fn is_done(&self, _: &History) -> bool {
+        true
+    }
+}

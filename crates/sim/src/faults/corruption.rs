@@ -1,0 +1,295 @@
+//! Corrupts and deletes the files of replicas, with [`Options::corruption`](crate::Options::corruption).
+//!
+//! It keeps to the limits of what a node can detect. Only batches below the saved recovery point are corrupted, because
+//! anything above it counts as a torn write after a crash. A running node does not verify what it has just appended.
+//!
+//! A fault happens only if each offset that it destroys has a [source](sources) elsewhere. With
+//! [`Corruption::Lossy`], some faults hit the same batch on every host regardless.
+
+use std::{ops::Range, path::Path};
+
+use metadata::topic_name::{REMOTE_LOG_METADATA, TRANSACTION_STATE};
+
+use super::{World, pick};
+use crate::{
+    segments::{Batch, Segment, overlap},
+    settings::Corruption,
+};
+
+mod sources;
+
+/// The age from which a running node verifies a batch: two seconds on the slowest clock.
+const VERIFIED_AFTER_NS: u64 = 2_200_000_000;
+
+/// Where the fields of a batch are that its checksum does not cover.
+const BASE_OFFSET: Range<usize> = 0..8;
+const LENGTH: Range<usize> = 8..12;
+const LEADER_EPOCH: Range<usize> = 12..16;
+
+/// What happens to a file.
+#[derive(Clone, Debug)]
+enum Harm {
+    Flip { byte: usize, bit: u8 },
+    Zero(Range<usize>),
+    BadSectors(Range<usize>),
+    Truncate(usize),
+    Delete,
+}
+
+impl Harm {
+    /// The bytes that a node may be unable to use afterward. It cannot tell how much of a file a failed read has hit.
+    fn bytes(&self) -> Range<usize> {
+        match self {
+            Self::Flip { byte, .. } => *byte..byte + 1,
+            Self::Zero(bytes) => bytes.clone(),
+            Self::Truncate(size) => *size..usize::MAX,
+            Self::BadSectors(_) | Self::Delete => 0..usize::MAX,
+        }
+    }
+}
+
+impl World {
+    /// Corrupts one log on some hosts, whether their nodes run or not.
+    pub(super) fn corrupt(&mut self) {
+        let log = self.faults.usize(..self.replicas.len());
+        let committed = &self.history.ledger.logs[log];
+        // Clients cannot continue without these records.
+        let is_vital = [TRANSACTION_STATE, REMOTE_LOG_METADATA].contains(&&*committed.name);
+        let is_lossy = self.options.corruption == Some(Corruption::Lossy) && !is_vital && self.faults.u8(..4) == 0;
+        let victim = self.faults.choice(0..committed.end() as usize).filter(|_| is_lossy);
+        let mut hosts = (0..self.hosts.len()).collect::<Vec<_>>();
+        self.faults.shuffle(&mut hosts);
+        hosts.truncate(if is_lossy { hosts.len() } else { self.faults.usize(1..=hosts.len()) });
+        for host in hosts {
+            self.corrupt_replica(host, log, victim.map(|offset| offset as i64));
+        }
+    }
+
+    /// Corrupts some logs of a node that is about to start.
+    pub(super) fn corrupt_stopped(&mut self, host: usize) {
+        for log in 0..self.replicas.len() {
+            if self.faults.u8(..4) == 0 {
+                self.restore_backup(host, log);
+            }
+            for _ in 0..self.faults.u8(..3) {
+                self.corrupt_replica(host, log, None);
+            }
+        }
+    }
+
+    /// `victim` is an offset whose last copy may be destroyed.
+    fn corrupt_replica(&mut self, host: usize, log: usize, victim: Option<i64>) {
+        self.scan_disks();
+        self.replicas[log].compare(&self.history.ledger.logs[log]);
+        let Some(dir) = self.replicas[log].hosts[host].dir.clone() else { return };
+        match self.faults.u8(..20) {
+            _ if victim.is_some() => self.corrupt_segment(host, log, &dir, victim),
+            0..12 => self.corrupt_segment(host, log, &dir, None),
+            12..16 => self.corrupt_index(host, log, &dir),
+            16 => self.corrupt_epochs(host, log, &dir),
+            17 if self.faults.bool() => self.delete_directory(host, log, &dir),
+            _ => {
+                let files = self.hosts[host].disk.view(&dir);
+                let readable = files.filter(|files| files.iter().all(|file| file.bad_sectors.is_empty()));
+                self.replicas[log].hosts[host].backup = readable;
+            }
+        }
+    }
+
+    /// Tells which batches of a replica may be corrupted. See the [module](self).
+    fn may_corrupt(&self, host: usize, log: usize) -> impl Fn(&Batch) -> bool + use<> {
+        let (one, now_ns) = (&self.hosts[host], self.time_ns);
+        let recovery_point =
+            self.replicas[log].hosts[host].saved_recovery_point(&one.disk, &self.history.ledger.logs[log]);
+        let started_ns = if one.node.is_some() { one.born_ns } else { u64::MAX };
+        move |batch| {
+            let is_verified = batch.written_ns < started_ns || batch.written_ns + VERIFIED_AFTER_NS <= now_ns;
+            batch.is_intact() && batch.offsets.end <= recovery_point && is_verified
+        }
+    }
+
+    fn corrupt_segment(&mut self, host: usize, log: usize, dir: &Path, victim: Option<i64>) {
+        let may_corrupt = self.may_corrupt(host, log);
+        let replica = &self.replicas[log].hosts[host];
+        let batches =
+            replica.segments.iter().enumerate().flat_map(|(i, one)| one.batches.iter().map(move |it| (i, it)));
+        let is_target = |batch: &Batch| {
+            may_corrupt(batch) && !batch.records().is_empty() && victim.is_none_or(|at| batch.offsets.contains(&at))
+        };
+        let Some((i, batch)) = self.faults.choice(batches.filter(|(_, batch)| is_target(batch)).collect::<Vec<_>>())
+        else {
+            return;
+        };
+        let (segment, is_sealed) = (&replica.segments[i], i + 1 < replica.segments.len());
+        let (harm, what) = draw_harm(&mut self.faults, segment, batch, is_sealed, i == 0);
+        let written = if let Harm::BadSectors(bytes) = &harm { bytes.clone() } else { harm.bytes() };
+        if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
+            return;
+        }
+        // Offsets that compaction has removed next to the batches become part of the hole.
+        let mut hit = segment.batches.iter().filter(|batch| batch.is_intact() && overlap(&batch.bytes, &harm.bytes()));
+        let (first, last) = (hit.next().unwrap_or(batch), hit.next_back().unwrap_or(batch));
+        let before = replica.intact().map(|batch| batch.offsets.end).rfind(|end| *end <= first.offsets.start);
+        let after = replica.intact().map(|batch| batch.offsets.start).find(|start| *start >= last.offsets.end);
+        let offsets = before.unwrap_or(replica.segments[0].base)..after.unwrap_or(last.offsets.end);
+        let path = dir.join(&*segment.file.name);
+
+        let last_copies = self.last_copies(host, log, offsets.clone());
+        if !last_copies.is_empty() {
+            // Without a marker, its transaction has another outcome. Without the end, offsets are assigned again.
+            let has_marker = last_copies.iter().any(|offset| self.history.ledger.logs[log].record(*offset).is_marker);
+            if victim.is_none() || has_marker || after.is_none() {
+                return;
+            }
+            self.allow_loss(log, &last_copies);
+        }
+        self.harm(host, &path, &harm);
+        self.note_corruption(host, log, what, format_args!("{}, {harm:?}, offsets {offsets:?}", path.display()));
+    }
+
+    fn allow_loss(&mut self, log: usize, offsets: &[i64]) {
+        self.count("last copies destroyed");
+        self.note(format_args!("the offsets {offsets:?} may be lost"));
+        let committed = &mut self.history.ledger.logs[log];
+        offsets.iter().for_each(|offset| committed.allow_loss(*offset));
+        // A replica may forget a producer with its batches.
+        self.history.topics[committed.topic].partitions[0].losses += 1;
+        self.history.transactions.lose_records();
+    }
+
+    fn corrupt_index(&mut self, host: usize, log: usize, dir: &Path) {
+        let (may_corrupt, disk) = (self.may_corrupt(host, log), self.hosts[host].disk.clone());
+        let segments = &self.replicas[log].hosts[host].segments;
+        // A running node has the indexes of the active segment in memory.
+        let segments = segments.iter().rev().skip(usize::from(self.hosts[host].node.is_some()));
+        let stems = segments.filter(|one| one.batches.iter().all(&may_corrupt)).map(|one| &one.file.name[..20]);
+        let stems = stems.collect::<Vec<_>>();
+        let mut files = disk.view(dir).unwrap_or_default();
+        files.retain(|file| {
+            file.name.ends_with("index") && !file.content.is_empty() && stems.iter().any(|it| file.name.starts_with(it))
+        });
+        if self.faults.bool() && files.iter().any(|file| file.name.ends_with(".txnindex")) {
+            files.retain(|file| file.name.ends_with(".txnindex"));
+        }
+        let Some(file) = self.faults.choice(files) else { return };
+        let (path, harm) = (dir.join(&*file.name), draw_small_harm(&mut self.faults, &file.content));
+        self.harm(host, &path, &harm);
+        let left = disk.view(dir).unwrap_or_default().into_iter().find(|left| left.name == file.name);
+        let known = &mut self.replicas[log].hosts[host].corrupt_indexes;
+        // A second flip could undo the first.
+        let is_first = known.iter().all(|(known, _)| *known != path);
+        known.extend(left.filter(|_| is_first).map(|left| (path.clone(), left.content)));
+        let what = if file.name.ends_with(".txnindex") { "corrupt transaction indexes" } else { "corrupt indexes" };
+        self.note_corruption(host, log, what, format_args!("{}, {harm:?}", path.display()));
+    }
+
+    fn corrupt_epochs(&mut self, host: usize, log: usize, dir: &Path) {
+        let files = self.hosts[host].disk.view(dir).unwrap_or_default();
+        let file = files.iter().find(|file| &*file.name == "leader-epoch-checkpoint" && !file.content.is_empty());
+        let Some(file) = file else { return };
+        let (path, harm) = (dir.join(&*file.name), draw_small_harm(&mut self.faults, &file.content));
+        self.harm(host, &path, &harm);
+        self.note_corruption(
+            host,
+            log,
+            "corrupt leader epoch checkpoints",
+            format_args!("{}, {harm:?}", path.display()),
+        );
+    }
+
+    fn delete_directory(&mut self, host: usize, log: usize, dir: &Path) {
+        if self.may_lose_replica(host, log) {
+            self.hosts[host].disk.delete(dir);
+            self.replicas[log].hosts[host].has_lost_end = true;
+            self.note_corruption(host, log, "partition directories deleted", format_args!("{}", dir.display()));
+        }
+    }
+
+    fn restore_backup(&mut self, host: usize, log: usize) {
+        self.scan_disks();
+        self.replicas[log].compare(&self.history.ledger.logs[log]);
+        let replica = &self.replicas[log].hosts[host];
+        let (Some(dir), Some(files)) = (replica.dir.clone(), replica.backup.clone()) else { return };
+        if !self.may_lose_replica(host, log) {
+            return;
+        }
+        let what = if self.faults.bool() {
+            self.hosts[host].disk.delete(&dir);
+            "partition directories restored from a backup"
+        } else {
+            "backups copied over a partition directory"
+        };
+        self.hosts[host].disk.copy_into(&dir, &files);
+        self.replicas[log].hosts[host].has_lost_end = true;
+        self.note_corruption(host, log, what, format_args!("{}", dir.display()));
+    }
+
+    fn harm(&self, host: usize, path: &Path, harm: &Harm) {
+        let disk = &self.hosts[host].disk;
+        match harm {
+            Harm::Flip { byte, bit } => {
+                let files = disk.view(path.parent().expect("a directory")).expect("a directory");
+                let file = files.iter().find(|file| path.ends_with(&*file.name)).expect("a file");
+                disk.overwrite(path, *byte, &[file.content[*byte] ^ (1u8 << *bit)]);
+            }
+            Harm::Zero(bytes) => disk.overwrite(path, bytes.start, &vec![0; bytes.len()]),
+            Harm::BadSectors(bytes) => disk.add_bad_sectors(path, bytes.clone()),
+            Harm::Truncate(size) => disk.cut_off(path, *size),
+            Harm::Delete => disk.delete(path),
+        }
+    }
+
+    fn note_corruption(&mut self, host: usize, log: usize, what: &'static str, detail: std::fmt::Arguments<'_>) {
+        self.note(format_args!("host {host}: {what}: {detail}"));
+        self.count(what);
+        let is_running = self.hosts[host].node.is_some();
+        self.count(if is_running { "corruptions on a running node" } else { "corruptions on a stopped node" });
+        if self.replicas[log].hosts.iter().any(|replica| !replica.holes.is_empty()) {
+            self.count("corruptions during a repair");
+        }
+        if self.topic_of(log).name.starts_with("__") {
+            self.count("corruptions of an internal topic");
+        }
+        self.replicas[log].hosts[host].was_corrupted = true;
+        self.history.ledger.was_corrupted = true;
+    }
+}
+
+/// A fault that hits this batch, and perhaps others.
+fn draw_harm(
+    rng: &mut fastrand::Rng,
+    segment: &Segment,
+    batch: &Batch,
+    is_sealed: bool,
+    is_oldest: bool,
+) -> (Harm, &'static str) {
+    let (start, position) = (batch.bytes.start, rng.usize(batch.bytes.clone()));
+    let range = position..(position + pick(rng, &[8, 100, 512])).min(segment.file.content.len());
+    let kind = rng.u8(..if is_sealed { 11 } else { 8 });
+    // A flip in the last byte of a number leaves the most plausible value.
+    let mut flip = |field: Range<usize>| {
+        let byte = start + if rng.bool() { field.end - 1 } else { rng.usize(field) };
+        Harm::Flip { byte, bit: if rng.bool() { rng.u8(..2) } else { rng.u8(..8) } }
+    };
+    match kind {
+        0 | 1 => (flip(LEADER_EPOCH.end..batch.bytes.len()), "bits flipped in a payload"),
+        2 => (flip(BASE_OFFSET), "bits flipped in a base offset"),
+        3 => (flip(LENGTH), "bits flipped in a length"),
+        4 => (flip(LEADER_EPOCH), "bits flipped in a leader epoch"),
+        5 | 6 => (Harm::Zero(range), "zeroed ranges"),
+        7 => (Harm::BadSectors(range), "bad sectors"),
+        8 => (Harm::Truncate(if rng.bool() { start } else { position }), "segments truncated"),
+        _ => (Harm::Delete, if is_oldest { "oldest segments deleted" } else { "middle segments deleted" }),
+    }
+}
+
+/// A fault that changes a small file.
+fn draw_small_harm(rng: &mut fastrand::Rng, content: &[u8]) -> Harm {
+    let position = rng.usize(..content.len());
+    match rng.u8(..6) {
+        0 => Harm::Delete,
+        1 => Harm::Truncate(if rng.bool() { 0 } else { position }),
+        2 if content[position..].iter().any(|byte| *byte != 0) => Harm::Zero(position..content.len()),
+        _ => Harm::Flip { byte: position, bit: rng.u8(..4) },
+    }
+}

@@ -1,0 +1,74 @@
+//! Decides whether a replica may lose offsets, because a repair can get them elsewhere.
+//!
+//! A *source* of an offset has its batch intact and synced, or can show that compaction has removed it.
+
+use std::ops::Range;
+
+use crate::{segments::overlap, world::World};
+
+impl World {
+    /// Those of these offsets that have no source but this host, and are still needed.
+    pub(super) fn last_copies(&self, host: usize, log: usize, offsets: Range<i64>) -> Vec<i64> {
+        let committed = &self.history.ledger.logs[log];
+        let others = (0..self.hosts.len()).filter(|other| *other != host);
+        let mut sources = others.flat_map(|other| self.provided_by_host(other, log)).collect::<Vec<_>>();
+        sources.extend(self.provided_by_store(log));
+        let offsets = offsets.start.max(committed.trim_acknowledged)..offsets.end.min(committed.end());
+        let has_source = |offset: &i64| sources.iter().any(|source| source.contains(offset));
+        offsets.filter(|offset| !committed.record(*offset).may_be_lost && !has_source(offset)).collect()
+    }
+
+    /// Whether a host may lose its whole replica.
+    pub(super) fn may_lose_replica(&mut self, host: usize, log: usize) -> bool {
+        let others = (0..self.hosts.len()).filter(|other| *other != host).collect::<Vec<_>>();
+        for &other in &others {
+            let has_lost_end = self.replicas[log].hosts[other].has_lost_end && self.flaw(other, log).is_some();
+            self.replicas[log].hosts[other].has_lost_end = has_lost_end;
+            if has_lost_end {
+                return false;
+            }
+        }
+        // Two replicas have each committed batch, and it cannot have been corrupted above their recovery points.
+        let committed = &self.history.ledger.logs[log];
+        let recovery_point =
+            |other: &usize| self.replicas[log].hosts[*other].saved_recovery_point(&self.hosts[*other].disk, committed);
+        let tail = others.iter().map(recovery_point).max().unwrap_or(0);
+        let mut is_present = vec![false; committed.end() as usize];
+        others.iter().for_each(|other| self.replicas[log].hosts[*other].mark_records(&mut is_present));
+        self.last_copies(host, log, 0..committed.end())
+            .iter()
+            .all(|offset| *offset >= tail && is_present[*offset as usize])
+    }
+
+    fn provided_by_host(&self, host: usize, log: usize) -> Vec<Range<i64>> {
+        let replica = &self.replicas[log].hosts[host];
+        let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
+        let (mut provided, mut offset) = (Vec::new(), None);
+        for segment in replica.segments.iter().filter(|segment| segment.file.bad_sectors.is_empty()) {
+            // The offsets before a segment may have been in a file that was deleted.
+            let mut end = (0, offset.filter(|_| !replica.was_corrupted).unwrap_or(segment.base));
+            for batch in segment.batches.iter().filter(|it| it.is_intact() && it.offsets.end <= recovery_point) {
+                let gap = end.1..batch.offsets.start;
+                let is_compacted = end.0 == batch.bytes.start && !replica.holes.iter().any(|hole| overlap(hole, &gap));
+                provided.push(if is_compacted { gap.start } else { gap.end }..batch.offsets.end);
+                end = (batch.bytes.end, batch.offsets.end);
+            }
+            offset = Some(end.1);
+        }
+        provided
+    }
+
+    fn provided_by_store(&self, log: usize) -> Vec<Range<i64>> {
+        let (committed, copies) = (&self.history.ledger.logs[log], &self.replicas[log]);
+        // The nodes may know only the corrupt one of two uploads.
+        if copies.store.segments.iter().any(|segment| segment.first_flaw(committed).is_some()) {
+            return Vec::new();
+        }
+        copies
+            .store
+            .intact()
+            .map(|batch| batch.offsets.clone())
+            .filter(|offsets| offsets.end <= copies.uploaded)
+            .collect()
+    }
+}

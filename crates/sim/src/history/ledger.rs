@@ -1,0 +1,207 @@
+//! Every committed record, as it was when it was committed. Runs with corruption compare disks and responses with it.
+//!
+//! A record is *required* unless its topic's policy may have removed it, or the simulator has destroyed all its copies.
+
+use std::ops::Range;
+
+use protocol::{
+    records::{ControlRecordType, RecordBatch},
+    sorted::SortedMap,
+    types::{BrokerId, LeaderEpoch, ProducerId, Timestamp},
+};
+
+/// The committed records of all partitions, and what has happened to their replicas.
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    pub(crate) logs: Vec<CommittedLog>,
+    /// Whether any file was corrupted, so that clients may get storage errors.
+    pub(crate) was_corrupted: bool,
+    /// The holes that running nodes report.
+    pub(crate) holes: Vec<Hole>,
+}
+
+/// Offsets that a replica cannot read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Hole {
+    pub(crate) broker: BrokerId,
+    /// An index of [`Ledger::logs`].
+    pub(crate) log: usize,
+    pub(crate) offsets: Range<i64>,
+}
+
+/// The only partition of a topic.
+#[derive(Debug, Default)]
+pub(crate) struct CommittedLog {
+    /// An index of [`History::topics`](super::History::topics).
+    pub(crate) topic: usize,
+    pub(crate) name: String,
+    pub(crate) is_compacted: bool,
+    pub(crate) is_tiered: bool,
+    /// The highest offset before which a client has asked to delete records, and the highest acknowledged one.
+    pub(crate) trim_requested: i64,
+    pub(crate) trim_acknowledged: i64,
+    /// The offsets that the operator has asked to discard.
+    pub(crate) discarded: Vec<Range<i64>>,
+    /// By offset.
+    records: Vec<Record>,
+    /// The offset of the newest record of each key.
+    newest: SortedMap<Vec<u8>, i64>,
+    /// The offsets of open transactions.
+    open: SortedMap<ProducerId, Vec<i64>>,
+}
+
+/// A committed record.
+#[derive(Debug)]
+pub(crate) struct Record {
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    pub(crate) timestamp: Timestamp,
+    batch: Batch,
+    pub(crate) is_marker: bool,
+    pub(crate) is_aborted: bool,
+    is_superseded: bool,
+    /// Whether the simulator may have destroyed its last copy.
+    pub(crate) may_be_lost: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Batch {
+    offsets: Range<i64>,
+    epoch: LeaderEpoch,
+    crc: u32,
+}
+
+impl Ledger {
+    /// Whether the simulator may have destroyed all copies of a record in this topic.
+    pub(crate) fn has_lost_records(&self, topic: &str) -> bool {
+        self.logs.iter().any(|log| log.name == topic && log.records.iter().any(|record| record.may_be_lost))
+    }
+}
+
+impl CommittedLog {
+    pub(crate) fn new(topic: usize, name: &str, is_compacted: bool, is_tiered: bool) -> Self {
+        Self { topic, name: name.to_owned(), is_compacted, is_tiered, ..Self::default() }
+    }
+
+    /// The offset after the last committed record.
+    pub(crate) fn end(&self) -> i64 {
+        self.records.len() as i64
+    }
+
+    /// # Panics
+    /// If the offset is not committed.
+    pub(crate) fn record(&self, offset: i64) -> &Record {
+        &self.records[offset as usize]
+    }
+
+    /// Adds the uncompressed batch at [`end`](Self::end).
+    pub(crate) fn commit(&mut self, batch: &RecordBatch<'_>) -> Result<(), String> {
+        let offsets = batch.base_offset.0..batch.next_offset().0;
+        let known = Batch { offsets: offsets.clone(), epoch: batch.partition_leader_epoch, crc: batch.crc };
+        let is_marker = batch.attributes.is_control();
+        for record in batch.records(batch.body()) {
+            let record = record.map_err(|error| format!("{error:?}"))?;
+            if is_marker {
+                let is_aborted = record.key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::Abort);
+                for offset in self.open.remove(&batch.producer_id).unwrap_or_default() {
+                    self.records[offset as usize].is_aborted = is_aborted;
+                }
+            } else if batch.attributes.is_transactional() {
+                self.open.entry(batch.producer_id).or_default().push(record.offset.0);
+            } else if let Some(key) = record.key.filter(|_| self.is_compacted)
+                && let Some(older) = self.newest.insert(key.to_vec(), record.offset.0)
+            {
+                self.records[older as usize].is_superseded = true;
+            }
+            self.records.push(Record {
+                key: record.key.map(<[u8]>::to_vec),
+                value: record.value.map(<[u8]>::to_vec),
+                timestamp: record.timestamp,
+                batch: known.clone(),
+                is_marker,
+                is_aborted: false,
+                is_superseded: false,
+                may_be_lost: false,
+            });
+        }
+        if self.end() == offsets.end { Ok(()) } else { Err(format!("the new batch {offsets:?} lacks records")) }
+    }
+
+    /// Compares a batch with what was committed at its offsets, and returns the offsets of its records.
+    ///
+    /// # Errors
+    /// It was never committed, and compaction cannot have made it either.
+    pub(crate) fn compare(&self, batch: &RecordBatch<'_>) -> Result<Vec<i64>, String> {
+        let offsets = batch.base_offset.0..batch.next_offset().0;
+        let altered = |what: &str| Err(format!("the batch {offsets:?} has {what}"));
+        let Some(known) = usize::try_from(offsets.start).ok().and_then(|offset| self.records.get(offset)) else {
+            return altered("offsets that are not committed");
+        };
+        if !batch.crc_is_valid() {
+            return altered("a wrong checksum");
+        }
+        if batch.record_count == 0 {
+            return Ok(Vec::new());
+        }
+        if known.batch.offsets != offsets {
+            return altered("wrong offsets");
+        }
+        if known.batch.epoch != batch.partition_leader_epoch {
+            return altered(&format!("the epoch {}, not {}", batch.partition_leader_epoch, known.batch.epoch));
+        }
+        if known.batch.crc == batch.crc {
+            return Ok(offsets.collect());
+        }
+        let mut found = Vec::new();
+        for record in batch.records(batch.body()) {
+            let same = record.ok().filter(|record| {
+                let known = self.records.get(record.offset.0 as usize).filter(|_| self.is_compacted);
+                known.is_some_and(|known| {
+                    (known.key.as_deref(), known.value.as_deref(), known.timestamp)
+                        == (record.key, record.value, record.timestamp)
+                })
+            });
+            let Some(record) = same else { return altered("other records") };
+            found.push(record.offset.0);
+        }
+        Ok(found)
+    }
+
+    /// Whether the topic's policy keeps a committed record.
+    pub(crate) fn is_retained(&self, offset: i64) -> bool {
+        let Record { value, is_marker, is_aborted, is_superseded, .. } = self.record(offset);
+        let is_obsolete = *is_superseded || *is_marker || *is_aborted || value.is_none();
+        offset >= self.trim_requested && !(self.is_compacted && is_obsolete)
+    }
+
+    /// See the [module](self).
+    pub(crate) fn is_required(&self, offset: i64) -> bool {
+        self.is_retained(offset) && !self.record(offset).may_be_lost
+    }
+
+    /// Whether a consumer may pass a committed offset without getting its record. A lost record must cause an error
+    /// until the operator discards it.
+    pub(crate) fn may_be_skipped(&self, offset: i64) -> bool {
+        let is_discarded = || self.discarded.iter().any(|offsets| offsets.contains(&offset));
+        !self.is_retained(offset) || self.record(offset).may_be_lost && is_discarded()
+    }
+
+    pub(crate) fn allow_loss(&mut self, offset: i64) {
+        self.records[offset as usize].may_be_lost = true;
+    }
+
+    /// Given which offsets a replica has, finds a value that a consumer would keep although its key was deleted.
+    /// Returns the offsets of the value and of the missing tombstone.
+    pub(crate) fn find_undeleted(&self, is_present: &[bool]) -> Option<(i64, i64)> {
+        let mut last = SortedMap::new();
+        for (offset, record) in self.records.iter().enumerate().filter(|(offset, _)| is_present[*offset]) {
+            last.extend(record.key.as_ref().filter(|_| !record.is_marker).map(|key| (key, offset as i64)));
+        }
+        let mut pairs = last.into_iter().filter_map(|(key, offset)| Some((offset, *self.newest.get(key)?)));
+        pairs.find(|&(offset, newest)| {
+            self.record(offset).value.is_some()
+                && self.record(newest).value.is_none()
+                && !self.record(newest).may_be_lost
+        })
+    }
+}

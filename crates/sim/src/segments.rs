@@ -1,0 +1,236 @@
+//! The batches in the segment files of all disks, compared with the [ledger](crate::history::Ledger).
+//!
+//! The simulator parses the files itself. Reading through a node would show it the corruption, and would trust the code
+//! under test.
+
+use std::{
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use protocol::{
+    records::{RecordBatch, next_batch},
+    types::Offset,
+};
+use storage::{
+    Checkpoint,
+    checkpoint::parse_offsets,
+    disk::{Disk, FaultDisk, FileView},
+};
+
+use crate::history::CommittedLog;
+
+/// For each log of the ledger, its copies.
+pub(crate) type Replicas = Vec<Copies>;
+
+/// All copies of one log.
+#[derive(Debug, Default)]
+pub(crate) struct Copies {
+    pub(crate) hosts: Vec<Replica>,
+    pub(crate) store: Replica,
+    /// The highest offset up to which any node has known the log to be in the remote store.
+    pub(crate) uploaded: i64,
+}
+
+/// The files of one log on one disk.
+#[derive(Debug, Default)]
+pub(crate) struct Replica {
+    /// The partition's directory, unless it is missing.
+    pub(crate) dir: Option<PathBuf>,
+    /// Sorted by offset.
+    pub(crate) segments: Vec<Segment>,
+    /// Files that are about to replace segments, after compaction, a repair or a move to another log directory.
+    replacements: Vec<Segment>,
+    /// The holes that its node reported last.
+    pub(crate) holes: Vec<Range<i64>>,
+    /// The highest log start offset that was checked.
+    pub(crate) checked_start: i64,
+    /// Whether any of its files was ever corrupted.
+    pub(crate) was_corrupted: bool,
+    /// Whether its directory was deleted or restored, and it has not been seen complete since.
+    pub(crate) has_lost_end: bool,
+    /// The index files that were corrupted, with what was left of them.
+    pub(crate) corrupt_indexes: Vec<(PathBuf, Arc<Vec<u8>>)>,
+    /// An earlier state of its directory.
+    pub(crate) backup: Option<Vec<FileView>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Segment {
+    pub(crate) base: i64,
+    pub(crate) file: FileView,
+    /// Everything in the file that has a valid checksum.
+    pub(crate) batches: Vec<Batch>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Batch {
+    pub(crate) bytes: Range<usize>,
+    pub(crate) offsets: Range<i64>,
+    /// When it appeared in the file.
+    pub(crate) written_ns: u64,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Uncommitted,
+    /// With the offsets of its records.
+    Intact(Vec<i64>),
+    Altered,
+}
+
+impl Batch {
+    pub(crate) fn is_intact(&self) -> bool {
+        matches!(self.state, State::Intact(_))
+    }
+
+    /// The offsets of its records, if it is intact.
+    pub(crate) fn records(&self) -> &[i64] {
+        match &self.state {
+            State::Intact(offsets) => offsets,
+            State::Uncommitted | State::Altered => &[],
+        }
+    }
+}
+
+impl Segment {
+    /// Parses a file. `known` is its last state.
+    fn new(file: FileView, known: Option<Self>, now_ns: u64) -> Self {
+        let (mut batches, mut earlier) = (Vec::new(), Vec::new());
+        match known {
+            Some(known)
+                if known.file.bad_sectors == file.bad_sectors && file.content.starts_with(&known.file.content) =>
+            {
+                batches = known.batches;
+            }
+            Some(known) => earlier = known.batches,
+            None => {}
+        }
+        let mut position = batches.last().map_or(0, |batch| batch.bytes.end);
+        while position < file.content.len() {
+            let found = next_batch(&file.content[position..]).ok().flatten().map(|(batch, _)| batch);
+            let Some(batch) = found.filter(RecordBatch::crc_is_valid) else {
+                position += 1;
+                continue;
+            };
+            let bytes = position..position + batch.size();
+            position = bytes.end;
+            if overlap(&bytes, &file.bad_sectors) {
+                continue;
+            }
+            let offsets =
+                batch.base_offset.0..batch.base_offset.0.saturating_add(1 + i64::from(batch.last_offset_delta));
+            let same = earlier.iter().find(|known| known.bytes == bytes && known.offsets == offsets);
+            let written_ns = same.map_or(now_ns, |known| known.written_ns);
+            batches.push(Batch { bytes, offsets, written_ns, state: State::Uncommitted });
+        }
+        let base = file.name.get(..20).and_then(|digits| digits.parse().ok()).unwrap_or(0);
+        Self { base, file, batches }
+    }
+
+    pub(crate) fn parse(&self, batch: &Batch) -> RecordBatch<'_> {
+        RecordBatch::new(&self.file.content[batch.bytes.clone()]).expect("it was parsed before")
+    }
+
+    /// The first byte that is in no intact batch. Batches that were deleted with DeleteRecords need no repair.
+    pub(crate) fn first_flaw(&self, log: &CommittedLog) -> Option<usize> {
+        let mut position = 0;
+        for batch in self.batches.iter().filter(|batch| batch.is_intact()) {
+            if batch.bytes.start > position && batch.offsets.start > log.trim_requested {
+                return Some(position);
+            }
+            position = batch.bytes.end;
+        }
+        (position < self.file.content.len()).then_some(position)
+    }
+}
+
+impl Replica {
+    /// Reads the directories of a log on a host again.
+    pub(crate) fn scan(&mut self, disk: &FaultDisk, log_dirs: &[String], log: &CommittedLog, now_ns: u64) {
+        let (name, mut known) = (format!("{}-0", log.name), std::mem::take(&mut self.segments));
+        self.dir = None;
+        self.replacements.clear();
+        for root in log_dirs.iter().map(Path::new) {
+            let dir = root.join(&name);
+            let Some(files) = disk.view(&dir) else { continue };
+            for file in files {
+                if file.name.ends_with(".log") && self.dir.is_none() {
+                    let earlier = known.iter().position(|known| known.file.name == file.name);
+                    self.segments.push(Segment::new(file, earlier.map(|at| known.swap_remove(at)), now_ns));
+                } else if file.name.ends_with(".log.swap") || file.name.ends_with(".log") {
+                    self.replacements.push(Segment::new(file, None, now_ns));
+                }
+            }
+            self.dir.get_or_insert(dir);
+        }
+        if self.dir.is_none() {
+            // A move renames the old directory first.
+            for root in log_dirs.iter().map(Path::new) {
+                let entries = disk.inspector().and_then(|disk| disk.entries(root).ok()).unwrap_or_default();
+                let futures = entries.iter().filter(|dir| dir.name.starts_with(&name) && dir.name.ends_with("-future"));
+                let files = futures.flat_map(|dir| disk.view(&root.join(&dir.name)).unwrap_or_default());
+                let segments = files.filter(|file| file.name.ends_with(".log"));
+                self.replacements.extend(segments.map(|file| Segment::new(file, None, now_ns)));
+            }
+        }
+    }
+
+    /// Reads the complete remote segments in a directory of the store again.
+    pub(crate) fn scan_store(&mut self, store: &FaultDisk, dir: &Path) {
+        let (files, mut known) = (store.view(dir).unwrap_or_default(), std::mem::take(&mut self.segments));
+        for file in &files {
+            let Some(stem) = file.name.strip_suffix(".log") else { continue };
+            if files.iter().any(|other| other.name.strip_suffix(".snapshot") == Some(stem)) {
+                let earlier = known.iter().position(|known| known.file.name == file.name);
+                self.segments.push(Segment::new(file.clone(), earlier.map(|at| known.swap_remove(at)), 0));
+            }
+        }
+    }
+
+    /// Compares the batches that have been committed since the last call with the ledger.
+    pub(crate) fn compare(&mut self, log: &CommittedLog) {
+        for Segment { file, batches, .. } in self.segments.iter_mut().chain(&mut self.replacements) {
+            for batch in batches {
+                if matches!(batch.state, State::Uncommitted) && batch.offsets.end <= log.end() {
+                    let parsed = RecordBatch::new(&file.content[batch.bytes.clone()]).expect("it was parsed before");
+                    batch.state = log.compare(&parsed).map_or(State::Altered, State::Intact);
+                }
+            }
+        }
+    }
+
+    /// The intact batches of its segments, in order.
+    pub(crate) fn intact(&self) -> impl DoubleEndedIterator<Item = &Batch> {
+        self.segments.iter().flat_map(|segment| &segment.batches).filter(|batch| batch.is_intact())
+    }
+
+    /// Marks the offsets of which it has an intact record.
+    pub(crate) fn mark_records(&self, is_present: &mut [bool]) {
+        let batches = self.segments.iter().chain(&self.replacements).flat_map(|segment| &segment.batches);
+        batches.flat_map(Batch::records).for_each(|offset| is_present[*offset as usize] = true);
+    }
+
+    /// The recovery point that the node will find after any kind of death.
+    pub(crate) fn saved_recovery_point(&self, disk: &FaultDisk, log: &CommittedLog) -> i64 {
+        let read = |name: &str| {
+            let text = disk.synced_content(&self.dir.as_ref()?.parent()?.join(name))?;
+            // Milena's own copy ends with a checksum.
+            let offsets = parse_offsets(text.split(|byte| *byte == b'#').next()?).ok()?;
+            offsets.into_iter().find(|(partition, _)| *partition.topic == *log.name).map(|(_, offset)| offset)
+        };
+        read(Checkpoint::RecoveryPoint.file_name()).min(read("milena.recovery-points")).unwrap_or(Offset::ZERO).0
+    }
+}
+
+impl Copies {
+    pub(crate) fn compare(&mut self, log: &CommittedLog) {
+        self.hosts.iter_mut().chain([&mut self.store]).for_each(|replica| replica.compare(log));
+    }
+}
+
+pub(crate) fn overlap<T: Ord + Copy>(one: &Range<T>, other: &Range<T>) -> bool {
+    one.start.max(other.start) < one.end.min(other.end)
+}
