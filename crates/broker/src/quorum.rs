@@ -13,6 +13,8 @@
 //!
 //! Events that concern the rest of the node are [`News`]. The thread `metadata` takes them, in order.
 //!
+//! All [`reads`] are verified, and a running node repairs corrupt files with a [`rewrite`].
+//!
 //! An append that fails leaves the controller ahead of the log, and the node can no longer do its work: it stops and
 //! says why ([`Quorum::trouble`]). A full disk is no such failure: see [`room`]. Neither is a shortage of descriptors.
 //! What raft has decided cannot be refused, so it waits for the end of one ([`wait_in_shortage`]).
@@ -38,6 +40,7 @@ use storage::{
 use crate::{answer::Promise, notify::Notify, outbox::Outbox};
 
 mod addresses;
+mod checks;
 mod commits;
 mod comparison;
 mod configured;
@@ -48,6 +51,8 @@ mod load;
 mod load_error;
 mod marks;
 pub mod messages;
+mod reads;
+mod rewrite;
 mod room;
 mod snapshots;
 mod sync_mark;
@@ -60,6 +65,7 @@ use messages::Here;
 pub use configured::check_voters;
 pub use exchange::Told;
 
+pub(crate) use checks::MetadataCursor;
 pub(crate) use load::replay_batch;
 pub use load::{Loaded, load};
 pub use load_error::LoadError;
@@ -111,6 +117,10 @@ struct Replica {
     snapshot_wanted: bool,
     /// When a failed snapshot may be retried.
     snapshot_retry_at: Option<Monotonic>,
+    /// What was found first, until the files are rewritten.
+    corruption: Option<reads::Corruption>,
+    /// Whether the first attempt at that is still to come.
+    is_rewrite_due: bool,
     /// Other replicas that wait for a response.
     asking: SortedMap<Token, Promise<Told>>,
     news: Vec<News>,
@@ -139,7 +149,9 @@ pub struct Quorum {
     here: Here,
     request_timeout_ms: u64,
     work: Arc<Notify>,
-    /// Notified when a snapshot is due.
+    /// Lock this before `exchange`.
+    checked: Mutex<checks::Checked>,
+    /// Notified when a snapshot or a repair is due.
     snapshots: Notify,
     /// Why the node has to stop, if it has to.
     trouble: Mutex<Option<String>>,

@@ -152,7 +152,7 @@ pub const LIST: &[Work] = &[
     Work { name: "shares", workers: |_| 1, new: |_| Box::new(Plain(shares)), notify: |node| &node.shares.notify },
     // Applies retention and `flush.ms`, writes checkpoints, and checks for directories that fail or fill up.
     Work { name: "logs", workers: |_| 1, new: |_| Box::<logs::Logs>::default(), notify: |node| &node.stopping },
-    // Writes snapshots of the metadata.
+    // Writes snapshots of the metadata, and repairs corrupt metadata files.
     Work {
         name: "snapshots",
         workers: |_| 1,
@@ -338,7 +338,7 @@ fn search(node: &Node, now: Now) -> Step {
 
 fn snapshot(node: &Node, now: Now) -> Step {
     node.quorum.snapshot_if_wanted(&node.published, &node.replicas.failures, now);
-    Step::Wait
+    Step::Rest(node.quorum.repair_if_due(&node.published, &node.replicas.failures, now))
 }
 
 fn empty_trash(node: &Node, now: Now) -> Step {

@@ -18,6 +18,7 @@ use protocol::{
 use crate::{
     batches::{self, ControlRecord},
     snapshot::{Snapshot, SnapshotId},
+    unapplied::Unapplied,
     voters::{KRAFT_VERSIONS, VoterSet},
 };
 
@@ -45,6 +46,7 @@ pub struct ControlState {
     bytes_since_snapshot: u64,
     /// Everything below this offset was committed before the start.
     committed: Offset,
+    unapplied: Unapplied,
 }
 
 /// How a replica's log relates to the leader's log.
@@ -75,6 +77,7 @@ impl ControlState {
             last_epoch: LeaderEpoch(0),
             bytes_since_snapshot: 0,
             committed: Offset::ZERO,
+            unapplied: Unapplied::default(),
         }
     }
 
@@ -147,6 +150,7 @@ impl ControlState {
         self.last_epoch = batch.partition_leader_epoch;
         self.begin_epoch(self.last_epoch, at);
         self.bytes_since_snapshot += batch.bytes().len() as u64;
+        self.unapplied.push(batch);
         Ok(())
     }
 
@@ -198,6 +202,7 @@ impl ControlState {
 
     /// Forgets the records from `offset` on.
     pub(crate) fn truncate_to(&mut self, offset: Offset) {
+        self.unapplied.truncate(offset);
         drop(self.voters.split_off(&offset));
         drop(self.kraft_versions.split_off(&offset));
         self.epochs.retain(|_, start| *start < offset);
@@ -222,6 +227,29 @@ impl ControlState {
     pub(crate) fn epoch_before(&self, end: Offset) -> Option<LeaderEpoch> {
         let is_here = end <= self.next_offset;
         self.epochs.iter().rfind(|(_, start)| is_here && **start < end).map(|(&epoch, _)| epoch)
+    }
+
+    /// The epoch of the record at `offset`; `None` below the part of the log that replicas can fetch.
+    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epoch_before(offset.plus(1)).filter(|_| offset >= self.start)
+    }
+
+    pub(crate) fn latest_snapshot(&self) -> Option<SnapshotId> {
+        self.snapshot
+    }
+
+    pub(crate) fn unapplied(&self) -> &Unapplied {
+        &self.unapplied
+    }
+
+    pub(crate) fn on_applied(&mut self, offset: Offset) {
+        self.unapplied.release(offset);
+    }
+
+    /// Whether committed records name the voters, so that the formatter's snapshot is no longer needed.
+    #[must_use]
+    pub fn has_committed_voters(&self) -> bool {
+        self.voters.range(Offset::ZERO..self.known_committed()).next().is_some()
     }
 
     /// Starts again with a snapshot from the leader.

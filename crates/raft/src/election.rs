@@ -13,6 +13,8 @@
 //!
 //! `-1` means "none". In version 0, the cluster id and the applied offset are written as in Kafka, but never read.
 //!
+//! Kafka reads only that line. Milena adds a second one with a checksum, because a flipped digit is still valid JSON.
+//!
 //! Source: Kafka `FileQuorumStateStore`, `ElectionState`.
 
 use std::fmt;
@@ -24,6 +26,8 @@ use crate::voters::{ReplicaKey, VoterSet};
 
 /// The file's name, in the directory of the metadata log.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
+
+const CHECKSUM_PREFIX: &str = "crc32c=";
 
 /// The state of the election in an epoch, as far as this replica knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,12 +41,15 @@ pub struct ElectionState {
 }
 
 impl ElectionState {
-    /// Parses `quorum-state`. Only the first line matters, and unknown fields are ignored.
+    /// Parses `quorum-state`. Unknown fields are ignored, and the checksum is optional.
     ///
     /// # Errors
     /// Anything that Kafka would not write. The replica has then forgotten its vote.
     pub fn parse(text: &str) -> Result<Self, QuorumStateError> {
         let line = first_line(text);
+        if stored_checksum(text).is_some_and(|stored| stored != crc32c::crc32c(line.as_bytes())) {
+            return Err(QuorumStateError::Checksum);
+        }
         let value: Value = serde_json::from_str(line).map_err(|e| QuorumStateError::Json { column: e.column() })?;
         let version = number(&value, "data_version")?;
         if !(0..=1).contains(&version) {
@@ -101,6 +108,17 @@ impl ElectionState {
     }
 }
 
+/// The content of `quorum-state` for the result of [`ElectionState::to_text`].
+#[must_use]
+pub fn with_checksum(line: &str) -> String {
+    format!("{line}\n{CHECKSUM_PREFIX}{:08x}", crc32c::crc32c(line.as_bytes()))
+}
+
+fn stored_checksum(text: &str) -> Option<u32> {
+    let digits = text.split_once('\n')?.1.strip_prefix(CHECKSUM_PREFIX)?.get(..8)?;
+    u32::from_str_radix(digits, 16).ok()
+}
+
 /// A power cut may leave NULs behind the line, if the file was growing.
 fn first_line(text: &str) -> &str {
     text.split(['\n', '\0']).next().unwrap_or_default()
@@ -122,6 +140,8 @@ fn id(value: &Value, name: &'static str) -> Result<Option<BrokerId>, QuorumState
 /// Why `quorum-state` is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumStateError {
+    /// The first line does not match the checksum in the second.
+    Checksum,
     /// The first line is not JSON.
     Json {
         /// The position, counted from 1.
@@ -142,6 +162,7 @@ pub enum QuorumStateError {
 impl fmt::Display for QuorumStateError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Checksum => write!(f, "{QUORUM_STATE_FILE} does not match its checksum"),
             Self::Json { column } => write!(f, "{QUORUM_STATE_FILE} is not JSON (column {column})"),
             Self::Version { version } => {
                 write!(f, "{QUORUM_STATE_FILE} has data_version {version}; only 0 and 1 are supported")

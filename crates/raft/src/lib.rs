@@ -40,12 +40,14 @@ mod batches;
 mod lines;
 mod progress;
 mod role;
+mod unapplied;
 
 pub use batches::fitting;
 pub use control::{ControlState, LoadError, LogEnd};
 pub use election::{ElectionState, QUORUM_STATE_FILE, QuorumStateError};
 pub use raft::{
-    Config, Effect, Input, Loss, NotCommitted, ProposeError, Raft, RollCall, Timers, VoterChange, VoterChangeError,
+    Config, Effect, Input, Loss, NotCommitted, ProposeError, Raft, Rewrite, RollCall, Timers, VoterChange,
+    VoterChangeError,
 };
 pub use salvage::Salvage;
 pub use snapshot::{Snapshot, SnapshotError, SnapshotId, SnapshotWriter};

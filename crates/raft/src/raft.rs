@@ -72,12 +72,14 @@ mod founding;
 mod leading;
 mod recovering;
 mod repairing;
+mod rewriting;
 mod step;
 mod votes;
 
 pub use changing::{RollCall, VoterChange, VoterChangeError};
 pub use error::{NotCommitted, ProposeError};
 pub use repairing::Loss;
+pub use rewriting::Rewrite;
 pub use step::{Effect, Input};
 
 /// The largest batch of metadata in bytes, including its header. A batch is written completely or not at all, so this

@@ -57,6 +57,16 @@ impl SnapshotId {
         format!("{}.part", self.file_name())
     }
 
+    /// Whether `bytes` are an intact batch of this snapshot. The last one must be the footer.
+    #[must_use]
+    pub fn owns_batch(&self, bytes: &[u8], is_last: bool) -> bool {
+        let Ok(Some((batch, []))) = next_batch(bytes) else { return false };
+        let is_footer = |(_, record): &(Offset, ControlRecord)| *record == ControlRecord::SnapshotFooter;
+        batch.partition_leader_epoch == self.epoch
+            && batch.crc_is_valid()
+            && (!is_last || batches::control_records(&batch).is_ok_and(|records| records.iter().any(is_footer)))
+    }
+
     /// The snapshot with this file name; `None` if it is not a snapshot, or is incomplete or marked for deletion
     /// ([`is_leftover`]).
     #[must_use]

@@ -129,7 +129,7 @@ pub enum RecoveryReason {
 pub enum StartError {
     /// The only voter has a corrupt `quorum-state`.
     CorruptElection,
-    /// The latest snapshot is corrupt, and there is no other voter to ask.
+    /// The latest snapshot is corrupt, the older files lack some of its records, and there is no other voter to ask.
     CorruptSnapshot,
     /// The log reached `until`, and there is no other voter to ask.
     LostRecords { until: Offset },
@@ -203,7 +203,7 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
     if is_controller && is_alone {
         let lost = repair_until.map(|(_, until)| StartError::LostRecords { until });
         let errors = [
-            disk.corrupt_snapshot.map(|_| StartError::CorruptSnapshot),
+            disk.corrupt_snapshot.filter(|snapshot| *snapshot > end).map(|_| StartError::CorruptSnapshot),
             (disk.election == Stored::Corrupt).then_some(StartError::CorruptElection),
             lost.filter(|_| disk.has_invalid_tail),
             (is_empty && disk.had_metadata).then_some(StartError::LostLog),

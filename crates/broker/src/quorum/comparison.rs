@@ -43,12 +43,12 @@ impl Quorum {
             // Only a leader would respond to the comparison.
             return None;
         }
-        let found = {
-            let log = &self.replica.lock().log;
-            let last = Some(log.end().plus(-1)).filter(|last| *last >= log.start())?;
-            log.read(last, 1, log.end(), true).ok()??
+        let last = {
+            let replica = &mut *self.replica.lock();
+            let end = replica.log.end();
+            self.read_log(replica, end.plus(-1).max(replica.log.start())..end, 1).ok()??
         };
-        let own = BatchHeader::read(&found.range.read().ok()?).ok()?;
+        let own = BatchHeader::read(&last.bytes).ok()?;
         // Otherwise the leader would take the offset for the end of this log.
         let (replica, last_epoch) = (ReplicaKey::ANONYMOUS, own.partition_leader_epoch);
         let again = Fetch { replica, offset: own.base_offset, last_epoch, max_wait_ms: 0, ..*fetch };

@@ -77,7 +77,8 @@ impl Configured {
     /// Writes down the voters of this start, and removes the confirmation, so that it permits no later change.
     pub(super) fn write(&self, disk: &dyn Disk, voters: &VoterSet) {
         let written = self.outdated.map_or(Ok(()), |election| {
-            replace_file(disk, &self.dir.join(QUORUM_STATE_FILE), election.to_text(0, voters).as_bytes())
+            let text = raft::election::with_checksum(&election.to_text(0, voters));
+            replace_file(disk, &self.dir.join(QUORUM_STATE_FILE), text.as_bytes())
         });
         let file = self.dir.join(files::VOTERS);
         if let Err(error) = written.and_then(|()| if disk.size(&file).is_ok() { disk.unlink(&file) } else { Ok(()) }) {

@@ -19,12 +19,12 @@ use raft::{
 };
 use storage::{
     DiskError,
-    disk::{FileRange, Open, read_exact, read_file, wait_in_shortage},
+    disk::{FileRange, Open, read_file, wait_in_shortage},
 };
 
 use super::{
     AppendFailed, LoadError, News, Quorum, Replica, comparison::Comparison, contacts::Contact,
-    load::SNAPSHOT_BYTES_MAX, messages::refused, sync_mark::SyncMarkFile,
+    load::SNAPSHOT_BYTES_MAX, messages::refused, reads::ReadFailure, sync_mark::SyncMarkFile,
 };
 use crate::{
     answer::{Ticket, promise},
@@ -71,6 +71,8 @@ pub(super) struct Exchange {
     /// Whether some space is kept for votes.
     pub(super) has_spare: bool,
     pub(super) sync_mark: SyncMarkFile,
+    /// What `quorum-state` should contain.
+    pub(super) election: Option<Vec<u8>>,
 }
 
 impl Quorum {
@@ -199,7 +201,10 @@ impl Quorum {
         while let Some(effect) = effects.pop_front() {
             let done = match effect {
                 Effect::PersistQuorumState(text) => {
-                    self.persist(exchange, &text).map_err(|error| AppendFailed::broken(&error))
+                    let text = raft::election::with_checksum(&text);
+                    let persisted = self.persist(exchange, &text);
+                    exchange.election = Some(text.into_bytes());
+                    persisted.map_err(|error| AppendFailed::broken(&error))
                 }
                 Effect::Send { id, to, request } => {
                     let destination = match to {
@@ -314,19 +319,18 @@ impl Quorum {
     }
 
     /// Adds the data to a response: records, or a part of a snapshot.
-    fn fill(&self, replica: &Replica, mut response: Response) -> Told {
+    fn fill(&self, replica: &mut Replica, mut response: Response) -> Told {
         let filled = match &mut response.answer {
             Answer::Records { bytes, .. } if !bytes.is_empty() => Ok(None),
-            Answer::Records { from, .. } => replica
-                .log
-                .read(*from, ANSWER_BYTES, replica.log.end(), true)
-                .map(|found| found.map(|found| found.range))
-                .map_err(|error| error.to_string()),
+            Answer::Records { from, .. } => {
+                let offsets = *from..replica.log.end();
+                self.read_log(replica, offsets, ANSWER_BYTES).map(|found| found.map(|found| found.range))
+            }
             Answer::Part { id, position, size, bytes } => self
-                .read_part(*id, *position)
+                .read_snapshot_part(*id, *position, ANSWER_BYTES)
                 .map(|(whole, read)| (*size, *bytes) = (whole, read))
                 .map(|()| None)
-                .map_err(|error| error.to_string()),
+                .inspect_err(|failure| self.note_failure(replica, failure)),
             Answer::Heard
             | Answer::Vote { .. }
             | Answer::Diverging { .. }
@@ -336,7 +340,10 @@ impl Quorum {
         match filled {
             Ok(records) => Told { response, records },
             Err(error) => {
-                tracing::warn!(error, "cannot read the metadata that another replica requested");
+                // Corruption is logged once, not for every request until it is repaired.
+                if !matches!(error, ReadFailure::Corrupt(_)) {
+                    tracing::warn!(%error, "cannot read the metadata that another replica requested");
+                }
                 let error = match response.answer {
                     Answer::Part { .. } => ErrorCode::SNAPSHOT_NOT_FOUND,
                     _ => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -344,16 +351,6 @@ impl Quorum {
                 Told { response: Response { error, answer: Answer::Heard, ..response }, records: None }
             }
         }
-    }
-
-    /// Reads a part of a snapshot. Also returns the size of the whole.
-    fn read_part(&self, id: SnapshotId, position: u64) -> Result<(u64, Vec<u8>), DiskError> {
-        // Apache Kafka makes its snapshots read-only.
-        let file = self.disk.open(&self.dir.join(id.file_name()), Open::ReadOnly)?;
-        let size = file.size()?;
-        let mut bytes = vec![0; size.saturating_sub(position).min(ANSWER_BYTES.into()) as usize];
-        read_exact(&*file, position, &mut bytes)?;
-        Ok((size, bytes))
     }
 
     fn write_part(&self, id: SnapshotId, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
@@ -369,7 +366,14 @@ impl Quorum {
         let bytes = written.and_then(|()| read_file(&*self.disk, &part, SNAPSHOT_BYTES_MAX));
         let bytes = bytes.map_err(|error| AppendFailed::broken(&error))?;
         // Check it before it gets its final name: with a damaged snapshot, this node could never start again.
-        let snapshot = Snapshot::read(&bytes).map_err(|error| AppendFailed::broken(&error))?;
+        let snapshot = match Snapshot::read(&bytes) {
+            Ok(snapshot) => snapshot,
+            Err(error) => {
+                tracing::error!(file = %part.display(), %error, "received a corrupt metadata snapshot; fetching it again");
+                self.replica.lock().raft.discard_download(now);
+                return Ok(Vec::new());
+            }
+        };
         self.replica.lock().raft.check_origin(&snapshot).map_err(AppendFailed::Broken)?;
         self.compare_snapshot(&snapshot)?;
         // The log that the snapshot replaces may end with uncommitted records of a later epoch.

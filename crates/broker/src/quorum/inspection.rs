@@ -67,10 +67,13 @@ impl Inspection {
 
         let mut control = ControlState::new(static_voters(config));
         let (mut snapshot, mut corrupt_snapshots) = (<(Mark, Image)>::default(), Vec::new());
+        let mut corrupt_bootstrap = None;
         for id in list_snapshots(disk, &dir)?.into_iter().rev() {
             match read_snapshot(disk, &dir, id, |it| control.on_snapshot(id, it).map_err(|error| error.to_string())) {
-                // No other replica can supply what the formatter wrote.
-                Err(LoadError::DamagedSnapshot { path, reason }) if id != SnapshotId::BOOTSTRAP => {
+                Err(LoadError::DamagedSnapshot { path, reason }) if id == SnapshotId::BOOTSTRAP => {
+                    corrupt_bootstrap = Some((path, reason));
+                }
+                Err(LoadError::DamagedSnapshot { path, reason }) => {
                     state.corrupt_snapshot.get_or_insert((id.epoch, id.end_offset));
                     corrupt_snapshots.push((path, reason));
                 }
@@ -101,6 +104,13 @@ impl Inspection {
         state.detached_start = Some(tail.offset).filter(|start| *start > from.1);
 
         state.committed.valid().inspect(|(epoch, end)| control.on_committed(*end, *epoch));
+        match corrupt_bootstrap {
+            // No other replica can supply what the formatter wrote.
+            Some((path, reason)) if !control.has_committed_voters() => {
+                return Err(LoadError::DamagedSnapshot { path, reason });
+            }
+            corrupt => corrupt_snapshots.extend(corrupt),
+        }
         state.was_recovering = marks::was_recovering(disk, &dir, &mut control)?;
         let configured = (control.kraft_version() == 0).then(|| Configured::read(disk, &dir, config)).transpose()?;
         state.static_voters = configured.as_ref().map_or(StaticVoters::Unchanged, Configured::status);

@@ -17,12 +17,12 @@ use metadata::{
 };
 use parking_lot::Mutex;
 use protocol::{
-    records::RecordBatch,
+    records::{RecordBatch, next_batch},
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp, TopicPartition},
 };
 use raft::{
-    Config, Endpoint, Input, Loss, Raft, ReplicaKey, Snapshot, SnapshotId, Timers, VoterSet,
+    Config, Endpoint, Input, Loss, QUORUM_STATE_FILE, Raft, ReplicaKey, Snapshot, SnapshotId, Timers, VoterSet,
     snapshot::Retention,
     start::{RecoveryReason, StartError, StartMode, Stored, SyncMark, decide_start},
 };
@@ -33,8 +33,8 @@ use storage::{
 };
 
 use super::{
-    AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, inspection::Inspection, marks, messages::Here,
-    sync_mark::SyncMarkFile,
+    AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, checks::Checked, inspection::Inspection, marks,
+    messages::Here, sync_mark::SyncMarkFile,
 };
 use crate::{
     notify::Notify,
@@ -46,6 +46,9 @@ use crate::{
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 4 << 30;
 
 pub(super) const QUORUM_STATE_BYTES_MAX: u64 = 1 << 20;
+
+/// How much of the log is read at a time.
+const READ_BYTES: u32 = 1 << 20;
 
 /// The largest batch that is decompressed.
 const DECOMPRESSED_MAX: usize = 64 << 20;
@@ -122,6 +125,8 @@ pub fn load(
              disk were lost: replace it with controller.quorum.bootstrap.servers"
         );
     }
+    let election_file = marks::read_optional(&*disk, &path.join(QUORUM_STATE_FILE), QUORUM_STATE_BYTES_MAX)?;
+    let election_file = election_file.filter(|_| election.is_some());
     let mut effects = Vec::new();
     let raft = Raft::start(raft_config, control, election, now, &mut effects);
     remove_leftovers(&*disk, &path)?;
@@ -136,6 +141,8 @@ pub fn load(
         committed_file: None,
         snapshot_wanted: false,
         snapshot_retry_at: None,
+        corruption: None,
+        is_rewrite_due: false,
         asking: SortedMap::new(),
         news: Vec::new(),
         changing: None,
@@ -154,6 +161,7 @@ pub fn load(
         here,
         request_timeout_ms,
         work: Arc::default(),
+        checked: Mutex::new(Checked::new(end)),
         snapshots: Notify::default(),
         trouble: Mutex::default(),
         disk,
@@ -163,6 +171,7 @@ pub fn load(
     {
         let mut exchange = quorum.exchange.lock();
         exchange.sync_mark = sync_mark;
+        exchange.election = election_file;
         quorum.mark_synced(&mut exchange, end).map_err(LoadError::Append)?;
         exchange.has_spare = quorum.hold_spare();
         quorum.follow_effects(&mut exchange, effects, now);
@@ -441,7 +450,7 @@ impl Quorum {
         Ok(image)
     }
 
-    /// Calls `each` with the batches of the log from one offset to another.
+    /// Calls `each` with the batches of the log from one offset to another. Unpublished ones come from memory.
     ///
     /// # Errors
     /// The log cannot be read, or `each` returned an error.
@@ -449,14 +458,33 @@ impl Quorum {
         &self,
         from: Offset,
         end: Offset,
-        each: impl FnMut(&RecordBatch<'_>) -> Result<(), String>,
+        mut each: impl FnMut(&RecordBatch<'_>) -> Result<(), String>,
     ) -> Result<(), LoadError> {
-        let _waiting = storage::disk::wait_in_shortage();
-        let read = |at, bytes| {
-            let found = self.replica.lock().log.read(at, bytes, end, true)?;
-            Ok::<_, storage::ReadError>(found.map(|found| found.range))
+        let mut visit = |mut bytes: &[u8]| {
+            while let Ok(Some((batch, rest))) = next_batch(bytes) {
+                each(&batch).map_err(|reason| LoadError::Record { offset: batch.base_offset, reason })?;
+                bytes = rest;
+            }
+            Ok(())
         };
-        Ok(storage::walk(from, end, read, each)?)
+        let unapplied = self.replica.lock().raft.unapplied(from..end);
+        if let Some(batches) = unapplied {
+            return batches.iter().try_for_each(|bytes| visit(bytes));
+        }
+        let _waiting = storage::disk::wait_in_shortage();
+        let mut offset = from;
+        while offset < end {
+            let failed = |reason| LoadError::Record { offset, reason };
+            let batches = {
+                let replica = &mut *self.replica.lock();
+                let offsets = offset..end.min(replica.log.end());
+                self.read_log(replica, offsets, READ_BYTES).map_err(|error| failed(error.to_string()))?
+            };
+            let batches = batches.ok_or_else(|| failed(format!("no records found before the end offset {end}")))?;
+            visit(&batches.bytes)?;
+            offset = batches.next;
+        }
+        Ok(())
     }
 }
 

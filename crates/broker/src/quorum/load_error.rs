@@ -3,7 +3,7 @@
 use std::{fmt, ops::Range, path::PathBuf};
 
 use protocol::types::{Offset, Uuid};
-use storage::{DiskError, WalkError};
+use storage::DiskError;
 
 use super::AppendFailed;
 
@@ -95,8 +95,8 @@ impl fmt::Display for LoadError {
             Self::Record { offset, reason } => write!(f, "the metadata log at offset {offset}: {reason}"),
             Self::DamagedSnapshot { path, reason } => write!(
                 f,
-                "the metadata snapshot {} is corrupt or truncated: {reason}. Move that file away and restart this \
-                 node: an earlier snapshot and the log may contain all of the metadata",
+                "the metadata snapshot {} is corrupt or truncated: {reason}. The other files do not contain all of \
+                 its metadata. Restore it from a backup, or see docs/guides/data-recovery.md#corrupt-metadata",
                 path.display()
             ),
             Self::Corrupt { segment, position, offsets, mark } => write!(
@@ -166,14 +166,5 @@ impl std::error::Error for LoadError {}
 impl From<DiskError> for LoadError {
     fn from(error: DiskError) -> Self {
         Self::Disk(error)
-    }
-}
-
-impl From<WalkError> for LoadError {
-    fn from(error: WalkError) -> Self {
-        match error {
-            WalkError::Disk(error) => Self::Disk(error),
-            WalkError::At { offset, reason } => Self::Record { offset, reason },
-        }
     }
 }

@@ -141,7 +141,7 @@ impl Quorum {
                 return Ok(false);
             }
             if size < text.len() {
-                // The size and the content do not reach the disk together. Readers ignore all but the first line.
+                // The size and the content do not reach the disk together. Readers ignore the padding.
                 file.write_at(size as u64, &mut [IoSlice::new(&vec![b'\n'; text.len() - size])])?;
                 file.sync()?;
             }

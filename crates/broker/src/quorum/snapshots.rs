@@ -6,14 +6,15 @@
 //!
 //! Source: Kafka `SnapshotGenerator`, `KafkaRaftLog.maybeClean`; KIP-630.
 
+use metadata::Image;
 use protocol::{
     bugs,
     types::{Now, Offset},
 };
-use raft::{Input, Snapshot, SnapshotId, snapshot::SnapshotFile};
+use raft::{Input, Snapshot, SnapshotId, SnapshotWriter, snapshot::SnapshotFile};
 use storage::disk::{DiskError, read_file, wait_in_shortage, write_file};
 
-use super::{AppendFailed, Quorum};
+use super::{AppendFailed, Quorum, reads::Corruption};
 use crate::{
     failures::{Cause, FailureTracker, Operation},
     published::Published,
@@ -48,7 +49,7 @@ impl Quorum {
 
     fn snapshot(&self, published: &Published, now: Now) -> Result<(), DiskError> {
         let (mark, image) = published.latest();
-        let mut writer = {
+        let writer = {
             let mut replica = self.replica.lock();
             // The published metadata may still be from an earlier epoch.
             let Ok(writer) = replica.raft.snapshot(mark.end, mark.appended_at, now) else { return Ok(()) };
@@ -56,23 +57,30 @@ impl Quorum {
             writer
         };
         let id = writer.id();
+        let Some(bytes) = Self::encode_snapshot(writer, &image) else { return Ok(()) };
+        self.write_snapshot(id, &bytes)?;
+        self.step(&mut self.exchange.lock(), Input::Snapshotted { id }, now);
+        self.clean(now)
+    }
+
+    /// The content of the snapshot file. Logs the reason if there is none.
+    pub(super) fn encode_snapshot(mut writer: SnapshotWriter, image: &Image) -> Option<Vec<u8>> {
         let level = image.metadata_version();
         for record in image.to_records() {
-            match record.encode(level) {
-                Ok(value) => writer.append(value),
-                Err(error) => {
-                    tracing::error!(%error, "cannot create a metadata snapshot");
-                    return Ok(());
-                }
-            }
+            let value = record.encode(level);
+            writer
+                .append(value.inspect_err(|error| tracing::error!(%error, "cannot create a metadata snapshot")).ok()?);
         }
-        let bytes = writer.finish();
+        Some(writer.finish())
+    }
+
+    pub(super) fn write_snapshot(&self, id: SnapshotId, bytes: &[u8]) -> Result<(), DiskError> {
         let (path, part) = (self.dir.join(id.file_name()), self.dir.join(id.part_name()));
         if self.disk.space(&self.dir)?.0 < bytes.len() as u64 {
             // It would take the last byte from commits, and be useless.
             return Err(DiskError::new("write", &part, std::io::ErrorKind::StorageFull));
         }
-        if let Err(error) = write_file(&*self.disk, &part, &bytes).and_then(|file| file.sync()) {
+        if let Err(error) = write_file(&*self.disk, &part, bytes).and_then(|file| file.sync()) {
             // Part of a snapshot is useless, and takes space.
             self.disk.unlink(&part).ok();
             return Err(error);
@@ -80,8 +88,7 @@ impl Quorum {
         self.disk.rename(&part, &path)?;
         self.disk.sync_dir(&self.dir)?;
         tracing::info!(file = %path.display(), bytes = bytes.len(), "wrote a metadata snapshot");
-        self.step(&mut self.exchange.lock(), Input::Snapshotted { id }, now);
-        self.clean(now)
+        Ok(())
     }
 
     /// Removes old snapshots, and the log before them, as far as retention allows.
@@ -91,7 +98,11 @@ impl Quorum {
             for entry in self.disk.list(&self.dir)? {
                 let Some(id) = SnapshotId::from_file_name(&entry.name) else { continue };
                 let bytes = read_file(&*self.disk, &self.dir.join(&entry.name), u64::MAX)?;
-                let Ok(snapshot) = Snapshot::read(&bytes) else { continue };
+                let Ok(snapshot) = Snapshot::read(&bytes) else {
+                    // The rewrite removes all old files.
+                    self.note_failure(&mut self.replica.lock(), &Corruption::Snapshot(id).into());
+                    return Ok(());
+                };
                 let last_contained_log_timestamp = snapshot.last_contained_log_timestamp;
                 snapshots.push(SnapshotFile { id, bytes: bytes.len() as u64, last_contained_log_timestamp });
             }

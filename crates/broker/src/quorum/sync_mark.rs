@@ -66,6 +66,15 @@ impl SyncMarkFile {
         Ok(())
     }
 
+    /// Writes the last mark again by path, in case the file was deleted or corrupted.
+    pub(super) fn rewrite(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
+        let Some((_, mark)) = self.written else { return Ok(()) };
+        let mut new = Self::new(self.dir.clone(), self.is_controller);
+        new.write(disk, mark)?;
+        *self = new;
+        Ok(())
+    }
+
     fn open(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>, DiskError> {
         let _waiting = wait_in_shortage();
         // In this order, because a mark without `milena.committed` means that an operator accepts a loss.

@@ -146,6 +146,7 @@ impl Node {
             }
         }
         self.publisher.advance(self.published.offset(), high_watermark);
+        self.quorum.note_published(self.published.offset());
         self.quorum.ask_for_snapshot();
         answerable.into_iter().for_each(|waiting| waiting.answer());
         Ok(())

@@ -20,6 +20,7 @@ use crate::{
 };
 
 mod corrupt_metadata;
+mod running_metadata;
 
 const PARTITIONS: i32 = 3;
 
@@ -288,10 +289,6 @@ fn the_only_controller_keeps_all_metadata_without_a_damaged_snapshot() {
     let names = disk.list(&metadata_dir()).unwrap().into_iter().map(|entry| entry.name);
     let path = metadata_dir().join(names.filter(|name| name.ends_with(".checkpoint")).max().unwrap());
     disk.open(&path, Open::Existing).and_then(|file| file.truncate(file.size()? - 7)).unwrap();
-    let error = TestNode::open(disk.clone(), settings.clone(), now).err().expect("a refusal").to_string();
-    assert!(error.contains(path.to_str().unwrap()) && error.contains("Move that file away"), "{error}");
-    disk.kill();
-    disk.unlink(&path).unwrap();
     assert!(TestNode::open(disk, settings, now).unwrap().node.image().topics.by_name("late").is_some());
 }
 

@@ -194,7 +194,7 @@ impl Raft {
     }
 
     /// The end of the records that this replica knows to be committed.
-    fn committed_end(&self) -> Offset {
+    pub(super) fn committed_end(&self) -> Offset {
         self.high_watermark.unwrap_or(Offset::ZERO).max(self.log.known_committed())
     }
 
@@ -284,6 +284,14 @@ impl Raft {
         }
         self.go_on(now, effects);
         Ok(())
+    }
+
+    /// Call this instead of [`install`](Self::install) if the snapshot is corrupt. The replica fetches it again.
+    pub fn discard_download(&mut self, now: Now) {
+        if let Role::Follower(follower) = &mut self.role {
+            follower.snapshot = None;
+        }
+        self.rest(now);
     }
 
     /// Call this if the machine of a peer refuses connections. If the peer is the leader, its process is dead, and the

@@ -48,6 +48,11 @@ fn corrupt(disk: &FaultDisk, topic: &str) {
     disk.flip_bit(&segment(), batch_of(disk, topic) + 70, 0);
 }
 
+fn last_snapshot(disk: &FaultDisk) -> PathBuf {
+    let names = disk.list(&metadata_dir()).unwrap().into_iter().map(|entry| entry.name);
+    metadata_dir().join(names.filter(|name| name.ends_with(".checkpoint")).max().unwrap())
+}
+
 fn is_whole(cluster: &Cluster) -> bool {
     is_agreed(cluster)
         && cluster.running().all(|(at, node)| {
@@ -218,6 +223,55 @@ fn a_voter_replaces_a_corrupt_snapshot_or_quorum_state() {
         write_file(disk, &metadata_dir().join(name), b"garbage").unwrap();
         cluster.start(1);
         cluster.until("the topics are back", is_whole);
+    }
+}
+
+#[test]
+fn a_flipped_digit_in_quorum_state_is_corruption() {
+    let mut cluster = with_topics(Cluster::new(3, &[]), 1);
+    for field in ["leaderId", "leaderEpoch", "voterId", "data_version"] {
+        let at = (cluster.controller().unwrap() + 1) % 3;
+        cluster.kill(at);
+        let (disk, path) = (&cluster.members[at].disk, metadata_dir().join("quorum-state"));
+        let name = read(disk, &path).windows(field.len()).position(|name| name == field.as_bytes()).unwrap();
+        disk.flip_bit(&path, name + field.len() + 2, 1);
+        cluster.start(at);
+        assert!(cluster.node(at).quorum.awaited_voters().is_some(), "{field}: it may have forgotten a vote");
+        cluster.until("it has recovered", is_whole);
+    }
+}
+
+#[test]
+fn voters_need_no_intact_copy_of_a_snapshot_that_older_files_replace() {
+    let mut cluster = with_topics(Cluster::new(3, &[("metadata.log.max.record.bytes.between.snapshots", "200")]), 1);
+    for at in 0..3 {
+        cluster.kill(at);
+        cluster.members[at].disk.flip_bit(&last_snapshot(&cluster.members[at].disk), 70, 0);
+    }
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("the topics are back", is_whole);
+}
+
+#[test]
+fn the_only_voter_starts_with_a_corrupt_snapshot_only_if_the_log_has_its_records() {
+    // Without snapshot settings, the only one is the formatter's.
+    for (settings, starts) in [(&[][..], true), (&SNAPSHOTS[..1], true), (&SNAPSHOTS[..1], false)] {
+        let node = TestNode::with(settings);
+        for name in TOPICS {
+            node.topic(name, 50, &[]);
+            node.pass_ms(1000);
+        }
+        let (disk, settings, now) = node.die();
+        let path = last_snapshot(&disk);
+        disk.flip_bit(&path, 70, 0);
+        if !starts {
+            corrupt(&disk, TOPICS[2]);
+        }
+        match TestNode::open(disk.clone(), settings, now) {
+            Ok(node) => assert!(starts && node.kill().node.image().topics.by_name(TOPICS[0]).is_some()),
+            Err(error) => assert!(!starts && error.to_string().contains(path.to_str().unwrap()), "{error}"),
+        }
+        assert_eq!(disk.size(&path).is_ok() && !has(&disk, files::CORRUPT_SNAPSHOT), !starts);
     }
 }
 
