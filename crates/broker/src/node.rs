@@ -253,6 +253,7 @@ impl Node {
         let replicas = Arc::new(Replicas::new(
             Arc::clone(&config),
             Arc::clone(&published),
+            Arc::clone(&quorum),
             dirs,
             leftovers,
             Arc::clone(&random),

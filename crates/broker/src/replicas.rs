@@ -135,6 +135,7 @@ impl Replicas {
     pub fn new(
         config: Arc<ServerConfig>,
         published: Arc<Published>,
+        quorum: Arc<crate::quorum::Quorum>,
         dirs: LogDirs,
         leftovers: Vec<DeletedDir>,
         random: Arc<Random>,
@@ -144,6 +145,7 @@ impl Replicas {
         let remote = RemoteLogManager::new(metadata.disk(), &config, &metadata.meta().cluster_id);
         Self {
             remote: Arc::new(remote),
+            scrubber: Scrubber::new(quorum, metadata),
             config,
             published,
             topics: Topics::default(),
@@ -156,7 +158,6 @@ impl Replicas {
             throttles: Throttles::default(),
             cleaner: Cleaner::default(),
             mover: Mover::default(),
-            scrubber: Scrubber::default(),
             end_checks: EndChecks::default(),
             checks: Checks::default(),
             failures: Arc::default(),

@@ -1,12 +1,13 @@
 //! Lines of text with a checksum, for our own files. So each incomplete or damaged line can be detected on its own.
 
 /// Adds the checksum and the newline to a line.
-pub(crate) fn with_checksum(line: &str) -> String {
+#[must_use]
+pub fn with_checksum(line: &str) -> String {
     format!("{line} {:08x}\n", crc32c::crc32c(line.as_bytes()))
 }
 
 /// The lines of a file without their checksums and newlines; `None` for each invalid line.
-pub(crate) fn verified_lines(bytes: &[u8]) -> impl Iterator<Item = Option<&str>> {
+pub fn verified_lines(bytes: &[u8]) -> impl Iterator<Item = Option<&str>> {
     bytes.split_inclusive(|&byte| byte == b'\n').map(verify)
 }
 

@@ -9,6 +9,9 @@ pub(crate) const JOURNALS: [&str; 2] = ["milena.journal.0", "milena.journal.1"];
 pub(crate) const LOG_STARTS: &str = "milena.log-starts";
 pub(crate) const RECOVERY_POINTS: &str = "milena.recovery-points";
 
+/// The scrubber's progress.
+pub const SCRUB: &str = "milena.scrub";
+
 /// How far the metadata log is committed.
 pub const COMMITTED: &str = "milena.committed";
 /// How far the metadata log is synced.
@@ -48,6 +51,7 @@ pub const IN_LOG_DIR: &[(&str, Access)] = &[
     (LOG_STARTS, Access::Read),
     (RECOVERY_POINTS, Access::Read),
     (shared::LOST_WRITES, Access::None),
+    (SCRUB, Access::None),
 ];
 
 /// The files in the directory of a partition or of the metadata log.

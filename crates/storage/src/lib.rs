@@ -14,7 +14,7 @@
 mod active_index;
 mod cache;
 pub mod checkpoint;
-mod checksummed;
+pub mod checksummed;
 pub mod compaction;
 pub mod config;
 pub mod disk;

@@ -571,6 +571,12 @@ impl Partition {
         })
     }
 
+    /// Where a scrub of the segment with `offset` begins.
+    #[must_use]
+    pub fn scrub_cursor(&self, offset: Offset) -> Option<ScrubCursor> {
+        self.inner().log.scrub_cursor(offset)
+    }
+
     /// Takes the result of a scrub.
     pub fn scrubbed(&self, scrub: &Scrub) {
         _ = self.inner().log.scrubbed(scrub);

@@ -1,10 +1,9 @@
 //! The scrubber reads all logs from end to end, slowly, and checks every checksum, so that a flipped bit is found while
 //! there is still something to do about it.
 //!
-//! A pass goes over the partitions one after the other, a part of a segment at a time, and never faster than
-//! `milena.scrub.bytes.per.second`. That leaves the disk to clients, and keeps data that no client asked for out of the
-//! page cache. The next pass begins `milena.scrub.interval.ms` after the last one began. Damaged records are fenced off
-//! ([`storage::Damage`]), reported in the node's log and metrics, and remembered over restarts.
+//! A [`pass`] reads the metadata and then one partition after the other, at the rate of its [`schedule`]. That leaves
+//! the disk to clients, and keeps data that no client asked for out of the page cache. Its [`progress`] survives
+//! restarts. Corrupt records are fenced off ([`storage::Damage`]), and reported in the node's log and metrics.
 //!
 //! A segment whose records a follower does not take comes first.
 
@@ -17,26 +16,44 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use protocol::types::{Monotonic, Now};
-use storage::{Damage, ScrubCursor};
+use protocol::{
+    status::ScrubStatus,
+    types::{Monotonic, Now},
+};
+use storage::{Damage, LogDir, ScrubCursor};
 
 use crate::{
     metrics::Counter,
     pace::Pace,
+    quorum::Quorum,
     replicas::{Replicas, partition::Partition},
 };
+
+mod pass;
+mod progress;
+mod schedule;
+
+use pass::Pass;
+use progress::Progress;
+use schedule::Schedule;
 
 /// The most to read in one step: about what a disk reads in a few milliseconds.
 const STEP_BYTES: u64 = 1 << 20;
 /// How soon to check again if there is nothing to do: the settings may have changed.
 const IDLE_MS: u64 = 1000;
+/// How often a running pass saves its position.
+const SAVE_MS: u64 = 30_000;
 /// A follower with a full disk takes no records of any partition, and the pass must not wait for all of those.
 const SUSPECTS_MAX: usize = 16;
 
 /// The progress of the scrubbing.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Scrubber {
-    pass: Mutex<Pass>,
+    quorum: Arc<Quorum>,
+    /// Locked during a whole step, which may wait for a disk.
+    state: Mutex<State>,
+    /// The progress after the last step, and how much of the running pass that is in percent.
+    reported: Mutex<(Progress, u8)>,
     /// The segments that come first, with where to continue in them.
     suspects: Mutex<VecDeque<(Weak<Partition>, ScrubCursor)>>,
     was_suspect: AtomicBool,
@@ -48,19 +65,78 @@ pub struct Scrubber {
 }
 
 #[derive(Debug, Default)]
-struct Pass {
-    running: bool,
-    /// The partitions that are left. The first one is being scrubbed, from `cursor` on. A pass takes days, and a
-    /// deleted log must not keep its files open, and so its space, until then.
-    left: VecDeque<Weak<Partition>>,
-    cursor: Option<ScrubCursor>,
-    /// When the next one begins.
-    due: Monotonic,
-    bytes: u64,
-    done: u64,
+struct State {
+    schedule: Schedule,
+    progress: Progress,
+    pass: Option<Pass>,
+    save_at: Monotonic,
+}
+
+impl State {
+    /// Starts or resumes a pass, if one is due.
+    fn ensure_pass(&mut self, replicas: &Replicas, now: Now) {
+        let is_resumed = self.progress.is_running;
+        if self.pass.is_some() || !is_resumed && !self.schedule.is_due(self.progress.started, now.wall) {
+            return;
+        }
+        if !is_resumed {
+            self.progress = self.progress.begin(now.wall);
+            self.save(replicas);
+        }
+        let (bytes_left, _) = self.pass.insert(Pass::resume(replicas, &self.progress)).remaining(&self.progress);
+        self.save_at = now.mono.plus_ms(SAVE_MS);
+        tracing::info!(bytes_left, "{} a scrub of all logs", if is_resumed { "resuming" } else { "starting" });
+    }
+
+    fn complete_pass(&mut self, replicas: &Replicas, now: Now) {
+        let seconds = self.progress.started.map(|start| now.wall.0.saturating_sub(start.0) / 1000);
+        tracing::info!(bytes = self.progress.bytes_before, seconds, "completed a scrub of all logs");
+        (self.progress, self.pass) = (self.progress.complete(now.wall), None);
+        self.save(replicas);
+    }
+
+    fn remaining(&self) -> (u64, u64) {
+        self.pass.as_ref().map_or((0, 0), |pass| pass.remaining(&self.progress))
+    }
+
+    fn rate(&self, now: Now) -> u64 {
+        let (remaining, total) = self.remaining();
+        self.schedule.rate(self.progress.started.unwrap_or(now.wall), remaining, total, now.wall)
+    }
+
+    fn percent(&self) -> u8 {
+        let (remaining, total) = self.remaining();
+        let done = u128::from(total.saturating_sub(remaining)) * 100;
+        done.checked_div(total.into()).unwrap_or(0).min(99) as u8
+    }
+
+    /// A failure only makes the next start repeat some work.
+    fn save(&self, replicas: &Replicas) {
+        let dir = replicas.dirs.metadata();
+        if !dir.is_offline()
+            && let Err(error) = self.progress.save(&dir.log_dir)
+        {
+            tracing::debug!(%error, "cannot save the scrubber's position");
+        }
+    }
 }
 
 impl Scrubber {
+    /// Continues with the progress that is saved in `dir`.
+    pub(super) fn new(quorum: Arc<Quorum>, dir: &LogDir) -> Self {
+        let progress = Progress::load(dir);
+        Self {
+            quorum,
+            state: Mutex::new(State { progress, ..State::default() }),
+            reported: Mutex::new((progress, 0)),
+            suspects: Mutex::default(),
+            was_suspect: AtomicBool::default(),
+            bytes: Counter::default(),
+            passes: Counter::default(),
+            pace: Pace::default(),
+        }
+    }
+
     /// Scrubs one segment before it goes on with the pass.
     pub(crate) fn prefer(&self, partition: &Arc<Partition>, from: ScrubCursor) {
         let mut suspects = self.suspects.lock();
@@ -73,11 +149,8 @@ impl Scrubber {
     /// How much of the current pass is done, in percent; 100 between two passes.
     #[must_use]
     pub fn percent(&self) -> i64 {
-        let pass = self.pass.lock();
-        if !pass.running || pass.bytes == 0 {
-            return 100;
-        }
-        (pass.done.min(pass.bytes) * 100 / pass.bytes) as i64
+        let (progress, percent) = *self.reported.lock();
+        if progress.is_running { percent.into() } else { 100 }
     }
 }
 
@@ -87,43 +160,71 @@ impl Replicas {
     /// # Returns
     /// When to call again.
     pub fn scrub(&self, now: Now) -> Monotonic {
-        let (bytes_per_second, interval_ms) = self.scrub_settings();
+        let (scrubber, schedule) = (&self.scrubber, self.scrub_schedule());
+        let state = &mut *scrubber.state.lock();
+        if std::mem::replace(&mut state.schedule, schedule) != schedule {
+            scrubber.pace.begin_again();
+        }
         let later = now.mono.plus_ms(IDLE_MS);
-        if bytes_per_second == 0 {
+        if !schedule.is_enabled() {
             return later;
         }
-        if let Some(until) = self.scrubber.pace.owes(now.mono) {
-            return until;
+        if let Some(until) = scrubber.pace.owes(now.mono) {
+            return until.min(later);
         }
+        state.ensure_pass(self, now);
+        let rate = state.rate(now);
+        let budget = STEP_BYTES.min(rate);
         // A throttled follower asks again and again too, so the pass keeps every other step.
-        let is_turn = !self.scrubber.was_suspect.fetch_not(Ordering::Relaxed);
-        let suspect = is_turn.then(|| self.scrubber.suspects.lock().pop_front()).flatten();
-        if let Some((partition, from)) = suspect {
-            let bytes = self.scrub_suspect(&partition, from, STEP_BYTES.min(bytes_per_second)).unwrap_or(0);
-            return self.scrubber.pace.pay(bytes, bytes_per_second as f64, now.mono).unwrap_or(now.mono);
-        }
-        let Some((partition, cursor)) = self.scrubber.next(self, now, interval_ms) else {
-            return if self.scrubber.suspects.lock().is_empty() { later } else { now.mono };
+        let is_turn = !scrubber.was_suspect.fetch_not(Ordering::Relaxed);
+        let suspect = is_turn.then(|| scrubber.suspects.lock().pop_front()).flatten();
+        let bytes = match suspect {
+            Some((partition, from)) => Some(self.scrub_suspect(&partition, from, budget).unwrap_or(0)),
+            None => self.continue_pass(state, budget, now),
         };
-        let was_open = partition.is_open();
-        let scrub = if partition.open() { partition.scrub(cursor) } else { None };
-        if !was_open && partition.is_open() {
-            self.scrubber.pass.lock().bytes += partition.size();
+        *scrubber.reported.lock() = (state.progress, state.percent());
+        match bytes {
+            Some(bytes) => scrubber.pace.pay(bytes, rate as f64, now.mono).unwrap_or(now.mono).min(later),
+            None if scrubber.suspects.lock().is_empty() => later,
+            None => now.mono,
         }
-        let Some(mut scrub) = scrub else {
-            self.scrubber.done_with(&partition);
-            return now.mono;
+    }
+
+    /// Returns how many bytes it has read; `None` if there is nothing more to do.
+    fn continue_pass(&self, state: &mut State, budget: u64, now: Now) -> Option<u64> {
+        let pass = state.pass.as_mut()?;
+        let Some(bytes) = pass.step(self, &self.scrubber.quorum, &mut state.progress, budget) else {
+            state.complete_pass(self, now);
+            self.scrubber.passes.add(1);
+            return None;
         };
-        let (bytes, next) = scrub.run(STEP_BYTES.min(bytes_per_second));
-        if !scrub.is_clean() {
-            partition.scrubbed(&scrub);
-            self.tell_damage();
-        }
         self.scrubber.bytes.add(bytes);
-        let mut pass = self.scrubber.pass.lock();
-        pass.done += bytes;
-        pass.cursor = Some(next);
-        self.scrubber.pace.pay(bytes, bytes_per_second as f64, now.mono).unwrap_or(now.mono)
+        if state.save_at <= now.mono {
+            pass.measure();
+            state.save_at = now.mono.plus_ms(SAVE_MS);
+            state.save(self);
+        }
+        Some(bytes)
+    }
+
+    /// Saves the position of a running pass, before the node stops.
+    pub(crate) fn save_scrub_position(&self) {
+        // The worker may be stuck on a disk.
+        if let Some(state) = self.scrubber.state.try_lock().filter(|state| state.pass.is_some()) {
+            state.save(self);
+        }
+    }
+
+    /// The scrubber's part of the node's status.
+    #[must_use]
+    pub fn scrub_status(&self) -> ScrubStatus {
+        let ((progress, percent), is_enabled) = (*self.scrubber.reported.lock(), self.scrub_schedule().is_enabled());
+        ScrubStatus {
+            percent: if progress.is_running || progress.completed.is_none() { percent } else { 100 },
+            is_running: is_enabled && progress.is_running,
+            is_enabled,
+            last_completed_ms: progress.completed.map(|at| at.0),
+        }
     }
 
     /// Returns how many bytes it has read.
@@ -151,11 +252,8 @@ impl Replicas {
         !scrub.is_clean()
     }
 
-    fn scrub_settings(&self) -> (u64, u64) {
-        let image = self.published.image();
-        let number = |number: i64| u64::try_from(number).unwrap_or(0);
-        let layers = self.published.layers(&image);
-        (number(layers.long("milena.scrub.bytes.per.second")), number(layers.long("milena.scrub.interval.ms")))
+    fn scrub_schedule(&self) -> Schedule {
+        Schedule::of(&self.published.layers(&self.published.image()))
     }
 
     /// Logs new damage, and saves it for the next start.
@@ -167,44 +265,6 @@ impl Replicas {
             if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(partition.partition)) {
                 partition.remember_damage();
             }
-        }
-    }
-}
-
-impl Scrubber {
-    /// The next partition to scrub, and where to continue in it.
-    fn next(&self, replicas: &Replicas, now: Now, interval_ms: u64) -> Option<(Arc<Partition>, Option<ScrubCursor>)> {
-        let mut pass = self.pass.lock();
-        if !pass.running {
-            if now.mono < pass.due {
-                return None;
-            }
-            let all = replicas.topics.all_partitions();
-            let bytes = replicas.topics.responsive().map(|partition| partition.size()).sum();
-            let left = all.iter().map(Arc::downgrade).collect();
-            let due = now.mono.plus_ms(interval_ms);
-            *pass = Pass { running: true, left, cursor: None, due, bytes, done: 0 };
-        }
-        let next = loop {
-            let Some(front) = pass.left.front() else { break None };
-            if let Some(partition) = front.upgrade() {
-                break Some(partition);
-            }
-            pass.left.pop_front();
-            pass.cursor = None;
-        };
-        if next.is_none() {
-            pass.running = false;
-            self.passes.add(1);
-        }
-        next.map(|partition| (partition, pass.cursor))
-    }
-
-    fn done_with(&self, partition: &Arc<Partition>) {
-        let mut pass = self.pass.lock();
-        if pass.left.front().is_some_and(|front| std::ptr::eq(front.as_ptr(), Arc::as_ptr(partition))) {
-            pass.left.pop_front();
-            pass.cursor = None;
         }
     }
 }

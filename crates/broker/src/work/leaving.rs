@@ -98,6 +98,8 @@ impl Node {
         self.replicas.dirs.all().filter(|dir| !dir.is_offline()).for_each(|dir| dir.log_dir.make_room_to_stop());
         // The worker `raft` may have stopped last. Apply its commits while the logs are still open.
         self.follow_quorum(now);
+        // After the stop, memory no longer has an intact copy of the metadata.
+        self.quorum.repair(&self.published, &self.replicas.failures, now);
         self.leave_alone(now);
         if let Some(reason) = self.trouble() {
             return Err(CloseError::Append(AppendFailed::Broken(reason)));
@@ -109,6 +111,7 @@ impl Node {
             self.follow_quorum(now);
             return Ok(());
         }
+        self.replicas.save_scrub_position();
         self.replicas.delete_late(now);
         let is_unclean = |dir: &Arc<DataDir>| dir.log_dir.clean_shutdown().is_none();
         if self.replicas.dirs.all().any(is_unclean) {

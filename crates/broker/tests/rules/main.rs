@@ -65,6 +65,7 @@ mod restores;
 mod retention;
 mod rights;
 mod roles;
+mod scrubber;
 mod sessions;
 mod share_groups;
 mod slow_controller;

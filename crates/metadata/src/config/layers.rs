@@ -35,10 +35,22 @@ impl<'a> BrokerLayers<'a> {
     /// # Panics
     /// If there is no broker config `name`.
     pub fn text(&self, name: &str) -> Option<&'a str> {
+        self.explicit_text(name).or(broker_def(name).default)
+    }
+
+    /// Whether the config is set explicitly, even if to its default.
+    ///
+    /// # Panics
+    /// If there is no broker config `name`.
+    pub fn is_set(&self, name: &str) -> bool {
+        self.explicit_text(name).is_some()
+    }
+
+    fn explicit_text(&self, name: &str) -> Option<&'a str> {
         let def = broker_def(name);
         let dynamic = [self.per_broker, self.cluster_default].into_iter().filter_map(|layer| layer.get(name));
         let dynamic = dynamic.filter(|text| def.mode != Mode::ReadOnly && value::parse(def, text).is_ok());
-        dynamic.chain(self.file.get(name)).map(String::as_str).next().or(def.default)
+        dynamic.chain(self.file.get(name)).map(String::as_str).next()
     }
 
     /// The value that is set for one listener, under `listener.name.<listener>.`; `None` if there is none. Whether the

@@ -79,7 +79,9 @@ fn old_and_new_clients_get_the_same_facts_each_in_one_format() {
     let [typed, legacy] = [typed, legacy].map(|result| {
         let StatusReport { node, relayed } = StatusReport::from_result(ID, ALL, &result).unwrap();
         assert_eq!(relayed[0].key_stores.as_ref().unwrap().age_ms, 600);
-        (node.logs, node.storage, node.quota_usage, node.connections, node.controllers, node.retention_grace_ms)
+        // The old format has no place for the scrubber's progress.
+        let logs = node.logs.map(|logs| (logs.faults, logs.is_complete));
+        (logs, node.storage, node.quota_usage, node.connections, node.controllers, node.retention_grace_ms)
     });
     assert_eq!(typed, legacy);
 }

@@ -29,7 +29,8 @@ configs! { pub(super) static BROKER, Milena:
         "Remote storage location for topics with `remote.storage.enable=true`: a directory, or a URL such as \
          `s3://bucket/prefix`; empty for none. Must be the same on every node.";
     "milena.scrub.bytes.per.second", Long, "4194304", AtLeast(0), ClusterWide, Works,
-        "Rate at which logs are read in the background to verify checksums; 0 disables scrubbing.";
+        "Rate at which logs are read in the background to verify checksums. If set, it is a limit, and 0 disables \
+         scrubbing. Otherwise the rate rises as needed to finish within `milena.scrub.interval.ms`.";
     "milena.scrub.interval.ms", Long, "604800000", AtLeast(0), ClusterWide, Works,
         "Time from the start of one scrub of all logs to the start of the next.";
     "milena.ssl.crl.location", String, "", Any, PerListener, Works,
