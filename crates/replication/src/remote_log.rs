@@ -16,7 +16,7 @@
 //! epoch there.
 //!
 //! The store may lack a copy that is listed. A node that has noticed this prefers other copies, and does not count it
-//! when it decides what to copy and what to delete from its disk.
+//! when it decides what to copy and what to delete from its disk. The same holds for a copy with [`corruption`].
 //!
 //! Source: KIP-405; Kafka `RemoteLogMetadataCache`, `RemoteLogLeaderEpochState`, `RemoteLogManager.RLMExpirationTask`.
 
@@ -35,10 +35,12 @@ use protocol::{
 };
 
 mod copy_epochs;
+mod corruption;
 #[cfg(test)]
 mod tests;
 
 pub use copy_epochs::CopyEpochs;
+use corruption::Corruption;
 
 /// A partition, by the id of its topic.
 pub type PartitionKey = (Uuid, i32);
@@ -98,6 +100,9 @@ pub struct Copy {
     pub size: u32,
     /// Whether it has markers of aborted transactions. `None` if only its files say so: see [`Record::written_by`].
     pub has_aborted: Option<bool>,
+    /// Those of its offset index, time index, transaction index and leader epochs. Apache Kafka and earlier releases
+    /// record none.
+    pub checksums: Option<[u32; 4]>,
     pub state: State,
     /// When it got this state.
     pub changed_at: Timestamp,
@@ -146,6 +151,8 @@ pub enum Record {
     Began(Copy),
     /// A copy has another state; `None` if it was deleted.
     Changed { id: Uuid, to: Option<State>, at: Timestamp },
+    /// A broker has found these records of a copy corrupt or missing. Consumers skip them if they are discarded.
+    Corrupt { id: Uuid, offsets: OffsetRange, is_discarded: bool, at: Timestamp },
 }
 
 impl Record {
@@ -155,6 +162,16 @@ impl Record {
     /// If the name of the topic is longer than names can be.
     #[must_use]
     pub fn encode(&self, topic: &str, (topic_id, partition): PartitionKey, broker: i32) -> Vec<u8> {
+        let update = |id, state, at| RemoteLogSegmentMetadataUpdateRecord {
+            remote_log_segment_id: UpdateRemoteLogSegmentIdEntry {
+                topic_id_partition: UpdateTopicIdPartitionEntry { name: topic.into(), id: topic_id, partition },
+                id,
+            },
+            broker_id: broker,
+            event_timestamp_ms: at,
+            remote_log_segment_state: state,
+            ..RemoteLogSegmentMetadataUpdateRecord::default()
+        };
         let encoded = match self {
             Self::Began(copy) => {
                 let topic = TopicIdPartitionEntry { name: topic.into(), id: topic_id, partition };
@@ -174,17 +191,21 @@ impl Record {
                     custom_metadata: None,
                     remote_log_segment_state: copy.state.code(),
                     txn_index_empty: copy.has_aborted == Some(false),
+                    index_checksums: copy.checksums.iter().flatten().map(|sum| sum.cast_signed()).collect(),
                 };
                 stored::metadata_value(&record, 0)
             }
             Self::Changed { id, to, at } => {
-                let topic = UpdateTopicIdPartitionEntry { name: topic.into(), id: topic_id, partition };
+                stored::metadata_value(&update(*id, to.map_or(DELETED, State::code), *at), 0)
+            }
+            Self::Corrupt { id, offsets, is_discarded, at } => {
+                // Apache Kafka fails on a record of an unknown type, but skips an update of an unknown segment.
                 let record = RemoteLogSegmentMetadataUpdateRecord {
-                    remote_log_segment_id: UpdateRemoteLogSegmentIdEntry { topic_id_partition: topic, id: *id },
-                    broker_id: broker,
-                    event_timestamp_ms: *at,
-                    custom_metadata: None,
-                    remote_log_segment_state: to.map_or(DELETED, State::code),
+                    corrupt_segment_id: *id,
+                    corrupt_start: offsets.start,
+                    corrupt_end: offsets.end,
+                    is_discarded: *is_discarded,
+                    ..update(Uuid::ZERO, State::Copied.code(), *at)
                 };
                 stored::metadata_value(&record, 0)
             }
@@ -217,6 +238,7 @@ impl Record {
                     newest: record.max_timestamp_ms,
                     size: u32::try_from(record.segment_size_in_bytes).ok()?,
                     has_aborted: Some(!record.txn_index_empty),
+                    checksums: record.index_checksums.first_chunk().map(|sums| sums.map(i32::cast_unsigned)),
                     state: state(record.remote_log_segment_state)??,
                     changed_at: record.event_timestamp_ms,
                 };
@@ -228,8 +250,14 @@ impl Record {
                     codec::decode_from(&mut reader, frame.version).ok()?;
                 let of = &record.remote_log_segment_id.topic_id_partition;
                 let (id, at) = (record.remote_log_segment_id.id, record.event_timestamp_ms);
-                let to = state(record.remote_log_segment_state)?;
-                Some(((of.id, of.partition), of.name.to_text().into_owned(), Self::Changed { id, to, at }))
+                let change = match record.corrupt_segment_id {
+                    Uuid::ZERO => Self::Changed { id, to: state(record.remote_log_segment_state)?, at },
+                    id => {
+                        let offsets = record.corrupt_start..record.corrupt_end;
+                        Self::Corrupt { id, offsets, is_discarded: record.is_discarded, at }
+                    }
+                };
+                Some(((of.id, of.partition), of.name.to_text().into_owned(), change))
             }
             _ => None,
         }
@@ -285,6 +313,7 @@ pub struct Copies {
     with_aborted: SortedSet<(Offset, Uuid)>,
     /// The copies that this node did not find in the store when it last looked.
     missing: SortedSet<Uuid>,
+    corruption: SortedMap<Uuid, Corruption>,
     /// Offsets in which [`first_gap`](Self::first_gap) has found none, and the last epoch of that log.
     whole: (OffsetRange, Option<(LeaderEpoch, Offset)>),
 }
@@ -320,6 +349,7 @@ impl Copies {
                         self.starts.remove(&id);
                         self.with_aborted.remove(&(start, id));
                         self.missing.remove(&id);
+                        self.corruption.remove(&id);
                         return true;
                     }
                     _ => return false,
@@ -327,6 +357,8 @@ impl Copies {
                 (copy.state, copy.changed_at) = (to.expect("only a deleted copy has no state"), at);
                 true
             }
+            Record::Corrupt { id, offsets, is_discarded: true, .. } => self.discard(id, &offsets),
+            Record::Corrupt { id, offsets, is_discarded: false, .. } => self.add_corrupt(id, &offsets),
         }
     }
 
@@ -347,13 +379,19 @@ impl Copies {
         self.missing.contains(&copy.id)
     }
 
+    /// Whether a copy is neither missing nor corrupt, as far as this node knows.
+    fn is_healthy(&self, copy: &Copy) -> bool {
+        !self.is_missing(copy) && self.corrupt_in(copy).is_empty()
+    }
+
     /// A copy that the store lacks, and that no other one replaces in this part of the log.
     #[must_use]
     pub fn lost(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> Option<&Copy> {
         let is_needed = |copy: &&Copy| {
             let mut others =
                 self.serving_all(epochs, copy.offsets.start.max(offsets.start)..copy.offsets.end.min(offsets.end));
-            others.any(|serving| serving.is_some_and(|copy| self.is_missing(copy)))
+            !self.is_discarded(copy.id, &copy.offsets)
+                && others.any(|serving| serving.is_some_and(|copy| self.is_missing(copy)))
         };
         self.missing.iter().filter_map(|id| self.get(*id)).filter(|copy| copy.state == State::Copied).find(is_needed)
     }
@@ -365,7 +403,7 @@ impl Copies {
     #[must_use]
     pub fn is_replaced(&self, epochs: Epochs<'_>, start: Offset, copy: &Copy) -> bool {
         let mut others = self.serving_all(epochs, copy.offsets.start.max(start)..copy.offsets.end);
-        others.all(|serving| serving.is_some_and(|copy| !self.is_missing(copy)))
+        others.all(|serving| serving.is_some_and(|copy| self.is_healthy(copy)))
     }
 
     /// The first of these offsets that no copy serves. Each read of a consumer asks, so this remembers what it has
@@ -420,7 +458,9 @@ impl Copies {
     pub fn serving(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
         let serving = self.around(offset).filter(|copy| copy.serves(epochs, offset));
         let serving = serving.map(|copy| Serving { copy, until: copy.agrees_until(epochs, offset) });
-        serving.max_by_key(|serving| (!self.is_missing(serving.copy), serving.until))
+        serving.max_by_key(|Serving { copy, until }| {
+            (!self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
+        })
     }
 
     /// A copy that can stand in for the disk from `offset` on, in a log that ends at `end`. All its records from there
@@ -429,7 +469,7 @@ impl Copies {
     pub fn covering(&self, epochs: Epochs<'_>, offset: Offset, end: Offset) -> Option<&Copy> {
         let is_whole = |copy: &&Copy| copy.offsets.end <= end && copy.agrees_until(epochs, offset) == copy.offsets.end;
         let covering = self.around(offset).filter(|copy| copy.serves(epochs, offset)).filter(is_whole);
-        covering.max_by_key(|copy| (!self.is_missing(copy), copy.offsets.end))
+        covering.max_by_key(|copy| (self.is_healthy(copy), copy.offsets.end))
     }
 
     /// Every copy from which a reader could get one of these offsets, with the part of them that it serves.
@@ -448,6 +488,18 @@ impl Copies {
         let last = offset.plus(-1);
         let serving = self.around(last).filter(|copy| copy.serves(&[(epoch, Offset::ZERO)], last));
         serving.min_by_key(|copy| (self.is_missing(copy), copy.offsets.end))
+    }
+
+    /// The copies that may have the record before `copy` in a log with these epochs, the healthy ones first. Without
+    /// `epochs`, they may be of different logs.
+    #[must_use]
+    pub fn predecessors(&self, epochs: Epochs<'_>, copy: &Copy) -> Vec<(&Copy, Option<LeaderEpoch>)> {
+        let (last, first_epoch) = (copy.offsets.start.plus(-1), copy.epochs.first().map(|(epoch, _)| *epoch));
+        let serving = self.around(last).filter(|other| other.serves(epochs, last));
+        let serving = serving.map(|other| (other, epoch_at(&other.epochs, last)));
+        let mut found: Vec<_> = serving.filter(|(_, epoch)| *epoch <= first_epoch).collect();
+        found.sort_by_key(|(other, _)| (!self.is_healthy(other), other.offsets.end));
+        found
     }
 
     /// The complete copy with the last record of the newest leader epoch.
@@ -478,7 +530,7 @@ impl Copies {
     #[must_use]
     pub fn copied(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> Offset {
         let mut at = offsets.start;
-        while let Some(copy) = self.covering(epochs, at, offsets.end).filter(|copy| !self.is_missing(copy)) {
+        while let Some(copy) = self.covering(epochs, at, offsets.end).filter(|copy| self.is_healthy(copy)) {
             at = copy.offsets.end;
         }
         at

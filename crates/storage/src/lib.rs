@@ -50,7 +50,9 @@ pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,
 };
 pub use producer_state::{AppendOrigin, VerificationGuard};
-pub use remote_segment::{Corruption, Reference, RemoteSegment, RemoteSegmentError, Verification, VerifyCursor};
+pub use remote_segment::{
+    Corruption, Listing, Reference, RemoteSegment, RemoteSegmentError, Verification, VerifyCursor,
+};
 pub use scan::Flaw;
 pub use space::{SpaceLevel, SpaceStatus};
 

@@ -87,6 +87,7 @@ impl Contender {
                     newest: now,
                     size: 1 << 30,
                     has_aborted: Some(false),
+                    checksums: Some([1, 2, 3, 4]),
                     state: State::Copying,
                     changed_at: now,
                 };

@@ -9,11 +9,12 @@
 //! ```
 //!
 //! - [`metadata`]: reads and writes the remote log metadata, which say which copies exist. Every broker reads all.
-//! - [`copier`]: copies segments of the partitions that this node leads.
+//! - [`copier`]: copies segments of the partitions that this node leads, and replaces bad copies.
 //! - [`inspector`]: looks for each copy in the store, before its segment leaves this node's disk.
 //! - [`expirer`]: moves the starts of logs, and deletes copies that nobody needs any more.
 //! - [`reader`]: finds records in copies, which [`index_cache`] keeps open.
 //! - [`repair_source`]: reads them for the repair of a local log.
+//! - [`corruption`]: gets corrupt copies replaced. [`rebuild`] makes up for their small files.
 //! - [`tier_state`]: lets followers begin behind what only the store has.
 //! - [`store`]: the remote store, a folder or an object store.
 //! - [`turns`]: keeps slow partitions from occupying all workers.
@@ -52,6 +53,7 @@ use crate::{notify::Notify, stall::LockTimeout};
 
 pub mod activity;
 pub(crate) mod copier;
+mod corruption;
 pub(crate) mod expirer;
 pub mod forecast;
 mod forgotten;
@@ -60,6 +62,7 @@ mod inspector;
 pub mod metadata;
 mod quota;
 pub(crate) mod reader;
+mod rebuild;
 mod repair_source;
 pub mod store;
 mod tier_state;

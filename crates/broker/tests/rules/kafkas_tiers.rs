@@ -9,7 +9,7 @@ use protocol::{
     records::{BatchBuilder, Compression},
     types::{Offset, ProducerEpoch, ProducerId},
 };
-use replication::remote_log::{Record, State};
+use replication::remote_log::{Copy, Record, State};
 use storage::{
     Disk,
     disk::{read_file, write_file},
@@ -56,8 +56,9 @@ fn listed_by_kafka(node: TestNode) -> TestNode {
     for batch in parse(&records) {
         for value in batch.records(batch.body()).filter_map(|record| record.expect("a record").value) {
             let Some((key, topic, Record::Began(copy))) = Record::decode(value) else { continue };
+            let value = Record::Began(Copy { checksums: None, ..copy.clone() }).encode(&topic, key, 1);
             // One tagged field, with the tag 0 and one byte: `TxnIndexEmpty` is true.
-            let untagged = value.strip_suffix(&[1, 0, 1, 1]).map_or(value.to_vec(), |rest| [rest, &[0]].concat());
+            let untagged = value.strip_suffix(&[1, 0, 1, 1]).map_or(value.clone(), |rest| [rest, &[0]].concat());
             let change = |to| Record::Changed { id: copy.id, to, at: copy.changed_at }.encode(&topic, key, 1);
             for value in [change(Some(State::Deleting)), change(None), untagged, change(Some(State::Copied))] {
                 again.append(START.wall, None, Some(&value), &[]);
@@ -119,11 +120,11 @@ fn aborted_transactions_are_found_in_its_later_copies() {
 }
 
 #[test]
-fn a_copy_that_milena_has_listed_is_not_read_without_its_aborted_transactions() {
+fn a_copy_that_milena_has_listed_gets_its_aborted_transactions_from_its_records() {
     let node = with_aborted();
     clear_disk(&node);
     node.disk.unlink(&copy_at(&node, 2).with_extension("txnindex")).expect("the disk works");
-    assert_eq!(committed(&node, 0).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(committed(&node, 0).aborted_transactions.map(|list| list.len()), Some(1));
 }
 
 #[test]
@@ -153,5 +154,5 @@ fn a_copy_that_is_half_gone_is_not_taken_for_one_without_aborted_transactions() 
     for extension in ["snapshot", "txnindex"] {
         node.disk.unlink(&copy_at(&node, 2).with_extension(extension)).expect("the disk works");
     }
-    assert_eq!(committed(&node, 0).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(committed(&node, 0).aborted_transactions.map(|list| list.len()), Some(1));
 }

@@ -19,6 +19,7 @@ mod configs;
 mod consumer_groups;
 mod copies;
 mod cordons;
+mod corrupt_remote_reads;
 mod corrupt_remote_segments;
 mod decisions;
 mod delegation_tokens;

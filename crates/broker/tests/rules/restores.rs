@@ -39,11 +39,11 @@ use crate::{
 };
 
 /// The tests play the coordinator, so nobody asks it.
-const UNVERIFIED: [(&str, &str); 1] = [("transaction.partition.verification.enable", "false")];
+pub(crate) const UNVERIFIED: [(&str, &str); 1] = [("transaction.partition.verification.enable", "false")];
 
 /// What is written to the partition. Each step takes one offset and one segment, and the last one is not copied.
 #[derive(Clone, Copy, Debug)]
-enum Step {
+pub(crate) enum Step {
     Plain(&'static str),
     /// A producer, its epoch, its sequence number, and the value.
     Write(i64, i16, i32, &'static str),
@@ -55,7 +55,7 @@ enum Step {
 use Step::{Abort, Commit, Plain, Write};
 
 /// The last copy ends inside a transaction of producer 1. That of producer 2 has its marker in a later copy.
-const CUT: [Step; 8] = [
+pub(crate) const CUT: [Step; 8] = [
     Write(1, 0, 0, "committed"),
     Commit(1, 1),
     Write(2, 0, 0, "aborted"),
@@ -67,7 +67,7 @@ const CUT: [Step; 8] = [
 ];
 
 /// The leader of the partition.
-trait Leader {
+pub(crate) trait Leader {
     fn produce(&mut self, request: &ProduceRequest<'static>) -> ErrorCode;
     fn mark(&mut self, request: &WriteTxnMarkersRequest<'static>) -> ErrorCode;
     fn fetch(&mut self, request: &FetchRequest<'static>) -> PartitionData<'static>;
@@ -152,7 +152,7 @@ impl Leader for Cluster {
 }
 
 /// A node that has written and copied these steps.
-fn node_with(steps: &[Step]) -> TestNode {
+pub(crate) fn node_with(steps: &[Step]) -> TestNode {
     let mut node = TestNode::with(&[&SETTINGS[..], &UNVERIFIED].concat());
     node.topic(TOPIC, 1, &TIERED);
     node.write(steps);
@@ -298,7 +298,7 @@ fn a_restore_names_the_transactions_that_an_earlier_release_has_left_without_an_
 }
 
 #[test]
-fn a_restored_node_refuses_aborted_records_whose_txnindex_is_lost() {
+fn a_restored_node_rebuilds_a_lost_txnindex() {
     for is_empty in [false, true] {
         let node = node_with(&CUT);
         let file = snapshot(&node, 5).with_extension("txnindex");
@@ -307,7 +307,7 @@ fn a_restored_node_refuses_aborted_records_whose_txnindex_is_lost() {
             write_file(&node.disk, &file, b"").expect("a file");
         }
         let warnings = find(&node.disk).warnings;
-        assert_eq!(restore(node, "/second").fetch_committed(2).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+        assert_eq!(restore(node, "/second").committed(), ["committed", "plain"]);
         assert!(matches!(&warnings[..], [one] if one.starts_with(&*file.to_string_lossy())), "{warnings:?}");
     }
 }

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Three nodes, and a topic with `count` records, of which the leader has only the last one on its disk.
-fn moved(settings: &[(&'static str, &'static str)], count: i64) -> Cluster {
+pub(crate) fn moved(settings: &[(&'static str, &'static str)], count: i64) -> Cluster {
     let mut cluster = Cluster::new(3, &[&SETTINGS, settings].concat());
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &TIERED);
@@ -32,31 +32,31 @@ fn moved(settings: &[(&'static str, &'static str)], count: i64) -> Cluster {
     cluster
 }
 
-fn write(cluster: &mut Cluster, at: usize, numbers: std::ops::Range<i64>) {
+pub(crate) fn write(cluster: &mut Cluster, at: usize, numbers: std::ops::Range<i64>) {
     for number in numbers {
         assert_eq!(produce(cluster, at, -1, &[&number.to_string()]), ErrorCode::NONE);
     }
 }
 
 /// Writes a batch of an idempotent producer.
-fn send(cluster: &mut Cluster, at: usize, sequence: i32) -> (ErrorCode, i64) {
+pub(crate) fn send(cluster: &mut Cluster, at: usize, sequence: i32) -> (ErrorCode, i64) {
     let request = produce_request(-1, &[(TOPIC, 0, sequenced(7, 0, sequence, 1))]);
     let data = only_produced(cluster.ask(at, 9, &request));
     (data.error_code, data.base_offset.0)
 }
 
-fn local_start(cluster: &Cluster, at: usize) -> i64 {
+pub(crate) fn local_start(cluster: &Cluster, at: usize) -> i64 {
     replica(cluster, at).local_start().0.0
 }
 
-fn is_in_sync(cluster: &Cluster) -> bool {
+pub(crate) fn is_in_sync(cluster: &Cluster) -> bool {
     cluster
         .running()
         .all(|(_, node)| node.image().topics.by_name(TOPIC).is_some_and(|t| t.partitions[&0].isr.len() == 3))
 }
 
 /// Reads everything from a node, as a consumer does.
-fn read(cluster: &mut Cluster, at: usize) -> Vec<String> {
+pub(crate) fn read(cluster: &mut Cluster, at: usize) -> Vec<String> {
     let (mut offset, mut read) = (0, Vec::new());
     loop {
         let request = fetch_request(&[(TOPIC, &[fetch_partition(0, offset)])]);

@@ -337,6 +337,7 @@ fn copied_at_once(node: &TestNode) -> usize {
             match record.value.and_then(Record::decode).expect("a change").2 {
                 Record::Began(_) => under_way += 1,
                 Record::Changed { .. } => under_way -= 1,
+                Record::Corrupt { .. } => unreachable!("nothing is corrupt"),
             }
             most = most.max(under_way);
         }

@@ -12,6 +12,7 @@ fn copy(id: u8, offsets: std::ops::Range<i64>, epochs: &[(i32, i64)]) -> Copy {
         newest: Timestamp(offsets.end),
         size: 100,
         has_aborted: Some(false),
+        checksums: None,
         state: State::Copying,
         changed_at: NOW,
     }
@@ -126,7 +127,9 @@ fn records_are_kafkas() {
     let key = (Uuid([9; 16]), 3);
     let records = [
         Record::Began(Copy { has_aborted: Some(true), ..copy(1, 5..10, &[(2, 5), (4, 7)]) }),
+        Record::Began(Copy { checksums: Some([0, 1, u32::MAX, 7]), ..copy(1, 5..10, &[(2, 5)]) }),
         change(1, Some(State::Copied)),
+        Record::Corrupt { id: Uuid([1; 16]), offsets: Offset(0)..Offset(7), is_discarded: true, at: NOW },
         change(1, Some(State::Deleting)),
         change(1, None),
     ];

@@ -98,7 +98,12 @@ fn open(has_offsets: bool, has_times: bool) -> (RemoteSegment, Arc<FarFile>) {
     let file = Arc::new(FarFile { bytes, fetched: Mutex::default() });
     let or_damaged = |is_whole, bytes| if is_whole { bytes } else { vec![1] };
     let (offsets, times) = (or_damaged(has_offsets, index.offset_bytes()), or_damaged(has_times, index.time_bytes()));
-    (RemoteSegment::open(Offset(0), Arc::<FarFile>::clone(&file), &offsets, &times, &[]).unwrap(), file)
+    let listing = listing(BATCHES.into(), file.bytes.len(), &[]);
+    (RemoteSegment::open(listing, Arc::<FarFile>::clone(&file), &offsets, &times, Some(&[])).unwrap(), file)
+}
+
+fn listing(end: i64, size: usize, epochs: &[(LeaderEpoch, Offset)]) -> Listing {
+    Listing { offsets: Offset(0)..Offset(end), size: size as u64, epochs: epochs.to_vec() }
 }
 
 /// Asks again after each download, as the node does.
@@ -163,7 +168,7 @@ fn a_consumer_that_asks_for_more_than_the_cache_holds_gets_what_is_here() {
 }
 
 fn reference<'a>(end: i64, epochs: &'a [(LeaderEpoch, Offset)], aborted: &'a [AbortedTxn]) -> Reference<'a> {
-    Reference { end: Offset(end), log_start: Offset(0), shared: Offset(0)..Offset(end), epochs, aborted }
+    Reference { log_start: Offset(0), shared: Offset(0)..Offset(end), epochs, aborted }
 }
 
 #[test]
@@ -194,14 +199,16 @@ fn a_flipped_bit_in_any_file_is_detected_or_changes_nothing_for_readers() {
         last_stable_offset: Offset(stable),
     });
     let served_if_verified = |[log, offsets, times, transactions]: [Vec<u8>; 4]| {
+        let listing = listing(4, log.len(), &[]);
         let file = Arc::new(FarFile { bytes: log, fetched: Mutex::default() });
-        let copy = RemoteSegment::open(Offset(0), file, &offsets, &times, &transactions).ok()?;
+        let copy = RemoteSegment::open(listing, file, &offsets, &times, Some(&transactions)).unwrap();
+        let aborted_here = copy.aborted()?;
         let verified = copy.verify(&reference(4, &epochs, &aborted), &mut VerifyCursor::default(), u64::MAX).unwrap();
         (verified == Verification::Intact).then(|| {
             let records = [0, 1, 2, 3].map(|offset| read(&copy, offset, 4, 1).range.read().unwrap());
             let found = [0, 10, 20, 30].map(|at| copy.offset_for_timestamp(Timestamp(at), Offset(0)).unwrap());
-            let listed = copy.aborted().iter().map(|entry| (entry.producer_id, entry.first_offset, entry.last_offset));
-            (records, found, listed.collect::<Vec<_>>(), copy.aborted()[0].last_stable_offset <= Offset(1))
+            let listed = aborted_here.iter().map(|entry| (entry.producer_id, entry.first_offset, entry.last_offset));
+            (records, found, listed.collect::<Vec<_>>(), aborted_here[0].last_stable_offset <= Offset(1))
         })
     };
     let files = [log, index.offset_bytes(), index.time_bytes(), txn_index::to_bytes(&aborted)];
@@ -211,4 +218,62 @@ fn a_flipped_bit_in_any_file_is_detected_or_changes_nothing_for_readers() {
         flipped[file][bit / 8] ^= 1 << (bit % 8);
         assert!(served_if_verified(flipped).is_none_or(|served| served == expected), "bit {bit} of file {file}");
     }
+}
+
+/// A segment whose batches have one record each, at these offsets.
+fn batches(offsets: impl IntoIterator<Item = i64>, value: &[u8]) -> Vec<u8> {
+    let batch = |offset| {
+        let mut batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(offset));
+        batch.append(Timestamp(offset), None, Some(value), &[]);
+        batch.build()
+    };
+    offsets.into_iter().flat_map(batch).collect()
+}
+
+/// What a broker gets at each offset: it surveys the segment when a read asks for that.
+fn read_each(bytes: Vec<u8>, listing: &Listing) -> Vec<Result<Vec<u8>, String>> {
+    let file = Arc::new(FarFile { bytes, fetched: Mutex::new(vec![0]) });
+    let read = |offset| {
+        let mut copy = RemoteSegment::open(listing.clone(), Arc::<FarFile>::clone(&file), &[], &[], None).unwrap();
+        let read = |copy: &RemoteSegment| copy.read(Offset(offset), listing.offsets.end, u64::MAX);
+        if matches!(read(&copy), Err(RemoteSegmentError::Damaged)) {
+            copy.survey().unwrap();
+        }
+        read(&copy).map(|read| read.range.read().unwrap()).map_err(|error| error.to_string())
+    };
+    (0..listing.offsets.end.0).map(read).collect()
+}
+
+#[test]
+fn a_flipped_bit_costs_exactly_its_batch() {
+    let intact = batches(0..4, b"value");
+    let epochs = [(Found::read(0, &intact).unwrap().header.partition_leader_epoch, Offset(0))];
+    let (listing, size) = (listing(4, intact.len(), &epochs), intact.len() / 4);
+    for bit in 0..intact.len() * 8 {
+        let (mut flipped, corrupt) = (intact.clone(), bit / 8 / size);
+        flipped[bit / 8] ^= 1 << (bit % 8);
+        let expected = (0..4).map(|at| match at == corrupt {
+            true => Err(format!("the remote segment is corrupt at offsets {at} to {at}")),
+            false => Ok(intact[at * size..if at < corrupt { corrupt * size } else { intact.len() }].to_vec()),
+        });
+        assert_eq!(read_each(flipped, &listing), expected.collect::<Vec<_>>(), "bit {bit}");
+    }
+}
+
+#[test]
+fn the_gaps_of_a_compacted_log_are_not_corruption() {
+    let bytes = batches([1, 3, 4], b"value");
+    let read = read_each(bytes.clone(), &listing(6, bytes.len(), &[]));
+    let first = read.iter().map(|read| read.as_ref().map(|bytes| Found::read(0, bytes).unwrap().header.base_offset.0));
+    let exhausted = RemoteSegmentError::Exhausted.to_string();
+    assert_eq!(first.collect::<Vec<_>>(), [Ok(1), Ok(1), Ok(3), Ok(3), Ok(4), Err(&exhausted)]);
+}
+
+#[test]
+fn batches_in_the_value_of_a_corrupt_batch_are_not_served() {
+    let mut bytes = [batches([0], &batches(0..2, b"inner")), batches(1..3, b"outer")].concat();
+    bytes[16] = 9;
+    let read = read_each(bytes.clone(), &listing(3, bytes.len(), &[]));
+    assert!(read[0].is_err());
+    assert_eq!(read[1], Ok(batches(1..3, b"outer")));
 }

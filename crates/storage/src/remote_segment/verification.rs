@@ -15,8 +15,6 @@ use crate::{
 /// What the local log says about the records of a remote segment.
 #[derive(Clone, Debug)]
 pub struct Reference<'a> {
-    /// The end offset in the remote log metadata.
-    pub end: Offset,
     pub log_start: Offset,
     /// The offsets that are both in the remote segment and on the local disk.
     pub shared: OffsetRange,
@@ -96,17 +94,16 @@ impl RemoteSegment {
 
     /// Checks the fields outside the CRC. Gaps are allowed, because the topic may have been compacted once. Where there
     /// are none, a changed base offset overlaps a neighbor.
-    fn fits(&self, Found { header, is_legacy, .. }: &Found, cursor: &VerifyCursor, reference: &Reference<'_>) -> bool {
+    fn fits(&self, found: &Found, cursor: &VerifyCursor, reference: &Reference<'_>) -> bool {
+        let Found { header, is_legacy, .. } = found;
         let base = header.base_offset;
         let epoch = reference.epoch_of(base).filter(|_| !is_legacy && reference.shared.contains(&base));
-        (cursor.next.max(self.base)..reference.end).contains(&base)
-            && (0..reference.end.0 - base.0).contains(&i64::from(header.last_offset_delta))
-            && epoch.is_none_or(|epoch| epoch == header.partition_leader_epoch)
+        self.belongs(found, cursor.next) && epoch.is_none_or(|epoch| epoch == header.partition_leader_epoch)
     }
 
     /// Whether the index entries that lead to this batch let no search skip an earlier one that it wants.
     fn is_indexed_safely(&self, found: &Found, before: &VerifyCursor) -> bool {
-        let absolute = |relative: u32| self.base.plus(i64::from(relative));
+        let absolute = |relative: u32| self.base().plus(i64::from(relative));
         let offsets = &self.index.offsets;
         let first = offsets.partition_point(|entry| u64::from(entry.position) < found.position);
         let mut inside = offsets[first..].iter().take_while(|entry| u64::from(entry.position) < found.end());
@@ -118,7 +115,7 @@ impl RemoteSegment {
     /// Timestamps increase, so the first entry from the cursor on stands for all later ones.
     fn is_time_index_safe(&self, cursor: &VerifyCursor) -> bool {
         let times = &self.index.times;
-        let first = times.partition_point(|entry| self.base.plus(i64::from(entry.relative_offset)) < cursor.next);
+        let first = times.partition_point(|entry| self.base().plus(i64::from(entry.relative_offset)) < cursor.next);
         times.get(first).is_none_or(|entry| Some(entry.timestamp) >= cursor.newest)
     }
 
@@ -127,7 +124,8 @@ impl RemoteSegment {
     /// Replicas may disagree about a transaction that began below the log start, so those are not compared.
     fn lists_aborted(&self, reference: &Reference<'_>) -> bool {
         let Reference { log_start, shared, aborted, .. } = reference;
-        let mut remote = self.aborted.iter().peekable();
+        let Some(listed) = &self.aborted else { return false };
+        let mut remote = listed.iter().peekable();
         // A reader stops searching at an entry whose last stable offset is beyond its records.
         let mut stable = Offset::ZERO;
         aborted.iter().filter(|local| local.first_offset >= *log_start).all(|local| {
@@ -140,6 +138,6 @@ impl RemoteSegment {
                         || (Offset::ZERO..*log_start).contains(&entry.first_offset))
             };
             stable <= local.first_offset && (!shared.contains(&local.last_offset) || remote.peek().is_some_and(is_same))
-        }) && self.aborted.iter().all(|entry| entry.last_stable_offset.0 <= entry.last_offset.0.saturating_add(1))
+        }) && listed.iter().all(|entry| entry.last_stable_offset.0 <= entry.last_offset.0.saturating_add(1))
     }
 }

@@ -54,7 +54,7 @@ structs! {
 
     StorageStatus { 0: remote_failure, 1: untracked_segments, 2: uncompacted }
     RemoteStorageFailure { 0: reason, 1: duration_ms, 2: disk_full_in_ms, 3: unreadable }
-    UnreadableRecords { 0: partition, 1: end, 2: is_lost, 3: reason }
+    UnreadableRecords { 0: partition, 1: end, 2: is_lost, 3: reason, 4: discardable_from }
     UntrackedSegments { 0: partition, 1: count }
 
     ClientConnections {

@@ -35,6 +35,8 @@ pub struct UnreadableRecords {
     /// Whether their segment is missing or corrupt.
     pub is_lost: bool,
     pub reason: String,
+    /// Their first offset, if a DeleteRecords request to this broker can discard exactly these records.
+    pub discardable_from: Option<Offset>,
 }
 
 /// Segments in remote storage that the remote log metadata does not list.

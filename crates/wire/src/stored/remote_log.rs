@@ -39,6 +39,10 @@ pub struct RemoteLogSegmentMetadataRecord<'a> {
     /// Whether the segment has no aborted transactions.
     #[field(tag = 0)]
     pub txn_index_empty: bool,
+    /// Milena's own: the CRC-32C of the offset index, the time index, the transaction index and the leader epoch
+    /// checkpoint. The custom metadata is no place for them, because Kafka's storage plugins parse it.
+    #[field(tag = 20000)]
+    pub index_checksums: Vec<i32>,
 }
 
 /// A partition, by the id of its topic.
@@ -85,6 +89,19 @@ pub struct RemoteLogSegmentMetadataUpdateRecord<'a> {
     pub custom_metadata: Option<Bytes<'a>>,
     /// 0 being copied, 1 copied, 2 being deleted, 3 deleted.
     pub remote_log_segment_state: i8,
+    /// Milena's own: a segment with corrupt or missing records. The segment ID above is then zero, so that other
+    /// brokers skip the record.
+    #[field(tag = 20000)]
+    pub corrupt_segment_id: Uuid,
+    /// Milena's own: the first offset of those records.
+    #[field(tag = 20001, default = Offset(-1))]
+    pub corrupt_start: Offset,
+    /// Milena's own: the offset after them.
+    #[field(tag = 20002, default = Offset(-1))]
+    pub corrupt_end: Offset,
+    /// Milena's own: whether an operator has given them up.
+    #[field(tag = 20003)]
+    pub is_discarded: bool,
 }
 
 /// A partition, by the id of its topic.

@@ -121,6 +121,7 @@ fn unreadable(node: &Node) -> Vec<UnreadableRecords> {
             partition: TopicPartition::new(&*node.replicas.topics.by_id(topic_id)?.name, index),
             end: records.offsets.end,
             is_lost: records.is_lost,
+            discardable_from: records.is_discardable().then_some(records.offsets.start),
             reason: records.reason.replace(char::is_control, "\u{fffd}"),
         })
     });

@@ -1,6 +1,10 @@
 //! Copies segments of the partitions that this node leads to the store: of several partitions at once, but one segment
 //! of each.
 //!
+//! A follower uploads a segment only to replace a missing or corrupt copy, because the leader may no longer have those
+//! records. That is as safe as the upload of a former leader: the records are committed, and a copy serves only logs
+//! with the same leader epochs.
+//!
 //! A copy is announced before its first file is written, and complete once the topic says so. If this node dies in
 //! between, the next leader copies the segment again, with another id, and the [expirer](super::expirer) deletes the
 //! first copy.
@@ -25,7 +29,7 @@ use super::{
     RemoteLogManager,
     activity::Cause,
     quota::{self, Limit, Quota},
-    store::{CopyName, RemoteStore, StoreError},
+    store::{CopyName, RemoteStore, StoreError, checksums},
     turns::Turns,
 };
 use crate::{
@@ -46,6 +50,9 @@ const RETRY_GAP_MS: u64 = 1_000;
 
 /// The pause while the remote log metadata are being read, or other copies may need the room in the store.
 const SHORT_REST_MS: u64 = 1_000;
+
+/// A follower waits one to five times this long before it replaces a copy, so that usually only one replica does.
+const FOLLOWER_DELAY_MS: u64 = 1_000;
 
 /// A copy that takes longer is slow: 1 GiB at less than 9 MiB a second.
 const SLOW_MS: u64 = 120_000;
@@ -230,7 +237,7 @@ impl RemoteLogManager {
         now: Now,
     ) -> Option<(Arc<Partition>, SealedSegment)> {
         let is_next = |partition: &Arc<Partition>| {
-            partition.config().copies() && partition.is_led() && self.metadata_cache.lock().is_loaded(partition.key())
+            partition.config().copies() && self.metadata_cache.lock().is_loaded(partition.key())
         };
         loop {
             let is_ready = |key, under_way| under_way == 0 && retries_at.get(&key).is_none_or(|at| *at <= now.mono);
@@ -238,13 +245,30 @@ impl RemoteLogManager {
             if let Some(partition) = replicas.held(key).filter(is_next) {
                 // The partition may have been opened after its copies were read.
                 self.show_copied(&partition);
-                if let Some(segment) = partition.next_to_copy(now.wall) {
-                    return Some((partition, segment));
+                let is_led = partition.is_led();
+                if (is_led || self.needs_replacement(&partition, now))
+                    && let Some(segment) = partition.next_to_copy(now.wall)
+                {
+                    if is_led || retries_at.contains_key(&key) {
+                        return Some((partition, segment));
+                    }
+                    let delay_ms = FOLLOWER_DELAY_MS * u64::from(1 + self.broker.unsigned_abs() % 5);
+                    retries_at.insert(key, now.mono.plus_ms(delay_ms));
+                    turns.end(key, false);
+                    turns.enqueue(key);
+                    continue;
                 }
             }
             turns.end(key, false);
             retries_at.remove(&key);
         }
+    }
+
+    fn needs_replacement(&self, partition: &Partition, now: Now) -> bool {
+        let view = partition.view();
+        let cache = self.metadata_cache.lock();
+        let copies = cache.copies.get(&partition.key());
+        copies.is_some_and(|copies| copies.needs_replacement(&view.epochs, view.copied, now.wall))
     }
 
     /// Continues a copy whose last record has been written.
@@ -292,13 +316,15 @@ fn begin(replicas: &Replicas, partition: &Partition, segment: SealedSegment, now
     let entries = segment.epochs.entries();
     let first = entries.partition_point(|entry| entry.start <= offsets.start).saturating_sub(1);
     let epochs = entries[first..].iter().map(|entry| (entry.epoch, entry.start.max(offsets.start)));
+    let aborted = segment.txn_index()?;
     let copy = Copy {
         id: replicas.random.uuid(),
         epochs: epochs.collect(),
         newest: segment.info.newest,
         size: u32::try_from(segment.info.size).unwrap_or(u32::MAX),
         // Readers rely on this to find the aborted transactions of earlier copies.
-        has_aborted: Some(segment.txn_index()?.is_some()),
+        has_aborted: Some(aborted.is_some()),
+        checksums: Some(checksums(&segment, &aborted.unwrap_or_default())?),
         state: State::Copying,
         changed_at: now.wall,
         offsets,

@@ -9,14 +9,14 @@
 use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{Monotonic, Uuid},
 };
 use replication::remote_log::PartitionKey;
 use storage::{RemoteSegment, txn_index::AbortedTxn};
 
 use super::{
-    store::CopyName,
+    store::{CopyName, StoreError},
     turns::{Turns, half},
 };
 
@@ -42,14 +42,27 @@ const SLOW_MS: u64 = 3_000;
 #[derive(Clone, Debug)]
 pub struct Wanted {
     pub(super) copy: CopyName,
-    /// If the copy is open, the bytes of it that have to be fetched.
-    pub(super) bytes: Option<(Arc<RemoteSegment>, Range<u64>)>,
+    pub(super) need: Need,
+}
+
+/// What a worker has to do for a reader.
+#[derive(Clone, Debug)]
+pub(super) enum Need {
+    Open,
+    /// Open the copy again, and [survey](RemoteSegment::survey) it.
+    Survey,
+    /// Fetch these bytes.
+    Bytes(Arc<RemoteSegment>, Range<u64>),
 }
 
 impl Wanted {
     fn is_same(&self, other: &Self) -> bool {
-        let bytes = |wanted: &Self| wanted.bytes.as_ref().map(|(_, bytes)| bytes.clone());
-        self.copy.id == other.copy.id && bytes(self) == bytes(other)
+        self.copy.id == other.copy.id
+            && match (&self.need, &other.need) {
+                (Need::Open, Need::Open) | (Need::Survey, Need::Survey) => true,
+                (Need::Bytes(_, bytes), Need::Bytes(_, others)) => bytes == others,
+                _ => false,
+            }
     }
 }
 
@@ -138,6 +151,8 @@ pub(super) struct RemoteIndexCache {
     beginning: usize,
     /// Readers of these get an error, until another try succeeds.
     failed: SortedMap<Uuid, Failed>,
+    /// Those of them whose records the store certainly lacks.
+    lost: SortedSet<Uuid>,
     /// Why the last one failed. The log says so once a minute, however often clients try again.
     failure: Option<String>,
 }
@@ -157,14 +172,26 @@ impl RemoteIndexCache {
         self.aborted.get(id)
     }
 
+    pub(super) fn set_aborted(&mut self, id: Uuid, aborted: Arc<[AbortedTxn]>) {
+        let bytes = size_of_val(&*aborted);
+        self.aborted.insert(id, aborted, bytes, (usize::MAX, ABORTED_MAX));
+    }
+
+    /// Whether the last attempt to open a copy showed that its records are gone.
+    pub(super) fn is_lost(&self, id: Uuid) -> bool {
+        self.lost.contains(&id)
+    }
+
     /// Closes a copy. The next reader opens it again.
     pub(super) fn close(&mut self, id: Uuid) {
         self.segments.remove(id);
     }
 
     /// Notes that a copy cannot be read, and closes it: after a restart of the store, it has to be opened again.
-    pub(super) fn fail(&mut self, copy: &CopyName, reason: String) {
+    pub(super) fn fail(&mut self, copy: &CopyName, error: &StoreError, is_lost: bool) {
         self.close(copy.id);
+        _ = if is_lost { self.lost.insert(copy.id) } else { self.lost.remove(&copy.id) };
+        let reason = error.to_string();
         if self.failure.as_ref() != Some(&reason) {
             tracing::error!(%copy, "cannot read a remote segment: {reason}");
             self.failure = Some(reason);
@@ -179,6 +206,7 @@ impl RemoteIndexCache {
             self.segments.drop_idle();
             self.aborted.drop_idle();
             self.failed.retain(|_, failed| *failed != Failed::MayRetry);
+            self.lost.retain(|id| self.failed.contains_key(id));
             self.failure = None;
             self.turns.failing.retain(|key| self.wanted.contains_key(key));
         }
@@ -242,7 +270,7 @@ impl RemoteIndexCache {
     }
 
     /// Takes what a worker has got, or why it has not. `None` means that readers should look for another copy.
-    pub(super) fn end(&mut self, wanted: &Wanted, opened: Result<Option<Arc<RemoteSegment>>, String>) {
+    pub(super) fn end(&mut self, wanted: &Wanted, opened: Result<Option<Arc<RemoteSegment>>, StoreError>) {
         let copy = &wanted.copy;
         self.under_way.retain(|(other, _)| !other.is_same(wanted));
         self.turns.end(copy.key, opened.is_err());
@@ -250,15 +278,17 @@ impl RemoteIndexCache {
             Ok(None) => {}
             Ok(Some(segment)) => {
                 self.failed.remove(&copy.id);
-                if copy.has_aborted.unwrap_or(!segment.aborted().is_empty()) {
-                    let aborted = Arc::clone(segment.aborted());
-                    let bytes = size_of_val(&*aborted);
-                    self.aborted.insert(copy.id, aborted, bytes, (usize::MAX, ABORTED_MAX));
+                self.lost.remove(&copy.id);
+                if let Some(aborted) = segment.aborted().filter(|list| copy.has_aborted.unwrap_or(!list.is_empty())) {
+                    self.set_aborted(copy.id, Arc::clone(aborted));
                 }
-                let bytes = segment.memory();
-                self.segments.insert(copy.id, segment, bytes, (self.open_max, INDEXES_MAX));
+                // A download that began before the survey must not undo it.
+                if segment.is_surveyed() || !self.segments.get(copy.id).is_some_and(|open| open.is_surveyed()) {
+                    let bytes = segment.memory();
+                    self.segments.insert(copy.id, segment, bytes, (self.open_max, INDEXES_MAX));
+                }
             }
-            Err(reason) => self.fail(copy, reason),
+            Err(error) => self.fail(copy, &error, matches!(error, StoreError::Lost { .. })),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! The remote log metadata say that some leader has completed a copy. They do not say that this node can read it: the
 //! node may lack the mount, or have a folder of its own by mistake, and the store may have lost the file since. So
 //! every replica keeps a segment until it has [verified](super::verifier) the copy. If the copy is missing or corrupt,
-//! it does not count here, and a leader makes another.
+//! it does not count here, and a replica that has the records uploads another.
 //!
 //! At every interval, one of the same workers checks the store, and collects what keeps single partitions from
 //! working. So operators learn of a failure before a consumer does.
@@ -259,7 +259,7 @@ impl RemoteLogManager {
                 inspector.untils.insert(key, until);
             }
         };
-        match if is_believed { Ok(true) } else { self.verify(store, (partition, &view), (&copy, end), now) } {
+        match if is_believed { Ok(true) } else { self.verify(store, (partition, &view), &copy, now) } {
             Ok(false) => {
                 again();
                 Ok(())
@@ -276,6 +276,7 @@ impl RemoteLogManager {
             Err(error @ StoreError::Lost { .. }) if self.may_upload_again(key) && self.set_missing(&copy, true) => {
                 tracing::warn!(%copy, %error, "a remote segment is missing or corrupt, so the local segment is kept");
                 self.show_copied(partition);
+                self.copy_soon(key);
                 // There may be a second one.
                 self.inspect(key);
                 Ok(())

@@ -22,7 +22,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Timestamp, Uuid},
 };
-use replication::remote_log::{PartitionKey, Record, metadata_partition};
+use replication::remote_log::{Copies, PartitionKey, Record, metadata_partition};
 
 use super::{MetadataCache, RemoteLogManager, activity::Cause};
 use crate::{
@@ -183,6 +183,9 @@ impl RemoteLogManager {
             if let Some(partition) = replicas.held(key) {
                 self.show_copied(&partition);
                 self.inspect(key);
+                if self.metadata_cache.lock().copies.get(&key).is_some_and(Copies::has_corrupt) {
+                    self.copy_soon(key);
+                }
                 partition.wake_readers();
             }
         }
@@ -339,14 +342,22 @@ impl Progress {
                 outcome = Err(NoResponse::Unreadable);
                 continue;
             }
-            part.heard_at = Some(now);
+            let mut is_intact = true;
             let mut rest = data.records.as_ref().map_or(&[][..], Records::as_bytes);
             while let Ok(Some((batch, behind))) = next_batch(rest) {
+                if !batch.crc_is_valid() {
+                    // Only a leader that does not verify what it sends gets here. Skipping would lose segments.
+                    (outcome, is_intact) = (Err(NoResponse::Unreadable), false);
+                    break;
+                }
                 rest = behind;
                 if batch.next_offset() > part.next {
                     apply(remote, &batch, part.next, changed);
                     part.next = batch.next_offset();
                 }
+            }
+            if is_intact {
+                part.heard_at = Some(now);
             }
             if part.end.is_some_and(|end| part.next >= end) {
                 remote.loaded(data.partition_index, changed);

@@ -17,15 +17,17 @@ use std::sync::Arc;
 
 use protocol::{
     records::{BatchHeader, batch::HEADER_SIZE},
-    types::{Monotonic, Now, Offset, OffsetRange, Timestamp},
+    types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{Epochs, PartitionKey, State};
-use storage::{FileRange, RemoteSegment, RemoteSegmentError, TimestampOffset, disk::read_exact, txn_index::AbortedTxn};
+use storage::{
+    FileRange, LogRead, RemoteSegment, RemoteSegmentError, TimestampOffset, disk::read_exact, txn_index::AbortedTxn,
+};
 
 use super::{
     RemoteLogManager,
-    index_cache::{Failed, Wanted},
-    store::{CopyName, StoreError},
+    index_cache::{Failed, Need, Wanted},
+    store::{CopyName, RemoteStore, StoreError},
     unreadable::Attempt,
 };
 use crate::{
@@ -51,6 +53,25 @@ pub(in crate::replicas) enum Searched {
     Opening,
 }
 
+/// Why a copy gives no result.
+pub(super) enum Miss {
+    /// A worker has to do something first.
+    Wants(Box<Wanted>),
+    /// The copy has no intact batches for these offsets.
+    Lost(OffsetRange),
+    /// The copy has no more records, because the topic was once compacted.
+    Exhausted,
+    /// The store fails.
+    Failed,
+}
+
+/// How a read from the store ends.
+enum Completed {
+    Read(Read),
+    /// There are no records before this offset.
+    Skips(Offset),
+}
+
 impl RemoteLogManager {
     /// Completes a read that begins below the first segment on the disk. It stays without records until a copy is open
     /// and has them on this machine, and while others have read more than the limit.
@@ -66,7 +87,13 @@ impl RemoteLogManager {
         if !self.may_read(partition.key()) {
             return Ok(read);
         }
-        let read = self.complete(partition, request, read);
+        let read = match self.complete(partition, request, read) {
+            Ok(Completed::Read(read)) => Ok(read),
+            Ok(Completed::Skips(offset)) => {
+                return partition.read(&ReadRequest { offset, last_fetched_epoch: LeaderEpoch::NONE, ..*request });
+            }
+            Err(error) => Err(error),
+        };
         match &read {
             Ok(read) => {
                 if let Some(range) = &read.range {
@@ -80,29 +107,70 @@ impl RemoteLogManager {
         read
     }
 
-    fn complete(&self, partition: &Partition, request: &ReadRequest, mut read: Read) -> Result<Read, ReadError> {
-        let Some((copy, until)) = self.serving(partition.key(), &partition.view(), request.offset)? else {
-            return Ok(read);
+    fn complete(&self, partition: &Partition, request: &ReadRequest, mut read: Read) -> Result<Completed, ReadError> {
+        let (view, offset) = (partition.view(), request.offset);
+        let Some((copy, until)) = self.serving(partition.key(), &view, offset)? else {
+            return Ok(Completed::Read(read));
         };
-        let lacks = |wanted| Ok(Read { missing: Some(Box::new(wanted)), ..read.clone() });
-        let Some(segment) = self.segment(&copy)? else { return lacks(Wanted { copy, bytes: None }) };
-        let until = until.min(read.end);
-        let found = match segment.read(request.offset, until, u64::try_from(request.max_bytes).unwrap_or(0)) {
+        let (until, max_bytes) = (until.min(read.end), u64::try_from(request.max_bytes).unwrap_or(0));
+        let (segment, found) = match self.read_copy(&copy, offset..until, max_bytes) {
             Ok(found) => found,
-            Err(RemoteSegmentError::Far(bytes)) => return lacks(Wanted { copy, bytes: Some((segment, bytes)) }),
-            Err(error) => return Err(self.fail(&copy, Attempt::Records(request.offset..until), error)),
+            Err(Miss::Wants(wanted)) => return Ok(Completed::Read(Read { missing: Some(wanted), ..read })),
+            Err(Miss::Exhausted) if offset < until => return Ok(Completed::Skips(until)),
+            Err(Miss::Exhausted) => return Ok(Completed::Read(read)),
+            Err(Miss::Lost(lost)) => return self.pass_lost(&copy, &view, offset, lost).map(Completed::Skips),
+            Err(Miss::Failed) => return Err(ReadError::Remote),
         };
-        if !request.at_least_one && found.first_len > u64::try_from(request.max_bytes).unwrap_or(0) {
-            return Ok(read);
+        if !request.at_least_one && found.first_len > max_bytes {
+            return Ok(Completed::Read(read));
         }
         if request.isolation == Isolation::Committed {
             let behind = found.range.position + found.range.len;
             let bound = segment.offset_behind(behind).unwrap_or(until).min(until);
-            let Some(aborted) = self.aborted(partition, found.base..bound, &found.range)? else { return Ok(read) };
+            let Some(aborted) = self.aborted(partition, found.base..bound, &found.range)? else {
+                return Ok(Completed::Read(read));
+            };
             read.aborted = aborted;
         }
         read.range = Some(request.trim(found.range, found.first_len));
-        Ok(read)
+        Ok(Completed::Read(read))
+    }
+
+    /// Finds the first verified batches of these offsets in a copy.
+    pub(super) fn read_copy(
+        &self,
+        copy: &CopyName,
+        offsets: OffsetRange,
+        max_bytes: u64,
+    ) -> Result<(Arc<RemoteSegment>, LogRead), Miss> {
+        let segment = self.segment(copy)?;
+        match segment.read(offsets.start, offsets.end, max_bytes) {
+            Ok(found) => Ok((segment, found)),
+            Err(error) => Err(self.miss(copy, segment, Attempt::Records(offsets), error)),
+        }
+    }
+
+    /// Where a consumer at `at` continues, given that the best copy lacks the records of `lost`.
+    ///
+    /// # Errors
+    /// They have not been discarded.
+    fn pass_lost(&self, copy: &CopyName, view: &LogView, at: Offset, lost: OffsetRange) -> Result<Offset, ReadError> {
+        let end = self.lost_until(copy.key, at, lost.end.min(view.on_disk.start));
+        if let Some(next) = self.skip_discarded(copy.key, view, &(at..end)).filter(|next| *next > at) {
+            return Ok(next);
+        }
+        if let Some(store) = self.store.as_ref().filter(|_| at < end) {
+            // All of them are reported, wherever this consumer began.
+            let first = lost.start.max(view.start);
+            let is_whole = self.skip_discarded(copy.key, view, &(first..end)).is_none()
+                && self.lost_until(copy.key, first, end) == end;
+            let offsets = if is_whole { first..end } else { at..end };
+            let is_gone = self.index_cache.lock().is_lost(copy.id);
+            if !is_gone {
+                self.note_unreadable(copy, Attempt::Lost(offsets.clone()), &store.corrupt_records(copy, offsets));
+            }
+        }
+        Err(ReadError::Remote)
     }
 
     /// The copy that has an offset, and where it ends. `None` while the metadata topic is being read.
@@ -143,23 +211,37 @@ impl RemoteLogManager {
     }
 
     /// A copy, if it is open. One that has failed is tried again.
-    pub(super) fn segment(&self, copy: &CopyName) -> Result<Option<Arc<RemoteSegment>>, ReadError> {
-        let segment = self.index_cache.lock().segment(copy.id);
+    fn segment(&self, copy: &CopyName) -> Result<Arc<RemoteSegment>, Miss> {
+        let (segment, is_lost) = {
+            let mut cache = self.index_cache.lock();
+            (cache.segment(copy.id), cache.is_lost(copy.id))
+        };
+        let wanted = || Wanted { copy: copy.clone(), need: Need::Open };
         if matches!(segment, Err(Failed::MayRetry)) {
-            self.want(Wanted { copy: copy.clone(), bytes: None });
+            self.want(wanted());
         }
-        segment.map_err(|_| ReadError::Remote)
+        match segment {
+            Ok(segment) => segment.ok_or_else(|| Miss::Wants(Box::new(wanted()))),
+            Err(_) if is_lost => Err(Miss::Lost(copy.base..copy.end)),
+            Err(_) => Err(Miss::Failed),
+        }
     }
 
-    fn fail(&self, copy: &CopyName, attempt: Attempt, error: RemoteSegmentError) -> ReadError {
+    fn miss(&self, copy: &CopyName, segment: Arc<RemoteSegment>, attempt: Attempt, error: RemoteSegmentError) -> Miss {
+        let wants = |need| Miss::Wants(Box::new(Wanted { copy: copy.clone(), need }));
         let error = match (error, &self.store) {
+            (RemoteSegmentError::Far(bytes), _) => return wants(Need::Bytes(segment, bytes)),
+            (RemoteSegmentError::Corrupt(offsets), _) => return Miss::Lost(offsets),
+            (RemoteSegmentError::Exhausted, _) => return Miss::Exhausted,
+            (RemoteSegmentError::Damaged, _) if !segment.is_surveyed() => return wants(Need::Survey),
+            // The file has changed since the survey.
             (RemoteSegmentError::Damaged, Some(store)) => store.damaged(copy),
             (error, _) => StoreError::Copy(error),
         };
         self.note_unreadable(copy, attempt, &error);
-        self.index_cache.lock().fail(copy, error.to_string());
+        self.index_cache.lock().fail(copy, &error, false);
         self.opening.notify_one();
-        ReadError::Remote
+        Miss::Failed
     }
 
     /// Lets workers get what the reads of one response lack, as far as the next response has room for it.
@@ -207,12 +289,19 @@ impl RemoteLogManager {
                     Some(list) => list,
                     // Any copy of Apache Kafka 3.9 may have markers, so all later ones would have to be opened.
                     None if copy.has_aborted.is_none() && is_plain(bytes) => return Ok(Some(Vec::new())),
-                    None => match self.segment(&copy)? {
-                        Some(segment) => Arc::clone(segment.aborted()),
-                        None => {
-                            self.want(Wanted { copy, bytes: None });
+                    None => match self.segment(&copy).map(|segment| segment.aborted().cloned()) {
+                        Ok(Some(list)) => list,
+                        Err(Miss::Wants(wanted)) => {
+                            self.want(*wanted);
                             return Ok(None);
                         }
+                        _ if is_plain(bytes) => return Ok(Some(Vec::new())),
+                        Ok(None) => {
+                            let store = self.store.as_ref().ok_or(ReadError::Remote)?;
+                            self.note_unreadable(&copy, Attempt::Aborted, &store.without_aborted(&copy));
+                            return Err(ReadError::Remote);
+                        }
+                        Err(_) => return Err(ReadError::Remote),
                     },
                 };
                 let ended = &list[list.partition_point(|entry| entry.last_offset < served.start)..];
@@ -274,22 +363,26 @@ impl RemoteLogManager {
         let mut at = view.start;
         while at < view.on_disk.start {
             let Some((copy, until)) = self.serving(key, view, at)? else { return Ok(Searched::Opening) };
-            if copy.newest >= timestamp {
-                let Some(segment) = self.segment(&copy)? else {
-                    self.want(Wanted { copy, bytes: None });
-                    return Ok(Searched::Opening);
-                };
-                match segment.offset_for_timestamp(timestamp, at) {
-                    Ok(Some(found)) if found.offset < until => return Ok(Searched::Found(found)),
-                    Ok(_) => {}
-                    Err(RemoteSegmentError::Far(bytes)) => {
-                        self.want(Wanted { copy, bytes: Some((segment, bytes)) });
-                        return Ok(Searched::Opening);
-                    }
-                    Err(error) => return Err(self.fail(&copy, Attempt::Time(timestamp, at), error)),
-                }
+            if copy.newest < timestamp {
+                at = until;
+                continue;
             }
-            at = until;
+            let found = self.segment(&copy).and_then(|segment| {
+                let found = segment.offset_for_timestamp(timestamp, at);
+                found.map_err(|error| self.miss(&copy, segment, Attempt::Time(timestamp, at), error))
+            });
+            at = match found {
+                Ok(Some(found)) if found.offset < until => return Ok(Searched::Found(found)),
+                Ok(_) | Err(Miss::Exhausted) => until,
+                Err(Miss::Wants(wanted)) => {
+                    self.want(*wanted);
+                    return Ok(Searched::Opening);
+                }
+                // No earlier record is wanted, and another copy or the disk may have these.
+                Err(Miss::Lost(lost)) if lost.start > at => lost.start.min(until),
+                Err(Miss::Lost(lost)) => self.pass_lost(&copy, view, at, lost)?,
+                Err(Miss::Failed) => return Err(ReadError::Remote),
+            };
         }
         Ok(Searched::Nothing)
     }
@@ -347,22 +440,38 @@ impl RemoteLogManager {
             self.opening.notify_one();
         }
         let copy = &wanted.copy;
-        let opened = match &wanted.bytes {
-            None => store.open(copy).map(Arc::new),
-            Some((segment, bytes)) => segment.bring_in(bytes).map(|()| Arc::clone(segment)).map_err(StoreError::Disk),
-        };
-        let opened = match opened {
-            // There may be a second copy. If not, the reader wants this one again, and then gets the error.
-            Err(StoreError::Lost { .. }) if self.set_missing(copy, true) => Ok(None),
+        let opened = match self.get(store, &wanted, now) {
+            Err(error @ StoreError::Lost { .. }) => {
+                let offsets = copy.base..copy.end;
+                self.set_corrupt(store, copy, std::slice::from_ref(&offsets), now);
+                // Earlier records may be in transactions that were aborted here.
+                if copy.has_aborted == Some(true)
+                    && let Ok(Some(aborted)) = store.aborted(copy)
+                {
+                    self.index_cache.lock().set_aborted(copy.id, aborted.into());
+                }
+                // There may be a second copy. If not, the reader wants this one again, and then gets the error.
+                if self.set_missing(copy, true) {
+                    Ok(None)
+                } else {
+                    self.note_unreadable(copy, Attempt::Lost(offsets), &error);
+                    Err(error)
+                }
+            }
             Err(error) => {
-                let attempt = wanted.bytes.as_ref().map_or(Attempt::Open, |(_, bytes)| Attempt::Bytes(bytes.clone()));
+                let attempt = match &wanted.need {
+                    Need::Bytes(_, bytes) => Attempt::Bytes(bytes.clone()),
+                    Need::Open | Need::Survey => Attempt::Open,
+                };
                 self.note_unreadable(copy, attempt, &error);
-                Err(error.to_string())
+                Err(error)
             }
             Ok(segment) => {
                 self.set_missing(copy, false);
-                if let Some(copies) = self.metadata_cache.lock().copies.get_mut(&copy.key) {
-                    copies.set_aborted(copy.id, !segment.aborted().is_empty());
+                if let Some(aborted) = segment.aborted()
+                    && let Some(copies) = self.metadata_cache.lock().copies.get_mut(&copy.key)
+                {
+                    copies.set_aborted(copy.id, !aborted.is_empty());
                 }
                 Ok(Some(segment))
             }
@@ -372,6 +481,25 @@ impl RemoteLogManager {
             partition.wake_readers();
         }
         Step::Again
+    }
+
+    fn get(&self, store: &RemoteStore, wanted: &Wanted, now: Now) -> Result<Arc<RemoteSegment>, StoreError> {
+        let Wanted { copy, need } = wanted;
+        if let Need::Bytes(segment, bytes) = need {
+            segment.bring_in(bytes)?;
+            return Ok(Arc::clone(segment));
+        }
+        let mut segment = self.open_rebuilt(store, copy)?;
+        if matches!(need, Need::Survey) && !segment.is_surveyed() {
+            segment.survey()?;
+        }
+        if segment.is_surveyed() {
+            self.set_corrupt(store, copy, &segment.corrupt().collect::<Vec<_>>(), now);
+        } else {
+            // A missing file is back.
+            self.clear_corrupt(copy, |corrupt| *corrupt == (copy.base..copy.end));
+        }
+        Ok(Arc::new(segment))
     }
 }
 

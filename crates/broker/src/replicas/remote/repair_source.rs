@@ -1,10 +1,8 @@
 //! The remote store as a source for the repair of local logs.
 
 use protocol::types::{Now, Offset};
-use replication::remote_log::State;
-use storage::RemoteSegmentError;
 
-use super::{RemoteLogManager, Wanted};
+use super::{RemoteLogManager, reader::Miss};
 use crate::replicas::partition::Partition;
 
 /// What the store has at an offset.
@@ -33,42 +31,30 @@ impl RemoteLogManager {
         now: Now,
     ) -> StoreRead {
         let (key, view) = (partition.key(), partition.view());
-        let (copy, until) = {
+        let serving = {
             let cache = self.metadata_cache.lock();
             if !cache.is_loaded(key) {
                 return StoreRead::Unavailable;
             }
-            let copies = cache.copies.get(&key);
-            let Some(serving) = copies.and_then(|copies| copies.serving(&view.epochs, offset)) else {
-                let all = copies.into_iter().flat_map(|copies| copies.iter());
-                let starts = all.filter(|copy| copy.state == State::Copied).map(|copy| copy.offsets.start);
-                let until = starts.filter(|start| *start > offset).min().unwrap_or(Offset(i64::MAX));
-                return StoreRead::Lacks { until };
-            };
-            (cache.name(key, serving.copy), serving.until)
+            let serving = cache.copies.get(&key).and_then(|copies| copies.serving(&view.epochs, offset));
+            serving.map(|serving| (cache.name(key, serving.copy), serving.until))
         };
-        let ask = |wanted| {
-            self.download([(Box::new(wanted), max_bytes.into())], max_bytes.into(), now.mono);
-            StoreRead::Pending
+        let lacks = |end| match self.progress.lock().is_up_to_date(now.mono) {
+            true => StoreRead::Lacks { until: self.lost_until(key, offset, end) },
+            // The rest of the metadata may list another copy.
+            false => StoreRead::Unavailable,
         };
-        let segment = match self.segment(&copy) {
-            Ok(Some(segment)) => segment,
-            Ok(None) => return ask(Wanted { copy, bytes: None }),
-            Err(_) => return StoreRead::Unavailable,
-        };
-        match segment.read(offset, until, max_bytes.into()).and_then(|read| Ok(read.range.read()?)) {
-            Ok(mut bytes) => {
-                let mut rest = &bytes[..];
-                while let Ok(Some((batch, behind))) = protocol::records::next_stored(rest)
-                    && batch.crc_is_valid()
-                {
-                    rest = behind;
-                }
-                bytes.truncate(bytes.len() - rest.len());
-                if bytes.is_empty() { StoreRead::Unavailable } else { StoreRead::Records(bytes) }
+        let Some((copy, until)) = serving else { return lacks(Offset(i64::MAX)) };
+        match self.read_copy(&copy, offset..until, max_bytes.into()) {
+            // The cache may have dropped the bytes again.
+            Ok((_, found)) => found.range.read().map_or(StoreRead::Pending, StoreRead::Records),
+            Err(Miss::Wants(wanted)) => {
+                self.download([(wanted, max_bytes.into())], max_bytes.into(), now.mono);
+                StoreRead::Pending
             }
-            Err(RemoteSegmentError::Far(bytes)) => ask(Wanted { copy, bytes: Some((segment, bytes)) }),
-            Err(_) => StoreRead::Unavailable,
+            Err(Miss::Lost(lost)) => lacks(lost.end.min(until)),
+            Err(Miss::Exhausted) => lacks(until),
+            Err(Miss::Failed) => StoreRead::Unavailable,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The remote store: a folder, or an object store that looks like one.
 //!
 //! - [`layout`]: the files of a copy.
+//! - [`parts`]: reads the small ones, and checks them against their checksums.
 //! - [`owner`]: whether this is the right store.
 //! - [`check`], [`restore`]: what commands do with it.
 //!
@@ -23,11 +24,11 @@ use metadata::config::{
 };
 use protocol::{
     bugs,
-    types::{Offset, Timestamp, Uuid},
+    types::{Offset, OffsetRange, Timestamp, Uuid},
 };
-use replication::remote_log::{Copy, PartitionKey};
+use replication::remote_log::{Copy, CopyEpochs, PartitionKey};
 use storage::{
-    CopyEnd, Corruption, Disk, DiskError, Reference, RemoteSegment, RemoteSegmentError, SealedSegment, Verification,
+    Corruption, Disk, DiskError, Listing, Reference, RemoteSegment, RemoteSegmentError, SealedSegment, Verification,
     VerifyCursor,
     disk::{FarFiles, Open, write_file},
     log_dir::make_dirs,
@@ -36,11 +37,13 @@ use storage::{
 pub mod check;
 mod layout;
 mod owner;
+mod parts;
 pub mod restore;
 
 use layout::{Layout, Part};
 pub(super) use owner::ExpectedContent;
 use owner::OWNER;
+pub(super) use parts::checksums;
 
 /// A copy, and where its files are.
 #[derive(Clone, Debug)]
@@ -49,6 +52,10 @@ pub struct CopyName {
     pub key: PartitionKey,
     pub topic: Arc<str>,
     pub base: Offset,
+    pub end: Offset,
+    pub epochs: CopyEpochs,
+    /// See [`Copy::checksums`].
+    pub checksums: Option<[u32; 4]>,
     /// The bytes of its records.
     pub size: u64,
     /// Its largest timestamp.
@@ -66,6 +73,9 @@ impl CopyName {
             key,
             topic: Arc::clone(topic),
             base: copy.offsets.start,
+            end: copy.offsets.end,
+            epochs: copy.epochs.clone(),
+            checksums: copy.checksums,
             size: copy.size.into(),
             newest: copy.newest,
             has_aborted: copy.has_aborted,
@@ -168,7 +178,16 @@ impl std::error::Error for StoreError {}
 impl StoreError {
     /// Whether the store works, but a copy in it is missing or damaged.
     pub(super) fn is_loss(&self) -> bool {
-        matches!(self, Self::Lost { .. } | Self::Copy(RemoteSegmentError::Damaged))
+        matches!(self, Self::Lost { .. } | Self::Copy(RemoteSegmentError::Damaged | RemoteSegmentError::Corrupt(_)))
+    }
+}
+
+impl From<RemoteSegmentError> for StoreError {
+    fn from(error: RemoteSegmentError) -> Self {
+        match error {
+            RemoteSegmentError::Disk(error) => Self::Disk(error),
+            error => Self::Copy(error),
+        }
     }
 }
 
@@ -233,7 +252,19 @@ impl RemoteStore {
 
     /// The error for a copy that failed verification.
     pub(super) fn corrupt(&self, copy: &CopyName, corruption: Corruption) -> StoreError {
-        let reason = format!("{corruption}; this broker keeps its local segment, but only a leader uploads it again");
+        let reason = format!("{corruption}; this broker keeps its local segment");
+        StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
+    }
+
+    /// The error for corrupt records of a copy.
+    pub(super) fn corrupt_records(&self, copy: &CopyName, offsets: OffsetRange) -> StoreError {
+        let reason = RemoteSegmentError::Corrupt(offsets).to_string();
+        StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
+    }
+
+    /// The error for a copy whose aborted transactions are unknown.
+    pub(super) fn without_aborted(&self, copy: &CopyName) -> StoreError {
+        let reason = "its transaction index is missing or corrupt, and so are records needed to rebuild it".to_owned();
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
 
@@ -328,20 +359,18 @@ impl RemoteStore {
         cursor: &mut VerifyCursor,
         budget: u64,
     ) -> Result<Verification, StoreError> {
-        let verification = match self.open(copy) {
-            Err(StoreError::Copy(RemoteSegmentError::Damaged)) => Verification::Corrupt(Corruption::TransactionIndex),
-            opened => opened?.verify(reference, cursor, budget)?,
-        };
+        let (segment, has_indexes) = self.open_checked(copy)?;
+        if copy.checksums.is_some() && !has_indexes {
+            return Ok(Verification::Corrupt(Corruption::Index));
+        }
+        let verification = segment.verify(reference, cursor, budget)?;
         if verification != Verification::Intact {
             return Ok(verification);
         }
-        match self.end(copy, reference.end) {
-            Ok(end) if end.agrees_with(reference) => Ok(Verification::Intact),
-            Ok(_) | Err(StoreError::Copy(RemoteSegmentError::Damaged)) => {
-                Ok(Verification::Corrupt(Corruption::EndState))
-            }
-            Err(error) => Err(error),
-        }
+        Ok(match self.end(copy)? {
+            Some(end) if end.agrees_with(reference) => Verification::Intact,
+            _ => Verification::Corrupt(Corruption::EndState),
+        })
     }
 
     /// Deletes the records of a corrupt copy that has been replaced. Retention deletes its other files.
@@ -377,27 +406,17 @@ impl RemoteStore {
 
     /// Opens a copy for reading. That needs no owner, because no other cluster has a copy with this id.
     pub(super) fn open(&self, copy: &CopyName) -> Result<RemoteSegment, StoreError> {
-        let path = self.path(copy, "log");
-        let file = self.segments.open(&path).map_err(|error| self.explain(error))?;
-        let wanted = &[Part::Offsets, Part::Times, Part::Aborted][..2 + usize::from(copy.has_aborted != Some(false))];
-        let mut parts = self.layout.read(&*self.disk, &self.stem(copy), wanted).map_err(|error| self.explain(error))?;
-        if file.size()? < copy.size {
-            return Err(self.lacks(path));
-        }
-        // Without this list, readers would take aborted records for committed ones. Without the indexes, searches only
-        // take longer.
-        let aborted = match parts.split_off(2).pop() {
-            Some(Err(error)) if copy.has_aborted.is_none() && self.never_had(copy, &error.path)? => Vec::new(),
-            aborted => aborted.transpose().map_err(|error| self.explain(error))?.unwrap_or_default(),
-        };
-        let [offsets, times] = [0, 1].map(|at| parts[at].as_deref().unwrap_or_default());
-        RemoteSegment::open(copy.base, file, offsets, times, &aborted).map_err(StoreError::Copy)
+        Ok(self.open_checked(copy)?.0)
     }
 
-    /// Whether a missing file was never written. Otherwise the copy is being deleted, or the mount was gone.
-    fn never_had(&self, copy: &CopyName, file: &Path) -> Result<bool, DiskError> {
-        let last = self.layout.files().last().expect("a copy has files");
-        Ok(self.size(file)?.unwrap_or(0) == 0 && self.size(&self.path(copy, last))?.is_some())
+    /// The same, and whether its offset index and time index are usable. Without them, searches only take longer.
+    fn open_checked(&self, copy: &CopyName) -> Result<(RemoteSegment, bool), StoreError> {
+        let file = self.segments.open(&self.path(copy, "log")).map_err(|error| self.explain(error))?;
+        let [offsets, times, aborted] = self.parts(copy, [Part::Offsets, Part::Times, Part::Aborted])?;
+        let has_indexes = offsets.is_some() && times.is_some();
+        let listing = Listing { offsets: copy.base..copy.end, size: copy.size, epochs: copy.epochs.to_vec() };
+        let (offsets, times) = (offsets.unwrap_or_default(), times.unwrap_or_default());
+        Ok((RemoteSegment::open(listing, file, &offsets, &times, aborted.as_deref())?, has_indexes))
     }
 
     /// Whether the store can be reached, and belongs to this cluster.
@@ -405,16 +424,14 @@ impl RemoteStore {
         self.check(&ExpectedContent::Some).is_ok()
     }
 
+    /// Whether the store is this cluster's and up to date.
+    pub(super) fn is_current(&self, expected: &ExpectedContent) -> bool {
+        self.check(expected).is_ok()
+    }
+
     /// Whether the store says if it has a copy. It may refuse that for single partitions.
     pub(super) fn answers_for(&self, copy: &CopyName) -> bool {
         self.size(&self.path(copy, "log")).is_ok()
-    }
-
-    /// The state of the log at the end of a copy, which is `at`.
-    pub(super) fn end(&self, copy: &CopyName, at: Offset) -> Result<CopyEnd, StoreError> {
-        let parts = self.layout.read(&*self.disk, &self.stem(copy), &[Part::Epochs, Part::Producers]);
-        let parts: Vec<_> = parts.and_then(|parts| parts.into_iter().collect()).map_err(|error| self.explain(error))?;
-        CopyEnd::parse(at, &parts[0], &parts[1]).ok_or(StoreError::Copy(RemoteSegmentError::Damaged))
     }
 
     /// Deletes the files of a copy. Those that are missing count as deleted.

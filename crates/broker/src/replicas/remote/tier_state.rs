@@ -26,7 +26,7 @@ use replication::{
     remote_log::{Copies, PartitionKey},
 };
 
-use super::{RemoteLogManager, store::StoreError};
+use super::RemoteLogManager;
 use crate::replicas::{Replicas, partition::Partition};
 
 /// Where a follower can begin.
@@ -184,7 +184,7 @@ impl RemoteLogManager {
 
     fn end_of_copy(&self, key: PartitionKey, state: &TierState) -> Result<storage::CopyEnd, String> {
         let store = self.store.as_ref().ok_or("this node has no remote storage; set milena.remote.storage")?;
-        let (copy, end) = {
+        let copy = {
             let cache = self.metadata_cache.lock();
             if !cache.is_loaded(key) {
                 return Err("the remote log metadata is still loading".to_owned());
@@ -192,10 +192,10 @@ impl RemoteLogManager {
             let copy = cache.copies.get(&key).and_then(|copies| copies.last_before(state.epoch, state.from));
             let copy =
                 copy.ok_or_else(|| format!("no remote segment contains the record before offset {}", state.from))?;
-            (cache.name(key, copy), copy.offsets.end)
+            cache.name(key, copy)
         };
-        store.end(&copy, end).map_err(|error| {
-            if matches!(error, StoreError::Lost { .. }) {
+        self.state_after(store, &copy).map_err(|error| {
+            if error.is_loss() {
                 // The next try takes a second copy, if there is one.
                 self.set_missing(&copy, true);
             }

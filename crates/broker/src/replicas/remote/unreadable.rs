@@ -8,9 +8,9 @@ use std::ops::Range;
 
 use protocol::{
     sorted::SortedMap,
-    types::{Offset, OffsetRange, Timestamp},
+    types::{Offset, OffsetRange, Timestamp, Uuid},
 };
-use replication::remote_log::PartitionKey;
+use replication::remote_log::{Copies, PartitionKey};
 use storage::{RemoteSegment, RemoteSegmentError};
 
 use super::{
@@ -32,6 +32,10 @@ pub(super) enum Attempt {
     Records(OffsetRange),
     /// The first record with this time, from this offset on.
     Time(Timestamp, Offset),
+    /// These records, which the copy certainly lacks.
+    Lost(OffsetRange),
+    /// Its aborted transactions.
+    Aborted,
 }
 
 /// Records that cannot be read.
@@ -45,6 +49,14 @@ pub struct Unreadable {
     read: Option<(CopyName, Attempt)>,
 }
 
+impl Unreadable {
+    /// Whether an operator can [discard](RemoteLogManager::discard) these records.
+    #[must_use]
+    pub fn is_discardable(&self) -> bool {
+        self.is_lost && matches!(self.read, Some((_, Attempt::Lost(_))))
+    }
+}
+
 /// By partition, and by the offset before which they end.
 pub(super) type UnreadableRecords = SortedMap<(PartitionKey, Offset), Unreadable>;
 
@@ -52,9 +64,9 @@ impl RemoteLogManager {
     /// Notes that a consumer gets an error in place of the records of a copy.
     pub(super) fn note_unreadable(&self, copy: &CopyName, attempt: Attempt, error: &StoreError) {
         let (reason, is_lost) = (error.to_string(), error.is_loss());
-        let listed =
-            self.metadata_cache.lock().copies.get(&copy.key).and_then(|of| Some(of.get(copy.id)?.offsets.clone()));
-        if let Some(offsets) = listed {
+        let offsets = if let Attempt::Lost(offsets) = &attempt { offsets.clone() } else { copy.base..copy.end };
+        let counts = |copies: &Copies| copies.get(copy.id).is_some() && !copies.is_discarded(copy.id, &offsets);
+        if self.metadata_cache.lock().copies.get(&copy.key).is_some_and(counts) {
             self.add_unreadable(copy.key, Unreadable { offsets, reason, is_lost, read: Some((copy.clone(), attempt)) });
         }
     }
@@ -87,6 +99,14 @@ impl RemoteLogManager {
         first.take(count).map(|((key, _), unreadable)| (*key, unreadable.clone())).collect()
     }
 
+    /// The [discardable](Unreadable::is_discardable) records of a partition, and their copies.
+    pub(super) fn lost_records(&self, key: PartitionKey) -> Vec<(Uuid, OffsetRange)> {
+        let all = self.unreadable.lock();
+        let all = all.range((key, Offset(i64::MIN))..=(key, Offset(i64::MAX))).map(|(_, records)| records);
+        let lost = all.filter(|records| records.is_discardable());
+        lost.filter_map(|records| Some((records.read.as_ref()?.0.id, records.offsets.clone()))).collect()
+    }
+
     /// Forgets the failures of partitions that this node no longer has, or that are no longer tiered.
     pub(super) fn forget_unreadable(&self, replicas: &Replicas) {
         let is_tiered = |key| replicas.held(key).is_some_and(|partition| partition.config().remote.is_some());
@@ -106,17 +126,23 @@ impl RemoteLogManager {
             let Some(first) = first else { return };
             let view = partition.view();
             let last = first.offsets.end.min(view.on_disk.start).plus(-1);
-            let serving = {
+            let (serving, is_discarded) = {
                 let cache = self.metadata_cache.lock();
-                cache.copies.get(&key).and_then(|of| Some(of.serving(&view.epochs, last)?.copy.id))
+                let serving = cache.copies.get(&key).and_then(|of| Some((of, of.serving(&view.epochs, last)?.copy.id)));
+                (serving.map(|(_, id)| id), serving.is_some_and(|(of, id)| of.is_discarded(id, &first.offsets)))
             };
             let is_needed =
                 last >= view.start.max(first.offsets.start) && serving == first.read.as_ref().map(|(copy, _)| copy.id);
-            if is_needed {
+            if is_needed && !is_discarded {
                 let Some((copy, attempt)) = &first.read else { return };
                 if let Err(error) = repeat(store, copy, attempt) {
                     return self.note_unreadable(copy, attempt.clone(), &error);
                 }
+                // The open segment may still know these records as corrupt.
+                self.index_cache.lock().close(copy.id);
+                self.clear_corrupt(copy, |corrupt| {
+                    corrupt.start < first.offsets.end && first.offsets.start < corrupt.end
+                });
             }
             self.change_unreadable(|all| _ = all.remove(&(key, first.offsets.end)));
         }
@@ -129,13 +155,20 @@ fn repeat(store: &RemoteStore, copy: &CopyName, attempt: &Attempt) -> Result<(),
     let read = |segment: &RemoteSegment| match attempt {
         Attempt::Open => Ok(segment.bring_in(&(0..1))?),
         Attempt::Bytes(bytes) => Ok(segment.bring_in(bytes)?),
-        Attempt::Records(offsets) => segment.read(offsets.start, offsets.end, 1).map(drop),
+        Attempt::Aborted => segment.aborted().map(drop).ok_or(RemoteSegmentError::Damaged),
+        Attempt::Records(offsets) | Attempt::Lost(offsets) => segment.read(offsets.start, offsets.end, 1).map(drop),
         Attempt::Time(timestamp, from) => segment.offset_for_timestamp(*timestamp, *from).map(drop),
     };
     for _ in 0..FETCHES_MAX {
         match read(&segment) {
             Err(RemoteSegmentError::Far(bytes)) => segment.bring_in(&bytes)?,
-            Err(RemoteSegmentError::Damaged) => return Err(store.damaged(copy)),
+            Err(RemoteSegmentError::Damaged) => {
+                return Err(match attempt {
+                    Attempt::Lost(offsets) => store.corrupt_records(copy, offsets.clone()),
+                    Attempt::Aborted => store.without_aborted(copy),
+                    _ => store.damaged(copy),
+                });
+            }
             read => return read.map_err(StoreError::Copy),
         }
     }

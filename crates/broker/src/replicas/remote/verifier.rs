@@ -1,14 +1,14 @@
 //! Verifies remote segments before local retention may delete the records in them.
 //!
 //! Each replica reads the remote segment itself, right before its local segments expire. A corrupt one counts as
-//! missing, so the leader uploads the records again. The remote log metadata cannot say that a segment is corrupt, and
+//! missing, so the records are uploaded again. Apache Kafka and earlier releases know nothing of corruption, and
 //! after a restart or a restore a reader could pick either. So every remote segment with these records is verified,
 //! and a corrupt one is deleted once intact ones replace it.
 
 use protocol::{
     bugs,
     sorted::SortedMap,
-    types::{Monotonic, Offset, OffsetRange, Uuid},
+    types::{Monotonic, OffsetRange, Uuid},
 };
 use replication::remote_log::PartitionKey;
 use storage::{Corruption, Reference, Verification, VerifyCursor};
@@ -38,15 +38,14 @@ pub(super) enum Status {
     Corrupt { corruption: Corruption, retry_at: Monotonic },
 }
 
-/// A remote segment, its end, and the offsets for which it has to agree with the local log.
+/// A remote segment, and the offsets for which it has to agree with the local log.
 struct Candidate {
     copy: CopyName,
-    end: Offset,
     shared: OffsetRange,
 }
 
 impl RemoteLogManager {
-    /// Continues to verify `copy`, which has the records from `view.found` to `end`, and the copies that overlap with
+    /// Continues to verify `copy`, which has the records from `view.found` on, and the copies that overlap with
     /// it. Returns whether all are done.
     ///
     /// # Errors
@@ -55,24 +54,27 @@ impl RemoteLogManager {
         &self,
         store: &RemoteStore,
         (partition, view): (&Partition, &LogView),
-        (copy, end): (&CopyName, Offset),
+        copy: &CopyName,
         now: Monotonic,
     ) -> Result<bool, StoreError> {
         if bugs::on("remote-segments-are-not-verified") {
             return store.find(copy).map(|()| true);
         }
-        let key = copy.key;
-        let own = Candidate { copy: copy.clone(), end, shared: view.found..end };
+        let (key, end) = (copy.key, copy.end);
+        let own = Candidate { copy: copy.clone(), shared: view.found..end };
         match self.verify_one(store, partition, view, &own, now)? {
             Status::Unfinished(_) => return Ok(false),
             Status::Corrupt { corruption, .. } => return Err(store.corrupt(copy, corruption)),
-            Status::Intact => _ = self.set_missing(copy, false),
+            Status::Intact => {
+                self.set_missing(copy, false);
+                self.clear_corrupt(copy, |_| true);
+            }
         }
         let others: Vec<_> = {
             let cache = self.metadata_cache.lock();
             let all = cache.copies.get(&key).into_iter().flat_map(|all| all.overlapping(&view.epochs, view.found..end));
             all.filter(|(other, _)| other.id != copy.id)
-                .map(|(other, shared)| Candidate { copy: cache.name(key, other), end: other.offsets.end, shared })
+                .map(|(other, shared)| Candidate { copy: cache.name(key, other), shared })
                 .collect()
         };
         for other in others {
@@ -81,7 +83,7 @@ impl RemoteLogManager {
                 Ok(Status::Intact) => {}
                 Ok(Status::Corrupt { .. }) => {
                     self.set_missing(&other.copy, true);
-                    if other.end <= end && self.is_superseded(&other.copy, view) {
+                    if other.copy.end <= end && self.is_superseded(&other.copy, view) {
                         store.invalidate(&other.copy)?;
                         tracing::info!(segment = %other.copy, "deleted a corrupt remote segment that has been replaced");
                     }
@@ -112,7 +114,7 @@ impl RemoteLogManager {
         store: &RemoteStore,
         partition: &Partition,
         view: &LogView,
-        Candidate { copy, end, shared }: &Candidate,
+        Candidate { copy, shared }: &Candidate,
         now: Monotonic,
     ) -> Result<Status, StoreError> {
         let known = self.inspector.lock().verifications.get(&copy.key).and_then(|known| known.get(&copy.id).copied());
@@ -132,8 +134,8 @@ impl RemoteLogManager {
             // A local log that cannot be read is no better than the remote segment.
             Err(_) => Vec::new(),
         };
-        let (end, shared) = (*end, shared.clone());
-        let reference = Reference { end, log_start: view.start, shared, epochs: &view.epochs, aborted: &aborted };
+        let shared = shared.clone();
+        let reference = Reference { log_start: view.start, shared, epochs: &view.epochs, aborted: &aborted };
         let verification = store.verify(copy, &reference, &mut cursor, STEP_BYTES);
         let status = match verification {
             Ok(Verification::Intact) => Status::Intact,

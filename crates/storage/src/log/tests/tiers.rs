@@ -1,7 +1,7 @@
 //! A log whose first segments are only in a remote store.
 
 use super::*;
-use crate::{Checkpoint, CopyEnd, LocalRetention, RemoteSegment};
+use crate::{Checkpoint, CopyEnd, Listing, LocalRetention, RemoteSegment};
 
 /// A segment for each batch. Nothing stays on the disk that is also in the store.
 pub(super) fn tiered() -> LogConfig {
@@ -109,9 +109,13 @@ fn a_sealed_segment_can_be_read_from_its_copy() {
     assert_eq!(sealed.producers().unwrap(), node.file(&format!("{:020}.snapshot", first.0)));
     let (index, times) = (sealed.offset_index().unwrap(), sealed.time_index().unwrap());
     let zeros = [0; crate::txn_index::ENTRY_SIZE];
-    assert!(RemoteSegment::open(Offset(0), Arc::clone(&sealed.file), &index, &times, &zeros).is_err());
+    let open = |index: &[u8], times: &[u8], aborted: &[u8]| {
+        let listing = Listing { offsets: Offset(0)..first, size: sealed.info.size, epochs: Vec::new() };
+        RemoteSegment::open(listing, Arc::clone(&sealed.file), index, times, Some(aborted)).unwrap()
+    };
+    assert!(open(&index, &times, &zeros).aborted().is_none());
     for (index, times) in [(&index[..], &times[..]), (&[], &[])] {
-        let copy = RemoteSegment::open(Offset(0), Arc::clone(&sealed.file), index, times, &[]).unwrap();
+        let copy = open(index, times, &[]);
         for offset in 0..first.0 {
             let read = copy.read(Offset(offset), first, 1).unwrap();
             let there = log.read(Offset(offset), 1, log.end(), true).unwrap().unwrap();

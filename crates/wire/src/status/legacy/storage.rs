@@ -34,7 +34,8 @@ pub(super) fn parse(value: impl Fn(&'static str) -> Option<String>) -> StorageSt
         unreadable: parse_lines(value(UNREADABLE), |partition, rest| {
             let [end, is_lost, reason, ..] = *rest else { return None };
             let end = Offset(end.parse().ok()?);
-            Some(UnreadableRecords { partition, end, is_lost: is_lost == "true", reason: reason.to_owned() })
+            let (is_lost, reason) = (is_lost == "true", reason.to_owned());
+            Some(UnreadableRecords { partition, end, is_lost, reason, discardable_from: None })
         }),
     });
     StorageStatus {

@@ -102,7 +102,7 @@ impl<'a> Inventory<'a> {
                 (Some(listed), None) => *listed = None,
                 _ => {}
             },
-            None => {}
+            Some((_, _, Record::Corrupt { .. })) | None => {}
         }
     }
 

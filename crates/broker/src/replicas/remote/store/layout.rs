@@ -65,6 +65,11 @@ impl Part {
     }
 }
 
+/// The `.log` file of a copy is not a plain segment.
+#[derive(Debug, thiserror::Error)]
+#[error("Aiven's plugin compressed or encrypted this segment, and only the plugin can read it")]
+pub(super) struct Transformed;
+
 /// The directory with the copies of a partition.
 #[derive(Debug)]
 pub(super) struct PartitionDir {
@@ -204,13 +209,11 @@ impl Layout {
         let path = stem.with_extension("rsm-manifest");
         let invalid = |reason: &str| DiskError::new("read", &path, io::Error::new(io::ErrorKind::InvalidData, reason));
         let manifest: Value = serde_json::from_slice(&read_file(disk, &path, MANIFEST_MAX)?).unwrap_or_default();
-        if manifest["version"] != "1" {
+        if manifest["version"] != "1" || !manifest["compression"].is_boolean() {
             return Err(invalid("the manifest is corrupt or has a version later than 1"));
         }
-        if manifest["compression"] != false || !manifest["encryption"].is_null() {
-            return Err(invalid(
-                "Aiven's plugin compressed or encrypted this segment, and only the plugin can read it",
-            ));
+        if manifest["compression"] == true || !manifest["encryption"].is_null() {
+            return Err(DiskError::new("read", &path, io::Error::new(io::ErrorKind::InvalidData, Transformed)));
         }
         let indexes = read_file(disk, &stem.with_extension("indexes"), INDEX_MAX)?;
         let read = |part: &Part| match manifest["segmentIndexes"].get(part.key())? {

@@ -2,7 +2,7 @@
 //!
 //! Only they said which copies have a `.txnindex`. If one has lost it, readers would take aborted records for
 //! committed ones. So in a partition with transactions, the copies without that file are searched for abort markers.
-//! One that has any is listed as having the file, and the node uses another copy or refuses to read.
+//! One that has any is listed as having the file, and the node rebuilds it from the records.
 
 use std::{
     io,
@@ -83,10 +83,9 @@ pub(super) fn read_partitions(
         let copy = &mut found[at].1[index];
         copy.has_aborted = Some(true);
         warnings.push(format!(
-            "{} is missing or empty, but its remote segment has aborted transactions. Unless another segment has the \
-             same records, consumers get errors until you restore the file or delete the records before {}",
+            "{} is missing or empty, but its remote segment has aborted transactions. Brokers rebuild the index \
+             from the records whenever they open the segment, which delays reads",
             files[at].stem(copy.offsets.start, copy.id).with_extension("txnindex").display(),
-            copy.offsets.end
         ));
     }
     let ends = readers.read_all(Stage::Ends, &found, |(files, copies)| {
@@ -157,6 +156,7 @@ impl Files<'_> {
             newest,
             size: u32::try_from(size).unwrap_or(u32::MAX),
             has_aborted: Some(!lacks_list && !third.is_empty()),
+            checksums: None,
             state: State::Copying,
             changed_at: newest,
         };
