@@ -1,0 +1,333 @@
+//! Finds the records for the holes of a log: which source to ask next, and which of its batches belong in the log.
+//!
+//! Sources are asked one after the other, each for whatever is still missing, so a hole can be filled even if no source
+//! has all of it. Replicas roll and compact independently, so only batches are compared, and there is no majority vote.
+//! An offset and a leader epoch identify a batch and everything before it. A batch with a valid CRC and the epoch that
+//! this log has recorded is therefore the lost one, even from a replica that is out of sync.
+//!
+//! Compaction needs more care, because a tombstone or transaction marker is eventually *purged*. Two logs can only be
+//! combined if neither has purged one whose records the other still has ([`Compaction`]). Otherwise the compacted part
+//! is replaced as a whole, from a single source.
+//!
+//! Source: R. Alagappan and others, "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, for the idea.
+
+use std::{collections::VecDeque, ops::Range};
+
+use protocol::{
+    bugs,
+    records::{BatchHeader, StoredBatch, next_stored},
+    types::{BrokerId, LeaderEpoch, Offset, OffsetRange},
+};
+
+#[cfg(test)]
+mod tests;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    Replica { id: BrokerId, is_in_sync: bool },
+    RemoteStore,
+}
+
+/// How far compaction has gone in a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Compaction {
+    /// No record is left that a record or marker below this offset cancels.
+    pub cleaned: Offset,
+    /// Tombstones and markers below this offset may be gone.
+    pub purged: Offset,
+}
+
+/// What a source has at the requested offset.
+#[derive(Clone, Copy, Debug)]
+pub enum Response<'a> {
+    Batches {
+        /// The last one may be incomplete.
+        bytes: &'a [u8],
+        /// `None` from a source that does not verify what it sends, and may skip its own holes.
+        compaction: Option<Compaction>,
+    },
+    /// It has no intact records from there to `until`.
+    Lacks { until: Offset },
+    /// It may have them, but cannot tell now.
+    Unavailable,
+}
+
+/// The leader epochs of the log under repair.
+pub trait Epochs {
+    /// The epoch that the log has recorded for `offset`.
+    fn recorded(&self, offset: Offset) -> Option<LeaderEpoch>;
+    /// Whether an intact batch at `offset` may have `epoch`. That can be another one if the record is unreliable.
+    fn allows(&self, offset: Offset, epoch: LeaderEpoch) -> bool;
+}
+
+/// A part of a hole that a response fills.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Piece {
+    pub offsets: OffsetRange,
+    /// Where its batches are in the response. Empty if compaction has removed them.
+    pub bytes: Range<usize>,
+    /// What has to be assumed about the source.
+    pub source: Compaction,
+}
+
+/// The log under repair.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    /// In order.
+    pub holes: Vec<OffsetRange>,
+    pub log_start: Offset,
+    /// `None` if the log has no offset gaps.
+    pub compaction: Option<Compaction>,
+}
+
+/// Which batches of a source can be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Trust {
+    Nothing,
+    /// Only those from which no record was removed.
+    Complete,
+    /// Those that follow each other without gaps.
+    Contiguous,
+    /// All, and a gap between them is the result of compaction.
+    Gaps,
+}
+
+/// What a search may assume about differences in compaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// The records are combined with those of the log.
+    Merge,
+    /// They replace the log from its start on, so they have to come from one source, and be complete.
+    Replace,
+    /// Whatever is not found will be given up, so any record is better than none.
+    Salvage,
+}
+
+/// One round of requests. See the [module](self).
+#[derive(Debug)]
+pub struct Search {
+    wanted: Wanted,
+    mode: Mode,
+    /// The first one is being asked.
+    sources: VecDeque<Source>,
+    /// It has been asked for everything below.
+    cursor: Offset,
+    unavailable: Vec<Source>,
+    incompatible: Vec<Source>,
+}
+
+impl Search {
+    /// `sources` are asked in this order.
+    #[must_use]
+    pub fn new(wanted: Wanted, mode: Mode, sources: Vec<Source>) -> Self {
+        assert!(mode != Mode::Replace || sources.len() == 1, "a replacement has one source");
+        let cursor = wanted.log_start;
+        Self { wanted, mode, sources: sources.into(), cursor, unavailable: Vec::new(), incompatible: Vec::new() }
+    }
+
+    /// Which source to ask for which offset; `None` once the round is over.
+    pub fn next_request(&mut self) -> Option<(Source, Offset)> {
+        loop {
+            let source = *self.sources.front()?;
+            match self.wanted.holes.iter().find(|hole| hole.end > self.cursor) {
+                Some(hole) => {
+                    self.cursor = self.cursor.max(hole.start);
+                    return Some((source, self.cursor));
+                }
+                None => self.next_source(),
+            }
+        }
+    }
+
+    fn next_source(&mut self) {
+        self.sources.pop_front();
+        self.cursor = self.wanted.log_start;
+    }
+
+    /// Takes the response to the last [request](Self::next_request).
+    pub fn take(&mut self, response: Response<'_>, epochs: &impl Epochs) -> Vec<Piece> {
+        let Some((source, asked)) = self.next_request() else { return Vec::new() };
+        let pieces = match response {
+            Response::Batches { bytes, compaction } if !bytes.is_empty() => {
+                self.take_batches(source, bytes, compaction, epochs)
+            }
+            Response::Lacks { until } => {
+                self.cursor = until.max(asked.plus(1));
+                Vec::new()
+            }
+            // The source may have the records above its high watermark.
+            Response::Batches { .. } | Response::Unavailable => {
+                self.unavailable.push(source);
+                self.next_source();
+                Vec::new()
+            }
+        };
+        pieces.iter().for_each(|piece| self.fill(&piece.offsets));
+        if self.mode == Mode::Replace && self.missing().first().is_some_and(|hole| hole.start < self.cursor) {
+            self.next_source();
+        }
+        pieces
+    }
+
+    fn take_batches(
+        &mut self,
+        source: Source,
+        bytes: &[u8],
+        compaction: Option<Compaction>,
+        epochs: &impl Epochs,
+    ) -> Vec<Piece> {
+        let asked = self.cursor;
+        let hole = self.wanted.holes.iter().find(|hole| hole.end > asked).expect("one was requested").clone();
+        let trust = self.trust(&hole, compaction);
+        let is_in_sync = matches!(source, Source::Replica { is_in_sync: true, .. });
+        let purged = if trust == Trust::Gaps { hole.end } else { Offset::ZERO };
+        let assumed = compaction.unwrap_or(Compaction { cleaned: Offset::ZERO, purged });
+        let batches = parse(bytes, asked);
+        let mut pieces = Vec::<Piece>::new();
+        // Up to where the source has shown all that it has.
+        let mut shown = Some(asked);
+        let mut is_incompatible = trust == Trust::Nothing;
+        for (at, batch) in batches.iter().enumerate().take_while(|_| trust > Trust::Nothing) {
+            let Batch { offsets, header, .. } = batch;
+            let follows = shown == Some(offsets.start) || at == 0 && offsets.contains(&asked);
+            let next = batches.get(at + 1).map(|next| next.offsets.start);
+            // The CRC does not cover the base offset, so a neighbor has to confirm it.
+            if !follows && compaction.is_none() && next.is_none() && self.cursor > asked {
+                // The next response begins with this batch.
+                break;
+            }
+            let is_placed = follows
+                || compaction.is_some()
+                || next == Some(offsets.end)
+                || trust == Trust::Gaps && next.is_none_or(|next| next >= offsets.end);
+            let epoch = header.partition_leader_epoch;
+            let has_epoch = batch.is_legacy
+                || epochs.recorded(offsets.start) == Some(epoch)
+                || is_in_sync && (offsets.start >= hole.end || epochs.allows(offsets.start, epoch))
+                || bugs::on("repair-ignores-epochs");
+            if !batch.is_intact || !is_placed || offsets.start < pieces.last().map_or(hole.start, |it| it.offsets.end) {
+                shown = None;
+                continue;
+            }
+            self.cursor = self.cursor.max(offsets.end.min(hole.end));
+            let gap = shown.map(|shown| shown..offsets.start.min(hole.end)).filter(|gap| !gap.is_empty());
+            let is_complete = batch.is_legacy || i64::from(header.record_count) == offsets.end.0 - offsets.start.0;
+            let is_inside = offsets.end <= hole.end;
+            is_incompatible |= trust == Trust::Complete && (gap.is_some() || is_inside && !is_complete);
+            if let Some(gap) = gap.filter(|_| has_epoch && trust == Trust::Gaps) {
+                join(&mut pieces, Piece { offsets: gap, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
+            }
+            if has_epoch && is_inside && (is_complete || trust > Trust::Complete) {
+                join(&mut pieces, Piece { offsets: offsets.clone(), bytes: batch.bytes.clone(), source: assumed });
+            }
+            shown = has_epoch.then_some(offsets.end);
+            if offsets.end >= hole.end {
+                break;
+            }
+        }
+        if self.cursor == asked {
+            // Nothing was usable. The header of a corrupt batch usually still shows where the next one begins.
+            let ends =
+                batches.first().map(|first| first.offsets.end).filter(|end| (asked.plus(1)..hole.end).contains(end));
+            self.cursor = ends.filter(|_| trust > Trust::Nothing).unwrap_or(hole.end);
+        }
+        if is_incompatible && is_in_sync && !self.incompatible.contains(&source) {
+            self.incompatible.push(source);
+        }
+        pieces
+    }
+
+    fn trust(&self, hole: &OffsetRange, source: Option<Compaction>) -> Trust {
+        let Some(own) = self.wanted.compaction else { return Trust::Contiguous };
+        if self.mode != Mode::Merge {
+            return Trust::Gaps;
+        }
+        // The source may have a record in the hole, whose tombstone this log has purged.
+        if own.purged > hole.start && source.is_none_or(|source| source.cleaned < own.purged) {
+            return Trust::Nothing;
+        }
+        // Or it has purged a tombstone in the hole, and this log has the record.
+        let is_safe = |source: Compaction| source.purged <= hole.start || own.cleaned >= source.purged.min(hole.end);
+        if source.is_some_and(is_safe) { Trust::Gaps } else { Trust::Complete }
+    }
+
+    fn fill(&mut self, offsets: &OffsetRange) {
+        let holes = &mut self.wanted.holes;
+        let at = holes.partition_point(|hole| hole.end <= offsets.start);
+        let hole = holes[at].clone();
+        assert!(hole.start <= offsets.start && offsets.end <= hole.end, "only missing offsets are filled");
+        holes.splice(
+            at..=at,
+            [hole.start..offsets.start, offsets.end..hole.end].into_iter().filter(|it| !it.is_empty()),
+        );
+    }
+
+    /// The offsets that no source has provided so far.
+    #[must_use]
+    pub fn missing(&self) -> Vec<OffsetRange> {
+        let from_start = self.wanted.holes.iter().map(|hole| hole.start.max(self.wanted.log_start)..hole.end);
+        from_start.filter(|hole| !hole.is_empty()).collect()
+    }
+
+    /// The sources that may have the missing offsets, but did not tell. Only without any are those offsets lost.
+    #[must_use]
+    pub fn unavailable(&self) -> &[Source] {
+        &self.unavailable
+    }
+
+    /// The in-sync replicas whose records can only [replace](Mode::Replace) the compacted part of the log.
+    #[must_use]
+    pub fn incompatible(&self) -> &[Source] {
+        &self.incompatible
+    }
+}
+
+struct Batch {
+    header: BatchHeader,
+    offsets: OffsetRange,
+    bytes: Range<usize>,
+    is_legacy: bool,
+    is_intact: bool,
+}
+
+/// The whole batches of a response to a request for the offset `asked`.
+fn parse(bytes: &[u8], asked: Offset) -> Vec<Batch> {
+    let (mut batches, mut rest) = (Vec::<Batch>::new(), bytes);
+    while let Ok(Some((batch, behind))) = next_stored(rest) {
+        let (header, is_legacy) = (*batch.header(), matches!(batch, StoredBatch::Legacy(_)));
+        let end = Offset(header.base_offset.0.saturating_add(i64::from(header.last_offset_delta) + 1));
+        // The header of a compressed batch of an old format has only its last offset.
+        let before = batches.last().map_or(asked, |before| before.offsets.end);
+        let start =
+            if is_legacy && header.record_count < 0 { before.min(header.base_offset) } else { header.base_offset };
+        let is_intact = batch.crc_is_valid() && start < end;
+        let bytes = bytes.len() - rest.len()..bytes.len() - behind.len();
+        batches.push(Batch { header, offsets: start..end, bytes, is_legacy, is_intact });
+        rest = behind;
+    }
+    batches
+}
+
+fn join(pieces: &mut Vec<Piece>, piece: Piece) {
+    match pieces.last_mut() {
+        Some(last) if last.offsets.end == piece.offsets.start && last.bytes.end == piece.bytes.start => {
+            (last.offsets.end, last.bytes.end) = (piece.offsets.end, piece.bytes.end);
+        }
+        _ => pieces.push(piece),
+    }
+}
+
+/// Whether compaction has removed any record from `bytes`, the response to a request for the offset `asked`.
+#[must_use]
+pub fn is_compacted(bytes: &[u8], asked: Offset) -> bool {
+    let (mut rest, mut next) = (bytes, asked);
+    while let Ok(Some((batch, behind))) = next_stored(rest) {
+        let header = batch.header();
+        let lacks_records = header.base_offset > next || header.record_count <= header.last_offset_delta;
+        if lacks_records && matches!(batch, StoredBatch::Current(_)) {
+            return true;
+        }
+        (rest, next) = (behind, header.next_offset());
+    }
+    false
+}

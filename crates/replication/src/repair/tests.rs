@@ -1,0 +1,146 @@
+use protocol::{
+    records::{BatchBuilder, Compression, batch::patch_placement},
+    types::Timestamp,
+};
+
+use super::*;
+
+const EPOCH: LeaderEpoch = LeaderEpoch(4);
+const END: i64 = 12;
+
+struct Exact;
+
+impl Epochs for Exact {
+    fn recorded(&self, _: Offset) -> Option<LeaderEpoch> {
+        Some(EPOCH)
+    }
+
+    fn allows(&self, _: Offset, epoch: LeaderEpoch) -> bool {
+        epoch == EPOCH
+    }
+}
+
+/// A batch with the two offsets from `base` on.
+fn batch(base: i64, epoch: LeaderEpoch) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(Compression::default());
+    (0..2).for_each(|_| builder.append(Timestamp(0), None, Some(&base.to_be_bytes()), &[]));
+    let mut bytes = builder.build();
+    patch_placement(&mut bytes, Offset(base), epoch);
+    bytes
+}
+
+/// What a source has in place of one batch.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Stored {
+    Intact,
+    Absent,
+    BadCrc,
+    OtherEpoch,
+    Moved(i64),
+}
+
+/// A source that sends up to three batches at a time, without verifying them.
+fn respond(log: &[Stored], offset: Offset) -> Vec<u8> {
+    let batches =
+        (0..END).step_by(2).zip(log).filter(|(base, stored)| base + 2 > offset.0 && **stored != Stored::Absent);
+    let bytes = batches.take(3).flat_map(|(base, stored)| {
+        let mut bytes = batch(base, if *stored == Stored::OtherEpoch { LeaderEpoch(3) } else { EPOCH });
+        match stored {
+            Stored::BadCrc => bytes[70] ^= 1,
+            Stored::Moved(by) => patch_placement(&mut bytes, Offset(base + by), EPOCH),
+            _ => {}
+        }
+        bytes
+    });
+    bytes.collect()
+}
+
+fn replica(id: usize) -> Source {
+    Source::Replica { id: BrokerId(id as i32), is_in_sync: true }
+}
+
+/// Runs a search for the offsets 2 to 9, and returns the base offsets of the batches that it finds.
+fn run(
+    logs: &[Vec<Stored>],
+    mode: Mode,
+    own: Option<Compaction>,
+    compaction: Option<Compaction>,
+) -> (Search, Vec<i64>) {
+    let wanted =
+        Wanted { holes: std::iter::once(Offset(2)..Offset(10)).collect(), log_start: Offset::ZERO, compaction: own };
+    let mut search = Search::new(wanted, mode, (0..logs.len()).map(replica).collect());
+    let mut found = Vec::new();
+    while let Some((Source::Replica { id, .. }, offset)) = search.next_request() {
+        let bytes = respond(&logs[id.0 as usize], offset);
+        for piece in search.take(Response::Batches { bytes: &bytes, compaction }, &Exact) {
+            for stored in parse(&bytes[piece.bytes.clone()], offset) {
+                assert_eq!(bytes[piece.bytes.clone()][stored.bytes], batch(stored.offsets.start.0, EPOCH), "{logs:?}");
+                found.push(stored.offsets.start.0);
+            }
+        }
+    }
+    found.sort_unstable();
+    (search, found)
+}
+
+fn with(at: usize, stored: Stored) -> Vec<Stored> {
+    (0..END as usize / 2).map(|other| if other == at { stored } else { Stored::Intact }).collect()
+}
+
+#[test]
+fn a_hole_is_filled_with_the_right_batches_if_each_is_intact_somewhere() {
+    let faults = [
+        Stored::Absent,
+        Stored::BadCrc,
+        Stored::OtherEpoch,
+        Stored::Moved(-2),
+        Stored::Moved(1),
+        Stored::Moved(2),
+        Stored::Moved(64),
+    ];
+    let cases = || (1..5).flat_map(|at| faults.map(|fault| (at, fault)));
+    for (one, other) in cases().flat_map(|one| cases().map(move |other| (one, other))) {
+        let (search, found) = run(&[with(one.0, one.1), with(other.0, other.1)], Mode::Merge, None, None);
+        let lost = (one.0 == other.0).then_some(2 * one.0 as i64);
+        let expected: Vec<_> = [2, 4, 6, 8].into_iter().filter(|base| Some(*base) != lost).collect();
+        assert_eq!(found, expected, "{one:?} {other:?}");
+        assert_eq!(search.missing(), Vec::from_iter(lost.map(|base| Offset(base)..Offset(base + 2))));
+    }
+}
+
+#[test]
+fn an_empty_response_does_not_prove_that_records_are_lost() {
+    let (search, found) = run(&[vec![Stored::Absent; 6]], Mode::Merge, None, None);
+    assert_eq!((search.unavailable(), &found[..]), (&[replica(0)][..], &[][..]));
+}
+
+#[test]
+fn compacted_logs_are_only_combined_if_neither_has_purged_what_the_other_needs() {
+    let at = |cleaned, purged| Some(Compaction { cleaned: Offset(cleaned), purged: Offset(purged) });
+    let compacted = [with(2, Stored::Absent)];
+    for (own, source, expected, is_filled) in [
+        (at(10, 10), at(10, 10), &[2, 6, 8][..], true),
+        (at(0, 0), at(10, 2), &[2, 6, 8], true),
+        // The gap may have been a tombstone for a record that this log still has.
+        (at(0, 0), at(10, 6), &[2, 6, 8], false),
+        (at(10, 0), None, &[2, 6, 8], false),
+        // The source may have a record whose tombstone is gone here.
+        (at(12, 12), at(10, 0), &[], false),
+        (at(12, 12), None, &[], false),
+    ] {
+        let (search, found) = run(&compacted, Mode::Merge, own, source);
+        assert_eq!((&found[..], search.missing().is_empty()), (expected, is_filled), "{own:?} {source:?}");
+        assert_eq!(search.incompatible().is_empty(), is_filled);
+        assert_eq!(run(&compacted, Mode::Replace, own, source).0.missing(), []);
+    }
+}
+
+#[test]
+fn a_replacement_ends_at_the_first_batch_that_its_source_cannot_provide() {
+    let own = Some(Compaction { cleaned: Offset(12), purged: Offset(12) });
+    for at in 1..5 {
+        for fault in [Stored::BadCrc, Stored::OtherEpoch, Stored::Moved(64)] {
+            assert_ne!(run(&[with(at, fault)], Mode::Replace, own, None).0.missing(), [], "{at} {fault:?}");
+        }
+    }
+}
