@@ -92,6 +92,8 @@ pub enum Purpose {
     /// The controller compares the logs of a partition without a leader, or a follower without space asks where its
     /// leader's log begins.
     LogEnds,
+    /// A replica fetches records that it has lost.
+    Repair,
     /// The controller asks whether a process is alive. The last purpose: [`Destination::all_to`] ends with it.
     Liveness,
 }

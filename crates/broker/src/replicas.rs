@@ -3,12 +3,12 @@
 //! ```text
 //! metadata ─▶ assigned: take up, change role, give up ─▶ topics ─▶ partition ◀─ handlers
 //!                                                                   │ side effects
-//!           opener · cleaner · mover · scrubber ─▶ partition ───────┴▶ Replicas::follow ─▶ sync queue, requests
+//!           opener · cleaner · mover · repair ─▶ partition ─────────┴▶ Replicas::follow ─▶ sync queue, requests
 //! ```
 //!
 //! This module knows storage, the published metadata and the outbox, but no node, handler or socket. It sends requests
-//! only to leaders of partitions: [`fetcher`] fetches their records, and [`remote`] reads and writes the remote log
-//! metadata. What other parts have to act on is returned, or kept until they ask: where replicas are
+//! only to other replicas: [`fetcher`] and [`repair`] fetch their records, and [`remote`] reads and writes the remote
+//! log metadata. What other parts have to act on is returned, or kept until they ask: where replicas are
 //! ([`dir_assignments`]), and which directories have failed.
 //!
 //! Source: Kafka `ReplicaManager`, `LogManager`.
@@ -38,9 +38,9 @@ pub mod mover;
 mod opening;
 pub mod partition;
 pub mod remote;
+pub mod repair;
 mod retention;
 pub mod scrubber;
-mod segment_ends;
 pub mod space;
 pub mod sync_queue;
 pub mod throttles;
@@ -62,9 +62,9 @@ use self::{
     opening::ToOpen,
     partition::{Follows, Partition},
     remote::RemoteLogManager,
+    repair::Repairs,
     retention::Urgent,
     scrubber::Scrubber,
-    segment_ends::EndChecks,
     sync_queue::SyncQueue,
     throttles::Throttles,
     topics::Topics,
@@ -97,7 +97,7 @@ pub struct Replicas {
     /// Moves partitions to other log directories.
     pub mover: Mover,
     pub scrubber: Scrubber,
-    end_checks: EndChecks,
+    pub repairs: Repairs,
     /// The results of the health checks.
     pub checks: Checks,
     /// What the node keeps failing to do.
@@ -158,7 +158,7 @@ impl Replicas {
             throttles: Throttles::default(),
             cleaner: Cleaner::default(),
             mover: Mover::default(),
-            end_checks: EndChecks::default(),
+            repairs: Repairs::default(),
             checks: Checks::default(),
             failures: Arc::default(),
             dir_assignments: DirAssignments::default(),
@@ -258,7 +258,7 @@ impl Replicas {
             if is_checkpoint {
                 partition.want_checkpoint();
             }
-            if is_checkpoint || partition.is_sync_due(now) {
+            if partition.tick(now) || is_checkpoint {
                 self.ask_for_sync(&partition);
             }
         }

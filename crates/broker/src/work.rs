@@ -21,6 +21,7 @@ use crate::{
         cleaner, fetcher, mover,
         partition::Partition,
         remote::{copier, expirer, reader},
+        repair::Repairer,
     },
     shares::persister::Reach,
 };
@@ -260,7 +261,14 @@ pub const LIST: &[Work] = &[
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.open_next(&node.replicas, now))),
         notify: |node| &node.replicas.remote.opening,
     },
-    // Checks the ends of all segments soon after a start. Then reads the logs slowly, and verifies every checksum.
+    // Fills the holes of logs from other replicas and the remote store, and rebuilds index files.
+    Work {
+        name: "repair",
+        workers: |_| 1,
+        new: |_| Box::<Repairer>::default(),
+        notify: |node| &node.replicas.repairs.notify,
+    },
+    // Reads the logs slowly, and verifies every checksum.
     Work { name: "scrubber", workers: |_| 1, new: |_| Box::new(Plain(scrub)), notify: |node| &node.stopping },
     // Opens the logs after a start. The first worker logs the progress.
     Work { name: "opener", workers: opener::workers, new: opener::worker, notify: |node| &node.stopping },
@@ -271,7 +279,7 @@ pub const LIST: &[Work] = &[
         new: |_| checks::worker(DirectoryChecker::check),
         notify: |node| &node.stopping,
     },
-    // Finds logs that are corrupt, or whose files were deleted or are inaccessible.
+    // Finds logs whose files were deleted or are inaccessible.
     Work {
         name: "log-check",
         workers: |_| 1,
@@ -371,10 +379,17 @@ fn fetch(node: &Node, now: Now) -> Step {
     fetcher::step(&node.replicas, &node.outbox, node.broker.membership.epoch(), now)
 }
 
-fn scrub(node: &Node, now: Now) -> Step {
-    if node.replicas.check_next_end(now) {
-        return Step::Again;
+impl Worker for Repairer {
+    fn step(&mut self, node: &Node, now: Now, pay: Pay<'_>) -> Step {
+        let (step, is_any_readable) = Self::step(self, &node.replicas, &node.outbox, now, pay);
+        if is_any_readable {
+            node.notifies.loading.notify_one();
+        }
+        step
     }
+}
+
+fn scrub(node: &Node, now: Now) -> Step {
     let due = node.replicas.scrub(now);
     if due <= now.mono { Step::Again } else { Step::Rest(due) }
 }

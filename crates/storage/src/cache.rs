@@ -30,6 +30,13 @@ impl<T> Slot<T> {
         Arc::new(Self { value: Mutex::new(None), used: AtomicBool::new(false) })
     }
 
+    pub(crate) fn peek(&self) -> Option<T>
+    where
+        T: Clone,
+    {
+        self.value.lock().clone()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.value.lock().is_none()
     }

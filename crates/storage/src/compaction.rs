@@ -48,6 +48,7 @@ pub use offset_map::OffsetMap;
 pub use swap::Swap;
 pub use transactions::{CleanedTransactions, MarkerFate};
 
+pub(crate) use group::{GroupWriter, Target};
 pub(crate) use job::{JobInput, Source};
 
 /// How much of a log can be cleaned.

@@ -30,6 +30,7 @@ mod os;
 mod shrink;
 #[cfg(test)]
 mod tests;
+mod tolerant;
 
 pub(crate) use descriptors::is_waiting;
 pub use descriptors::{Descriptors, OpenFileLimits, Waiting, wait_in_shortage};
@@ -39,6 +40,7 @@ pub use fault::{FaultDisk, FaultRule, FileView};
 pub use inspect::{FileId, Inspector, Permission};
 pub use mounted::MountedDisk;
 pub use os::OsDisk;
+pub(crate) use tolerant::TolerantFile;
 
 /// An operation on the disk failed.
 #[derive(Debug)]
@@ -75,6 +77,13 @@ impl DiskError {
     #[must_use]
     pub fn is_missing(&self) -> bool {
         self.source.kind() == io::ErrorKind::NotFound
+    }
+
+    /// Whether a file is missing, too short or cannot be read. Unlike a failed write, this leaves the state of the other
+    /// files known.
+    #[must_use]
+    pub fn is_unreadable(&self) -> bool {
+        self.is_missing() || self.operation == "read"
     }
 
     /// A read of bytes that [`DiskFile::bring_in`] has to fetch first.

@@ -9,7 +9,7 @@
 //!
 //! Source: Kafka `LeaderEpochFileCache`; KIP-101, KIP-279.
 
-use protocol::types::{LeaderEpoch, Offset};
+use protocol::types::{LeaderEpoch, Offset, OffsetRange};
 
 use crate::checkpoint::{CheckpointError, format_lines, parse_lines};
 
@@ -28,6 +28,48 @@ pub struct EpochEntry {
 /// The epochs of a log, oldest first. Both numbers increase strictly.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderEpochs(Vec<EpochEntry>);
+
+/// From which offsets on the epochs of a log can be used to verify its batches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct EpochTrust {
+    /// From here on, no batch has a higher epoch than the latest.
+    pub(crate) bounded_from: Offset,
+    /// From here on, each batch has exactly the recorded epoch. The entries below may come from a file without a
+    /// checksum.
+    pub(crate) exact_from: Offset,
+}
+
+/// Verifies the leader epochs of the batches in a range of offsets. Their CRCs do not cover that field.
+#[derive(Clone, Debug, Default)]
+pub struct EpochCheck {
+    epochs: LeaderEpochs,
+    latest: Option<LeaderEpoch>,
+    trust: EpochTrust,
+}
+
+impl EpochCheck {
+    pub(crate) fn new(epochs: &LeaderEpochs, trust: EpochTrust, offsets: &OffsetRange) -> Self {
+        let first = epochs.0.partition_point(|entry| entry.start <= offsets.start).saturating_sub(1);
+        let entries = epochs.0[first..].iter().take_while(|entry| entry.start < offsets.end);
+        Self { epochs: LeaderEpochs(entries.copied().collect()), latest: epochs.latest(), trust }
+    }
+
+    /// The epoch that the log has recorded for `offset`.
+    #[must_use]
+    pub fn recorded(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.epoch_of(offset)
+    }
+
+    /// Whether an intact batch at `offset` may have `epoch`.
+    #[must_use]
+    pub fn allows(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
+        match self.recorded(offset) {
+            Some(recorded) if offset >= self.trust.exact_from => epoch == recorded,
+            _ if offset < self.trust.bounded_from => true,
+            _ => epoch >= LeaderEpoch::NONE && self.latest.is_none_or(|latest| epoch <= latest),
+        }
+    }
+}
 
 impl LeaderEpochs {
     /// The entries, oldest first.

@@ -1,9 +1,9 @@
 //! The `milena.*` files in a log directory, and how a node opens each. Apache Kafka ignores all of them.
 //!
-//! Two kinds are never opened, because their names say everything: `milena.start-<offset>` and `milena.trial-<n>.tmp`.
-//! `milena.truncated-<offset>-<end>-<epoch>` is written once, for the operator.
+//! Not listed are temporary files, and batches that were set aside for the operator: `milena.truncated-*`,
+//! `milena.outdated-*` and `milena.corrupt-*`.
 
-use crate::{active_index, log::QUARANTINE_FILE, manifest, producer_state, shared, space};
+use crate::{active_index, manifest, producer_state, segment_list, shared, space};
 
 pub(crate) const JOURNALS: [&str; 2] = ["milena.journal.0", "milena.journal.1"];
 pub(crate) const LOG_STARTS: &str = "milena.log-starts";
@@ -57,7 +57,7 @@ pub const IN_LOG_DIR: &[(&str, Access)] = &[
 /// The files in the directory of a partition or of the metadata log.
 pub const IN_LOG: &[(&str, Access)] = &[
     (producer_state::OWN_FILE_NAME, Access::Read),
-    (QUARANTINE_FILE, Access::Read),
+    (segment_list::FILE_NAME, Access::Read),
     (active_index::FILE_NAME, Access::Write),
     (COMMITTED, Access::Write),
     (SYNCED, Access::Write),

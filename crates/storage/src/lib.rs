@@ -30,6 +30,7 @@ pub mod producer_state;
 mod remote_segment;
 mod scan;
 mod segment;
+mod segment_list;
 mod shared;
 pub mod space;
 pub mod txn_index;
@@ -41,10 +42,10 @@ pub use compaction::{CleanError, CleanJob, CleanLimits, Cleanable, Cleaned};
 pub use config::{LocalRetention, LogConfig};
 pub use disk::{Disk, DiskError, FileRange, OsDisk};
 pub use log::{
-    AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, EndCheck, FutureLog,
-    Installed, Log, LogRead, LostEnd, Obstacle, OpenError, OpenWarning, QuarantineFile, ReadError, RetentionReason,
-    RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch, SwitchError,
-    SyncJob, SyncScope, TimestampOffset, TruncateError, WalkError, walk,
+    AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog, Installed,
+    ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenWarning, ReadError, Reindex, Repair,
+    RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch,
+    SwitchError, SyncJob, SyncScope, TimestampOffset, TruncateError, WalkError, walk,
 };
 pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,

@@ -30,6 +30,8 @@
 //! [`producer_state`](crate::producer_state)) is kept in memory, and written by the sync that makes the batches
 //! durable. After a crash it is rebuilt from the batches (`log::recovery`).
 //!
+//! Corrupt and missing records are [`holes`], which [`repair`] fills.
+//!
 //! The first segments of a tiered log are only in a remote store ([`tiers`]).
 //!
 //! Source: Kafka `UnifiedLog`, `LocalLog`.
@@ -41,9 +43,10 @@ use protocol::types::{LeaderEpoch, Offset, OffsetRange, Timestamp, TopicPartitio
 use crate::{
     LogConfig,
     disk::{DiskError, FileRange},
-    epochs::LeaderEpochs,
+    epochs::{EpochCheck, EpochTrust, LeaderEpochs},
     producer_state::{ProducerStates, Refused, Verifications},
     segment::Segment,
+    segment_list::SegmentList,
     shared::Shared,
 };
 
@@ -51,16 +54,19 @@ mod append;
 mod cleaning;
 mod cold;
 mod future;
+mod holes;
+mod listed;
 mod lost_end;
-mod lost_start;
+mod missing_files;
 mod moving;
 mod preserve;
-mod quarantine;
 mod read;
 mod recovery;
+mod reindex;
+mod repair;
 mod retention;
 mod retired;
-mod segment_ends;
+mod scrub;
 mod snapshots;
 mod sync;
 #[cfg(test)]
@@ -74,18 +80,22 @@ pub use append::{AppendError, Appended};
 pub use cleaning::Installed;
 pub use cold::ColdLookup;
 pub use future::{CopyError, FutureLog};
+pub use holes::Damage;
+pub use listed::ListUpdate;
 pub use lost_end::LostEnd;
 pub use moving::{CopyStep, Switch, SwitchError};
-pub use quarantine::{Damage, QUARANTINE_FILE, QuarantineFile, Scrub, ScrubCursor};
 pub use read::{LogRead, ReadError, TimestampOffset};
 pub use recovery::{OpenError, OpenWarning};
+pub use reindex::Reindex;
+pub use repair::{NextRepair, Repair};
 pub use retention::{DeletedDir, RetentionReason, TruncateError};
 pub use retired::RetiredSegments;
-pub use segment_ends::EndCheck;
+pub use scrub::{Scrub, ScrubCursor};
 pub use sync::{SmallSync, StoppedLog, SyncJob, SyncScope};
 pub use tiers::{CopyEnd, Obstacle, SealedSegment, SegmentInfo};
 pub use walk::{WalkError, walk};
 
+pub(crate) use listed::ListSwap;
 pub(crate) use read::{first_by_header, first_record};
 pub(crate) use recovery::OpenInput;
 
@@ -102,7 +112,7 @@ pub struct Log {
     segments: Vec<Segment>,
     /// Not above `end`, and not below the base offset of the first segment, unless the log is tiered.
     start: Offset,
-    mark: lost_start::StartMark,
+    list: Arc<SegmentList>,
     /// All segments on the disk that end at or below this offset have copies in the remote store.
     copied: Offset,
     /// Up to here, this node has seen those copies in the store. Not above `copied`.
@@ -110,6 +120,12 @@ pub struct Log {
     /// Everything written is below this offset.
     end: Offset,
     epochs: LeaderEpochs,
+    epoch_trust: EpochTrust,
+    /// Where the records begin that were appended since the second last call of [`Log::age_tail`], and since the last.
+    fresh_from: [Offset; 2],
+    /// See [`Log::purged`].
+    purged: Offset,
+    stale: transactions::StaleState,
     producers: ProducerStates,
     verifications: Verifications,
     refused: Refused,
@@ -119,8 +135,7 @@ pub struct Log {
     retiring: retired::Retiring,
     /// How often records were removed from the end or replaced. File positions from before such a change are invalid.
     rewritten: u64,
-    /// Set during [`Log::truncate_preserving`]: removed segments are renamed instead of deleted.
-    preserves_segments: bool,
+    preserved: preserve::Preserved,
     /// Set if this is a copy of a log in another log directory; the id makes the name of its directory unique.
     future: Option<Uuid>,
     /// Why the log cannot be used any more, if the log directory is not the reason: it was deleted or stopped.
@@ -169,8 +184,8 @@ impl Log {
         self.segments.iter().map(|segment| segment.base)
     }
 
-    /// The offsets of the active segment and of the others from the start on, oldest first. `None` while a compaction
-    /// renames their files.
+    /// The offsets of the active segment and of the others from the start on, oldest first. `None` while a swap renames
+    /// their files.
     #[must_use]
     pub fn segment_offsets(&self) -> Option<Vec<OffsetRange>> {
         let ends = self.segment_bases().skip(1).chain([self.end]);
@@ -183,6 +198,11 @@ impl Log {
     #[must_use]
     pub fn epochs(&self) -> &LeaderEpochs {
         &self.epochs
+    }
+
+    /// What verifies the leader epochs of the batches with these offsets.
+    fn epoch_check(&self, offsets: &OffsetRange) -> EpochCheck {
+        EpochCheck::new(&self.epochs, self.epoch_trust, offsets)
     }
 
     /// The idempotent and transactional producers.
@@ -220,6 +240,10 @@ impl Log {
     /// If the log knows a higher epoch, that is forgotten: the controller that assigned `epoch` has never seen it, so
     /// it came from a batch with a damaged epoch, which no checksum covers.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
+        self.purged = self.purged.min(self.end);
+        if self.epochs.latest().is_some_and(|latest| latest > epoch) {
+            self.epoch_trust = EpochTrust { bounded_from: self.end, exact_from: self.end };
+        }
         if self.epochs.latest() != Some(epoch) && self.epochs.assign(epoch, self.end) {
             self.sync.epoch_begun = true;
         }
@@ -229,6 +253,12 @@ impl Log {
         if self.epochs.latest() != Some(epoch) && self.epochs.assign(epoch, start) {
             self.sync.epochs_changed = true;
         }
+    }
+
+    /// Moves the start of the log to `to`, which is above it.
+    fn raise_start(&mut self, to: Offset) {
+        self.start = to;
+        self.sync.epochs_changed |= self.epochs.truncate_start(to);
     }
 
     /// Whether it can be read and written: it was neither deleted nor stopped, and its directory works.

@@ -383,6 +383,12 @@ impl LogDir {
         self.shared.take_damage()
     }
 
+    /// The logs that may need a repair, each with the base offsets of the segments to verify. They are returned once.
+    #[must_use]
+    pub fn take_suspects(&self) -> Vec<(TopicPartition, Vec<Offset>)> {
+        self.shared.take_suspects()
+    }
+
     /// Checks the free space, which limits appends until the next check, and creates or releases the reserve.
     ///
     /// # Arguments
@@ -597,6 +603,8 @@ impl LogDir {
             exists,
             clean: self.clean.is_some() && !is_metadata(partition) && !self.shortened.lock().contains(partition),
             is_replicated: false,
+            is_shortened: self.shortened.lock().contains(partition),
+            checks_everything: self.removed.contains(&Checkpoint::RecoveryPoint),
             lineage: self.shared.lineage().filter(|_| trusted),
             recovery_point: self.shared.checkpoint(Checkpoint::RecoveryPoint, partition).unwrap_or(Offset::ZERO),
             start: self.shared.checkpoint(Checkpoint::LogStart, partition),

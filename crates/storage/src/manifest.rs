@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! milena.manifest 1 <incarnation> <lineage> <registered> … <crc>
+//! - generation:<id> 0 <crc>
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
 //! - orders 0 <crc>                     it was deleted on purpose
@@ -25,6 +26,10 @@
 //!
 //! This applies to the directory of the metadata log. Another directory may be offline for some starts and not know
 //! about them. Its files can be trusted if it has the same lineage as the directory of the metadata log.
+//!
+//! Earlier releases continue the lineage, but do not maintain [segment lists](crate::segment_list). The *generation*
+//! therefore identifies an unbroken series of starts that did. Its line looks like the removal of an impossible
+//! partition, because those releases reject a manifest with other lines. They drop it when they write their own.
 
 use protocol::{
     sorted::SortedMap,
@@ -35,6 +40,8 @@ use crate::checksummed::{verified_lines, with_checksum};
 
 /// The file's name in a log directory.
 pub const FILE_NAME: &str = "milena.manifest";
+
+const GENERATION_PREFIX: &str = "generation:";
 
 /// How many ids are listed. It is rare that more starts in a row end before they see their registration.
 const REGISTERED_MAX: usize = 64;
@@ -55,6 +62,8 @@ pub struct Manifest {
     pub incarnation: Uuid,
     /// The first incarnation in an unbroken series.
     pub lineage: Uuid,
+    /// The first incarnation in an unbroken series that maintained segment lists.
+    pub generation: Option<Uuid>,
     /// The last registered incarnation when this one began (zero if there was none), and our incarnations that ended
     /// since.
     pub registered: Vec<Uuid>,
@@ -124,6 +133,9 @@ impl Manifest {
             header += &format!(" {id}");
         }
         let mut text = with_checksum(&header);
+        if let Some(generation) = self.generation {
+            text += &with_checksum(&format!("- {GENERATION_PREFIX}{generation} 0"));
+        }
         for (partition, entry) in &self.partitions {
             text += &Change::Made(partition, entry.topic_id).to_line();
             if entry.durable {
@@ -151,6 +163,10 @@ impl Manifest {
             let change = match words[..] {
                 ["+", _, _, topic_id] => Change::Made(&partition, topic_id.parse().ok()?),
                 ["=", _, _] => Change::Durable(&partition),
+                ["-", name, _] if let Some(id) = name.strip_prefix(GENERATION_PREFIX) => {
+                    manifest.generation = id.parse().ok();
+                    continue;
+                }
                 ["-", _, _] => {
                     let of = manifest.partitions.get(&partition).map(|entry| entry.topic_id);
                     manifest.removed.extend(of.map(|topic_id| (partition.clone(), topic_id)));

@@ -59,28 +59,34 @@ pub(crate) enum FileName {
     Cleaned(Offset),
     /// From a compaction that was decided, and will replace this file.
     Swap(Offset, Kind),
-    /// Says that Milena has removed no segment from this offset on.
+    /// `milena.start-<offset>`, with which earlier releases recorded the first segment.
     Start(Offset),
+    /// A segment that was set aside until the log has been copied again.
+    Outdated,
     /// Anything else.
     Other,
 }
 
-const START_PREFIX: &str = "milena.start-";
-
-/// The name of a [`FileName::Start`].
-pub(crate) fn start_file_name(offset: Offset) -> String {
-    format!("{START_PREFIX}{offset}")
-}
+pub(crate) const START_PREFIX: &str = "milena.start-";
+pub(crate) const OUTDATED_PREFIX: &str = "milena.outdated-";
 
 pub(crate) fn parse_file_name(name: &str) -> FileName {
-    let start = name.strip_prefix(START_PREFIX).and_then(|digits| digits.parse().ok()).map(Offset);
-    if let Some(start) = start.filter(|start| start_file_name(*start) == name) {
-        return FileName::Start(start);
+    if let Some(digits) = name.strip_prefix(START_PREFIX)
+        && let Some(start) = digits.parse().ok().filter(|start: &i64| start.to_string() == digits)
+    {
+        return FileName::Start(Offset(start));
     }
-    if matches!(
-        name,
-        "leader-epoch-checkpoint.tmp" | "partition.metadata.tmp" | "milena.producers.tmp" | "milena.quarantine.tmp"
-    ) {
+    if name.starts_with(OUTDATED_PREFIX) {
+        return FileName::Outdated;
+    }
+    let is_ours = |name: &str| name.starts_with("milena.repair-") || name == "milena.segments";
+    if name.strip_suffix(".tmp").is_some_and(|name| {
+        is_ours(name)
+            || matches!(
+                name,
+                "leader-epoch-checkpoint" | "partition.metadata" | "milena.producers" | "milena.quarantine"
+            )
+    }) {
         return FileName::Leftover;
     }
     let Some((digits, rest)) = name.split_once('.') else { return FileName::Other };

@@ -17,7 +17,7 @@ use protocol::{
         legacy::{self, Crc32},
         next_stored,
     },
-    types::Offset,
+    types::{LeaderEpoch, Offset},
 };
 
 use crate::disk::{self, DiskError, DiskFile};
@@ -45,6 +45,10 @@ pub enum Flaw {
     Missing,
     /// The disk cannot read them.
     Unreadable,
+    /// The batch has another leader epoch than the log has recorded for it.
+    Epoch(LeaderEpoch),
+    /// The batches are valid, but are not those that this compacted segment had.
+    Replaced,
 }
 
 impl fmt::Display for Flaw {
@@ -55,8 +59,10 @@ impl fmt::Display for Flaw {
             Self::Offsets { base, expected } => {
                 write!(f, "a batch begins at offset {base}, but {expected} was expected")
             }
-            Self::Missing => f.write_str("the file was truncated, or the segments after it are missing"),
+            Self::Missing => f.write_str("a segment file is missing or truncated"),
             Self::Unreadable => f.write_str("disk read error"),
+            Self::Epoch(epoch) => write!(f, "a batch has the wrong leader epoch {epoch}"),
+            Self::Replaced => f.write_str("the segment was modified, or restored from a backup"),
         }
     }
 }
@@ -178,6 +184,13 @@ impl<'a> Walk<'a> {
     /// From now on, every byte is needed.
     pub(crate) fn look_at_contents(&mut self) {
         self.chunk = CONTENT_CHUNK;
+    }
+
+    /// From now on, every byte up to `end` is needed, and no more than a header beyond it.
+    pub(crate) fn look_at_contents_until(&mut self, end: u64) {
+        // Small enough for the CPU's cache, and for the allocator to reuse.
+        const CHUNK: u64 = 64 << 10;
+        self.chunk = (end.saturating_sub(self.position) + HEADER_SIZE as u64).min(CHUNK) as usize;
     }
 
     /// The same with reads of at least `chunk` bytes.

@@ -8,7 +8,10 @@ use std::{
     collections::VecDeque,
     ops::Range,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use parking_lot::Mutex;
@@ -21,11 +24,11 @@ use protocol::{
 use crate::{
     cache::Slot,
     compaction::Source,
-    disk::{DiskError, DiskFile, Open, pass_missing},
+    disk::{DiskError, DiskFile, Open, TolerantFile, pass_missing},
     index::{OffsetEntry, SegmentIndex, relative},
     names::Kind,
     scan::{
-        Found, Walk,
+        Flaw, Found,
         chain::{Chain, Expected, Hole, Link},
     },
     shared::Shared,
@@ -33,8 +36,10 @@ use crate::{
 };
 
 mod lookup;
+mod seal;
 mod stored_index;
 
+pub(crate) use seal::{Checksums, Digest, Seal};
 pub(crate) use stored_index::{last_indexed, load_index};
 
 /// How many of the last batches in the active segment can be found without reading.
@@ -76,7 +81,23 @@ pub(crate) struct Segment {
     pub(crate) has_markers: bool,
     /// Whether its state was loaded from its files.
     pub(crate) is_resumed: bool,
+    /// Whether its file was deleted, so that the pinned handle is the only way to its batches.
+    pub(crate) is_unlinked: bool,
     examined: Mutex<Examined>,
+    /// Of all batches so far; `None` if some were never read.
+    digest: Option<Digest>,
+    /// Of its index files as they were last written.
+    checksums: Option<Checksums>,
+    pub(crate) flags: Arc<Flags>,
+}
+
+/// What readers have found out about a segment, also without the log's lock.
+#[derive(Debug, Default)]
+pub(crate) struct Flags {
+    pub(crate) has_holes: AtomicBool,
+    pub(crate) has_verified_digest: AtomicBool,
+    /// Whether an index file is corrupt or missing, or has no checksum yet.
+    pub(crate) needs_reindex: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -97,6 +118,14 @@ impl Aborted {
     fn stored() -> Self {
         Self::Stored { slot: Slot::empty(), rebuilt: OnceLock::new() }
     }
+
+    /// The list that replaces the file, if there is one.
+    pub(crate) fn rebuilt(&self) -> Option<&Arc<[AbortedTxn]>> {
+        match self {
+            Self::Stored { rebuilt, .. } => rebuilt.get(),
+            Self::Unknown | Self::Held(_) => None,
+        }
+    }
 }
 
 /// The content of a segment's index files.
@@ -105,6 +134,7 @@ pub(crate) struct IndexFiles {
     offsets: Vec<u8>,
     times: Vec<u8>,
     aborted: Vec<u8>,
+    pub(crate) seal: Seal,
 }
 
 impl IndexFiles {
@@ -149,11 +179,14 @@ impl Examined {
     /// Adds a damaged part, and returns whether any of it was new. It is merged with parts that it overlaps, because a
     /// search for the next intact batch may have gone beyond them.
     fn add(&mut self, mut hole: Hole) -> bool {
+        if self.holes.iter().any(|known| known.covers(&hole)) {
+            return false;
+        }
         let begin = self.holes.partition_point(|known| known.offsets.end <= hole.offsets.start);
         let end = self.holes.partition_point(|known| known.offsets.start < hole.offsets.end).max(begin);
         for known in &self.holes[begin..end] {
-            if known.offsets.start <= hole.offsets.start && known.offsets.end >= hole.offsets.end {
-                return false;
+            if known.flaw == Flaw::Replaced {
+                hole.flaw = Flaw::Replaced;
             }
             hole.positions.start = hole.positions.start.min(known.positions.start);
             hole.positions.end = hole.positions.end.max(known.positions.end);
@@ -237,7 +270,11 @@ impl Segment {
             aborted: Aborted::Unknown,
             has_markers: false,
             is_resumed: false,
+            is_unlinked: false,
             examined: Mutex::new(Examined::new(base, true)),
+            digest: Some(Digest::default()),
+            checksums: None,
+            flags: Arc::default(),
         }
     }
 
@@ -245,7 +282,49 @@ impl Segment {
     pub(crate) fn stored(base: Offset, next: Offset, size: u64, now: Timestamp) -> Self {
         let index = Index::Stored { slot: Slot::empty(), largest: OnceLock::new() };
         let examined = Mutex::new(Examined::new(base, false));
-        Self { size, next, index, aborted: Aborted::stored(), examined, ..Self::found(base, now) }
+        Self { size, next, index, aborted: Aborted::stored(), examined, digest: None, ..Self::found(base, now) }
+    }
+
+    /// Takes the checksums of a stored segment's index files.
+    pub(crate) fn set_checksums(&mut self, checksums: Checksums) {
+        if let Index::Stored { largest, .. } = &mut self.index {
+            *largest = OnceLock::from(checksums.largest);
+            self.checksums = Some(checksums);
+            self.examined.get_mut().has_checked_end = true;
+        }
+    }
+
+    /// The checksums of a stored segment, if it has any.
+    pub(crate) fn checksums(&self) -> Option<Checksums> {
+        self.checksums.filter(|_| self.is_stored())
+    }
+
+    pub(crate) fn listed(&self) -> Seal {
+        Seal { next: self.next, size: self.size, checksums: self.checksums }
+    }
+
+    /// The digest of its batches, if all were [added](Self::note).
+    pub(crate) fn digest(&self) -> Option<u64> {
+        self.digest.map(|digest| digest.hash())
+    }
+
+    /// Called when new index files have replaced the old ones.
+    pub(crate) fn reindexed(&mut self, checksums: Checksums) {
+        self.index = Index::Stored { slot: Slot::empty(), largest: OnceLock::new() };
+        self.aborted = Aborted::stored();
+        self.set_checksums(checksums);
+        self.flags.needs_reindex.store(false, Ordering::Relaxed);
+    }
+
+    /// Asks for new index files.
+    pub(crate) fn want_reindex(&self, shared: &Shared, dir: &Path) {
+        if shared.suspect(dir, None) {
+            self.flags.needs_reindex.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn needs_reindex(&self) -> bool {
+        self.flags.needs_reindex.load(Ordering::Relaxed)
     }
 
     /// Loads a saved index into the segment, to continue with [`note`](Self::note): the batch of the last entry ends
@@ -255,6 +334,7 @@ impl Segment {
         self.index = Index::Held { index, largest };
         (self.size, self.dense_from) = (position, position);
         self.is_resumed = true;
+        self.digest = None;
         // The batches that the index covers have not been checked.
         self.examined.get_mut().whole = position..position;
     }
@@ -284,7 +364,9 @@ impl Segment {
 
     /// Leaves the file of a segment that is no longer active to the cache.
     pub(crate) fn seal(&mut self) {
-        self.pinned = None;
+        if !self.is_unlinked {
+            self.pinned = None;
+        }
     }
 
     /// The cache slot of the file.
@@ -312,14 +394,24 @@ impl Segment {
 
     /// What compaction needs to read the segment, which ends before `next`.
     pub(crate) fn source(&self, next: Offset) -> Source {
-        Source { base: self.base, next, size: self.size, touched: self.touched, file: self.slot() }
+        let digest = self.checksums().and_then(|checksums| checksums.digest);
+        Source { base: self.base, next, size: self.size, touched: self.touched, file: self.slot(), digest }
+    }
+
+    /// The file, if it is open.
+    pub(crate) fn open_file(&self) -> Option<Arc<dyn DiskFile>> {
+        self.pinned.clone().or_else(|| self.file.peek())
     }
 
     pub(crate) fn file(&self, shared: &Shared, dir: &Path) -> Result<Arc<dyn DiskFile>, DiskError> {
-        if let Some(file) = &self.pinned {
-            return Ok(Arc::clone(file));
-        }
-        shared.files.get(&self.file, || shared.disk.open(&Kind::Log.path(dir, self.base), Open::Existing))
+        let file = match &self.pinned {
+            Some(file) => Arc::clone(file),
+            None => {
+                shared.files.get(&self.file, || shared.disk.open(&Kind::Log.path(dir, self.base), Open::Existing))?
+            }
+        };
+        // Reads of intact batches are buffered, and may reach into a hole.
+        Ok(if self.is_damaged() { Arc::new(TolerantFile(file)) } else { file })
     }
 
     /// Adds a batch at the end of the file.
@@ -341,6 +433,7 @@ impl Segment {
             self.bytes_since_entry = 0;
         }
         self.bytes_since_entry += size;
+        self.digest.iter_mut().for_each(|digest| digest.add(header, self.next));
         self.has_markers |= header.attributes.is_control() && header.has_producer_id();
         if position == 0 {
             self.first_timestamp = Some(header.max_timestamp);
@@ -369,6 +462,8 @@ impl Segment {
             (examined.whole.end, examined.next) = (self.size, self.next);
         }
         examined.add(hole);
+        self.digest = None;
+        self.flags.has_holes.store(true, Ordering::Relaxed);
     }
 
     /// The known damage.
@@ -378,13 +473,13 @@ impl Segment {
 
     /// The first known damage in these offsets.
     pub(crate) fn hole_in(&self, offsets: &OffsetRange) -> Option<Hole> {
-        let overlaps = |hole: &&Hole| hole.offsets.start < offsets.end && hole.offsets.end > offsets.start;
+        let overlaps = |hole: &&Hole| hole.offsets.start.max(offsets.start) < hole.offsets.end.min(offsets.end);
         self.examined.lock().holes.iter().find(overlaps).cloned()
     }
 
-    /// Whether there is known damage. Then the segment cannot be compacted.
+    /// Whether it has known holes.
     pub(crate) fn is_damaged(&self) -> bool {
-        !self.examined.lock().holes.is_empty()
+        self.flags.has_holes.load(Ordering::Relaxed)
     }
 
     /// Adds a damaged part anywhere in the file. Returns whether any of it was new.
@@ -392,6 +487,7 @@ impl Segment {
         let mut examined = self.examined.lock();
         let is_new = hole.positions.end <= self.size && examined.add(hole.clone());
         if is_new {
+            self.flags.has_holes.store(true, Ordering::Relaxed);
             examined.whole = 0..0;
             examined.next = self.base;
             drop(examined);
@@ -442,6 +538,7 @@ impl Segment {
                     Link::Hole(hole) => {
                         (examined.whole.end, examined.next) = (hole.positions.end, hole.offsets.end);
                         if examined.add(hole.clone()) {
+                            self.flags.has_holes.store(true, Ordering::Relaxed);
                             found.push(hole);
                         }
                     }
@@ -469,7 +566,8 @@ impl Segment {
     /// Looks once whether the batches reach as far as the next segment. If not, the rest is added as damage: the file
     /// was cut, or somebody has deleted the segments in between.
     pub(crate) fn check_end(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        if !self.has_unchecked_end() {
+        // Compaction leaves gaps on purpose.
+        if self.gaps || self.examined.lock().has_checked_end {
             return Ok(());
         }
         let check = |file: Arc<dyn DiskFile>| {
@@ -481,18 +579,8 @@ impl Segment {
         };
         // A file that was deleted while the log is open is found by those who read it.
         pass_missing(self.file(shared, dir).and_then(check))?;
-        self.note_checked_end();
-        Ok(())
-    }
-
-    /// Whether records may be missing at its end, without being known as damage. Compaction leaves gaps on purpose.
-    pub(crate) fn has_unchecked_end(&self) -> bool {
-        !self.gaps && !self.examined.lock().has_checked_end
-    }
-
-    /// Called when all that is missing at its end was added as damage.
-    pub(crate) fn note_checked_end(&self) {
         self.examined.lock().has_checked_end = true;
+        Ok(())
     }
 
     /// What [`note_oldest_open`](Self::note_oldest_open) was told about the damage that begins at `offset`.
@@ -503,11 +591,6 @@ impl Segment {
     /// Remembers the start of the oldest transaction that is open where damage begins.
     pub(crate) fn note_oldest_open(&self, offset: Offset, start: Option<Offset>) {
         self.examined.lock().oldest_open.insert(offset, start);
-    }
-
-    /// Reads the batches from `position` on, and skips damage.
-    pub(crate) fn walk<'a>(&self, file: &'a dyn DiskFile, position: u64) -> Walk<'a> {
-        Walk::headers(file, position, self.size).around(self.examined.lock().ranges())
     }
 
     /// Adds a transaction that was aborted by a marker at the end of the file.
@@ -531,9 +614,16 @@ impl Segment {
         note_largest(index, *largest, self.base);
         let aborted = match &self.aborted {
             Aborted::Held(aborted) => txn_index::to_bytes(aborted),
-            Aborted::Unknown | Aborted::Stored { .. } => Vec::new(),
+            other => other.rebuilt().map(|aborted| txn_index::to_bytes(aborted)).unwrap_or_default(),
         };
-        Some(IndexFiles { offsets: index.offset_bytes(), times: index.time_bytes(), aborted })
+        let (offsets, times) = (index.offset_bytes(), index.time_bytes());
+        let ends_with_gap = self.recent.back().is_some_and(|batch| batch.last.plus(1) < self.next);
+        self.checksums = Some(Checksums {
+            indexes: [&offsets, &times, &aborted].map(|bytes| crc32c::crc32c(bytes)),
+            digest: self.digest.and_then(|digest| digest.if_needed(ends_with_gap)),
+            largest: *largest,
+        });
+        Some(IndexFiles { offsets, times, aborted, seal: self.listed() })
     }
 
     /// Whether the segment is sealed and completely on disk.
@@ -545,7 +635,9 @@ impl Segment {
     pub(crate) fn index_stored(&mut self) {
         if let Index::Held { largest, .. } = &self.index {
             self.index = Index::Stored { slot: Slot::empty(), largest: OnceLock::from(*largest) };
-            self.aborted = Aborted::stored();
+            if self.aborted.rebuilt().is_none() {
+                self.aborted = Aborted::stored();
+            }
             self.recent = VecDeque::new();
         }
     }

@@ -24,8 +24,9 @@ use crate::{
     index::SegmentIndex,
     journal::Journal,
     log::{AppendError, Damage},
+    log_dir::is_metadata,
     manifest::{Change, Manifest},
-    names::{FileName, Kind, parse_file_name},
+    names::{DirName, FileName, Kind, parse_dir_name, parse_file_name},
     scan::chain::Hole,
     space::{Space, reserve_on},
     txn_index::AbortedTxn,
@@ -54,6 +55,8 @@ pub(crate) struct Shared {
     saving: Mutex<()>,
     /// Damage that was found since the last call of [`take_damage`](Self::take_damage).
     damage: Mutex<Vec<Damage>>,
+    /// See [`suspect`](Self::suspect).
+    suspects: Mutex<SortedMap<TopicPartition, SortedSet<Offset>>>,
     pub(crate) journal: Journal,
     /// The free space.
     pub(crate) space: Space,
@@ -159,6 +162,7 @@ impl Shared {
             books: Mutex::default(),
             saving: Mutex::default(),
             damage: Mutex::default(),
+            suspects: Mutex::default(),
             journal: Journal::new(limits.journal_segments),
             space: Space::new(),
             recovered: Recovered::default(),
@@ -185,14 +189,49 @@ impl Shared {
         reason.clone()
     }
 
-    /// Converts the error of an operation that has changed nothing. Unless only space or a descriptor was missing, this
-    /// takes the directory offline.
+    /// Converts the error of an operation that has changed nothing. This takes the directory offline, unless only space
+    /// or a descriptor was missing, or a repair can help.
     pub(crate) fn refusal(&self, error: &DiskError) -> AppendError {
         match () {
             () if error.is_full() => AppendError::DiskFull,
-            () if error.is_shortage() => AppendError::Shortage(error.to_string().into()),
+            () if error.is_shortage() || self.is_repairable(error) => AppendError::Shortage(error.to_string().into()),
             () => AppendError::Offline(self.fail(error)),
         }
+    }
+
+    /// Whether the error is a missing or unreadable file of a partition. If so, the partition becomes a suspect.
+    pub(crate) fn is_repairable(&self, error: &DiskError) -> bool {
+        let Some(name) = error.path.strip_prefix(&self.root).ok().and_then(|path| path.iter().next()) else {
+            return false;
+        };
+        let base = match error.path.file_name().and_then(|name| name.to_str()).map(parse_file_name) {
+            Some(FileName::Segment(base, Kind::Log) | FileName::Cleaned(base)) => Some(base),
+            _ => None,
+        };
+        error.is_unreadable() && self.is_mounted() && self.suspect(&self.root.join(name), base)
+    }
+
+    /// Whether the log directory itself is still there.
+    pub(crate) fn is_mounted(&self) -> bool {
+        self.disk.size(&self.root.join(crate::manifest::FILE_NAME)).is_ok()
+            || self.disk.size(&self.root.join(MetaProperties::FILE_NAME)).is_ok()
+    }
+
+    /// Asks the owner of the log in `dir` to look for something to repair, and to verify the segment at `base`. Returns
+    /// `false` if that log is not repaired this way.
+    pub(crate) fn suspect(&self, dir: &Path, base: Option<Offset>) -> bool {
+        match dir.file_name().and_then(|name| name.to_str()).map(parse_dir_name) {
+            Some(DirName::Partition(partition)) if !is_metadata(&partition) => {
+                self.suspects.lock().entry(partition).or_default().extend(base);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    pub(crate) fn take_suspects(&self) -> Vec<(TopicPartition, Vec<Offset>)> {
+        let suspects = std::mem::take(&mut *self.suspects.lock());
+        suspects.into_iter().map(|(partition, bases)| (partition, bases.into_iter().collect())).collect()
     }
 
     /// Begins work that cannot stop halfway. As long as it holds the result, it waits in a shortage.
@@ -285,6 +324,7 @@ impl Shared {
     /// Reports damage in the segment at `base` in the partition's directory `dir`.
     pub(crate) fn report(&self, dir: &Path, base: Offset, hole: &Hole) {
         self.damage.lock().push(Damage::of(dir, base, hole));
+        self.suspect(dir, None);
     }
 
     pub(crate) fn take_damage(&self) -> Vec<Damage> {
@@ -300,6 +340,12 @@ impl Shared {
     pub(crate) fn lineage(&self) -> Option<Uuid> {
         let books = self.books.lock();
         books.manifest_file.as_ref().map(|_| books.manifest.lineage)
+    }
+
+    /// The generation for segment lists; `None` until this start has written its manifest.
+    pub(crate) fn generation(&self) -> Option<Uuid> {
+        let books = self.books.lock();
+        books.manifest_file.as_ref().and(books.manifest.generation)
     }
 
     /// The incarnation that uses the directory; `None` until this start has written its manifest.

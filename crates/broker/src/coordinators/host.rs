@@ -499,10 +499,19 @@ impl<C: Kind> Host<C> {
         };
         let partition = Arc::clone(&shard.hosted.lock().partition);
         let mut stopwatch = Stopwatch::start();
-        let loaded = partition.open().then(|| loading::load(C::new(&self.settings), &partition));
+        let mut is_repairable = false;
+        let loaded = partition.open().then(|| {
+            let failed_reads = partition.failed_reads();
+            let loaded = loading::load(C::new(&self.settings), &partition);
+            is_repairable = loaded.is_err() && partition.failed_reads() > failed_reads;
+            loaded
+        });
         let operation = Operation::LoadCoordinator(partition.name());
         self.replicas.failures.clear(&operation);
-        if let Some(Err(error)) = &loaded {
+        if is_repairable {
+            tracing::warn!(?partition, "a partition of {} is loaded once its log has been repaired", C::TOPIC);
+            self.replicas.repairs.examine(&partition, true);
+        } else if let Some(Err(error)) = &loaded {
             tracing::error!(?partition, %error, "cannot load a partition of {}", C::TOPIC);
             self.replicas.failures.record_failure(operation, Cause::storage(error), now.mono);
         }
@@ -510,7 +519,7 @@ impl<C: Kind> Host<C> {
             self.loaded.lock().push(partition.index());
             stopwatch.lap(&self.metrics.load_times);
         }
-        self.with(&shard, shard.hosted.lock(), |hosted| hosted.loaded(loaded.and_then(Result::ok), now));
+        self.with(&shard, shard.hosted.lock(), |hosted| hosted.loaded(loaded.and_then(Result::ok), is_repairable, now));
         true
     }
 

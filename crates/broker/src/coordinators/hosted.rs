@@ -99,7 +99,8 @@ impl<C: Kind> Hosted<C> {
     /// Claims the right to load the coordinator. `false` if it is loaded or loading, or if its log cannot be opened
     /// yet.
     pub(super) fn begin_loading(&mut self) -> bool {
-        let is_waiting = matches!(self.stage, Stage::Waiting) && !self.partition.opens_later();
+        let is_waiting =
+            matches!(self.stage, Stage::Waiting) && !self.partition.opens_later() && !self.partition.awaits_repair();
         if is_waiting {
             self.stage = Stage::Loading;
         }
@@ -107,12 +108,12 @@ impl<C: Kind> Hosted<C> {
     }
 
     /// Starts the loaded coordinator, unless it was given up meanwhile. `None` if the log was unreadable.
-    pub(super) fn loaded(&mut self, shard: Option<Shard<C>>, now: Now) {
+    pub(super) fn loaded(&mut self, shard: Option<Shard<C>>, is_repairable: bool, now: Now) {
         if !matches!(self.stage, Stage::Loading) {
             return;
         }
         self.stage = match shard {
-            None if self.partition.opens_later() => Stage::Waiting,
+            None if is_repairable || self.partition.opens_later() => Stage::Waiting,
             None => Stage::Failed,
             Some(mut shard) => {
                 let released = shard.begin(now);

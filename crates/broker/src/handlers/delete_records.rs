@@ -20,7 +20,8 @@ use metadata::topic_name::{REMOTE_LOG_METADATA, is_internal};
 use protocol::{
     ErrorCode,
     messages::delete_records::{
-        DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopicResult,
+        DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
+        DeleteRecordsTopicResult,
     },
     types::{Monotonic, Now, Offset},
 };
@@ -54,6 +55,14 @@ pub fn handle(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let mut moved = Vec::new();
         for asked in &topic.partitions {
+            if asked.offset == DeleteRecordsPartition::DISCARD && asked.discard_start >= Offset::ZERO {
+                partitions.push(DeleteRecordsPartitionResult {
+                    partition_index: asked.partition_index,
+                    low_watermark: Offset::NONE.0,
+                    error_code: discard(node, cx, &name, asked).err().unwrap_or(ErrorCode::NONE),
+                });
+                continue;
+            }
             let deleted = if is_internal(&name) {
                 Err(ErrorCode::INVALID_TOPIC_EXCEPTION)
             } else if name == REMOTE_LOG_METADATA && node.replicas.remote.is_needed(&node.image()) {
@@ -142,6 +151,18 @@ impl Wait for Waiting {
     fn deadline(&self) -> Option<Monotonic> {
         Some(self.deadline)
     }
+}
+
+/// Milena's own use of the request: lets this replica, leader or not, give up offsets of which no copy is left.
+fn discard(node: &Node, cx: &Context<'_>, topic: &str, asked: &DeleteRecordsPartition) -> Result<(), ErrorCode> {
+    let key = TopicKey::Name(topic.into());
+    let partition = super::find(&node.replicas, cx.rights.as_ref(), &key, asked.partition_index)?;
+    let offsets = Some(asked.discard_start..asked.discard_end).filter(|offsets| !offsets.is_empty());
+    let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
+    let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);
+    node.replicas.repairs.discard(&partition, offsets).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    cx.asker().did(&Change::of("discarded lost offsets", "topic", topic).is(description));
+    Ok(())
 }
 
 /// Returns where the log began before, too.

@@ -23,6 +23,9 @@
 //!   says so.
 //! - v16 (KIP-951): NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH come with the current leader and its address.
 //! - A consumer gets no more than its quota has left, except for the first batch. In debt, it gets no records.
+//! - At a hole, a consumer waits for the repair, and gets KAFKA_STORAGE_ERROR if that is stuck.
+//! - Milena's own tagged field marks the fetch of another replica's repair. It needs CLUSTER_ACTION instead of READ,
+//!   counts for no quota, and reads to the end of the log.
 //! - `read_committed` ends at the last stable offset. The answer includes aborted records below it, and a list of
 //!   aborted transactions by which the reader drops them.
 
@@ -56,7 +59,9 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
         (request.replica_id, NO_BROKER_EPOCH)
     };
     let follower = cx.broker(replica);
-    cx.peer.is_follower.set(follower.is_some());
+    let is_repair = request.is_repair && follower.is_none();
+    let is_replica = follower.is_some() || is_repair;
+    cx.peer.is_follower.set(is_replica);
     let by_id = cx.version() >= 13;
     let session = SessionRequest { id: request.session_id, epoch: request.session_epoch, by_id };
     let forgotten = request.forgotten_topics_data.iter().flat_map(|topic| {
@@ -92,7 +97,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
         }
     };
     let metrics = &node.metrics;
-    if follower.is_some() { &metrics.follower_fetches } else { &metrics.consumer_fetches }.add(1);
+    if is_replica { &metrics.follower_fetches } else { &metrics.consumer_fetches }.add(1);
     let allowed = cx.fetch_bytes_max(node, now.mono);
     let max_bytes = request.max_bytes.min(allowed.unwrap_or(0));
     let wait = Waiting {
@@ -100,13 +105,14 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
         kind,
         by_id,
         follower,
-        rack: consumer_rack(node, &request).filter(|_| follower.is_none()),
+        is_repair,
+        rack: consumer_rack(node, &request).filter(|_| !is_replica),
         listener: Arc::clone(&cx.peer.listener),
-        rights: cx.rights.clone().filter(|_| follower.is_none()),
+        rights: cx.rights.clone().filter(|_| !is_replica),
         partitions,
         has_others,
         isolation: match request.isolation_level {
-            _ if follower.is_some() => Isolation::Everything,
+            _ if is_replica => Isolation::Everything,
             1 => Isolation::Committed,
             _ => Isolation::Uncommitted,
         },
@@ -133,7 +139,6 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
                 let (offset, log_start) = (wanted.offset, wanted.log_start);
                 let fetched = Fetched { replica, offset, log_start, broker_epoch, at: now.mono };
                 let (read, follows) = partition.read_for_follower(read, &fetched, standing)?;
-                follows.suspect.into_iter().for_each(|from| node.replicas.scrubber.prefer(partition, from));
                 node.follow(partition, follows);
                 Ok(read)
             })

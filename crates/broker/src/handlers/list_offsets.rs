@@ -83,8 +83,7 @@ pub fn handle(
     let lock_timeout = if is_in_a_hurry { LockTimeout::Long } else { LockTimeout::Request };
     let (replicas, version) = (Arc::clone(&node.replicas), cx.version());
     // For others than consumers, the isolation level has no meaning in Apache Kafka.
-    let wants_intended_start = isolation == Some(Isolation::Everything) && request.isolation_level == 1;
-    let search = Search { replicas, rights, version, isolation, replica_id, wants_intended_start, lock_timeout };
+    let search = Search { replicas, rights, version, isolation, replica_id, lock_timeout };
     let response = search.answer(&request);
     if !is_incomplete(&response) {
         return response.into();
@@ -115,8 +114,6 @@ struct Search {
     version: i16,
     isolation: Option<Isolation>,
     replica_id: BrokerId,
-    /// Whether a log that has lost its oldest segments names the start that it should have.
-    wants_intended_start: bool,
 }
 
 impl Search {
@@ -271,7 +268,7 @@ fn special_since(timestamp: i64) -> Option<i16> {
 
 fn find(
     partition: &Partition,
-    &Search { version, isolation, replica_id, wants_intended_start, .. }: &Search,
+    &Search { version, isolation, replica_id, .. }: &Search,
     asked: &ListOffsetsPartition,
 ) -> Result<ListOffsetsPartitionResponse, ErrorCode> {
     let isolation = isolation.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)?;
@@ -300,7 +297,6 @@ fn find(
             (last, true) => end((last, partition.leader_epoch())),
             (_, false) => return Err(not_yet),
         },
-        -2 if wants_intended_start => end(partition.intended_start()),
         -2 => end(partition.start()),
         -4 => end(partition.local_start()),
         -5 => end(partition.last_remote().unwrap_or((Offset::NONE, LeaderEpoch::NONE))),

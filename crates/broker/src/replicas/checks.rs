@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use protocol::{
-    status::{DirectoryCheck, DirectoryFault, LogCheck, StalledFollower},
+    status::{DirectoryCheck, DirectoryFault, StalledFollower},
     types::Monotonic,
 };
 
@@ -29,7 +29,7 @@ pub(crate) const INTERVAL_MS: u64 = 1000;
 pub struct Checks {
     /// When the last completed check began, and what it found.
     directories: Mutex<(Option<Monotonic>, Vec<DirectoryFault>)>,
-    logs: Mutex<LogCheck>,
+    logs: Mutex<logs::CheckedLogs>,
     stalled_followers: Mutex<Vec<StalledFollower>>,
     pub(crate) follower_fetches: followers::LastFetches,
 }
@@ -40,11 +40,6 @@ impl Checks {
     pub fn directories(&self, now: Monotonic) -> DirectoryCheck {
         let (began, faults) = self.directories.lock().clone();
         DirectoryCheck { age_ms: began.map(|began| millis(now.since(began))), faults }
-    }
-
-    #[must_use]
-    pub fn logs(&self) -> LogCheck {
-        self.logs.lock().clone()
     }
 
     #[must_use]

@@ -287,7 +287,11 @@ impl Worker {
                     failure = Some(("not enough free disk space for the compacted segments".to_owned(), false));
                 }
             }
-            Err(CleanError::Unreadable(error)) => failure = Some((error.to_string(), true)),
+            Err(CleanError::Unreadable(error)) => {
+                replicas.scrub_offset(&partition, error.base);
+                // After a repair, the log can be compacted again.
+                failure = partition.damage().is_empty().then(|| (error.to_string(), true));
+            }
             Err(CleanError::Disk(error)) => {
                 self.rests_until = now.mono.plus_ms(replicas.cleaner_config().backoff_ms);
                 failure = Some((partition.clean_failed(error).to_string(), false));

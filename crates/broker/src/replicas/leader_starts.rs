@@ -74,7 +74,7 @@ impl LeaderStarts {
                 });
                 ListOffsetsTopic { name: of_topic[0].0.topic().to_owned().into(), partitions: partitions.collect() }
             });
-            // With this isolation level, a leader that has lost its oldest segments names its old start.
+            // With this isolation level, a leader of an earlier release ignores deleted segments.
             let request =
                 ListOffsetsRequest { replica_id: broker, isolation_level: 1, topics: topics.collect(), timeout_ms: 0 };
             let destination = Destination::Broker { id, purpose: Purpose::LogEnds };

@@ -457,6 +457,14 @@ fn failed(replicas: &Replicas, work: Work, error: CopyError, now: Now) -> Next {
             tracing::warn!(?partition, to, "paused a move between log directories because a disk is too full");
             Next::Go(Some(work), now.mono.plus_ms(DISK_FULL_MS))
         }
+        CopyError::Source(ReadError::Corrupt { base }) => {
+            replicas.scrub_offset(partition, base);
+            Next::Go(Some(work), now.mono.plus_ms(DISK_FULL_MS))
+        }
+        // The move continues after the repair.
+        CopyError::Source(ReadError::Damaged(_) | ReadError::Unreadable(_)) => {
+            Next::Go(Some(work), now.mono.plus_ms(DISK_FULL_MS))
+        }
         CopyError::Source(ReadError::Shortage(_)) | CopyError::Target(AppendError::Shortage(_)) => {
             Next::Go(Some(work), now.mono.plus_ms(NAP_MS))
         }

@@ -71,9 +71,6 @@ impl LogOpener {
                                 "found corrupt records; all other records remain available"
                             );
                         }
-                        OpenWarning::LostStart(_) => tracing::error!(
-                            partition = %id, %warning, "the oldest records are missing; see `milena cluster describe`"
-                        ),
                         warning => tracing::warn!(partition = %id, %warning, "opened a log"),
                     }
                 }

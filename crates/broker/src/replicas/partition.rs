@@ -30,10 +30,10 @@ use metadata::topic_name::has_state_of_brokers;
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode, bugs,
-    types::{LeaderEpoch, Now, Offset, OffsetRange, ProducerId, TopicPartition, Uuid},
+    types::{LeaderEpoch, Now, Offset, ProducerId, TopicPartition, Uuid},
 };
 use storage::{
-    Checkpoint, Damage, DeletedDir, Log, LogConfig, RetiredSegments, Scrub, ScrubCursor, StoppedLog, SyncScope,
+    Checkpoint, DeletedDir, Log, LogConfig, RetiredSegments, StoppedLog, SyncScope,
     disk::wait_in_shortage,
     producer_state::{Producer, SequenceError},
 };
@@ -51,6 +51,7 @@ mod leading;
 mod locking;
 pub mod moving;
 mod reading;
+mod repairing;
 mod role;
 mod room;
 mod syncing;
@@ -59,13 +60,14 @@ mod transactions;
 mod waiter;
 
 use cleaning::CleanedOffsets;
+use repairing::RepairWaits;
 use role::Role;
 use waiter::Waiters;
 
 pub use config::PartitionConfig;
 pub use follows::{Follows, Produced};
 pub use leading::{Appended, Committed, Deleted, standing};
-pub use reading::{Isolation, Read, ReadError, ReadRequest};
+pub use reading::{AtHole, Isolation, Read, ReadError, ReadRequest};
 pub use role::Term;
 pub(crate) use tiers::{LogView, RetentionView};
 pub use transactions::{Marked, OpenTransaction, TransactionEnd};
@@ -163,8 +165,8 @@ struct Inner {
     /// empty.
     was_always_in_sync: bool,
     cleaned: CleanedOffsets,
-    /// For each follower, the offset from which it last got records, and how often.
-    served: Vec<(protocol::types::BrokerId, Offset, u8)>,
+    repair: RepairWaits,
+    absence: following::Absence,
     /// As in the configuration.
     remote: Option<Arc<RemoteLogManager>>,
 }
@@ -403,7 +405,8 @@ impl Partition {
             saved_start: None,
             was_always_in_sync,
             cleaned: CleanedOffsets::default(),
-            served: Vec::new(),
+            repair: RepairWaits::default(),
+            absence: following::Absence::default(),
             remote: config.remote.clone(),
         };
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the
@@ -533,72 +536,6 @@ impl Partition {
             }
         }
         AppendError::Log(error)
-    }
-
-    /// The damaged parts of the log, which cannot be read.
-    #[must_use]
-    pub fn damage(&self) -> Vec<Damage> {
-        self.inner().log.damage()
-    }
-
-    /// The offsets below the start whose segments somebody has deleted.
-    #[must_use]
-    pub fn lost_start(&self) -> Option<OffsetRange> {
-        self.inner().log.lost_start()
-    }
-
-    /// The offsets of each segment with records that may be read, oldest first. `None` while their files change names.
-    #[must_use]
-    pub fn segments(&self) -> Option<Vec<OffsetRange>> {
-        self.inner().log.segment_offsets()
-    }
-
-    /// Saves the list of damaged parts for the next start.
-    pub fn remember_damage(&self) {
-        let file = self.inner().log.quarantine_file();
-        if let Err(error) = file.write() {
-            tracing::warn!(partition = ?self, %error, "cannot save the list of corrupt records");
-        }
-    }
-
-    /// The next part of the log to scrub, or `None` at the end.
-    #[must_use]
-    pub fn scrub(&self, after: Option<ScrubCursor>) -> Option<Scrub> {
-        let scrub = self.inner().log.scrub(after);
-        scrub.unwrap_or_else(|error| {
-            tracing::error!(partition = ?self, %error, "cannot scrub a log");
-            None
-        })
-    }
-
-    /// Where a scrub of the segment with `offset` begins.
-    #[must_use]
-    pub fn scrub_cursor(&self, offset: Offset) -> Option<ScrubCursor> {
-        self.inner().log.scrub_cursor(offset)
-    }
-
-    /// Takes the result of a scrub.
-    pub fn scrubbed(&self, scrub: &Scrub) {
-        _ = self.inner().log.scrubbed(scrub);
-    }
-
-    /// Whether records may be missing at the end of a segment, without showing in [`damage`](Self::damage).
-    #[must_use]
-    pub fn has_unchecked_ends(&self) -> bool {
-        self.inner().log.has_unchecked_ends()
-    }
-
-    /// Checks the end of the next segment that needs it, from the offset `from` on. Returns its base offset, and
-    /// whether it could be opened; `None` if there is none, or the partition is stalled.
-    pub(super) fn check_next_end(&self, from: Offset) -> Option<(Offset, Result<(), storage::DiskError>)> {
-        let (base, check) = self.try_inner(LockTimeout::Long)?.log.end_check(from)?;
-        let run = |mut check: storage::EndCheck| {
-            check.run();
-            if let Some(inner) = self.try_inner(LockTimeout::Long) {
-                inner.log.end_checked(&check);
-            }
-        };
-        Some((base, check.map(run)))
     }
 
     /// The producers that the log remembers. Those that have been silent for too long are forgotten first.

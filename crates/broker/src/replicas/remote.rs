@@ -80,7 +80,6 @@ use inspector::Inspector;
 use metadata::Progress;
 use quota::Reads;
 pub(super) use reader::Searched;
-#[allow(unused_imports)]
 pub(super) use repair_source::StoreRead;
 use store::{CopyName, ExpectedContent, RemoteStore};
 pub(super) use tier_state::TierState;

@@ -3,24 +3,16 @@
 //!
 //! A [`pass`] reads the metadata and then one partition after the other, at the rate of its [`schedule`]. That leaves
 //! the disk to clients, and keeps data that no client asked for out of the page cache. Its [`progress`] survives
-//! restarts. Corrupt records are fenced off ([`storage::Damage`]), and reported in the node's log and metrics.
-//!
-//! A segment whose records a follower does not take comes first.
+//! restarts. What it finds is [repaired](super::repair).
 
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use protocol::{
     status::ScrubStatus,
-    types::{Monotonic, Now},
+    types::{Monotonic, Now, Offset},
 };
-use storage::{Damage, LogDir, ScrubCursor};
+use storage::{LogDir, ScrubCursor};
 
 use crate::{
     metrics::Counter,
@@ -43,8 +35,6 @@ const STEP_BYTES: u64 = 1 << 20;
 const IDLE_MS: u64 = 1000;
 /// How often a running pass saves its position.
 const SAVE_MS: u64 = 30_000;
-/// A follower with a full disk takes no records of any partition, and the pass must not wait for all of those.
-const SUSPECTS_MAX: usize = 16;
 
 /// The progress of the scrubbing.
 #[derive(Debug)]
@@ -54,9 +44,6 @@ pub struct Scrubber {
     state: Mutex<State>,
     /// The progress after the last step, and how much of the running pass that is in percent.
     reported: Mutex<(Progress, u8)>,
-    /// The segments that come first, with where to continue in them.
-    suspects: Mutex<VecDeque<(Weak<Partition>, ScrubCursor)>>,
-    was_suspect: AtomicBool,
     /// Bytes that were checked.
     pub bytes: Counter,
     /// Passes that were completed.
@@ -129,20 +116,9 @@ impl Scrubber {
             quorum,
             state: Mutex::new(State { progress, ..State::default() }),
             reported: Mutex::new((progress, 0)),
-            suspects: Mutex::default(),
-            was_suspect: AtomicBool::default(),
             bytes: Counter::default(),
             passes: Counter::default(),
             pace: Pace::default(),
-        }
-    }
-
-    /// Scrubs one segment before it goes on with the pass.
-    pub(crate) fn prefer(&self, partition: &Arc<Partition>, from: ScrubCursor) {
-        let mut suspects = self.suspects.lock();
-        let is_queued = suspects.iter().any(|(other, _)| std::ptr::eq(other.as_ptr(), Arc::as_ptr(partition)));
-        if suspects.len() < SUSPECTS_MAX && !is_queued {
-            suspects.push_back((Arc::downgrade(partition), from));
         }
     }
 
@@ -175,18 +151,11 @@ impl Replicas {
         state.ensure_pass(self, now);
         let rate = state.rate(now);
         let budget = STEP_BYTES.min(rate);
-        // A throttled follower asks again and again too, so the pass keeps every other step.
-        let is_turn = !scrubber.was_suspect.fetch_not(Ordering::Relaxed);
-        let suspect = is_turn.then(|| scrubber.suspects.lock().pop_front()).flatten();
-        let bytes = match suspect {
-            Some((partition, from)) => Some(self.scrub_suspect(&partition, from, budget).unwrap_or(0)),
-            None => self.continue_pass(state, budget, now),
-        };
+        let bytes = self.continue_pass(state, budget, now);
         *scrubber.reported.lock() = (state.progress, state.percent());
         match bytes {
             Some(bytes) => scrubber.pace.pay(bytes, rate as f64, now.mono).unwrap_or(now.mono).min(later),
-            None if scrubber.suspects.lock().is_empty() => later,
-            None => now.mono,
+            None => later,
         }
     }
 
@@ -227,20 +196,11 @@ impl Replicas {
         }
     }
 
-    /// Returns how many bytes it has read.
-    fn scrub_suspect(&self, weak: &Weak<Partition>, from: ScrubCursor, budget: u64) -> Option<u64> {
-        let partition = weak.upgrade().filter(|partition| partition.is_open())?;
-        let mut scrub = partition.scrub(Some(from))?;
-        let (bytes, next) = scrub.run(budget);
-        if !scrub.is_clean() {
-            partition.scrubbed(&scrub);
-            self.tell_damage();
+    /// Scrubs the segment with `offset` at once.
+    pub(super) fn scrub_offset(&self, partition: &Partition, offset: Offset) {
+        if let Some(cursor) = partition.scrub_cursor(offset) {
+            self.scrub_segment(partition, cursor);
         }
-        if next.continues(&from) {
-            self.scrubber.suspects.lock().push_front((Weak::clone(weak), next));
-        }
-        self.scrubber.bytes.add(bytes);
-        Some(bytes)
     }
 
     /// Scrubs the rest of one segment at once. Returns whether it is damaged.
@@ -254,17 +214,5 @@ impl Replicas {
 
     fn scrub_schedule(&self) -> Schedule {
         Schedule::of(&self.published.layers(&self.published.image()))
-    }
-
-    /// Logs new damage, and saves it for the next start.
-    pub(crate) fn tell_damage(&self) {
-        for damage in self.dirs.all().flat_map(|dir| dir.log_dir.take_damage()) {
-            let Damage { partition, .. } = &damage;
-            tracing::error!(%partition, %damage, "found corrupt records; all other records remain available");
-            let topic = self.topics.by_name(&partition.topic);
-            if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(partition.partition)) {
-                partition.remember_damage();
-            }
-        }
     }
 }

@@ -257,6 +257,7 @@ const NOTHING: Answer<'static> = Answer {
     high_watermark: Offset(0),
     log_start: Offset(0),
     cleaned_by_all: Offset::NONE,
+    purged: Offset::NONE,
     records: &[],
 };
 

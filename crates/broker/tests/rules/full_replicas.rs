@@ -123,7 +123,7 @@ fn a_replica_that_has_left_its_place_keeps_the_segment_that_its_leader_has_lost(
         cluster.pass(15_000);
     }
     let (leads, away) = (replica(&cluster, leader(&cluster).expect("a leader")), replica(&cluster, 2));
-    assert_eq!(leads.lost_start(), Some(Offset(0)..Offset(1)));
+    assert_eq!((leads.log_start(), leads.damage()), (Offset(0), Vec::new()), "it was repaired from the full replica");
     assert_eq!((away.gives_way(), away.log_start()), (true, Offset(0)));
 }
 

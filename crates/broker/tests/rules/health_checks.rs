@@ -48,7 +48,7 @@ fn dir_faults(node: &TestNode) -> Vec<DirectoryFault> {
 }
 
 fn log_faults(node: &TestNode) -> Vec<LogFaultKind> {
-    node.node.replicas.checks.logs().faults.items.iter().map(|fault| fault.kind).collect()
+    node.node.replicas.log_check().faults.items.iter().map(|fault| fault.kind).collect()
 }
 
 fn lost() -> Vec<DirectoryFault> {

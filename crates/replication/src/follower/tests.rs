@@ -160,7 +160,7 @@ impl Cluster {
                 prop_assert!((to.0..follower_end).all(|offset| !is_here(offset)), "a common record was truncated");
                 self.replicas[who].truncate(to.0);
             }
-            Next::StartAt(at) => {
+            Next::StartAt(at) | Next::CopyAgain(at) => {
                 prop_assert!(at.0 > follower_end);
                 self.replicas[who] = Replica { start: at.0, end: at.0, high_watermark: at.0, ..Replica::default() };
             }

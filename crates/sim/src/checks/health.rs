@@ -67,7 +67,14 @@ fn false_alarm(host: &Host, node: &Node, now: Monotonic, are_logs_healthy: bool)
     let checks = &node.replicas.checks;
     // What a failing disk cannot read counts as corrupt.
     let is_injected = |fault: &LogFault| host.a_disk_failed && matches!(fault.kind, LogFaultKind::Corrupt { .. });
-    let in_log = checks.logs().faults.items.iter().find(|fault| !is_injected(fault)).map(|fault| format!("{fault:?}"));
+    let in_log = node
+        .replicas
+        .log_check()
+        .faults
+        .items
+        .iter()
+        .find(|fault| !is_injected(fault))
+        .map(|fault| format!("{fault:?}"));
     in_log
         .filter(|_| are_logs_healthy)
         .or_else(|| checks.directories(now).faults.first().map(|fault| format!("{fault:?}")))

@@ -28,9 +28,6 @@ impl Partitions {
             if let Some(damage) = partition.damage().first().filter(|_| !a_disk_failed) {
                 return Err(format!("{partition:?} is damaged: {damage}"));
             }
-            if let Some(lost) = partition.lost_start() {
-                return Err(format!("{partition:?} says that somebody has deleted the offsets {lost:?}"));
-            }
             let key = (host, partition.topic_id(), partition.index());
             let epoch = partition.leader_epoch();
             let known = self.high_watermarks.insert(key, (epoch, high_watermark));

@@ -33,7 +33,7 @@ impl World {
             }
         }
         self.hosts.iter().enumerate().find_map(|(i, host)| {
-            let fault = host.node.as_ref()?.replicas.checks.logs().faults.items.first()?.clone();
+            let fault = host.node.as_ref()?.replicas.log_check().faults.items.first()?.clone();
             Some(format!("host {i} reports {fault:?}"))
         })
     }

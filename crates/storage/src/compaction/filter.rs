@@ -120,6 +120,13 @@ pub struct Filter<'a> {
 }
 
 impl Filter<'_> {
+    /// Whether the tombstones or the marker in `batch` may be removed.
+    #[must_use]
+    pub fn may_purge(&self, batch: &RecordBatch<'_>) -> bool {
+        let may_go = !self.keeps_tombstones && batch.last_offset() < self.tombstones_from;
+        may_go && batch.delete_horizon().is_some_and(|horizon| horizon <= self.now)
+    }
+
     /// Decides which records of `batch`, the next one, to keep.
     ///
     /// # Arguments
@@ -134,8 +141,7 @@ impl Filter<'_> {
         ends: bool,
     ) -> Result<Kept, Unreadable> {
         let horizon = batch.delete_horizon();
-        let may_go = !self.keeps_tombstones && batch.last_offset() < self.tombstones_from;
-        let passed = may_go && horizon.is_some_and(|horizon| horizon <= self.now);
+        let passed = self.may_purge(batch);
         let is_control = batch.attributes.is_control();
         let (idle, discarded) = if is_control {
             let idle = transactions.marker_fate(batch) == MarkerFate::Idle;

@@ -1,4 +1,4 @@
-//! Writes the remaining records of a group of segments.
+//! Writes the segments that replace a group of others, for a compaction or a repair.
 //!
 //! The result is one segment with the base offset of the first one. There are several if one would exceed
 //! `segment.bytes`, the maximum size of its indexes, or the range of offsets in them; a recompressed batch can be
@@ -10,12 +10,12 @@ use std::{io::IoSlice, mem, path::PathBuf, sync::Arc};
 use protocol::{
     bugs,
     records::{BatchHeader, RecordBatch},
-    types::Offset,
+    types::{Offset, OffsetRange},
 };
 
 use super::{
     CleanError, Kept,
-    job::{JobInput, Source},
+    job::Source,
     swap::{CLEANED, suffixed},
 };
 use crate::{
@@ -23,7 +23,8 @@ use crate::{
     disk::{DiskFile, Open, write_file},
     index::{OFFSET_ENTRY_SIZE, TIME_ENTRY_SIZE, relative},
     names::Kind,
-    segment::Segment,
+    scan::{Flaw, chain::Hole},
+    segment::{Aborted, Segment},
     shared::Shared,
     txn_index::AbortedTxn,
 };
@@ -46,6 +47,8 @@ pub struct CleanedGroup {
     pub(crate) generation: u64,
     pub(crate) sources: Vec<Source>,
     pub(crate) made: Vec<CleanedSegment>,
+    /// Below this offset, the new segments may lack tombstones and transaction markers.
+    pub(crate) purged: Offset,
 }
 
 impl CleanedGroup {
@@ -62,6 +65,19 @@ fn discard(shared: &Shared, dir: &std::path::Path, bases: &[Offset]) {
     }
 }
 
+/// The log that gets the new segments.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) dir: PathBuf,
+    pub(crate) generation: u64,
+    pub(crate) config: crate::LogConfig,
+    /// How much space to leave to producers.
+    pub(crate) floor: u64,
+    /// Whether the log may have offset gaps.
+    pub(crate) gaps: bool,
+}
+
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct GroupWriter {
@@ -69,6 +85,9 @@ pub(crate) struct GroupWriter {
     dir: PathBuf,
     generation: u64,
     config: crate::LogConfig,
+    gaps: bool,
+    /// See [`CleanedGroup::purged`].
+    pub(crate) purged: Offset,
     sources: Vec<Source>,
     made: Vec<CleanedSegment>,
     /// The bytes of the last segment in `made` that have not been written yet.
@@ -80,18 +99,20 @@ pub(crate) struct GroupWriter {
 }
 
 impl GroupWriter {
-    pub(crate) fn new(input: &JobInput, sources: Vec<Source>, buffer_max: usize) -> Self {
-        let JobInput { shared, dir, generation, config, .. } = input;
+    pub(crate) fn new(target: Target, sources: Vec<Source>, buffer_max: usize) -> Self {
+        let Target { shared, dir, generation, config, floor, gaps } = target;
         Self {
-            shared: Arc::clone(shared),
-            dir: dir.clone(),
-            generation: *generation,
-            config: *config,
+            shared,
+            dir,
+            generation,
+            config,
+            gaps,
+            purged: Offset::ZERO,
             sources,
             made: Vec::new(),
             buffer: Vec::new(),
             buffer_max,
-            floor: input.floor,
+            floor,
             taken: 0,
         }
     }
@@ -109,17 +130,58 @@ impl GroupWriter {
             Kept::Changed(bytes) => bytes,
         };
         let header = BatchHeader::read(bytes).unwrap_or(*batch.header());
-        if self.must_begin(&header) {
-            self.begin()?;
-        }
+        self.append(&header, bytes)?;
         let last = self.made.last_mut().expect("one was begun");
-        last.segment.note(&header, self.config.index_interval_bytes);
         aborted.into_iter().for_each(|aborted| last.segment.note_aborted(aborted));
-        self.buffer.extend_from_slice(bytes);
-        if self.buffer.len() >= self.buffer_max {
-            self.flush()?;
-        }
         Ok(bytes.len() as u64)
+    }
+
+    /// Writes one batch.
+    pub(crate) fn append(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), CleanError> {
+        if self.must_begin(header) {
+            self.begin(self.next())?;
+        }
+        self.made.last_mut().expect("one was begun").segment.note(header, self.config.index_interval_bytes);
+        self.buffer.extend_from_slice(bytes);
+        if self.buffer.len() >= self.buffer_max { self.flush() } else { Ok(()) }
+    }
+
+    /// Leaves a hole. It ends its segment, so that the files show it even without the segment list.
+    pub(crate) fn skip(&mut self, offsets: OffsetRange) -> Result<(), CleanError> {
+        if self.made.last().is_none_or(|last| last.segment.is_damaged()) {
+            self.begin(self.next())?;
+        }
+        let segment = &mut self.made.last_mut().expect("one was begun").segment;
+        segment.note_hole(Hole { positions: segment.size..segment.size, offsets, flaw: Flaw::Missing });
+        Ok(())
+    }
+
+    /// The offset after what was written.
+    fn next(&self) -> Offset {
+        self.made.last().map_or(self.sources.first().expect("a group has a segment").base, |last| last.segment.next)
+    }
+
+    /// Syncs what was written, so that the sync at the end does not delay other work on the disk for long.
+    pub(crate) fn sync(&mut self) -> Result<(), CleanError> {
+        self.flush()?;
+        Ok(self.made.last().map_or(Ok(()), |last| last.file.sync())?)
+    }
+
+    /// Gives each new segment the aborted transactions that end in it. Call this after the last batch.
+    pub(crate) fn set_aborted(&mut self, mut aborted: Vec<AbortedTxn>) -> Result<(), CleanError> {
+        // After a crash, a swap replaces only the old segments that the new ones reach.
+        let last = self.sources.last().expect("a group has a segment").base;
+        if self.made.is_empty() {
+            self.begin(self.next())?;
+        }
+        if self.next() <= last && self.made.last().is_some_and(|made| made.segment.base < last) {
+            self.begin(last)?;
+        }
+        for made in self.made.iter_mut().rev() {
+            let from = aborted.partition_point(|entry| entry.last_offset < made.segment.base);
+            made.segment.aborted = Aborted::Held(aborted.split_off(from));
+        }
+        Ok(())
     }
 
     fn must_begin(&self, header: &BatchHeader) -> bool {
@@ -127,22 +189,22 @@ impl GroupWriter {
         let segment = &last.segment;
         let (offsets, times) = segment.index_entries();
         let entries_max = self.config.index_bytes_max as usize;
-        segment.size > 0
-            && (segment.size + header.size() as u64 > u64::from(self.config.segment_bytes)
-                && !bugs::on("cleaned-segment-unbounded")
-                || relative(segment.base, header.last_offset()).is_none()
-                || offsets >= (entries_max / OFFSET_ENTRY_SIZE).max(1)
-                || times + 1 >= (entries_max / TIME_ENTRY_SIZE).max(1))
+        segment.is_damaged()
+            || segment.size > 0
+                && (segment.size + header.size() as u64 > u64::from(self.config.segment_bytes)
+                    && !bugs::on("cleaned-segment-unbounded")
+                    || relative(segment.base, header.last_offset()).is_none()
+                    || offsets >= (entries_max / OFFSET_ENTRY_SIZE).max(1)
+                    || times + 1 >= (entries_max / TIME_ENTRY_SIZE).max(1))
     }
 
-    fn begin(&mut self) -> Result<(), CleanError> {
+    fn begin(&mut self, base: Offset) -> Result<(), CleanError> {
         self.flush()?;
         let first = self.sources.first().expect("a group has a segment");
-        let base = self.made.last().map_or(first.base, |last| last.segment.next);
         let touched = self.sources.iter().map(|source| source.touched).max().unwrap_or(first.touched);
         let file = self.shared.disk.open(&suffixed(&Kind::Log.path(&self.dir, base), CLEANED), Open::Empty)?;
         let mut segment = Segment::found(base, touched);
-        segment.gaps = true;
+        segment.gaps = self.gaps;
         self.made.push(CleanedSegment { segment, file, kinds: Vec::new() });
         Ok(())
     }
@@ -163,7 +225,7 @@ impl GroupWriter {
     /// Syncs everything, and saves the checkpoints.
     pub(crate) fn finish(&mut self) -> Result<CleanedGroup, CleanError> {
         if self.made.is_empty() {
-            self.begin()?;
+            self.begin(self.next())?;
         }
         self.flush()?;
         // There are no more batches after the last one up to the start of the next segment.
@@ -192,6 +254,7 @@ impl GroupWriter {
             generation: self.generation,
             sources: mem::take(&mut self.sources),
             made: mem::take(&mut self.made),
+            purged: self.purged,
         })
     }
 

@@ -22,16 +22,18 @@ use super::{
     CleanError, CleanLimits, Cleanable, CleanedGroup, CleanedTransactions, Filter, LastWrite, OffsetMap, Pace,
     Unreadable,
     filter::{DECOMPRESSED_MAX, each_record},
-    group::GroupWriter,
+    group::{GroupWriter, Target},
 };
 use crate::{
     LogConfig,
     cache::Slot,
     disk::{DiskError, DiskFile, Open},
+    epochs::EpochCheck,
     index::relative,
     names::Kind,
     producer_state::{Marker, ProducerStates},
     scan::{Step, Walk},
+    segment::Digest,
     shared::Shared,
 };
 
@@ -44,6 +46,7 @@ pub(crate) struct Source {
     pub(crate) size: u64,
     pub(crate) touched: Timestamp,
     pub(crate) file: Arc<Slot<Arc<dyn DiskFile>>>,
+    pub(crate) digest: Option<u64>,
 }
 
 /// What a cleaning needs to know about the log.
@@ -63,6 +66,7 @@ pub(crate) struct JobInput {
     pub(crate) high_watermark: Offset,
     /// How much space it leaves to producers.
     pub(crate) floor: u64,
+    pub(crate) epochs: EpochCheck,
     pub(crate) last_writes: SortedMap<ProducerId, LastWrite>,
 }
 
@@ -165,9 +169,16 @@ impl CleanJob {
             }
             let file = self.open(source)?;
             let mut walk = Walk::headers(&*file, 0, source.size);
-            let mut end = source.base;
+            let (mut end, mut digest) = (source.base, Digest::default());
             while let Some(found) = next(source, &mut walk)? {
                 let header = &found.header;
+                // The new segments get new checksums, which would make such corruption permanent.
+                let has_epoch =
+                    found.is_legacy || self.input.epochs.allows(header.base_offset, header.partition_leader_epoch);
+                if header.base_offset < end || !has_epoch {
+                    return Err(damaged(end, &"its base offset or leader epoch is wrong"));
+                }
+                digest.add(header, end);
                 let offsets = header.next_offset().0 - end.0;
                 end = header.next_offset();
                 if header.base_offset >= self.input.high_watermark {
@@ -189,6 +200,9 @@ impl CleanJob {
                     let count = if found.reaches_back() { offsets } else { i64::from(header.record_count) };
                     records += u64::try_from(count).unwrap_or(0);
                 }
+            }
+            if source.digest.is_some_and(|expected| expected != digest.hash()) {
+                return Err(damaged(source.base, &"the segment was modified"));
             }
         }
         Ok((aborted, records))
@@ -268,7 +282,10 @@ impl CleanJob {
     pub fn next_group(&mut self, pace: Pace<'_>) -> Result<Option<CleanedGroup>, CleanError> {
         while let Some(group) = self.groups.pop_front() {
             let sources = self.input.sources[group].to_vec();
-            let mut writer = GroupWriter::new(&self.input, sources.clone(), self.limits.io_bytes);
+            let JobInput { shared, dir, generation, config, floor, .. } = &self.input;
+            let (shared, dir) = (Arc::clone(shared), dir.clone());
+            let target = Target { shared, dir, generation: *generation, config: *config, floor: *floor, gaps: true };
+            let mut writer = GroupWriter::new(target, sources.clone(), self.limits.io_bytes);
             let written = self.write(&sources, &mut writer, pace);
             let group = written.and_then(|is_changed| if is_changed { writer.finish().map(Some) } else { Ok(None) });
             match group {
@@ -306,6 +323,9 @@ impl CleanJob {
                 let ends = [last, bound].contains(&batch.next_offset());
                 let kept = filter.apply(&batch, &mut self.transactions, ends)?;
                 let written = writer.write(&batch, &kept, self.transactions.take_left())?;
+                if kept != super::Kept::Whole && filter.may_purge(&batch) {
+                    writer.purged = batch.next_offset();
+                }
                 is_changed |= kept != super::Kept::Whole || found.is_legacy;
                 self.cleaned.bytes_read += found.header.size() as u64;
                 self.cleaned.bytes_kept += written;

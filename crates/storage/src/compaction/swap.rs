@@ -16,6 +16,8 @@
 //! - Any other `.swap` file: the swap was decided. The old segments in its range are deleted, and it gets its final
 //!   name.
 //!
+//! The segment list names neither the old nor the new segments during these steps.
+//!
 //! If several segments replace the old ones, the one with the lowest offset becomes `.swap` last.
 //!
 //! In memory the change happens before the first step: readers use the open files of the new segments, whatever their
@@ -35,7 +37,7 @@ use protocol::{bugs, types::Offset};
 
 use crate::{
     disk::{Disk, DiskError, Open, pass_missing, wait_in_shortage},
-    log::RetiredSegments,
+    log::{ListSwap, RetiredSegments},
     names::{FileName, Kind, parse_file_name},
     scan::{Step, Walk},
     shared::Shared,
@@ -73,6 +75,7 @@ struct Inner {
     /// The new segments, oldest first, with the files they have in addition to the log.
     new: Vec<(Offset, Vec<Kind>)>,
     delete_delay_ms: u64,
+    list: ListSwap,
     stage: Mutex<Stage>,
 }
 
@@ -83,9 +86,10 @@ impl Swap {
         old: Vec<Offset>,
         new: Vec<(Offset, Vec<Kind>)>,
         delete_delay_ms: u64,
+        list: ListSwap,
     ) -> Self {
         let stage = Mutex::new(Stage::Decided);
-        Self(Arc::new(Inner { shared, dir, old, new, delete_delay_ms, stage }))
+        Self(Arc::new(Inner { shared, dir, old, new, delete_delay_ms, list, stage }))
     }
 
     /// The base offsets of the new segments.
@@ -101,7 +105,7 @@ impl Swap {
     /// # Errors
     /// Pass them to [`Log::swapped`](crate::Log::swapped), and never try again.
     pub fn run(&self) -> Result<Option<RetiredSegments>, DiskError> {
-        let Inner { shared, dir, old, new, delete_delay_ms, stage } = &*self.0;
+        let Inner { shared, dir, old, new, delete_delay_ms, list, stage } = &*self.0;
         let mut stage = stage.lock();
         if !matches!(*stage, Stage::Decided) {
             return Ok(None);
@@ -115,6 +119,7 @@ impl Swap {
         if let (Some(first), Some(last)) = (old.first(), old.last()) {
             shared.journal.settle(shared, dir, *first..=*last)?;
         }
+        list.begin(shared, dir)?;
         for (at, (base, kinds)) in new.iter().enumerate().rev() {
             kinds.iter().try_for_each(|kind| rename(*kind, *base, CLEANED, SWAP))?;
             if at == 0 && new.len() > 1 {
@@ -138,6 +143,7 @@ impl Swap {
             kinds.iter().try_for_each(|kind| rename(*kind, *base, SWAP, ""))?;
         }
         disk.sync_dir(dir)?;
+        list.end(shared, dir)?;
         *stage = Stage::Done;
         Ok(retired)
     }

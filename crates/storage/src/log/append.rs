@@ -289,7 +289,7 @@ impl Log {
 
     /// Records that batches may be missing from here on, because the leader's log was compacted, now or in the past.
     /// Without this, the next start would treat a gap as damage.
-    fn allow_gaps(&mut self) -> Result<(), AppendError> {
+    pub(super) fn allow_gaps(&mut self) -> Result<(), AppendError> {
         if !self.may_have_gaps() {
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(self.start));
             if let Err(error) = self.shared.save(Checkpoint::Cleaner) {
@@ -435,8 +435,9 @@ impl Log {
         if self.segments.is_empty() {
             self.make_dir().map_err(|error| self.shared.refusal(&error))?;
         } else if is_replaced {
-            if self.segments.len() == 1 && self.segments[0].base != base {
-                self.remove_start_mark().map_err(|error| self.shared.refusal(&error))?;
+            if self.segments.last().is_some_and(|active| active.base != base) {
+                self.list.reset(&*self.shared.disk, &self.dir).map_err(|error| self.shared.refusal(&error))?;
+                self.sync.list_changed = true;
             }
             self.remove_active().map_err(|error| self.shared.refusal(&error))?;
         }
@@ -450,7 +451,6 @@ impl Log {
         }
         self.sync.names_changed = true;
         self.segments.push(segment);
-        self.mark_first_segment();
         Ok(())
     }
 
@@ -507,6 +507,8 @@ impl Log {
             if epoch > self.epochs.latest().unwrap_or(LeaderEpoch::NONE) {
                 self.epochs.assign(epoch, batch.header.base_offset);
                 self.sync.epochs_changed = true;
+            } else if Some(epoch) < self.epochs.latest() {
+                (self.epoch_trust.exact_from, self.sync.epochs_changed) = (self.end, true);
             }
         }
         self.sync.written(group.bytes, now);

@@ -28,7 +28,7 @@ pub(super) struct CleaningState {
     /// New segments whose files do not have their final names yet.
     pub(super) swap: Option<Swap>,
     /// The first dirty offset when it was last looked up. Fetches need it, and must not wait for the directory's lock.
-    first_dirty: Offset,
+    pub(super) first_dirty: Offset,
 }
 
 /// The result of installing a group of segments.
@@ -43,13 +43,13 @@ pub enum Installed {
 
 impl Log {
     /// How much of the log can be cleaned; `None` if it is not compacted or is empty, or if a cleaning or a move is in
-    /// progress.
+    /// progress, or if it has holes: they may hide newer values and transaction markers.
     ///
     /// Source: Kafka `LogCleanerManager.cleanableOffsets`.
     pub fn cleanable(&mut self, now: Timestamp, high_watermark: Offset) -> Result<Option<Cleanable>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
-        let is_held = self.moving.is_under_way || self.cleaning.cancelled.strong_count() > 0;
-        if !self.config.compact || self.segments.is_empty() || is_held {
+        let is_held = self.moving.is_under_way || self.is_cleaning();
+        if !self.config.compact || self.segments.is_empty() || is_held || self.needs_repair() {
             return Ok(None);
         }
         let first_dirty = self.first_dirty();
@@ -70,14 +70,35 @@ impl Log {
         Ok(Some(Cleanable { first_dirty, bound, clean_bytes, dirty_bytes, overdue_ms, ratio_min }))
     }
 
+    /// Whether a compaction or a repair is writing new segments.
+    #[must_use]
+    pub fn is_cleaning(&self) -> bool {
+        self.cleaning.cancelled.strong_count() > 0
+    }
+
     /// An offset below which the log is known to be compacted; `None` if its topic is not compacted.
     #[must_use]
     pub fn cleaned_offset(&self) -> Option<Offset> {
         self.config.compact.then(|| self.cleaning.first_dirty.max(self.start))
     }
 
+    /// Below this offset, compaction may have removed tombstones and transaction markers, from this log or from one that
+    /// it was copied from. A replica that lacks them too must not keep the records that they cancel.
+    #[must_use]
+    pub fn purged(&self) -> Offset {
+        self.purged
+    }
+
+    /// Raises [`Log::purged`], before records from another replica are appended.
+    pub fn note_purged(&mut self, to: Offset) {
+        if to > self.purged {
+            (self.purged, self.sync.list_changed) = (to, true);
+        }
+    }
+
     /// The start of the part that has not been cleaned yet.
-    fn first_dirty(&self) -> Offset {
+    #[must_use]
+    pub fn first_dirty(&self) -> Offset {
         match self.shared.checkpoint(Checkpoint::Cleaner, &self.partition) {
             Some(checkpoint) if (self.start..=self.end).contains(&checkpoint) => checkpoint,
             _ => self.start,
@@ -89,8 +110,8 @@ impl Log {
         self.segments.get(after).map_or(self.end, |next| next.base)
     }
 
-    /// The start of the first segment that must not be cleaned yet: the active one, one that is not synced or is
-    /// damaged, the one with the last stable offset, or one with a record that is too young.
+    /// The start of the first segment that must not be cleaned yet: the active one, one that is not synced, the
+    /// one with the last stable offset, or one with a record that is too young.
     fn clean_bound(
         &mut self,
         first_dirty: Offset,
@@ -102,9 +123,7 @@ impl Log {
         for at in 0..self.segments.len() {
             let segment = &self.segments[at];
             let Some(next) = self.segments.get(at + 1) else { break };
-            let mut is_held = !segment.is_stored()
-                || segment.is_damaged()
-                || next.base > stable && !bugs::on("cleaner-passes-stable-offset");
+            let mut is_held = !segment.is_stored() || next.base > stable && !bugs::on("cleaner-passes-stable-offset");
             if !is_held && lag > 0 && next.base > first_dirty {
                 let largest = segment.largest(&self.shared, &self.dir)?;
                 is_held = largest.map_or(segment.touched, |(timestamp, _)| timestamp).0 > now.0.saturating_sub(lag);
@@ -170,6 +189,7 @@ impl Log {
             sources: self.segments.iter().map(|segment| segment.source(self.next_of(segment))).collect(),
             high_watermark,
             floor: self.shared.space.floor_of_compaction(),
+            epochs: self.epoch_check(&(Offset::ZERO..self.end)),
             last_writes: LastWrite::all(&self.producers),
         };
         Ok(Some(CleanJob::new(input, limits)))
@@ -178,12 +198,17 @@ impl Log {
     /// Replaces segments by a group that a cleaning has produced, as seen by readers. [`Swap::run`] then renames the
     /// files without the log's lock; pass its result to [`Log::swapped`].
     pub fn install(&mut self, group: CleanedGroup) -> Installed {
+        if self.moving.is_under_way || self.needs_repair() { Installed::Stale(group) } else { self.replace(group) }
+    }
+
+    /// The part of [`Log::install`] that a repair shares.
+    pub(super) fn replace(&mut self, group: CleanedGroup) -> Installed {
         let first = group.sources.first().map_or(Offset::ZERO, |first| first.base);
         let at = self.segments.partition_point(|segment| segment.base < first);
         let end = at + group.sources.len();
         // This excludes the active segment, which comes after them.
         let is_same = self.check_open().is_ok()
-            && !self.moving.is_under_way
+            && Arc::ptr_eq(&group.shared, &self.shared)
             && self.cleaning.swap.is_none()
             && end < self.segments.len()
             && (group.generation == self.sync.generation || bugs::on("installs-into-cut-log"))
@@ -196,7 +221,9 @@ impl Log {
         }
         let old = group.sources.iter().map(|source| source.base).collect();
         let new = group.made.iter().map(|made| (made.segment.base, made.kinds.clone())).collect();
-        let swap = Swap::new(group.shared, group.dir, old, new, self.config.file_delete_delay_ms);
+        self.note_purged(group.purged);
+        let list = self.list_swap(group.made.iter().map(|made| &made.segment));
+        let swap = Swap::new(group.shared, group.dir, old, new, self.config.file_delete_delay_ms, list);
         let made = group.made.into_iter().map(|mut made| {
             made.segment.pin(made.file);
             made.segment

@@ -14,7 +14,7 @@ use crate::{
     disk::DiskFile,
     index::{SegmentIndex, relative},
     scan::{Step, Walk},
-    segment::load_index,
+    segment::{Checksums, load_index},
     shared::Shared,
 };
 
@@ -26,6 +26,7 @@ pub struct ColdLookup {
     dir: PathBuf,
     base: Offset,
     size: u64,
+    checksums: Option<Checksums>,
     index: Arc<Slot<Arc<SegmentIndex>>>,
     file: Arc<dyn DiskFile>,
     /// Relative to the base offset.
@@ -40,7 +41,9 @@ impl ColdLookup {
     }
 
     fn try_bring_in(&self) -> Result<(), DiskError> {
-        let Some(index) = load_index(&self.shared, &self.dir, self.base, self.size)? else { return Ok(()) };
+        let Some(index) = load_index(&self.shared, &self.dir, self.base, self.size, self.checksums)? else {
+            return Ok(());
+        };
         let begin = index.entry_below(self.offset).map_or(0, |entry| u64::from(entry.position));
         self.shared.indexes.put(&self.index, Arc::new(index));
         let mut walk = Walk::headers(&*self.file, begin, self.size);
@@ -64,6 +67,7 @@ impl Log {
             dir: self.dir.clone(),
             base: segment.base,
             size: segment.size,
+            checksums: segment.checksums(),
             index,
             file: segment.file(&self.shared, &self.dir).ok()?,
             offset: relative(segment.base, offset)?,

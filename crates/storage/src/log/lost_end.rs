@@ -8,8 +8,8 @@ use std::fmt;
 
 use protocol::types::{LeaderEpoch, Offset};
 
-use super::{Log, OpenError, OpenInput};
-use crate::epochs::LeaderEpochs;
+use super::{Damage, Log, OpenError, OpenInput};
+use crate::{epochs::LeaderEpochs, scan::Flaw};
 
 /// Where a log ends, and where it should.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +32,7 @@ impl Log {
     /// Compares the segments that were just loaded with the recovery point.
     pub(super) fn find_lost_end(&self, input: &OpenInput) -> Option<LostEnd> {
         let holes = self.segments.iter().rev().flat_map(|segment| segment.holes().into_iter().rev());
+        let holes = holes.filter(|hole| hole.flaw != Flaw::Replaced);
         let end =
             holes.fold(self.end, |end, hole| if hole.offsets.end >= end { end.min(hole.offsets.start) } else { end });
         let (expected, is_ours) = (input.recovery_point, input.lineage.is_some());
@@ -51,6 +52,7 @@ impl Log {
             return Ok(());
         }
         self.epochs = stored;
+        self.epoch_trust.exact_from = self.end;
         let segments = std::mem::take(&mut self.segments);
         let mut later = segments.iter().filter(|segment| segment.next > known.start);
         let result = later.try_for_each(|segment| self.note_epochs(segment));
@@ -58,11 +60,11 @@ impl Log {
         result
     }
 
-    /// Whether the records just below `offset` are known to be corrupt or missing.
+    /// The hole that includes the record just below `offset`, if there is one.
     #[must_use]
-    pub fn has_hole_before(&self, offset: Offset) -> bool {
-        let last = offset.plus(-1);
-        last >= self.start
-            && self.segment_of(last).is_some_and(|at| self.segments[at].hole_in(&(last..offset)).is_some())
+    pub fn hole_before(&self, offset: Offset) -> Option<Damage> {
+        let last = Some(offset.plus(-1)).filter(|last| *last >= self.start)?;
+        let segment = &self.segments[self.segment_of(last)?];
+        Some(Damage::of(&self.dir, segment.base, &segment.hole_in(&(last..offset))?))
     }
 }

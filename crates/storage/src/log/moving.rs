@@ -182,7 +182,7 @@ impl Log {
     /// What `future` needs next: at most `bytes_max` of batches, but at least one.
     ///
     /// # Errors
-    /// The same as [`Log::read`]. A damaged log cannot be moved.
+    /// The same as [`Log::read`]. A move cannot get past a hole until it is repaired.
     pub fn copy_step(&mut self, future: &mut FutureLog, bytes_max: u32) -> Result<CopyStep, ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
         let cut = self.moving.cut_to.take().into_iter().chain(future.cut_to).min().filter(|to| *to < future.end());
@@ -286,6 +286,7 @@ impl Log {
             }
         }
         future.log.epochs.clone_from(&self.epochs);
+        (future.log.epoch_trust, future.log.purged) = (self.epoch_trust, self.purged);
         future.log.sync.epochs_changed = true;
         future.log.producers.clone_from(&self.producers);
         future.log.begin_below(self.start);

@@ -1,24 +1,37 @@
-//! Truncates committed records without destroying them.
+//! Removes committed records from a log without destroying them.
 //!
 //! A follower has to match its leader, even one that lacks committed records after an unclean election. Its own copy
 //! may be the last, so it keeps the batches in files named `milena.truncated-*`, which Apache Kafka ignores.
 //! Whole segments are renamed, and only the end of a segment that stays in the log is copied.
+//!
+//! An outdated compacted log is kept in the same way, as `milena.outdated-*`, until it has been copied again.
 
 use std::{
     io::IoSlice,
     ops::Range,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
-use protocol::types::{LeaderEpoch, Offset};
+use protocol::types::{LeaderEpoch, Offset, Timestamp};
 
 use super::{AppendError, DiskError, Log, TruncateError};
 use crate::{
-    disk::{FileRange, Open},
-    segment::Segment,
+    disk::{Disk, DiskFile, FileRange, Open},
+    names::{FileName, OUTDATED_PREFIX, parse_file_name},
 };
 
 const COPY_BYTES: u64 = 1 << 20;
+
+const TRUNCATED_PREFIX: &str = "milena.truncated-";
+
+#[derive(Debug, Default)]
+pub(super) struct Preserved {
+    /// While this is set, removed segments are renamed instead of deleted.
+    pub(super) prefix: Option<&'static str>,
+    /// Whether the directory has outdated segments.
+    pub(super) has_outdated: bool,
+}
 
 impl Log {
     /// Like [`truncate_to`](Self::truncate_to), but keeps the removed batches. See the [module](self).
@@ -32,17 +45,39 @@ impl Log {
             AppendError::Offline(reason) => TruncateError::Offline(reason),
             error => TruncateError::NotNow(error),
         })?;
-        self.preserves_segments = true;
+        self.preserved.prefix = Some(TRUNCATED_PREFIX);
         let truncated = self.truncate_to(to);
-        self.preserves_segments = false;
+        self.preserved.prefix = None;
         truncated
+    }
+
+    /// Like [`truncate_fully`](Self::truncate_fully), but keeps the segments until [`Log::remove_outdated`].
+    ///
+    /// # Errors
+    /// As for `truncate_fully`.
+    pub fn restart_outdated(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
+        self.preserved = Preserved { prefix: Some(OUTDATED_PREFIX), has_outdated: true };
+        let truncated = self.truncate_fully(at, now);
+        self.preserved.prefix = None;
+        truncated
+    }
+
+    /// Deletes what [`Log::restart_outdated`] has kept. Call this once the log has caught up. After an error, the next
+    /// start finds the remaining files.
+    pub fn remove_outdated(&mut self) {
+        if std::mem::take(&mut self.preserved.has_outdated) {
+            let entries = self.shared.disk.list(&self.dir).unwrap_or_default();
+            for entry in entries.iter().filter(|entry| parse_file_name(&entry.name) == FileName::Outdated) {
+                _ = self.shared.disk.unlink(&self.dir.join(&entry.name));
+            }
+        }
     }
 
     /// Where the batches from `base` on are kept. The log end and its epoch tell two truncations at the same offset
     /// apart.
-    pub(super) fn preserved_path(&self, base: Offset) -> PathBuf {
+    pub(super) fn preserved_path(&self, prefix: &str, base: Offset) -> PathBuf {
         let epoch = self.epochs.latest().unwrap_or(LeaderEpoch(0));
-        self.dir.join(format!("milena.truncated-{:020}-{}-{epoch}", base.0, self.end))
+        self.dir.join(format!("{prefix}{:020}-{}-{epoch}", base.0, self.end))
     }
 
     fn preserve_partial_segment(&self, to: Offset) -> Result<(), DiskError> {
@@ -50,20 +85,29 @@ impl Log {
         let segment = &self.segments[at];
         let place = segment.locate_cut(&self.shared, &self.dir, to)?;
         let Some(place) = place.filter(|place| at == 0 || place.base.min(to) > segment.base) else { return Ok(()) };
-        let path = self.preserved_path(place.base);
+        let path = self.preserved_path(TRUNCATED_PREFIX, place.base);
         if !self.shared.space.has_spare(segment.size - place.position) {
             return Err(DiskError::new("write", &path, std::io::ErrorKind::StorageFull));
         }
-        self.copy_out(segment, place.position..segment.size, &path).inspect_err(|_| _ = self.shared.disk.unlink(&path))
+        copy_out(&*self.shared.disk, &segment.file(&self.shared, &self.dir)?, place.position..segment.size, &path)
     }
+}
 
-    fn copy_out(&self, segment: &Segment, bytes: Range<u64>, path: &Path) -> Result<(), DiskError> {
-        let (file, copy) = (segment.file(&self.shared, &self.dir)?, self.shared.disk.open(path, Open::Empty)?);
+/// Copies a part of `file` to a new file at `path`, and syncs that. After an error, there is no such file.
+pub(super) fn copy_out(
+    disk: &dyn Disk,
+    file: &Arc<dyn DiskFile>,
+    bytes: Range<u64>,
+    path: &Path,
+) -> Result<(), DiskError> {
+    let write = || {
+        let copy = disk.open(path, Open::Empty)?;
         for position in bytes.clone().step_by(COPY_BYTES as usize) {
             let chunk = FileRange { file: file.clone(), position, len: COPY_BYTES.min(bytes.end - position) }.read()?;
             copy.write_at(position - bytes.start, &mut [IoSlice::new(&chunk)])?;
         }
         copy.sync()?;
-        self.shared.disk.sync_dir(&self.dir)
-    }
+        disk.sync_dir(path.parent().expect("a file has a directory"))
+    };
+    write().inspect_err(|_| _ = disk.unlink(path))
 }

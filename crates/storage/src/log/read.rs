@@ -26,8 +26,10 @@ pub enum ReadError {
         /// The end of the log.
         end: Offset,
     },
-    /// It is in a damaged part of the log. Kafka code 56. Everything before and after can be read.
+    /// It is in a hole. Kafka code 56. Everything before and after can be read.
     Damaged(Box<Damage>),
+    /// A file is missing or unreadable, and has yet to be [examined](crate::LogDir::take_suspects). Kafka code 56.
+    Unreadable(Arc<str>),
     /// A batch on the way cannot be decompressed, or is inconsistent. Kafka code 2.
     Corrupt {
         /// The batch's base offset.
@@ -45,7 +47,7 @@ impl fmt::Display for ReadError {
             Self::OutOfRange { start, end } => write!(f, "the log's offset range is {start} to {end}"),
             Self::Damaged(damage) => damage.fmt(f),
             Self::Corrupt { base } => write!(f, "the batch at offset {base} is corrupt"),
-            Self::Shortage(reason) => f.write_str(reason),
+            Self::Shortage(reason) | Self::Unreadable(reason) => f.write_str(reason),
             Self::Offline(reason) => write!(f, "the log is offline: {reason}"),
         }
     }
@@ -80,7 +82,7 @@ pub struct TimestampOffset {
 const DECOMPRESSED_MAX: usize = 256 << 20;
 
 impl Log {
-    /// Finds the bytes from `offset` on.
+    /// Finds the bytes from `offset` on. Only their headers are checked: see [`Log::verification`].
     ///
     /// # Arguments
     /// - `max_bytes`: the most bytes to return. With `at_least_one`, the first batch is returned completely even if it
@@ -267,7 +269,10 @@ impl Log {
                 continue;
             }
             let mut from = self.start;
-            while let Some(place) = self.on_disk(segment.locate_time(&self.shared, &self.dir, timestamp, from))? {
+            loop {
+                let place = self.on_disk(segment.locate_time(&self.shared, &self.dir, timestamp, from))?;
+                self.verify_search(segment, timestamp, place)?;
+                let Some(place) = place else { break };
                 let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
                 let mut header = [0; HEADER_SIZE];
                 if place.size >= HEADER_SIZE as u64 {
@@ -291,6 +296,23 @@ impl Log {
         Ok(None)
     }
 
+    /// Verifies the batches on which a search by time has relied, from where the index led it up to `place`.
+    fn verify_search(&self, segment: &Segment, timestamp: Timestamp, place: Option<Place>) -> Result<(), ReadError> {
+        let from = self.on_disk(segment.offset_before(&self.shared, &self.dir, timestamp))?.max(self.start);
+        let passed = from..place.map_or(segment.next, |place| place.base.plus(1));
+        // A search that ends at the first batch is the common case, and must not read megabytes in each partition.
+        let first = self.on_disk(segment.locate(&self.shared, &self.dir, from))?.filter(|first| Some(*first) != place);
+        if let Some(first) = first {
+            let until = place.map_or(segment.size, |place| place.position + place.size);
+            let scrub = self.on_disk(self.scrub_of(segment, (first.position, first.base)))?;
+            self.scrubbed(&scrub.verified_to(until));
+        }
+        match segment.hole_in(&passed) {
+            Some(hole) => Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole)))),
+            None => Ok(()),
+        }
+    }
+
     /// Finds the record with the largest timestamp; the first one if there are several.
     ///
     /// # Errors
@@ -309,7 +331,11 @@ impl Log {
             }
         }
         let Some((timestamp, offset, segment)) = largest else { return Ok(None) };
-        let Some(place) = self.on_disk(segment.locate(&self.shared, &self.dir, offset))? else { return Ok(None) };
+        let place = self.on_disk(segment.locate(&self.shared, &self.dir, offset))?;
+        if offset >= self.start {
+            self.check_damage(segment, offset, place)?;
+        }
+        let Some(place) = place else { return Ok(None) };
         let bytes = self.on_disk(self.read_batch(segment, place))?;
         first_record(&bytes, place.base, timestamp, self.start)
     }
@@ -320,11 +346,12 @@ impl Log {
         Ok(bytes)
     }
 
-    /// Takes the directory offline after a disk error, unless only a descriptor was missing.
+    /// Takes the directory offline after a disk error, unless only a descriptor was missing or a repair can help.
     pub(super) fn on_disk<T>(&self, result: Result<T, DiskError>) -> Result<T, ReadError> {
-        result.map_err(|error| match error.is_shortage() {
-            true => ReadError::Shortage(error.to_string().into()),
-            false => ReadError::Offline(self.shared.fail(&error)),
+        result.map_err(|error| match () {
+            () if error.is_shortage() => ReadError::Shortage(error.to_string().into()),
+            () if self.shared.is_repairable(&error) => ReadError::Unreadable(error.to_string().into()),
+            () => ReadError::Offline(self.shared.fail(&error)),
         })
     }
 }

@@ -7,7 +7,7 @@
 //! ([`index`]).
 //!
 //! What happens to a damaged batch depends on where it is ([`crate::scan::chain`]). Above the recovery point, the log
-//! is truncated there. Below it, nothing is ever truncated, and the damage is recorded ([`super::quarantine`]).
+//! is truncated there. Below it, nothing is ever truncated, and the damage is recorded ([`super::holes`]).
 //!
 //! If no other program has used the directory ([`crate::manifest`]), a log that *ends* below its recovery point is
 //! damaged too, because Milena lowers the recovery point before it shortens a log. The missing part is recorded as
@@ -18,6 +18,8 @@
 //! After a failed sync, batches above the recovery point may be in the page cache only, and no sync would write them.
 //! They are written again before they are read ([`Shared::note_lost_writes`]).
 //!
+//! The [segment list](super::listed) shows which sealed segments are missing or have changed.
+//!
 //! Everything except the batches is a hint: if an index, a snapshot or an epoch file is missing or damaged, it is
 //! rebuilt, and a warning is returned.
 //!
@@ -26,6 +28,7 @@
 use std::{
     io::IoSlice,
     ops::Range,
+    path::PathBuf,
     sync::{Arc, atomic::Ordering},
 };
 
@@ -37,7 +40,6 @@ use protocol::{
 use super::{
     AppendError, DiskError, Log, TruncateError,
     cleaning::CleaningState,
-    lost_start::StartMark,
     moving::MoveState,
     sync::{Sealed, SyncState},
 };
@@ -46,7 +48,7 @@ use crate::{
     checkpoint::Checkpoint,
     compaction::swap,
     disk::{DiskFile, Open, pass_missing, read_exact, read_file, write_file},
-    epochs::{self, LeaderEpochs},
+    epochs::{self, EpochCheck, EpochTrust, LeaderEpochs},
     index::relative,
     log_dir::is_metadata,
     names::{FileName, Kind, future_dir_name, parse_file_name},
@@ -56,6 +58,7 @@ use crate::{
         chain::{Chain, Expected, Hole, Link},
     },
     segment::{Aborted, Segment, load_index},
+    segment_list::{Listed, SegmentList},
     shared::Shared,
 };
 
@@ -82,6 +85,10 @@ pub(crate) struct OpenInput {
     pub(crate) clean: bool,
     /// Whether to fail with [`OpenError::LostEnd`] instead of recording a missing end as damage.
     pub(crate) is_replicated: bool,
+    /// Whether the owner has accepted that the log ends at its recovery point.
+    pub(crate) is_shortened: bool,
+    /// Whether the operator has deleted the recovery points.
+    pub(crate) checks_everything: bool,
     /// The lineage, if our own files in this directory can be trusted.
     pub(crate) lineage: Option<Uuid>,
     /// From the checkpoint.
@@ -102,16 +109,19 @@ struct Scanned {
 
 /// The content of a partition's directory.
 #[derive(Default)]
-struct Listing {
-    bases: Vec<Offset>,
+pub(super) struct Listing {
+    pub(super) bases: Vec<Offset>,
     /// The offsets of snapshots, oldest first.
     snapshots: Vec<Offset>,
     /// The offsets of [`FileName::Start`].
-    starts: Vec<Offset>,
+    pub(super) starts: Vec<Offset>,
+    pub(super) has_quarantine: bool,
+    /// The index files, with the base offsets of their segments.
+    pub(super) indexes: Vec<(Offset, PathBuf)>,
 }
 
 impl Log {
-    pub(crate) fn open(shared: &Arc<Shared>, input: OpenInput) -> Result<(Self, Vec<OpenWarning>), OpenError> {
+    pub(crate) fn open(shared: &Arc<Shared>, mut input: OpenInput) -> Result<(Self, Vec<OpenWarning>), OpenError> {
         let start = input.start.unwrap_or(Offset::ZERO);
         let is_leaving = input.future.is_none() && shared.books.lock().leaving.contains(&input.partition);
         let mut log = Self {
@@ -125,11 +135,18 @@ impl Log {
             config: input.config,
             segments: Vec::new(),
             start,
-            mark: StartMark::default(),
+            list: Arc::new(match is_metadata(&input.partition) {
+                true => SegmentList::closed(),
+                false => SegmentList::new(Listed::default(), false),
+            }),
             copied: Offset::ZERO,
             found: Offset::ZERO,
             end: start,
             epochs: LeaderEpochs::default(),
+            epoch_trust: EpochTrust::default(),
+            fresh_from: [start; 2],
+            purged: Offset::ZERO,
+            stale: Default::default(),
             producers: ProducerStates::default(),
             verifications: Verifications::default(),
             refused: Refused::default(),
@@ -144,17 +161,18 @@ impl Log {
             retiring: super::retired::Retiring::default(),
             future: input.future,
             rewritten: 0,
-            preserves_segments: false,
+            preserved: Default::default(),
             closed: None,
         };
         let mut warnings = Vec::new();
         if input.exists {
-            log.load(&input, &mut warnings).inspect_err(|error| {
+            log.load(&mut input, &mut warnings).inspect_err(|error| {
                 if matches!(error, OpenError::Disk(_)) && !error.is_full() {
                     shared.note_lost_writes();
                 }
             })?;
         }
+        log.fresh_from = [log.end; 2];
         if is_leaving {
             // Not earlier: if the disk is full, the log is opened again later.
             shared.books.lock().leaving.remove(&input.partition);
@@ -162,14 +180,19 @@ impl Log {
         Ok((log, warnings))
     }
 
-    fn load(&mut self, input: &OpenInput, warnings: &mut Vec<OpenWarning>) -> Result<(), OpenError> {
+    fn load(&mut self, input: &mut OpenInput, warnings: &mut Vec<OpenWarning>) -> Result<(), OpenError> {
         self.check_topic_id(warnings)?;
         if self.future.is_none() {
             self.shared.note_owner(&self.partition, self.topic_id)?;
         }
-        let listing = self.list_files()?;
-        self.load_start_mark(listing.starts)?;
+        let mut listing = self.list_files()?;
         self.epochs = self.load_epochs(warnings)?;
+        let expected = self.load_list(input, &mut listing, warnings)?;
+        let input = &*input;
+        // The segment is gone, and a new one with the same offset must not use its indexes.
+        for (_, path) in listing.indexes.iter().filter(|(base, _)| listing.bases.binary_search(base).is_err()) {
+            self.shared.disk.unlink(path)?;
+        }
         // After a kill, names may only be in the page cache, including that of the directory.
         (self.sync.names_changed, self.sync.dir_made) = (!input.clean, !input.clean);
         let recovery_point = input.recovery_point;
@@ -179,23 +202,25 @@ impl Log {
             }
             if !self.epochs.entries().is_empty() {
                 // New records may have an older epoch than the removed ones.
-                self.shared.disk.unlink(&self.dir.join(epochs::FILE_NAME))?;
+                pass_missing(self.shared.disk.unlink(&self.dir.join(epochs::FILE_NAME)))?;
                 (self.epochs, self.sync.epochs_changed) = (LeaderEpochs::default(), true);
             }
-            return Ok(self.remove_start_mark()?);
+            self.epoch_trust = EpochTrust::default();
+            self.list.reset(&*self.shared.disk, &self.dir)?;
+            return Ok(self.remove_legacy_files(&listing)?);
         };
         let stored_epochs = self.epochs.clone();
-        let keeps_gap = self.load_segments(input, &listing.bases, warnings)?;
-        if input.is_replicated {
+        let keeps_gap = self.load_segments(input, &listing.bases, &expected.listed, warnings)?;
+        if !is_metadata(&self.partition) {
             self.complete_epochs(stored_epochs, input)?;
-            if let Some(lost) = self.find_lost_end(input) {
-                return Err(OpenError::LostEnd(lost));
-            }
+        }
+        if let Some(lost) = self.find_lost_end(input).filter(|_| input.is_replicated) {
+            return Err(OpenError::LostEnd(lost));
         }
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
         }
-        warnings.extend(self.check_start(input)?);
+        self.compare_with_list(expected)?;
         let first = self.segments[0].base;
         match (self.config.tiers, input.start) {
             // The first segments of a tiered log may be elsewhere.
@@ -204,7 +229,7 @@ impl Log {
             (Some(_), None) => self.start = self.epochs.entries().first().map_or(first, |epoch| epoch.start.min(first)),
             (None, saved) => {
                 self.start = self.start.max(first);
-                if saved.is_some_and(|saved| saved < first) && self.future.is_none() && self.lost_start().is_none() {
+                if saved.is_some_and(|saved| saved < first) && self.future.is_none() {
                     // If the topic is tiered later, the next start believes the checkpoint.
                     self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(first));
                 }
@@ -222,7 +247,6 @@ impl Log {
                 OpenError::Disk(DiskError::new("restart", &self.dir, source))
             });
         }
-        self.load_quarantine(warnings)?;
         if self.segments.last().is_some_and(|active| active.is_damaged() && active.base < self.end) {
             // Do not append new records after damage in the same file: a reader that does not know about the damage
             // would stop there.
@@ -236,12 +260,23 @@ impl Log {
             }
         }
         // A log whose records are all deleted keeps its last epoch, by which a leader sees whether they were its own.
-        let is_emptied = self.intended_start() == self.end && self.end > Offset::ZERO && !is_metadata(&self.partition);
+        let is_emptied = self.start == self.end && self.end > Offset::ZERO && !is_metadata(&self.partition);
         self.sync.epochs_changed |= self.epochs.truncate_end(self.end.plus(i64::from(is_emptied)));
-        self.sync.epochs_changed |= self.epochs.truncate_start(self.intended_start());
-        let snapshots = self.tidy_snapshots(listing.snapshots, input.clean)?;
+        self.sync.epochs_changed |= self.epochs.truncate_start(self.start);
+        let snapshots = self.tidy_snapshots(std::mem::take(&mut listing.snapshots), input.clean)?;
+        // Only what an earlier run has left stale. The rest is being rebuilt right now.
+        let is_stale = self.stale.get().is_some();
         self.load_producers(&snapshots, input.lineage, warnings)?;
         self.load_aborted(&snapshots)?;
+        if is_stale && !self.needs_repair() {
+            self.rebuild_stale()?;
+        }
+        self.remove_legacy_files(&listing)?;
+        self.shared.take_damage_of(&self.partition);
+        warnings.extend(self.damage().into_iter().map(OpenWarning::Damaged));
+        if self.needs_repair() {
+            self.shared.suspect(&self.dir, None);
+        }
         self.producers.remove_expired(input.now, self.config.producer_id_expiration_ms);
         if !input.clean && self.size() > 0 && last <= self.end {
             let path = Kind::Snapshot.path(&self.dir, self.end);
@@ -295,26 +330,21 @@ impl Log {
     }
 
     /// Lists the directory, and deletes files that are not needed.
-    fn list_files(&self) -> Result<Listing, OpenError> {
+    fn list_files(&mut self) -> Result<Listing, OpenError> {
         swap::recover(&*self.shared.disk, &self.dir)?;
         let mut listing = Listing::default();
-        let mut indexes = Vec::new();
         for entry in self.shared.disk.list(&self.dir)? {
             let path = self.dir.join(&entry.name);
             match parse_file_name(&entry.name) {
                 FileName::Segment(base, Kind::Log) => listing.bases.push(base),
                 FileName::Segment(offset, Kind::Snapshot) => listing.snapshots.push(offset),
-                FileName::Segment(base, _) => indexes.push((base, path)),
+                FileName::Segment(base, _) => listing.indexes.push((base, path)),
                 FileName::Start(offset) => listing.starts.push(offset),
                 FileName::Leftover if bugs::on("leftovers-stay") => {}
                 FileName::Leftover => self.shared.disk.unlink(&path)?,
-                FileName::Cleaned(_) | FileName::Swap(..) | FileName::Other => {}
-            }
-        }
-        // The segment is gone, and a new one with the same offset must not use its indexes.
-        for (base, path) in indexes {
-            if listing.bases.binary_search(&base).is_err() {
-                self.shared.disk.unlink(&path)?;
+                FileName::Outdated => self.preserved.has_outdated = true,
+                FileName::Other => listing.has_quarantine |= entry.name == super::listed::QUARANTINE_FILE,
+                FileName::Cleaned(_) | FileName::Swap(..) => {}
             }
         }
         Ok(listing)
@@ -327,7 +357,7 @@ impl Log {
                 Ok(epochs) => return Ok(epochs),
                 Err(error) => warnings.push(OpenWarning::Ignored { path, reason: error.to_string() }),
             },
-            Err(error) if error.is_missing() => {}
+            Err(error) if error.is_unreadable() => {}
             Err(error) => return Err(error.into()),
         }
         // Rebuild the epochs from all batches: `load_segments` sees that there are none.
@@ -340,6 +370,7 @@ impl Log {
         &mut self,
         input: &OpenInput,
         bases: &[Offset],
+        listed: &Listed,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<bool, OpenError> {
         let disk = self.shared.disk.clone();
@@ -352,6 +383,9 @@ impl Log {
             self.sync.epochs_changed = true;
         }
         let all_epochs = self.epochs.entries().is_empty();
+        if all_epochs {
+            self.epoch_trust.exact_from = Offset(i64::MAX);
+        }
         let scan_from = if input.clean {
             bases.len() - 1
         } else {
@@ -362,6 +396,8 @@ impl Log {
             let size = disk.size(&Kind::Log.path(&self.dir, base))?;
             let mut segment = Segment::stored(base, next, size, input.now);
             segment.gaps = self.may_have_gaps();
+            let seal = listed.segments.get(&base).filter(|seal| seal.next == next);
+            seal.and_then(|seal| seal.checksums).into_iter().for_each(|checksums| segment.set_checksums(checksums));
             if all_epochs {
                 self.note_epochs(&segment)?;
             }
@@ -381,7 +417,7 @@ impl Log {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
                 Scanned { segment: Segment::found(base, input.now), next: self.end, flaw }
             } else {
-                self.scan(base, size, bases.get(at + 1).copied(), all_epochs, input)?
+                self.scan(base, size, bases.get(at + 1).copied(), all_epochs, input, listed)?
             };
             let (next, position) = (scanned.next, scanned.segment.size);
             if let Some(flaw) = scanned.flaw {
@@ -466,9 +502,10 @@ impl Log {
         following: Option<Offset>,
         all: bool,
         input: &OpenInput,
+        listed: &Listed,
     ) -> Result<Scanned, OpenError> {
         if input.clean {
-            if !all && let Some(scanned) = self.resume(base, size, input)? {
+            if !all && let Some(scanned) = self.resume(base, size, input, listed)? {
                 return Ok(scanned);
             }
             // Its indexes have to be written again.
@@ -497,7 +534,11 @@ impl Log {
         }
         self.shared.recovered.begin(size - position);
         let (mut looked_at, mut end) = (position, next);
-        let mut chain = Chain::new(&*file, position..size, next, known, Vec::new());
+        let epochs = match is_metadata(&self.partition) || self.epoch_trust.exact_from == Offset(i64::MAX) {
+            true => EpochCheck::default(),
+            false => self.epoch_check(&(base..Offset(i64::MAX))),
+        };
+        let mut chain = Chain::new(&*file, position..size, next, known, Vec::new()).with_epochs(&epochs);
         let flaw = loop {
             match chain.step()? {
                 Link::Batch(found) => {
@@ -511,6 +552,9 @@ impl Log {
                         if self.epochs.latest().is_none_or(|latest| latest < epoch) {
                             self.assign_epoch(epoch, base);
                         }
+                    }
+                    if self.epochs.epoch_of(base).is_some_and(|known| known != epoch) {
+                        self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(header.next_offset());
                     }
                     segment.note(header, self.config.index_interval_bytes);
                     self.shared.recovered.add(found.end() - looked_at);
@@ -542,8 +586,20 @@ impl Log {
     }
 
     /// Loads the index of the active segment from its files; `None` if they do not fit the log.
-    fn resume(&mut self, base: Offset, size: u64, input: &OpenInput) -> Result<Option<Scanned>, OpenError> {
-        let Some(index) = load_index(&self.shared, &self.dir, base, size)? else { return Ok(None) };
+    fn resume(
+        &mut self,
+        base: Offset,
+        size: u64,
+        input: &OpenInput,
+        listed: &Listed,
+    ) -> Result<Option<Scanned>, OpenError> {
+        if let Some((_, seal)) = listed.active.filter(|(active, seal)| (*active, seal.size) == (base, size))
+            && let Some(checksums) = seal.checksums
+            && !checksums.match_files(&*self.shared.disk, &self.dir, base)?
+        {
+            return Ok(None);
+        }
+        let Some(index) = load_index(&self.shared, &self.dir, base, size, None)? else { return Ok(None) };
         let last = index.offsets.last().copied();
         let mut segment = Segment::found(base, input.now);
         let file = segment.file(&self.shared, &self.dir)?;
@@ -576,7 +632,9 @@ impl Log {
                 || header.last_offset_delta < 0
                 || relative(base, header.last_offset()).is_none()
                 || expected.is_some_and(|expected| header.last_offset() != expected)
-                || input.is_replicated && Some(header.partition_leader_epoch) > self.epochs.latest()
+                || !is_metadata(&self.partition)
+                    && header.partition_leader_epoch >= LeaderEpoch(0)
+                    && Some(header.partition_leader_epoch) > self.epochs.latest()
                 || !walk.crc_is_valid(&found)?
             {
                 return Ok(None);

@@ -22,11 +22,12 @@ use crate::{
     active_index,
     checkpoint::Checkpoint,
     disk::{Waiting, pass_missing, wait_in_shortage},
-    epochs,
+    epochs::{self, EpochTrust},
     log_dir::is_metadata,
     names::{FileName, Kind, deleted_dir_name, parse_file_name},
     producer_state::{OWN_FILE_NAME, ProducerStates},
     segment::Segment,
+    segment_list,
     shared::Shared,
 };
 
@@ -68,15 +69,18 @@ impl DeletedDir {
         let disk = &*shared.disk;
         match shared.with_reserve(|| disk.rename(from, &dir)) {
             Err(error) if error.is_full() => {}
+            Err(error) if error.is_missing() && shared.is_repairable(&error) => return Ok(None),
             renamed => return renamed.map(|()| Some(Self { shared: Arc::clone(shared), dir })),
         }
         let _waiting = wait_in_shortage();
         let mut entries = disk.list(from)?;
-        // The mark of the start goes first, and then the oldest segment, so that a power cut leaves an intact log.
-        entries.sort_by_key(|entry| !matches!(parse_file_name(&entry.name), FileName::Start(_)));
+        // The list goes first, and then the oldest segment, so that a power cut leaves an intact log.
+        entries.sort_by_key(|entry| entry.name != segment_list::FILE_NAME);
         for entry in entries {
             pass_missing(disk.unlink(&from.join(&entry.name)))?;
-            if matches!(parse_file_name(&entry.name), FileName::Segment(_, Kind::Log) | FileName::Start(_)) {
+            if matches!(parse_file_name(&entry.name), FileName::Segment(_, Kind::Log))
+                || entry.name == segment_list::FILE_NAME
+            {
                 disk.sync_dir(from)?;
             }
         }
@@ -160,7 +164,7 @@ impl Log {
         if to > self.end {
             return Err(TruncateError::OutOfRange { end: self.end });
         }
-        if to > self.intended_start() {
+        if to > self.start {
             self.raise_start(to);
             self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(to));
         }
@@ -200,7 +204,7 @@ impl Log {
             return Ok(None);
         }
         let (first, is_tiered) = (self.segments[count].base, self.config.tiers.is_some());
-        self.retiring.finish().and_then(|()| self.mark_start(first)).map_err(|error| self.shared.refusal(&error))?;
+        self.retiring.finish().map_err(|error| self.shared.refusal(&error))?;
         let bases = self.segments.drain(..count).map(|segment| segment.base).collect();
         if first > self.start && !is_tiered {
             self.raise_start(first);
@@ -264,7 +268,8 @@ impl Log {
                 break;
             }
             let limits = config.delete_old_segments && (config.tiers.is_none() || next(at) <= copied.max(self.start));
-            let oversized = limits && segment.size <= excess && segment.size > 0;
+            let oversized =
+                limits && segment.size <= excess && (segment.size > 0 || excess > 0 && segment.is_damaged());
             let below_start = !last && next(at) <= self.start.plus(i64::from(bugs::on("retires-one-too-many")));
             reasons.push(match () {
                 () if below_start => RetentionReason::StartOffset,
@@ -335,7 +340,8 @@ impl Log {
         if !is_metadata(&self.partition) && !self.has_room_to_cut(0) {
             return Err(TruncateError::NotNow(AppendError::DiskFull));
         }
-        self.shared.begin_steps().map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))
+        let begun = self.shared.begin_steps().and_then(|waiting| self.check_files().map(|()| waiting));
+        begun.map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))
     }
 
     /// The base offset of the batch that contains `offset`, or `offset` if none does.
@@ -380,8 +386,8 @@ impl Log {
 
     pub(super) fn restart(&mut self, at: Offset) -> Result<(), DiskError> {
         self.retiring.finish()?;
-        self.remove_start_mark()?;
         self.forget_tail(Offset::ZERO)?;
+        self.list.reset(&*self.shared.disk, &self.dir)?;
         // Do this before deleting the segments. Afterwards nothing else shows that lower offsets were assigned.
         self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(at));
         self.shared.save(Checkpoint::LogStart)?;
@@ -394,6 +400,7 @@ impl Log {
         (self.sync.durable, self.sync.journaled) = (at, at);
         self.producers = ProducerStates::default();
         self.epochs.truncate_end(Offset::ZERO);
+        (self.epoch_trust, self.stale) = (EpochTrust::default(), Default::default());
         self.sync.epochs_changed = true;
         Ok(())
     }
@@ -409,6 +416,11 @@ impl Log {
             retired.remove()?;
         }
         self.cancel_sync();
+        if !self.segments.is_empty() {
+            self.list.release(&self.shared, &self.dir, |listed| listed.truncate(to))?;
+        }
+        self.purged = self.purged.min(to);
+        self.fresh_from = self.fresh_from.map(|from| from.min(to));
         self.shared.journal.settle(&self.shared, &self.dir, Offset::ZERO..=Offset(i64::MAX))?;
         self.sync.journaled = self.sync.journaled.min(to);
         self.sync.clean = false;
@@ -459,7 +471,7 @@ impl Log {
         self.forget_tail(to)?;
         if to < self.start {
             // After an unclean election. With the old start, a restart would take the new records for deleted.
-            self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(to.min(self.intended_start())));
+            self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(to));
             self.shared.save(Checkpoint::LogStart)?;
         }
         while self.segments.len() > 1 && self.segments.last().is_some_and(|active| active.base >= to) {
@@ -501,8 +513,8 @@ impl Log {
     /// Deletes the files of the last segment.
     pub(super) fn remove_active(&mut self) -> Result<(), DiskError> {
         let Some(active) = self.segments.pop() else { return Ok(()) };
-        if self.preserves_segments && active.size > 0 {
-            let (from, to) = (Kind::Log.path(&self.dir, active.base), self.preserved_path(active.base));
+        if let Some(prefix) = self.preserved.prefix.filter(|_| active.size > 0) {
+            let (from, to) = (Kind::Log.path(&self.dir, active.base), self.preserved_path(prefix, active.base));
             pass_missing(self.shared.disk.rename(&from, &to))?;
         }
         for kind in [Kind::Log, Kind::Index, Kind::TimeIndex, Kind::TxnIndex] {
@@ -559,6 +571,7 @@ impl Log {
         self.retiring.cancel();
         self.closed = Some(DELETED.into());
         self.cancel_sync();
+        self.list.close();
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, &self.partition, None);
         }

@@ -21,8 +21,8 @@ use super::{DiskError, Log, RetentionReason, snapshots};
 use crate::{
     checkpoint::Checkpoint,
     disk::{Disk, pass_missing, wait_in_shortage},
-    log_dir::is_metadata,
     names::Kind,
+    segment_list::SegmentList,
     shared::Shared,
 };
 
@@ -44,8 +44,8 @@ struct Files {
     bases: Vec<Offset>,
     /// The first segment that is left, if the log is tiered. Its start is below that, and only a checkpoint knows it.
     tiered_from: Option<Offset>,
-    /// Whether the log's [mark](super::lost_start) has to be on disk first.
-    is_marked: bool,
+    /// The list that has to change first, and the first segment that is left. A swap changes the list itself.
+    list: Option<(Arc<SegmentList>, Offset)>,
     /// Whether they are renamed, or must not be any more. It is locked during the rename.
     is_settled: Mutex<bool>,
 }
@@ -84,7 +84,8 @@ impl Log {
         reasons: Vec<RetentionReason>,
     ) -> RetiredSegments {
         let files = Files::new(self.shared.clone(), self.dir.clone(), bases);
-        let files = Arc::new(Files { tiered_from, is_marked: !is_metadata(&self.partition), ..files });
+        let list = self.segments.first().map(|first| (Arc::clone(&self.list), first.base));
+        let files = Arc::new(Files { tiered_from, list, ..files });
         self.retiring = Retiring(Arc::downgrade(&files));
         RetiredSegments { files, delay_ms: self.config.file_delete_delay_ms, reasons }
     }
@@ -131,7 +132,7 @@ impl RetiredSegments {
 
 impl Files {
     fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>) -> Self {
-        Self { shared, dir, bases, tiered_from: None, is_marked: false, is_settled: Mutex::new(false) }
+        Self { shared, dir, bases, tiered_from: None, list: None, is_settled: Mutex::new(false) }
     }
 
     fn rename(&self) -> Result<(), DiskError> {
@@ -154,8 +155,8 @@ impl Files {
                 saved => saved?,
             }
         }
-        if self.is_marked {
-            pass_missing(self.shared.disk.sync_dir(&self.dir))?;
+        if let Some((list, first)) = &self.list {
+            list.release(&self.shared, &self.dir, |listed| listed.retire(*first))?;
         }
         self.each(|disk, path, deleted| match self.shared.with_reserve(|| disk.rename(&path, &deleted)) {
             Err(error) if error.is_full() => disk.unlink(&path),

@@ -59,7 +59,7 @@ pub(super) fn replay(
 pub(super) fn read(shared: &Shared, dir: &Path, base: Offset) -> Result<Option<Vec<u8>>, DiskError> {
     match read_file(&*shared.disk, &Kind::Snapshot.path(dir, base), SMALL_FILE_MAX) {
         Ok(bytes) => Ok(ProducerStates::from_snapshot(&bytes).is_ok().then_some(bytes)),
-        Err(error) if error.is_missing() => Ok(None),
+        Err(error) if error.is_unreadable() => Ok(None),
         Err(error) => Err(error),
     }
 }

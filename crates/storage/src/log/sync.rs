@@ -8,7 +8,7 @@
 //! that would write files that refer to removed records.
 //!
 //! A job writes to disk in this order: sealed segments and their indexes, the active segment, the leader epochs, the
-//! producers, the new part of the active segment's index, and the names. Only then are the offsets durable.
+//! producers, the new part of the active segment's index, the names, and the segment list. Only then are the offsets durable.
 //!
 //! If only a little was appended since the last sync, there is a shorter way: the small jobs of many logs run together
 //! ([`SyncJob::run_together`]), and write to the [journal](crate::journal).
@@ -26,7 +26,7 @@ use protocol::{
     types::{Offset, Timestamp, TopicPartition},
 };
 
-use super::{AppendError, Log};
+use super::{AppendError, Log, listed::ListSync};
 use crate::{
     active_index,
     cache::Slot,
@@ -38,6 +38,7 @@ use crate::{
     names::Kind,
     producer_state::{OWN_FILE_NAME, OwnFile},
     segment::IndexFiles,
+    segment_list,
     shared::Shared,
 };
 
@@ -73,6 +74,8 @@ pub(super) struct SyncState {
     /// Whether files in the directory were created or deleted.
     pub(super) names_changed: bool,
     pub(super) epochs_changed: bool,
+    /// Whether the segment list has to be saved, even if no segment was sealed and no epoch began.
+    pub(super) list_changed: bool,
     /// Whether an epoch has begun that has no batches yet; the file does not need it.
     pub(super) epoch_begun: bool,
     /// Sealed segments whose files have not been synced.
@@ -134,6 +137,7 @@ pub struct SyncJob {
     epochs: Option<Vec<u8>>,
     producers: Option<Vec<u8>>,
     index: Option<active_index::Part>,
+    list: Option<ListSync>,
     names_changed: bool,
     dir_made: bool,
     is_future: bool,
@@ -245,6 +249,9 @@ impl SyncJob {
                 self.shared.record(Change::Durable(&self.partition))?;
             }
         }
+        if let Some(list) = &self.list {
+            list.save(&self.shared, &self.dir, self.sealed.iter().map(|files| (files.sealed.base, files.index.seal)))?;
+        }
         Ok(())
     }
 
@@ -318,7 +325,7 @@ impl Log {
     pub fn sync_job(&mut self, scope: SyncScope) -> Result<Option<SyncJob>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let dirty = self.sync.durable < self.end || !self.sync.sealed.is_empty();
-        let state_dirty = self.sync.epochs_changed && !self.segments.is_empty();
+        let state_dirty = (self.sync.epochs_changed || self.sync.list_changed) && !self.segments.is_empty();
         if self.sync.running || self.moving.holds_syncs || !(dirty || state_dirty) {
             return Ok(None);
         }
@@ -336,7 +343,7 @@ impl Log {
         if sync.running || self.moving.holds_syncs {
             return Ok(SmallSync::Nothing);
         }
-        if !sync.sealed.is_empty() || sync.names_changed || sync.dir_made || sync.epochs_changed {
+        if !sync.sealed.is_empty() || sync.names_changed || sync.dir_made || sync.epochs_changed || sync.list_changed {
             return Ok(SmallSync::Large);
         }
         if self.durable() == self.end {
@@ -374,6 +381,7 @@ impl Log {
             epochs: None,
             producers: None,
             index: None,
+            list: None,
             names_changed: false,
             dir_made: false,
             is_future: self.future.is_some(),
@@ -405,7 +413,9 @@ impl Log {
             }),
             _ => None,
         };
+        let is_listed = mem::take(&mut self.sync.list_changed) || self.sync.epochs_changed || !sealed.is_empty();
         Ok(SyncJob {
+            list: is_listed.then(|| self.list_sync()).flatten(),
             sealed,
             active,
             epochs: mem::take(&mut self.sync.epochs_changed).then(|| self.epochs.to_bytes()),
@@ -470,6 +480,7 @@ impl Log {
         self.sync.sealed.splice(0..0, again);
         self.sync.indexed = None;
         self.sync.epochs_changed |= job.epochs.is_some();
+        self.sync.list_changed |= job.list.is_some();
         self.sync.names_changed |= job.names_changed;
         self.sync.dir_made |= job.dir_made;
     }
@@ -549,7 +560,7 @@ impl Log {
             unnamed: Vec::new(),
             unsynced_dir: None,
         };
-        if self.sync.clean && !self.sync.epochs_changed || self.segments.is_empty() {
+        if self.sync.clean && !self.sync.epochs_changed && !self.sync.list_changed || self.segments.is_empty() {
             return Ok(stopped);
         }
         let (shared, dir) = (self.shared.clone(), self.dir.clone());
@@ -590,6 +601,9 @@ impl Log {
         }
         if mem::take(&mut self.sync.epochs_changed) {
             put_unnamed(&mut stopped, dir.join(epochs::FILE_NAME), &self.epochs.to_bytes())?;
+        }
+        if let Some(bytes) = self.list_at_shutdown() {
+            put_unnamed(&mut stopped, dir.join(segment_list::FILE_NAME), &bytes)?;
         }
         stopped.unsynced_dir = Some(dir);
         Ok(stopped)

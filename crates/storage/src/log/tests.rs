@@ -10,6 +10,7 @@ use crate::{
     AppendOrigin, Checkpoint, LogDir, LogDirLimits, MetaProperties, OsDisk,
     disk::{Disk, FaultDisk, FaultRule, Open, read_file, write_file},
     log_dir::format,
+    manifest::Manifest,
     producer_state::{SequenceError, VerificationGuard},
 };
 
@@ -19,8 +20,8 @@ mod legacy;
 mod model;
 mod open_files;
 mod recovery;
+mod repair;
 mod retention;
-mod segment_ends;
 mod tiers;
 mod transactions;
 mod truncation;
@@ -109,6 +110,29 @@ impl Node {
 
 fn unlink(node: &Node, is_gone: impl Fn(&str) -> bool) {
     node.files().iter().filter(|name| is_gone(name)).for_each(|name| node.disk.unlink(&node.path(name)).unwrap());
+}
+
+/// Makes the directory look as if a release without segment lists had run last.
+fn run_earlier_release(node: &Node) {
+    let path = node.root.join(crate::manifest::FILE_NAME);
+    let manifest = Manifest::from_bytes(&read_file(&*node.disk, &path, u64::MAX).unwrap()).unwrap();
+    write_file(&*node.disk, &path, &Manifest { generation: None, ..manifest }.to_bytes()).unwrap();
+}
+
+fn scrub_all(log: &Log) {
+    let mut cursor = None;
+    while let Some(mut scrub) = log.scrub(cursor).unwrap() {
+        cursor = Some(scrub.run(u64::MAX).1);
+        log.scrubbed(&scrub);
+    }
+}
+
+fn reindex(log: &mut Log) {
+    while let Some(mut job) = log.reindex_job().unwrap() {
+        let result = job.run();
+        log.reindexed(job, result).unwrap();
+    }
+    log.list_update().save().unwrap();
 }
 
 fn batch_at(timestamps: &[i64]) -> Vec<u8> {

@@ -20,10 +20,10 @@ use crate::{
     Reference,
     checkpoint::Checkpoint,
     disk::{DiskFile, Open, read_file, write_file},
-    epochs::{self, LeaderEpochs},
+    epochs::{self, EpochCheck, LeaderEpochs},
     names::Kind,
     producer_state::{Producer, ProducerStates},
-    scan::{Step, Walk},
+    scan::{Found, Step, Walk},
     shared::Shared,
 };
 
@@ -48,8 +48,9 @@ pub struct SealedSegment {
     pub file: Arc<dyn DiskFile>,
     /// Where to [scrub](Log::scrub) to find damage in it.
     pub cursor: ScrubCursor,
-    /// What `.txnindex` should have, if that file is lost or invalid.
-    rebuilt_txn_index: Option<Vec<u8>>,
+    epoch_check: EpochCheck,
+    /// What `.txnindex` should have.
+    txn_index: Vec<u8>,
 }
 
 /// Why a sealed segment cannot be copied. The later ones wait behind it.
@@ -111,13 +112,28 @@ impl SealedSegment {
     /// One of the disks failed.
     pub fn copy_to(&self, to: &dyn DiskFile) -> Result<bool, DiskError> {
         let mut walk = Walk::copying(&*self.file, self.info.size, to);
+        let mut next = self.info.offsets.start;
         loop {
-            match walk.step()? {
-                Step::Batch(found) if walk.crc_is_valid(&found)? => {}
+            let step = match walk.step() {
+                Err(error) if error.is_unreadable() && error.path == self.file.path() => return Ok(false),
+                step => step?,
+            };
+            match step {
+                Step::Batch(found) if self.fits(&found, next) && walk.crc_is_valid(&found)? => {
+                    next = found.header.next_offset();
+                }
                 Step::Batch(_) | Step::Flaw(_) => return Ok(false),
                 Step::End => return Ok(true),
             }
         }
+    }
+
+    /// Verifies the fields that the CRC does not cover.
+    fn fits(&self, found: &Found, next: Offset) -> bool {
+        let header = &found.header;
+        header.base_offset >= next
+            && header.next_offset() <= self.info.offsets.end
+            && (found.is_legacy || self.epoch_check.allows(header.base_offset, header.partition_leader_epoch))
     }
 
     /// The content of `.index`.
@@ -137,15 +153,9 @@ impl SealedSegment {
     }
 
     /// The content of `.txnindex`; `None` if no transaction was aborted.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn txn_index(&self) -> Result<Option<Vec<u8>>, DiskError> {
-        let bytes = match &self.rebuilt_txn_index {
-            Some(rebuilt) => Some(rebuilt.clone()),
-            None => self.read(Kind::TxnIndex, self.info.offsets.start)?,
-        };
-        Ok(bytes.filter(|bytes| !bytes.is_empty()))
+    #[must_use]
+    pub fn txn_index(&self) -> Option<Vec<u8>> {
+        Some(self.txn_index.clone()).filter(|bytes| !bytes.is_empty())
     }
 
     /// The producers at the end of the segment, as a `.snapshot` file. Logs from before Kafka 2.8 lack some of these
@@ -268,6 +278,7 @@ impl Log {
         }
         self.roll(at, now)?;
         (self.end, self.sync.durable, self.sync.journaled) = (at, at, at);
+        self.epoch_trust.exact_from = at;
         (self.epochs, self.producers, self.copied, self.found) = (epochs, producers, at, at);
         self.sync_at_once().map_err(|error| offline(self, error))
     }
@@ -359,18 +370,22 @@ impl Log {
             return Ok(None);
         }
         self.on_disk(segment.check_end(&self.shared, &self.dir))?;
-        let rebuilt_txn_index = match self.on_disk(self.stored_aborted(at))? {
-            Some(_) => None,
-            None => Some(crate::txn_index::to_bytes(&self.on_disk(self.aborted_in(at))?)),
-        };
-        // Both may have found damage.
-        if segment.is_damaged() {
+        let txn_index = crate::txn_index::to_bytes(&self.on_disk(self.aborted_in(at))?);
+        if let Some(checksums) = segment.checksums()
+            && !self.on_disk(checksums.match_files(&*self.shared.disk, &self.dir, segment.base))?
+        {
+            segment.want_reindex(&self.shared, &self.dir);
+            return Ok(None);
+        }
+        // The checks above may have found a hole.
+        if segment.is_damaged() || self.stale.overlaps(&info.offsets) {
             return Ok(None);
         }
         let mut epochs = self.epochs.clone();
         epochs.truncate_end(info.offsets.end);
         let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
         let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
-        Ok(Some(SealedSegment { shared, dir, info, epochs, file, cursor, rebuilt_txn_index }))
+        let epoch_check = self.epoch_check(&info.offsets);
+        Ok(Some(SealedSegment { shared, dir, epoch_check, info, epochs, file, cursor, txn_index }))
     }
 }

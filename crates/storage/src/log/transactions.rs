@@ -1,20 +1,22 @@
 //! Transactions: how one begins, and which were aborted, for `read_committed` consumers.
 //!
-//! While a segment grows, its list is kept in memory; after that it is in `.txnindex`. If a list is missing together
-//! with `.index`, or is invalid, it is rebuilt: the transactions in the producer snapshot at or before the segment are
-//! followed to its end.
+//! While a segment grows, its list is kept in memory; after that it is in `.txnindex`. If that file is corrupt or
+//! missing, the list is rebuilt: the transactions in the producer snapshot at or before the segment are followed to its
+//! end. State that was rebuilt across a hole is *stale*, and is rebuilt again after the repair.
 //!
 //! Source: Kafka `LogSegment.updateTxnIndex`, `LocalLog.addAbortedTransactions`.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use protocol::types::{Offset, ProducerEpoch, ProducerId, Timestamp};
+use parking_lot::Mutex;
+use protocol::types::{Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp};
 
 use super::{DiskError, Log, LogRead, ReadError, snapshots::replay};
 use crate::{
-    disk::read_file,
+    cache::Slot,
+    disk::{pass_missing, read_file},
     names::{FileName, Kind, parse_file_name},
-    producer_state::{ProducerStates, SequenceError, VerificationGuard},
+    producer_state::{OWN_FILE_NAME, ProducerStates, SequenceError, VerificationGuard},
     scan::chain::Chain,
     segment::{Aborted, Segment},
     txn_index::{self, AbortedTxn},
@@ -22,6 +24,29 @@ use crate::{
 
 /// A larger file cannot be ours.
 const FILE_MAX: u64 = 1 << 30;
+
+/// The offsets whose transaction state may be wrong. A range without an end includes the producer state.
+#[derive(Debug, Default)]
+pub(super) struct StaleState(Mutex<Option<OffsetRange>>);
+
+impl StaleState {
+    pub(super) fn add(&self, offsets: OffsetRange) {
+        let mut stale = self.0.lock();
+        *stale = union(stale.take(), Some(offsets));
+    }
+
+    pub(super) fn get(&self) -> Option<OffsetRange> {
+        self.0.lock().clone()
+    }
+
+    pub(super) fn overlaps(&self, offsets: &OffsetRange) -> bool {
+        self.get().is_some_and(|stale| stale.start < offsets.end && stale.end > offsets.start)
+    }
+}
+
+pub(super) fn union(one: Option<OffsetRange>, other: Option<OffsetRange>) -> Option<OffsetRange> {
+    one.into_iter().chain(other).reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))
+}
 
 impl Log {
     /// The offset up to which `read_committed` consumers can read (Kafka's LSO). Once called with a high watermark, the
@@ -110,7 +135,7 @@ impl Log {
 
     /// The aborted transactions that overlap with the records from `base` to `bound`, and an offset below which all
     /// transactions of these records have ended.
-    fn collect_aborted(&self, base: Offset, bound: Offset) -> Result<(Vec<AbortedTxn>, Offset), DiskError> {
+    pub(super) fn collect_aborted(&self, base: Offset, bound: Offset) -> Result<(Vec<AbortedTxn>, Offset), DiskError> {
         let mut found = Vec::new();
         for at in self.segment_of(base).unwrap_or(0)..self.segments.len() {
             for entry in self.aborted_in(at)?.iter() {
@@ -164,14 +189,29 @@ impl Log {
         for (segment, list) in self.segments[first..end].iter().zip(&lists) {
             if let Aborted::Stored { rebuilt, .. } = &segment.aborted {
                 rebuilt.get_or_init(|| Arc::clone(list));
+                segment.want_reindex(&self.shared, &self.dir);
             }
         }
         Ok(Arc::clone(&lists[at - first]))
     }
 
+    /// The list of a sealed segment, unless it would have to be rebuilt.
+    pub(super) fn known_aborted(&self, at: usize) -> Result<Option<Vec<AbortedTxn>>, DiskError> {
+        let cached = match &self.segments[at].aborted {
+            Aborted::Stored { slot, rebuilt } => rebuilt.get().cloned().or_else(|| slot.peek()),
+            Aborted::Held(_) | Aborted::Unknown => None,
+        };
+        cached.map_or_else(|| self.stored_aborted(at), |aborted| Ok(Some(aborted.to_vec())))
+    }
+
     /// The list in the files of a sealed segment; `None` if it has to be rebuilt.
     pub(super) fn stored_aborted(&self, at: usize) -> Result<Option<Vec<AbortedTxn>>, DiskError> {
         let aborted = self.read_txn_index(at)?;
+        if let Some(checksums) = self.segments[at].checksums() {
+            // If there were no aborts, the file does not matter.
+            let is_intact = |list: &Vec<_>| crc32c::crc32c(&txn_index::to_bytes(list)) == checksums.indexes[2];
+            return Ok(aborted.into_iter().chain([Vec::new()]).find(is_intact));
+        }
         if aborted.as_ref().is_some_and(Vec::is_empty) {
             // A segment that somebody has restored without its indexes may have had a list.
             let segment = &self.segments[at];
@@ -196,7 +236,7 @@ impl Log {
                 Ok(txn_index::from_bytes(&bytes).filter(|list| txn_index::fits(list, &(base..self.next_base(at)))))
             }
             Err(error) if error.is_missing() => Ok(Some(Vec::new())),
-            Err(error) if error.source.kind() == std::io::ErrorKind::InvalidData => Ok(None),
+            Err(error) if error.is_unreadable() => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -236,6 +276,52 @@ impl Log {
         Ok(())
     }
 
+    /// Rebuilds the [stale](StaleState) transaction state. It stays stale if there are still holes in the way.
+    pub(super) fn rebuild_stale(&mut self) -> Result<(), DiskError> {
+        let Some(stale) = self.stale.0.lock().take() else { return Ok(()) };
+        self.sync.list_changed = true;
+        self.rebuild_transactions(&stale).inspect_err(|_| self.stale.add(stale))
+    }
+
+    fn rebuild_transactions(&mut self, stale: &OffsetRange) -> Result<(), DiskError> {
+        let first = self.segment_of(stale.start).unwrap_or(0);
+        let end = self.segments.partition_point(|segment| segment.base < stale.end);
+        if first >= end {
+            return Ok(());
+        }
+        let mut snapshots = self.list_snapshots()?;
+        if stale.end == Offset(i64::MAX) {
+            // A running sync could save the stale state again.
+            self.cancel_sync();
+            let valid_to = stale.start.max(self.segments[0].base);
+            let later = snapshots.split_off(snapshots.partition_point(|offset| *offset <= valid_to));
+            let paths = later.iter().map(|offset| Kind::Snapshot.path(&self.dir, *offset));
+            paths
+                .chain([self.dir.join(OWN_FILE_NAME)])
+                .try_for_each(|path| pass_missing(self.shared.disk.unlink(&path)))?;
+            self.load_producers(&snapshots, None, &mut Vec::new())?;
+        }
+        let lists = self.follow_transactions(first, end, &snapshots)?;
+        let active = self.segments.len() - 1;
+        for (at, list) in (first..).zip(lists) {
+            let segment = &mut self.segments[at];
+            if at == active {
+                segment.aborted = Aborted::Held(list);
+            } else {
+                segment.aborted = Aborted::Stored { slot: Slot::empty(), rebuilt: OnceLock::from(Arc::from(list)) };
+                segment.want_reindex(&self.shared, &self.dir);
+            }
+        }
+        Ok(())
+    }
+
+    /// The offsets whose transaction indexes on disk may be wrong although they match their checksums.
+    pub(super) fn stale_on_disk(&self) -> Option<OffsetRange> {
+        let is_rebuilt = |segment: &&Segment| segment.aborted.rebuilt().is_some();
+        let rebuilt = self.segments.iter().filter(is_rebuilt).map(|segment| Some(segment.base..segment.next));
+        rebuilt.fold(self.stale.get(), union)
+    }
+
     /// Follows the transactions over the segments `first..end`, and returns the aborted ones that end in each.
     fn follow_transactions(
         &self,
@@ -249,10 +335,13 @@ impl Log {
         let mut followed = Vec::new();
         for (at, segment) in self.segments.iter().enumerate().take(end).skip(begin) {
             let file = segment.file(&self.shared, &self.dir)?;
-            let known = segment.expected(Offset(i64::MAX));
-            let chain = Chain::new(&*file, 0..segment.size, segment.base, known, Vec::new());
+            let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
+            let chain = Chain::new(&*file, 0..segment.size, segment.base, segment.expected(from), holes);
             let aborted =
                 replay(chain, from, &mut producers, |hole| _ = segment.add_hole(&self.shared, &self.dir, hole))?;
+            if let Some(hole) = segment.hole_in(&(from.max(self.start)..segment.next)) {
+                self.stale.add(hole.offsets.start..self.segments[end - 1].next);
+            }
             if at >= first {
                 followed.push(aborted);
             }

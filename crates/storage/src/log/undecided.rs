@@ -5,7 +5,7 @@
 
 use protocol::{
     sorted::SortedMap,
-    types::{Offset, OffsetRange},
+    types::{Offset, OffsetRange, ProducerId},
 };
 
 use super::{Damage, DiskError, Log};
@@ -26,16 +26,17 @@ impl Log {
             if let Some(oldest) = segment.oldest_open(hole.offsets.start) {
                 return Ok(oldest.map(|oldest| (oldest, Damage::of(&self.dir, segment.base, &hole))));
             }
-            segment.note_oldest_open(hole.offsets.start, self.find_oldest_open(at, hole.offsets.start)?);
+            segment
+                .note_oldest_open(hole.offsets.start, self.find_open(at, hole.offsets.start)?.values().min().copied());
             // The search may have found earlier damage.
             at = self.segment_of(offsets.start).unwrap_or(0);
         }
         Ok(None)
     }
 
-    /// The start of the oldest transaction that is open at `offset` in the segment `last`, as far as the batches behind
+    /// The starts of the transactions that are open at `offset` in the segment `last`, as far as the batches behind
     /// earlier damage show.
-    fn find_oldest_open(&self, last: usize, offset: Offset) -> Result<Option<Offset>, DiskError> {
+    pub(super) fn find_open(&self, last: usize, offset: Offset) -> Result<SortedMap<ProducerId, Offset>, DiskError> {
         let snapshot = self.load_snapshot(&self.list_snapshots()?, offset, &mut Vec::new())?;
         let (mut from, producers) = snapshot.unwrap_or_default();
         let mut open: SortedMap<_, _> = producers.open_transactions().map(|(start, id)| (id, start)).collect();
@@ -68,6 +69,6 @@ impl Log {
                 }
             }
         }
-        Ok(open.values().min().copied())
+        Ok(open)
     }
 }

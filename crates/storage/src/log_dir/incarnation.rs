@@ -118,7 +118,8 @@ impl LogDir {
         let mut books = self.shared.books.lock();
         let trusted = found.is_some();
         let found = found.unwrap_or_else(|| Manifest { lineage: begun.lineage, ..Manifest::default() });
-        let mut next = Manifest { lineage: found.lineage, ..begun };
+        let generation = found.generation.or(Some(begun.incarnation));
+        let mut next = Manifest { lineage: found.lineage, generation, ..begun };
         for (partition, &entry) in &found.partitions {
             // A directory that was created but never synced may be gone after a power cut, without any loss.
             if entry.durable && !books.dirs.contains(partition) {

@@ -21,10 +21,10 @@
 //! - The next intact batch is first searched at the end of the damaged one, and then byte by byte. It must have a valid
 //!   checksum and a possible offset.
 //!
-//! This cannot detect a base offset that was changed to another one in a gap left by compaction, that a compacted
-//! segment has lost its last batches, or that the offset of a compressed batch of an old format was increased.
+//! By itself, a chain cannot detect a wrong leader epoch, a base offset that was moved into a gap left by compaction, or
+//! that a compacted segment has lost its last batches. The [segment list](crate::segment_list) covers these.
 //!
-//! Below the recovery point, corruption is quarantined. Recovery truncates there only to repair the metadata log, or
+//! Below the recovery point, corruption becomes a hole. Recovery truncates there only to repair the metadata log, or
 //! once a replica may accept that the end of its log is lost.
 
 use std::ops::Range;
@@ -43,6 +43,7 @@ use protocol::{
 use super::{Flaw, Found, Step, Walk};
 use crate::{
     disk::{self, DiskError, DiskFile},
+    epochs::EpochCheck,
     index::relative,
 };
 
@@ -59,6 +60,16 @@ pub(crate) struct Hole {
     pub(crate) positions: Range<u64>,
     pub(crate) offsets: OffsetRange,
     pub(crate) flaw: Flaw,
+}
+
+impl Hole {
+    /// Whether `other` adds nothing to this hole.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.offsets.start <= other.offsets.start
+            && self.offsets.end >= other.offsets.end
+            && (other.positions.is_empty()
+                || self.positions.start <= other.positions.start && self.positions.end >= other.positions.end)
+    }
 }
 
 /// What is known about a segment before it is read.
@@ -109,6 +120,9 @@ pub(crate) struct Chain<'a> {
     /// The lowest valid base offset of the next batch.
     next: Offset,
     held: Option<Held>,
+    epochs: Option<&'a EpochCheck>,
+    /// If set, batches that end beyond this position are only checked against their neighbors.
+    verified_to: Option<u64>,
 }
 
 impl<'a> Chain<'a> {
@@ -122,11 +136,29 @@ impl<'a> Chain<'a> {
         holes: Vec<Range<u64>>,
     ) -> Self {
         let walk = Walk::headers(file, positions.start, positions.end).around(holes);
-        let mut chain = Self { file, walk, end: positions.end, known, next, held: None };
+        let mut chain =
+            Self { file, walk, end: positions.end, known, next, held: None, epochs: None, verified_to: None };
         if known.checked_from <= next {
             chain.walk.look_at_contents();
         }
         chain
+    }
+
+    /// Also verifies the leader epochs of the batches below the mark.
+    pub(crate) fn with_epochs(self, epochs: &'a EpochCheck) -> Self {
+        Self { epochs: Some(epochs), ..self }
+    }
+
+    /// Reads no more than necessary to verify the batches that end at or before `position`.
+    pub(crate) fn verifying_to(mut self, position: u64) -> Self {
+        self.walk.look_at_contents_until(position);
+        Self { verified_to: Some(position), ..self }
+    }
+
+    /// Whether the next batch lies beyond what [`verifying_to`](Self::verifying_to) asked for.
+    pub(crate) fn is_verified(&self) -> bool {
+        let next_end = self.held.map_or(self.walk.position() + 1, |held| held.found.end());
+        self.verified_to.is_some_and(|to| next_end > to)
     }
 
     /// The position and offset at which another chain can continue: after the last batch that was returned.
@@ -211,13 +243,17 @@ impl<'a> Chain<'a> {
         if across || beyond || ahead {
             return Ok(Some(offsets));
         }
-        if header.base_offset >= checked_from {
-            self.walk.look_at_contents();
+        if header.base_offset >= checked_from && self.verified_to.is_none_or(|to| found.end() <= to) {
+            if self.verified_to.is_none() {
+                self.walk.look_at_contents();
+            }
             if !self.walk.crc_is_valid(found)? {
                 return Ok(Some(Flaw::Crc));
             }
         }
-        Ok(None)
+        let epoch = header.partition_leader_epoch;
+        let is_wrong = |epochs: &EpochCheck| !found.is_legacy && !epochs.allows(header.base_offset, epoch);
+        Ok((header.base_offset < mark && self.epochs.is_some_and(is_wrong)).then_some(Flaw::Epoch(epoch)))
     }
 
     /// Handles an invalid batch at `position`. First returns the previous batch, if that is not the wrong one.

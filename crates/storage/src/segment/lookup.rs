@@ -108,6 +108,11 @@ impl Segment {
         Ok(entry.map(|entry| self.base.plus(i64::from(entry.relative_offset))))
     }
 
+    /// An offset below which the time index rules out `timestamp` and all later ones.
+    pub(crate) fn offset_before(&self, shared: &Shared, dir: &Path, timestamp: Timestamp) -> Result<Offset, DiskError> {
+        self.with_index(shared, dir, |index| self.base.plus(i64::from(index.offset_before(timestamp))))
+    }
+
     /// The first batch with `timestamp` or a later one, among those that end at `from` or later.
     pub(crate) fn locate_time(
         &self,
@@ -143,7 +148,8 @@ impl Segment {
                     if wanted(&found.header) {
                         return Ok(Some(found.into()));
                     }
-                    begin = (found.end(), found.header.next_offset());
+                    // Its length may be corrupt, which only the chain can tell.
+                    begin = (found.position, found.header.base_offset);
                 }
                 _ if self.examined.lock().holes.iter().any(|hole| hole.positions.contains(&position)) => {}
                 _ => {

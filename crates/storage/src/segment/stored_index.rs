@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use protocol::{records::legacy, types::Offset};
 
-use super::{Index, Largest, Segment};
+use super::{Checksums, Index, Largest, Segment};
 use crate::{
     disk::{Disk, DiskError, DiskFile, Open, read_exact, read_file},
     index::{
@@ -30,7 +30,7 @@ impl Segment {
             Index::Held { index, .. } => Ok(look(index)),
             Index::Stored { slot, .. } => {
                 let load = || -> Result<_, DiskError> {
-                    Ok(Arc::new(match load_index(shared, dir, self.base, self.size)? {
+                    Ok(Arc::new(match load_index(shared, dir, self.base, self.size, self.checksums)? {
                         Some(index) => index,
                         None => self.rebuild_index(shared, dir)?,
                     }))
@@ -41,6 +41,7 @@ impl Segment {
     }
 
     pub(super) fn rebuild_index(&self, shared: &Shared, dir: &Path) -> Result<SegmentIndex, DiskError> {
+        self.want_reindex(shared, dir);
         let file = self.file(shared, dir)?;
         let mut rebuilt = Self::found(self.base, self.touched);
         let known = self.examined.lock().ranges();
@@ -136,15 +137,20 @@ pub(crate) fn load_index(
     dir: &Path,
     base: Offset,
     size: u64,
+    checksums: Option<Checksums>,
 ) -> Result<Option<SegmentIndex>, DiskError> {
     // An index has at most one entry per batch, so a larger file cannot be ours.
     let size_max = size / legacy::SIZE_MIN as u64 * 12 + 12;
     let read = |kind: Kind| match read_file(&*shared.disk, &kind.path(dir, base), size_max) {
         Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if error.is_missing() || error.source.kind() == std::io::ErrorKind::InvalidData => Ok(None),
+        Err(error) if error.is_unreadable() => Ok(None),
         Err(error) => Err(error),
     };
     let (Some(offsets), Some(times)) = (read(Kind::Index)?, read(Kind::TimeIndex)?) else { return Ok(None) };
+    if let Some(Checksums { indexes: [of_offsets, of_times, _], .. }) = checksums {
+        let is_intact = crc32c::crc32c(&offsets) == of_offsets && crc32c::crc32c(&times) == of_times;
+        return Ok(SegmentIndex::from_bytes(&offsets, &times, size).filter(|_| is_intact));
+    }
     // The largest timestamp is always written, so a restore was interrupted, or no batch has one.
     Ok(SegmentIndex::from_bytes(&offsets, &times, size).filter(|index| size == 0 || !index.times.is_empty()))
 }

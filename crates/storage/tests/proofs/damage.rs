@@ -41,8 +41,8 @@ const FILES: [&str; 18] = [
     "milena.log-starts",
     "milena.manifest",
     "milena.producers",
-    "milena.quarantine",
     "milena.recovery-points",
+    "milena.segments",
     "partition.metadata",
     "recovery-point-offset-checkpoint",
     "replication-offset-checkpoint",
@@ -139,7 +139,7 @@ impl Left {
         rotten.disk.flip_bit(&first, 70, 1);
         let known = rotten.used(|_, log| {
             scrub(&log)?;
-            log.quarantine_file().write().map_err(|error| error.to_string())
+            log.list_update().save().map_err(|error| error.to_string())
         });
         known.map(Some)
     }

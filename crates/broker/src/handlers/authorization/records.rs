@@ -77,7 +77,7 @@ impl Guarded<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
 impl Guarded<WithRanges<FetchResponse<'static>>> for FetchRequest<'_> {
     fn check(self, by: &Checks<'_>) -> Checked<Self, WithRanges<FetchResponse<'static>>> {
         let replica = if by.version >= 15 { self.replica_state.replica_id } else { self.replica_id };
-        let is_for_nodes = by.is_controller || replica >= BrokerId(0);
+        let is_for_nodes = by.is_controller || replica >= BrokerId(0) || self.is_repair;
         if !is_for_nodes || by.may_cluster(ClusterAction) {
             return Checked::Whole(self);
         }

@@ -78,9 +78,8 @@ fn checks(node: &Node, now: Monotonic) -> StatusReport {
     let (network, published_at) = node.network_status.lock().clone();
     let aged = |status: NodeStatus| status.aged(now.since(published_at));
     let checks = &node.replicas.checks;
-    let (mut directories, mut logs) = (checks.directories(now), checks.logs());
+    let (mut directories, mut logs) = (checks.directories(now), node.replicas.log_check());
     logs.is_complete |= !node.config.roles.broker;
-    logs.scrub = Some(node.replicas.scrub_status());
     if network.node.peer_failures.is_some() {
         // `cluster can-stop` waits for this age to drop, and then expects the peer failures to be fresh too.
         directories.age_ms = directories.age_ms.map(|age_ms| age_ms.max(millis(now.since(published_at))));

@@ -28,7 +28,7 @@ use crate::{
     metrics::Metrics,
     replicas::{
         Replicas,
-        partition::{FetchWaiter, Isolation, Partition, Read, ReadError, ReadRequest},
+        partition::{AtHole, FetchWaiter, Isolation, Partition, Read, ReadError, ReadRequest},
         topics::Topic,
     },
     request::Rights,
@@ -56,6 +56,8 @@ pub(super) struct Waiting {
     pub kind: Kind,
     pub by_id: bool,
     pub follower: Option<BrokerId>,
+    /// Whether another replica wants the records for a repair.
+    pub is_repair: bool,
     /// The consumer's rack, if it may be sent to a follower there.
     pub rack: Option<Box<str>>,
     /// The listener that the request came to.
@@ -114,6 +116,9 @@ struct Outcome {
     /// One past the last record that the reader may see.
     end: Offset,
     cleaned_by_all: Offset,
+    purged: Offset,
+    /// For a repair: where the records that this replica lacks end.
+    hole_end: Offset,
     diverging: EpochEndOffset,
     /// The replica to read from instead; -1 for this one.
     preferred: BrokerId,
@@ -140,6 +145,8 @@ impl Outcome {
             log_start: Offset::NONE,
             end: Offset::NONE,
             cleaned_by_all: Offset::NONE,
+            purged: Offset::NONE,
+            hole_end: Offset::NONE,
             diverging: EpochEndOffset::default(),
             preferred: BrokerId(-1),
             aborted: has_aborted_list.then(Vec::new),
@@ -260,6 +267,12 @@ impl Waiting {
                         last_fetched_epoch: wanted.last_fetched_epoch,
                         cleaned_offset: wanted.cleaned_offset,
                         lock_timeout: self.lock_timeout(),
+                        at_hole: match self.follower {
+                            _ if self.is_repair => AtHole::Report,
+                            // An empty response would tell a follower that it has caught up.
+                            Some(_) => AtHole::Error,
+                            None => AtHole::Wait,
+                        },
                     };
                     let registered =
                         if listens { partition.register_for(&request, &self.waiter, *slot) } else { Ok(()) };
@@ -271,8 +284,15 @@ impl Waiting {
                     if let Some(wanted) = read.as_mut().ok().and_then(|read| read.missing.take()) {
                         missing.push((wanted, request.max_bytes));
                     }
+                    let is_repairing = read.as_ref().is_ok_and(|read| read.is_repairing);
+                    if is_repairing
+                        || matches!(read, Err(ReadError::Lacks { .. } | ReadError::Log(storage::ReadError::Damaged(_))))
+                    {
+                        replicas.repairs.notify.notify_one();
+                    }
                     // Limits may have left out records, and some followers have to fetch again to return to the ISR.
-                    let again = read.as_ref().is_ok_and(|read| read.is_awaited || wanted.offset < read.end);
+                    let again =
+                        read.as_ref().is_ok_and(|read| is_repairing || read.is_awaited || wanted.offset < read.end);
                     let follower = self.follower.filter(|id| replicas.is_limited_follower(&partition, *id));
                     if let (Some(follower), Ok(read)) = (follower, &mut read)
                         && read.range.is_some()
@@ -363,6 +383,8 @@ impl Waiting {
                 log_start: read.log_start,
                 end: read.end,
                 cleaned_by_all: read.cleaned_by_all,
+                purged: read.purged,
+                hole_end: Offset::NONE,
                 diverging: EpochEndOffset::default(),
                 preferred: BrokerId(-1),
                 aborted: committed.then(|| read.aborted.iter().map(listed).collect()),
@@ -375,6 +397,9 @@ impl Waiting {
             Err(error @ ReadError::Stalled) => Outcome { is_stalled: true, ..Outcome::failed(error.code(), false) },
             Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => {
                 Outcome { diverging: EpochEndOffset { epoch, end_offset }, ..Outcome::failed(ErrorCode::NONE, false) }
+            }
+            Err(error @ ReadError::Lacks { until }) => {
+                Outcome { hole_end: until, ..Outcome::failed(error.code(), false) }
             }
             Err(error @ ReadError::Moved { log_start }) => {
                 Outcome { log_start, ..Outcome::failed(error.code(), false) }
@@ -402,7 +427,7 @@ impl Waiting {
             metrics.count(topic.as_ref().map(|topic| &*topic.traffic), |traffic| {
                 traffic.fetch_requests.add(1);
                 traffic.fetch_failures.add(u64::from(error.is_error()));
-                if self.follower.is_none() {
+                if self.follower.is_none() && !self.is_repair {
                     traffic.bytes_out.add(range.as_ref().map_or(0, |range| range.len));
                 }
             });
@@ -457,6 +482,8 @@ impl Waiting {
                 last_stable_offset: outcome.last_stable,
                 log_start_offset: outcome.log_start,
                 cleaned_offset: outcome.cleaned_by_all,
+                purged_offset: outcome.purged,
+                hole_end: outcome.hole_end,
                 diverging_epoch: outcome.diverging,
                 current_leader,
                 preferred_read_replica: outcome.preferred,

@@ -86,6 +86,7 @@ pub(super) fn answer<'a>(data: &'a PartitionData<'_>) -> Answer<'a> {
         high_watermark: data.high_watermark,
         log_start: data.log_start_offset,
         cleaned_by_all: data.cleaned_offset,
+        purged: data.purged_offset,
         records: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
     }
 }

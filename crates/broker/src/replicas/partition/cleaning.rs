@@ -120,6 +120,11 @@ impl Partition {
     /// failed.
     pub fn install(&self, group: CleanedGroup) -> (Option<RetiredSegments>, bool) {
         let installed = self.inner().log.install(group);
+        self.swap(installed)
+    }
+
+    /// Gives the new segments their final names.
+    pub(super) fn swap(&self, installed: Installed) -> (Option<RetiredSegments>, bool) {
         let swap = match installed {
             Installed::Swap(swap) => swap,
             Installed::Stale(group) => {

@@ -17,9 +17,12 @@ use metadata::{config::topic::Durability, topic_name::has_state_of_brokers};
 use protocol::{
     ErrorCode, bugs,
     records::{BatchError, next_stored},
-    types::{BrokerId, LeaderEpoch, Now, Offset},
+    types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp},
 };
-use replication::follower::{self, EpochEnd, Next, Position, session::Wanted};
+use replication::{
+    follower::{self, EpochEnd, Next, Position, session::Wanted},
+    repair,
+};
 use storage::CopyEnd;
 
 use super::{Follows, Inner, Partition, PartitionConfig, State, Term, role::Role};
@@ -37,6 +40,8 @@ pub struct Answer<'a> {
     pub log_start: Offset,
     /// How far all replicas have compacted their logs; -1 if the leader does not say.
     pub cleaned_by_all: Offset,
+    /// How far the leader's log is purged of tombstones and markers; -1 if it does not say.
+    pub purged: Offset,
     /// Batches; the last one may be incomplete.
     pub records: &'a [u8],
 }
@@ -105,6 +110,15 @@ pub struct Source {
     pub is_busy: bool,
 }
 
+/// Whether a follower of a compacted log has been away for longer than `delete.retention.ms`. Apache Kafka and earlier
+/// releases do not say how far they have purged, so this is the only sign that it may have missed tombstones.
+#[derive(Debug, Default)]
+pub(super) struct Absence {
+    last_response: Option<Timestamp>,
+    /// Stays set until the follower has caught up.
+    was_long: bool,
+}
+
 impl Term {
     /// The leader to follow, if there is one and it is another broker.
     fn followed(&self) -> Option<BrokerId> {
@@ -137,6 +151,35 @@ impl Inner {
     /// Whether an answer to a fetch at `asked` still counts.
     fn is_at(&self, asked: Position) -> bool {
         self.position().is_some_and(|position| position == asked || bugs::on("late-answer-counts"))
+    }
+
+    /// Whether the records of a response must not be appended to this log: see [`follower::is_outdated`].
+    fn is_outdated(&mut self, answer: &Answer<'_>, now: Now) -> bool {
+        let (end, log) = (self.log.end(), &mut self.log);
+        if !log.config().compact {
+            return false;
+        }
+        let mut purged = answer.purged;
+        if purged < Offset::ZERO {
+            let newest =
+                || log.segments_from(log.start()).ok()?.iter().filter(|it| it.size > 0).map(|it| it.newest).max();
+            let since = self.absence.last_response.replace(now.wall).or_else(newest).unwrap_or(now.wall);
+            self.absence.was_long |= now.wall.0.saturating_sub(since.0) > log.config().delete_retention_ms;
+            self.absence.was_long &= end < answer.high_watermark && log.start() < end;
+            if !repair::is_compacted(answer.records, end) {
+                return false;
+            }
+            if self.absence.was_long {
+                return true;
+            }
+            purged = answer.high_watermark;
+        } else if log.start() < end && follower::is_outdated(end, log.purged(), purged) {
+            return true;
+        }
+        if end < purged {
+            log.note_purged(purged);
+        }
+        false
     }
 
     pub(super) fn must_sync(&self, config: &PartitionConfig, topic: &str) -> bool {
@@ -237,9 +280,14 @@ impl Partition {
         let next = match follower::fetched(asked, answer.error, answer.diverging, own) {
             // A replica that lacks committed records cannot be elected, so its end may go back.
             Next::Append if answer.high_watermark > asked.offset => {
-                follower::begin_again(asked, inner.log.intended_start(), answer.log_start).unwrap_or(Next::Append)
+                follower::begin_again(asked, inner.log.start(), answer.log_start).unwrap_or(Next::Append)
             }
             next => next,
+        };
+        let next = if next == Next::Append && inner.is_outdated(answer, now) {
+            Next::CopyAgain(answer.log_start)
+        } else {
+            next
         };
         match next {
             Next::Append if size == 0 && flaw.is_some() => {
@@ -258,7 +306,7 @@ impl Partition {
             return (Fetched::Stale, Follows::default());
         }
         let next = match follower::out_of_range(asked, start, end) {
-            cut @ Next::Truncate(_) => follower::begin_again(asked, inner.log.intended_start(), start).unwrap_or(cut),
+            cut @ Next::Truncate(_) => follower::begin_again(asked, inner.log.start(), start).unwrap_or(cut),
             next => next,
         };
         self.truncate_fetched(&mut inner, next, ErrorCode::OFFSET_OUT_OF_RANGE, now)
@@ -328,6 +376,9 @@ impl Partition {
                 Err(error) => Err(error.into()),
             };
         }
+        if inner.log.end() >= answer.high_watermark {
+            inner.log.remove_outdated();
+        }
         // Also after an error: some batches may have been written.
         let follows = Follows { sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
         match appended {
@@ -352,7 +403,7 @@ impl Partition {
         let high_watermark = *high_watermark;
         // The new start is never above the log's end, so this fails only if the log is offline. The next append reports
         // that.
-        let (start, new_start) = (inner.log.intended_start(), answer.log_start.min(high_watermark));
+        let (start, new_start) = (inner.log.start(), answer.log_start.min(high_watermark));
         if new_start > start {
             _ = inner.log.advance_start(new_start);
             inner.saved_start.get_or_insert(start);
@@ -373,7 +424,7 @@ impl Partition {
         if leader_start >= inner.log.end() && inner.log.size() > 0 {
             return self.truncate_fetched(inner, Next::StartAt(leader_start), ErrorCode::NONE, now).1;
         }
-        let (start, new_start) = (inner.log.intended_start(), leader_start.min(high_watermark));
+        let (start, new_start) = (inner.log.start(), leader_start.min(high_watermark));
         if new_start <= start || inner.log.advance_start(new_start).is_err() {
             return Follows::default();
         }
@@ -424,13 +475,20 @@ impl Partition {
                 );
                 inner.log.truncate_fully(at, now.wall)
             }
+            Next::CopyAgain(at) => {
+                tracing::warn!(
+                    partition = ?self, %end,
+                    "the leader may have removed tombstones that this replica never fetched; copying the log again"
+                );
+                inner.log.restart_outdated(at, now.wall)
+            }
         };
         let end = inner.log.end();
         if let Role::Follower { high_watermark, .. } = &mut inner.role {
             *high_watermark = match next {
-                Next::StartAt(at) if truncated.is_ok() => at.min(end),
+                Next::StartAt(at) | Next::CopyAgain(at) if truncated.is_ok() => at.min(end),
                 // The log may have deleted its first segments to make room.
-                Next::StartAt(_) => (*high_watermark).max(inner.log.start()).min(end),
+                Next::StartAt(_) | Next::CopyAgain(_) => (*high_watermark).max(inner.log.start()).min(end),
                 _ => (*high_watermark).min(end),
             };
         }

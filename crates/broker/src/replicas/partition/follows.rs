@@ -27,8 +27,6 @@ pub struct Follows {
     pub answered: Vec<(Produced, Result<(), ErrorCode>)>,
     /// The partition wants to propose another ISR to the controller.
     pub proposes: bool,
-    /// A segment that may be damaged.
-    pub suspect: Option<storage::ScrubCursor>,
     /// A follower has moved the start of its log, which has to be saved.
     pub saves_start: bool,
     /// The partition was stalled. The change and its side effects come later.

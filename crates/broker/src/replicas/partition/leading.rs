@@ -63,22 +63,6 @@ pub fn standing(image: &Image, broker: BrokerId) -> Option<Standing> {
     Some(Standing { broker_epoch: broker.epoch, is_active: broker.is_active() })
 }
 
-/// A follower that asks for the same records so often does not take them. Their checksum may be wrong.
-const REPEATS: u8 = 4;
-
-impl super::Inner {
-    /// Returns `true` when a follower has got the records at an offset [`REPEATS`] times in a row, and now and then
-    /// after.
-    fn note_served(&mut self, follower: BrokerId, offset: Offset) -> bool {
-        let Some((_, last, count)) = self.served.iter_mut().find(|(id, ..)| *id == follower) else {
-            self.served.push((follower, offset, 1));
-            return false;
-        };
-        (*count, *last) = (if *last == offset { count.wrapping_add(1) } else { 1 }, offset);
-        *count == REPEATS
-    }
-}
-
 impl Partition {
     /// Checks whether a producer may write `records`. Returns the start of the log.
     ///
@@ -206,23 +190,24 @@ impl Partition {
     ) -> Result<(Read, Follows), ReadError> {
         let lag_max = self.config.load().lag_max;
         let mut inner = self.warm(request)?;
-        let log = inner.log.intended_start()..inner.log.end();
+        let log = inner.log.start()..inner.log.end();
         if let Some(leader) = inner.role.leader().filter(|_| bugs::on("other-records-count")) {
             _ = leader.fetched(fetched, log.clone(), standing, lag_max);
         }
-        let read = inner.read(request)?;
+        let (read, verification) = inner.read(request)?;
         let leader = inner.role.leader().ok_or(ReadError::NotLeader)?;
         let noted = leader.fetched(fetched, log, standing, lag_max);
         // The read has already checked that the follower is a replica.
         let (is_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
         inner.note_cleaned(fetched.replica, request.cleaned_offset);
-        let is_stuck = read.range.is_some() && inner.note_served(fetched.replica, request.offset);
-        let suspect = is_stuck.then(|| inner.log.scrub_cursor(request.offset)).flatten();
-        let follows = Follows { proposes, suspect, ..inner.after(is_moved) };
+        let follows = Follows { proposes, ..inner.after(is_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
         let (is_awaited, cleaned_by_all) = (inner.awaits(request), inner.cleaned_by_all());
-        Ok((Read { high_watermark: inner.role.high_watermark(), is_awaited, cleaned_by_all, ..read }, follows))
+        let read = Read { high_watermark: inner.role.high_watermark(), is_awaited, cleaned_by_all, ..read };
+        drop(inner);
+        // The follower's next fetch ends before the new hole.
+        Ok((if self.verify(verification) { read } else { Read { range: None, ..read } }, follows))
     }
 
     /// The follower that a consumer at `offset` should read from, if this node leads in `epoch`, and the other fields
@@ -247,6 +232,8 @@ impl Partition {
                 log_start,
                 end: offset,
                 cleaned_by_all: Offset::NONE,
+                purged: Offset::NONE,
+                is_repairing: false,
                 range: None,
                 aborted: Vec::new(),
                 is_awaited: false,

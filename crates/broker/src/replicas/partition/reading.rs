@@ -12,7 +12,7 @@ use protocol::{
 };
 use replication::fetch_session::Slot;
 use storage::{
-    TimestampOffset, WalkError,
+    Scrub, TimestampOffset, WalkError,
     disk::{FileRange, read_exact},
     txn_index::AbortedTxn,
 };
@@ -60,6 +60,19 @@ pub struct ReadRequest {
     pub cleaned_offset: Offset,
     /// How long it waits for a stalled partition; `None` for as long as it takes.
     pub lock_timeout: Option<LockTimeout>,
+    /// What happens at a hole.
+    pub at_hole: AtHole,
+}
+
+/// What a reader gets at a hole.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum AtHole {
+    #[default]
+    Error,
+    /// No records while a repair is making progress, and an error otherwise.
+    Wait,
+    /// [`ReadError::Lacks`], also outside the local log. For another replica's repair.
+    Report,
 }
 
 impl ReadRequest {
@@ -85,6 +98,7 @@ impl Default for ReadRequest {
             last_fetched_epoch: LeaderEpoch::NONE,
             cleaned_offset: Offset::NONE,
             lock_timeout: None,
+            at_hole: AtHole::default(),
         }
     }
 }
@@ -100,8 +114,12 @@ pub struct Read {
     pub log_start: Offset,
     /// One past the last record that the reader may see.
     pub end: Offset,
-    /// How far all replicas have compacted their logs; -1 unless a follower reads a compacted log.
+    /// How far all replicas have compacted their logs, or for a repair this one; -1 for consumers.
     pub cleaned_by_all: Offset,
+    /// [`storage::Log::purged`], for followers of a compacted log and for repairs; -1 otherwise.
+    pub purged: Offset,
+    /// Whether the reader has to wait for a repair, which wakes it.
+    pub is_repairing: bool,
     /// The records; `None` if there are none (yet).
     pub range: Option<FileRange>,
     /// The aborted transactions that overlap with `range`, for [`Isolation::Committed`].
@@ -138,9 +156,11 @@ pub enum ReadError {
     EpochOutOfRange,
     /// The records are only in the remote store, which does not answer or has lost them.
     Remote,
-    /// Somebody has deleted segments that the follower needs. If it began behind them, it would delete its own records,
-    /// and count as intact.
-    Lost,
+    /// This replica has no intact records from the requested offset up to this one.
+    Lacks {
+        /// Where its next intact records may begin.
+        until: Offset,
+    },
     /// The follower should begin behind what is only in the remote store.
     Moved {
         /// The start of the log.
@@ -160,10 +180,13 @@ impl ReadError {
             Self::Log(storage::ReadError::OutOfRange { .. }) | Self::EpochOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
             Self::Log(storage::ReadError::Corrupt { .. }) => ErrorCode::CORRUPT_MESSAGE,
             Self::Log(
-                storage::ReadError::Offline(_) | storage::ReadError::Shortage(_) | storage::ReadError::Damaged(_),
+                storage::ReadError::Offline(_)
+                | storage::ReadError::Shortage(_)
+                | storage::ReadError::Damaged(_)
+                | storage::ReadError::Unreadable(_),
             )
             | Self::Remote
-            | Self::Lost
+            | Self::Lacks { .. }
             | Self::Stalled => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Moved { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
             Self::Opening => ErrorCode::REQUEST_TIMED_OUT,
@@ -192,6 +215,9 @@ impl From<storage::ReadError> for ReadError {
 
 /// So many transactions may have ended one after the other without a record of theirs that counts.
 const MARKERS_MAX: usize = 10;
+
+/// How often a read is repeated because it keeps finding new holes.
+const VERIFICATIONS_MAX: usize = 4;
 
 /// Bounds the reads of [`Partition::data_end`].
 const TRAILING_MARKERS_MAX: usize = 100;
@@ -222,11 +248,34 @@ impl Partition {
     /// # Errors
     /// See [`ReadError`].
     pub fn read(&self, request: &ReadRequest) -> Result<Read, ReadError> {
-        let read = self.warm(request)?.read(request)?;
+        let read = self.read_verified(request)?;
         match &self.config.load().remote {
             Some(remote) if read.is_remote && request.max_bytes > 0 => remote.read(self, request, read),
             _ => Ok(read),
         }
+    }
+
+    fn read_verified(&self, request: &ReadRequest) -> Result<Read, ReadError> {
+        // After a failed verification, the log knows the hole, and the next read ends before it.
+        for _ in 0..VERIFICATIONS_MAX {
+            let (read, verification) = self.warm(request)?.read(request)?;
+            if self.verify(verification) {
+                return Ok(read);
+            }
+        }
+        let error = storage::ReadError::Unreadable("the records keep failing verification".into());
+        self.inner().at_hole(request, error).map(|(read, _)| read)
+    }
+
+    /// Returns whether the bytes of a read are intact. Call this without the lock.
+    pub(super) fn verify(&self, verification: Option<Scrub>) -> bool {
+        verification.is_none_or(|mut scrub| {
+            let is_intact = scrub.verify();
+            if !is_intact {
+                self.scrubbed(&scrub);
+            }
+            is_intact
+        })
     }
 
     /// Loads the index that a read needs, without the lock. Then locks the partition.
@@ -253,13 +302,6 @@ impl Partition {
     #[must_use]
     pub fn start(&self) -> (Offset, LeaderEpoch) {
         self.with_epoch(self.log_start())
-    }
-
-    /// The offset below which records were deleted on purpose, and its leader epoch.
-    #[must_use]
-    pub fn intended_start(&self) -> (Offset, LeaderEpoch) {
-        let start = self.inner().log.intended_start();
-        self.with_epoch(start)
     }
 
     /// The first offset on the disk, and its leader epoch.
@@ -311,6 +353,7 @@ impl Partition {
         each: impl FnMut(&RecordBatch<'_>) -> Result<(), String>,
     ) -> Result<Offset, WalkError> {
         let (start, end) = (from.max(self.log_start()), self.log_end());
+        let mut is_at_end = false;
         let read = |offset, max_bytes: u32| {
             let request = ReadRequest {
                 offset,
@@ -319,10 +362,15 @@ impl Partition {
                 isolation: Isolation::Everything,
                 ..ReadRequest::default()
             };
-            self.read(&request).map(|read| read.range)
+            let read = self.read(&request)?;
+            // The last offsets were given up.
+            is_at_end = read.range.is_none() && !read.is_remote && read.end >= end;
+            Ok::<_, ReadError>(read.range)
         };
-        storage::walk(start, end, read, each)?;
-        Ok(end)
+        match storage::walk(start, end, read, each) {
+            Err(error) if !is_at_end => Err(error),
+            _ => Ok(end),
+        }
     }
 
     /// The end of the log, committed or not, and the leader epoch of the last record; -1 if that is not known.
@@ -394,7 +442,7 @@ impl Partition {
     /// this for every group.
     fn header_at(&self, offset: Offset) -> Option<BatchHeader> {
         let request = ReadRequest { offset, max_bytes: 1, at_least_one: true, ..ReadRequest::default() };
-        let range = self.warm(&request).ok()?.read(&request).ok()?.range?;
+        let range = self.warm(&request).ok()?.read(&request).ok()?.0.range?;
         let mut header = [0; HEADER_SIZE];
         read_exact(&*range.file, range.position, &mut header).ok()?;
         BatchHeader::read(&header).ok()
@@ -454,7 +502,67 @@ impl Inner {
         }
     }
 
-    pub(super) fn read(&mut self, request: &ReadRequest) -> Result<Read, ReadError> {
+    /// Also returns what has to be verified, without the lock, before the records are used.
+    pub(super) fn read(&mut self, request: &ReadRequest) -> Result<(Read, Option<Scrub>), ReadError> {
+        if request.at_hole == AtHole::Report && self.log.is_usable() && !self.is_beginning() {
+            let (start, end) = (self.log.local_start(), self.log.end());
+            if !(start..end).contains(&request.offset) {
+                return Err(ReadError::Lacks { until: if request.offset < start { start } else { Offset(i64::MAX) } });
+            }
+        }
+        match self.find(request) {
+            Err(ReadError::Log(error @ (storage::ReadError::Damaged(_) | storage::ReadError::Unreadable(_)))) => {
+                self.at_hole(request, error)
+            }
+            // The rest of the log is a gap.
+            Ok((Read { range: None, .. }, _)) if request.at_hole == AtHole::Report && request.max_bytes > 0 => {
+                Err(ReadError::Lacks { until: Offset(i64::MAX) })
+            }
+            found => found,
+        }
+    }
+
+    fn at_hole(
+        &mut self,
+        request: &ReadRequest,
+        error: storage::ReadError,
+    ) -> Result<(Read, Option<Scrub>), ReadError> {
+        self.repair.failed_reads += 1;
+        self.repair.is_awaited = true;
+        match (request.at_hole, error) {
+            (AtHole::Report, storage::ReadError::Damaged(hole)) => Err(ReadError::Lacks { until: hole.offsets.end }),
+            (AtHole::Wait, _) if !self.repair.is_stuck => {
+                Ok((Read { end: request.offset, is_repairing: true, ..self.read_nothing(request) }, None))
+            }
+            (_, error) => Err(error.into()),
+        }
+    }
+
+    /// The response to `request`, without records.
+    fn read_nothing(&mut self, request: &ReadRequest) -> Read {
+        let high_watermark = self.role.high_watermark();
+        let (cleaned_by_all, purged) = match request.follower {
+            _ if request.at_hole == AtHole::Report => (self.compaction().cleaned, self.log.purged()),
+            Some(_) if self.log.config().compact => (self.cleaned_by_all(), self.log.purged()),
+            _ => (Offset::NONE, Offset::NONE),
+        };
+        Read {
+            high_watermark,
+            last_stable: self.log.last_stable_offset(high_watermark),
+            log_start: self.log.start(),
+            end: self.last_offset(request.isolation),
+            cleaned_by_all,
+            purged,
+            is_repairing: false,
+            range: None,
+            aborted: Vec::new(),
+            is_awaited: self.awaits(request),
+            is_remote: false,
+            missing: None,
+        }
+    }
+
+    fn find(&mut self, request: &ReadRequest) -> Result<(Read, Option<Scrub>), ReadError> {
         self.check_epoch(request.current_leader_epoch)?;
         if request.only_from_leader && !self.term.is_leader || self.is_beginning() {
             return Err(ReadError::NotLeader);
@@ -467,12 +575,7 @@ impl Inner {
             let is_ahead = request.current_leader_epoch >= LeaderEpoch(0);
             return Err(if is_ahead { ReadError::UnknownEpoch } else { ReadError::NotLeader });
         }
-        let high_watermark = self.role.high_watermark();
-        let last_stable = self.log.last_stable_offset(high_watermark);
         let end = self.log.end();
-        if request.follower.is_some() && self.log.lost_start().is_some_and(|lost| request.offset < lost.end) {
-            return Err(ReadError::Lost);
-        }
         if request.last_fetched_epoch >= LeaderEpoch(0) {
             let known = self.log.epochs().end_offset_for(request.last_fetched_epoch, end);
             let (epoch, end_offset) = known.ok_or(ReadError::EpochOutOfRange)?;
@@ -481,46 +584,27 @@ impl Inner {
                 return Err(storage::ReadError::OutOfRange { start: self.log.start(), end }.into());
             }
             if epoch < request.last_fetched_epoch
-                && self.log.has_hole_before(end_offset)
+                && let Some(hole) = self.log.hole_before(end_offset)
                 && !bugs::on("replica-with-lost-end-leads")
             {
                 // The reader's epoch may have been lost with those records, and then it must not truncate.
-                return Err(ReadError::Lost);
+                return Err(storage::ReadError::Damaged(Box::new(hole)).into());
             }
             if epoch < request.last_fetched_epoch || end_offset < request.offset {
                 return Err(ReadError::Diverging { epoch, end_offset });
             }
         }
-        let until = match request.isolation {
-            Isolation::Uncommitted => high_watermark,
-            Isolation::Committed => last_stable,
-            Isolation::Everything => end,
-        };
-        let log_start = self.log.start();
+        let nothing = self.read_nothing(request);
+        let (log_start, until) = (nothing.log_start, nothing.end);
         if request.offset < log_start {
             return Err(storage::ReadError::OutOfRange { start: log_start, end }.into());
         }
-        // A follower deletes what is below this start.
-        let log_start = if request.follower.is_some() { self.log.intended_start() } else { log_start };
-        let is_awaited = self.awaits(request);
         if request.offset < self.log.local_start() && request.follower.is_some() {
             return Err(ReadError::Moved { log_start });
         }
         if request.offset < self.log.local_start() {
-            let (range, aborted) = (None, Vec::new());
-            return Ok(Read {
-                high_watermark,
-                last_stable,
-                log_start,
-                end: until,
-                cleaned_by_all: Offset::NONE,
-                range,
-                aborted,
-                is_awaited,
-                // The last stable offset is in a copy until the marker behind it is committed.
-                is_remote: request.offset < until,
-                missing: None,
-            });
+            // The last stable offset is in a copy until the marker behind it is committed.
+            return Ok((Read { is_remote: request.offset < until, ..nothing }, None));
         }
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");
         let read = if request.follower.is_some() { storage::Log::read_for_follower } else { storage::Log::read };
@@ -530,20 +614,10 @@ impl Inner {
         };
         // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
         let found = found.filter(|(found, _)| request.at_least_one || found.range.len >= found.first_len);
-        let (range, aborted) = found
-            .map_or((None, Vec::new()), |(found, aborted)| (Some(request.trim(found.range, found.first_len)), aborted));
-        Ok(Read {
-            high_watermark,
-            last_stable,
-            log_start,
-            end: until,
-            cleaned_by_all: request.follower.map_or(Offset::NONE, |_| self.cleaned_by_all()),
-            range,
-            aborted,
-            is_awaited,
-            is_remote: false,
-            missing: None,
-        })
+        let Some((mut found, aborted)) = found else { return Ok((nothing, None)) };
+        found.range = request.trim(found.range, found.first_len);
+        let verification = self.log.verification(&found)?;
+        Ok((Read { range: Some(found.range), aborted, ..nothing }, verification))
     }
 
     /// See [`Read::is_awaited`]. The leader notes a follower's position when a request arrives. If the partition

@@ -21,10 +21,11 @@ impl Partition {
         self.inner().role.wants_sync()
     }
 
-    /// Whether a sync is due, by `flush.ms` or because records need it to count.
+    /// Call this every second. Returns whether a sync is due, by `flush.ms` or because records need it to count.
     #[must_use]
-    pub fn is_sync_due(&self, now: Now) -> bool {
-        let inner = self.inner();
+    pub fn tick(&self, now: Now) -> bool {
+        let mut inner = self.inner();
+        inner.log.age_tail();
         self.last_size.store(inner.log.size(), Ordering::Relaxed);
         // Check the role too: the last sync may have found no space for what it writes beside the records, or no
         // descriptor.

@@ -316,7 +316,7 @@ fn begin(replicas: &Replicas, partition: &Partition, segment: SealedSegment, now
     let entries = segment.epochs.entries();
     let first = entries.partition_point(|entry| entry.start <= offsets.start).saturating_sub(1);
     let epochs = entries[first..].iter().map(|entry| (entry.epoch, entry.start.max(offsets.start)));
-    let aborted = segment.txn_index()?;
+    let aborted = segment.txn_index();
     let copy = Copy {
         id: replicas.random.uuid(),
         epochs: epochs.collect(),

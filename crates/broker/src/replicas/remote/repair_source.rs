@@ -7,7 +7,6 @@ use crate::replicas::partition::Partition;
 
 /// What the store has at an offset.
 #[derive(Debug)]
-#[allow(dead_code)]
 pub(in crate::replicas) enum StoreRead {
     /// Whole batches, at least one, from the one that contains the offset.
     Records(Vec<u8>),
@@ -22,7 +21,6 @@ pub(in crate::replicas) enum StoreRead {
 impl RemoteLogManager {
     /// Reads about `max_bytes` from `offset` on, also above the local log start. It never waits for the network. The
     /// caller must not hold the partition's lock.
-    #[allow(dead_code)]
     pub(in crate::replicas) fn read_for_repair(
         &self,
         partition: &Partition,

@@ -315,7 +315,7 @@ impl RemoteStore {
         }
         file.sync()?;
         let (offsets, times, epochs) = (segment.offset_index()?, segment.time_index()?, segment.epochs.to_bytes());
-        let parts = [Some(offsets), Some(times), segment.txn_index()?, Some(epochs), Some(segment.producers()?)];
+        let parts = [Some(offsets), Some(times), segment.txn_index(), Some(epochs), Some(segment.producers()?)];
         let mut sizes = vec![("log", segment.info.size)];
         for (extension, bytes) in self.layout.encode(segment.info.size, parts) {
             if self.layout.files().last() == Some(&extension) {

@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf};
 
-use protocol::types::{OffsetRange, Uuid};
+use protocol::types::Uuid;
 
 use crate::{
     disk::DiskError,
@@ -80,8 +80,6 @@ pub enum OpenWarning {
     },
     /// Something that was on disk is damaged or missing. Everything else can be read.
     Damaged(Damage),
-    /// The oldest segments, with these offsets, are gone. The log begins behind them.
-    LostStart(OffsetRange),
     /// A file was ignored.
     Ignored {
         /// The file.
@@ -98,9 +96,6 @@ impl fmt::Display for OpenWarning {
                 write!(f, "removed {bytes} bytes from position {position} of {}: {flaw}", path.display())
             }
             Self::Damaged(damage) => damage.fmt(f),
-            Self::LostStart(lost) => {
-                write!(f, "the segments with offsets {} to {} are missing", lost.start, lost.end.0 - 1)
-            }
             Self::Ignored { path, reason } => write!(f, "ignored {}: {reason}", path.display()),
         }
     }

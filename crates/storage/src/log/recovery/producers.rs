@@ -3,14 +3,14 @@
 use super::{DiskError, Log, OpenWarning, SMALL_FILE_MAX};
 use crate::{
     disk::{read_file, replace_file},
+    log::snapshots::replay,
     names::Kind,
-    producer_state::{Marker, OWN_FILE_NAME, OwnFile, ProducerStates},
-    scan::Step,
+    producer_state::{OWN_FILE_NAME, OwnFile, ProducerStates},
+    scan::chain::Chain,
     segment::Segment,
 };
 use protocol::{
     bugs,
-    records::RecordBatch,
     types::{Offset, Uuid},
 };
 
@@ -41,7 +41,7 @@ impl Log {
     /// Builds the state of producers. It starts from our own file, if that can be trusted. Otherwise it starts from the
     /// newest of Kafka's snapshots that leaves at least the active segment to read, because a snapshot only has the
     /// last batch of each producer. If a log of ours never had our own file, it is new, and is read completely.
-    pub(super) fn load_producers(
+    pub(in crate::log) fn load_producers(
         &mut self,
         snapshots: &[Offset],
         lineage: Option<Uuid>,
@@ -53,7 +53,7 @@ impl Log {
         let path = self.dir.join(OWN_FILE_NAME);
         let (absent, own) = match read_file(&*self.shared.disk, &path, SMALL_FILE_MAX) {
             Ok(bytes) => (false, OwnFile::from_bytes(&bytes).ok()),
-            Err(error) if error.is_missing() => (true, None),
+            Err(error) if error.is_unreadable() => (error.is_missing(), None),
             Err(error) => return Err(error),
         };
         let own = own.filter(|own| Some(own.lineage) == lineage && (first..=self.end).contains(&own.end));
@@ -90,7 +90,9 @@ impl Log {
     /// that have to be sealed again get their snapshots on the way.
     fn replay_producers(&mut self, from: Offset, boundary: Offset) -> Result<ProducerStates, DiskError> {
         let begin = self.segment_of(from).unwrap_or(0);
-        let Self { shared, dir, segments, producers, sync, .. } = self;
+        // After another program, this can be the whole active segment of every log, and the start would take too long.
+        let checked_from = if self.shared.books.lock().trusted { from } else { Offset(i64::MAX) };
+        let Self { shared, dir, segments, producers, sync, stale, start, .. } = self;
         let mut at_boundary = ProducerStates::default();
         // Once the segment is deleted, the snapshot at its end may be all that is left of some producers.
         if let Some(before) = sync.sealed.iter_mut().find(|sealed| sealed.next == from) {
@@ -102,18 +104,14 @@ impl Log {
             }
             if let Some(place) = segment.locate(shared, dir, from)? {
                 let file = segment.file(shared, dir)?;
-                let mut walk = segment.walk(&*file, place.position);
-                while let Step::Batch(found) = walk.step()? {
-                    if found.header.base_offset < from || !found.header.has_producer_id() {
-                        continue;
-                    }
-                    let marker = if found.header.attributes.is_control() {
-                        RecordBatch::new(&walk.read(&found)?).as_ref().and_then(Marker::of)
-                    } else {
-                        None
-                    };
-                    producers.apply(&found.header, marker);
-                }
+                let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
+                let known = segment.expected(checked_from);
+                let chain = Chain::new(&*file, place.position..segment.size, place.base, known, holes);
+                replay(chain, from, producers, |hole| _ = segment.add_hole(shared, dir, hole))?;
+            }
+            if let Some(hole) = segment.hole_in(&(from.max(*start)..segment.next)) {
+                stale.add(hole.offsets.start..Offset(i64::MAX));
+                sync.list_changed = true;
             }
             if let Some(sealed) = sync.sealed.iter_mut().find(|sealed| sealed.base == segment.base) {
                 sealed.producers = Some(producers.to_snapshot());
@@ -133,7 +131,7 @@ impl Log {
             let path = Kind::Snapshot.path(&self.dir, offset);
             let bytes = match read_file(&*self.shared.disk, &path, SMALL_FILE_MAX) {
                 // Retention has renamed it since it was listed.
-                Err(error) if error.is_missing() => continue,
+                Err(error) if error.is_unreadable() => continue,
                 read => read?,
             };
             match ProducerStates::from_snapshot(&bytes) {

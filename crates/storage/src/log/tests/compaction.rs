@@ -37,7 +37,7 @@ fn limits(keys: usize) -> CleanLimits {
 
 /// Cleans as the broker does. Calls `between` while a group waits to be installed, and again before its files have
 /// their final names.
-fn clean_with(
+pub(super) fn clean_with(
     log: &mut Log,
     at: Timestamp,
     limits: CleanLimits,

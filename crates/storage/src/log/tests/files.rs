@@ -22,7 +22,7 @@ fn a_rolled_segment_leaves_its_indexes_and_an_empty_snapshot() {
             "00000000000000000003.snapshot",
             "leader-epoch-checkpoint",
             "milena.producers",
-            "milena.start-0",
+            "milena.segments",
             "partition.metadata",
         ]
     );

@@ -240,21 +240,18 @@ fn a_directory_that_went_missing_is_never_an_empty_log() {
 }
 
 #[test]
-fn the_loss_of_the_oldest_segments_is_known_until_they_are_given_up() {
+fn the_loss_of_the_oldest_segments_is_known_until_they_are_trimmed() {
     for clean in [true, false] {
         let mut node = filled(&FaultDisk::new(1), clean);
         for name in ["00000000000000000000.log", "00000000000000000003.log"] {
             node.disk.unlink(&node.path(name)).unwrap();
         }
-        for (from, trimmed) in [(0, 0), (0, 4), (4, 6)] {
-            let (mut log, warnings) = node.try_open(small()).unwrap();
-            assert_eq!(warnings, [OpenWarning::LostStart(Offset(from)..Offset(6))]);
-            assert_eq!((log.intended_start(), log.start(), read_all(&log).len()), (Offset(from), Offset(6), 4));
+        for (start, holes, trimmed) in [(0, 2, 0), (0, 2, 4), (4, 1, 6), (6, 0, 6)] {
+            let mut log = node.open(small());
+            assert_eq!((log.start(), log.damage().len()), (Offset(start), holes));
             log.advance_start(Offset(trimmed)).unwrap();
-            assert_eq!(log.intended_start(), Offset(trimmed));
             node.stop(log);
         }
-        assert_eq!(node.open(small()).lost_start(), None);
     }
 }
 
@@ -268,21 +265,11 @@ fn segments_that_retention_has_removed_are_no_loss() {
         drop(log);
         disk.crash();
         let log = node.open(small());
-        assert_eq!((log.start(), log.lost_start()), (Offset(6), None), "seed {seed}");
+        assert_eq!((log.start(), log.damage()), (Offset(6), Vec::new()), "seed {seed}");
         node.stop(log);
         node.disk.unlink(&node.path("00000000000000000006.log")).unwrap();
-        assert_eq!(node.open(small()).lost_start(), Some(Offset(6)..Offset(9)), "seed {seed}");
+        assert_eq!(node.open(small()).damage()[0].offsets, Offset(6)..Offset(9), "seed {seed}");
     }
-}
-
-#[test]
-fn segments_that_an_earlier_release_has_removed_are_no_loss() {
-    let mut node = filled(&FaultDisk::new(1), true);
-    let mut log = node.open(LogConfig { retention_bytes: 1, ..small() });
-    log.retire_segments(NOW, Offset(6)).unwrap().unwrap().rename().unwrap();
-    node.stop(log);
-    node.disk.rename(&node.path("milena.start-6"), &node.path("milena.start-0")).unwrap();
-    assert_eq!(node.open(small()).lost_start(), None);
 }
 
 #[test]
@@ -457,16 +444,12 @@ proptest! {
         while let Some(next) = scrub_once(&log) {
             prop_assert!(next);
         }
-        let is_epoch = (12..16).contains(&byte);
-        let left: Vec<i64> = (0..10).filter(|offset| is_epoch || *offset != batch as i64).collect();
+        let left: Vec<i64> = (0..10).filter(|offset| *offset != batch as i64).collect();
         prop_assert_eq!(read_around(&log), left.clone(), "batch {} byte {}", batch, byte);
-        if is_epoch {
-            return Ok(());
-        }
         let damaged = vec![Offset(batch as i64)..Offset(batch as i64 + 1)];
         prop_assert_eq!(log.damage().into_iter().map(|damage| damage.offsets).collect::<Vec<_>>(), damaged.clone());
         prop_assert_eq!(offsets(append(&mut log, &sequenced(2, 0, 0, 1))), (10, 11));
-        log.quarantine_file().write().unwrap();
+        log.list_update().save().unwrap();
         sync(&mut log, SyncScope::Checkpoint);
         drop(log);
         // The next start already knows the damage, and forgets it if someone restores the file from a backup.

@@ -11,7 +11,7 @@ fn transactional(producer: i64, sequence: i32) -> Vec<u8> {
     builder.build()
 }
 
-fn marker(producer: i64, kind: ControlRecordType) -> Vec<u8> {
+pub(super) fn marker(producer: i64, kind: ControlRecordType) -> Vec<u8> {
     // Version 0 and the coordinator's epoch.
     let value = [0, 0, 0, 0, 0, 1];
     let builder = BatchBuilder::new(Compression::default()).producer(ProducerId(producer), ProducerEpoch(0), -1);
@@ -21,7 +21,7 @@ fn marker(producer: i64, kind: ControlRecordType) -> Vec<u8> {
 }
 
 /// The aborted transactions that a reader of the whole log gets: producer, first offset, last offset.
-fn listed(log: &Log) -> Vec<(i64, i64, i64)> {
+pub(super) fn listed(log: &Log) -> Vec<(i64, i64, i64)> {
     let (mut found, mut offset) = (Vec::new(), log.start());
     while let Some((read, aborted)) = log.read_committed(offset, 500, log.end(), true).unwrap() {
         for entry in aborted {
@@ -120,9 +120,12 @@ fn segments_that_are_restored_without_their_indexes_still_name_their_aborted_tra
     }
     let mut log = node.open(super::tiers::tiered());
     assert_eq!(listed(&log), ABORTED);
+    assert!(log.next_to_copy(log.end(), NOW).unwrap().is_none(), "its indexes have to be rebuilt first");
+    scrub_all(&log);
+    reindex(&mut log);
     let mut copied = Vec::new();
     while let Some(sealed) = log.next_to_copy(log.end(), NOW).unwrap() {
-        copied.extend(sealed.txn_index().unwrap());
+        copied.extend(sealed.txn_index());
         log.set_copied(sealed.info.offsets.end);
     }
     assert_eq!(copied, lists);
@@ -352,8 +355,10 @@ fn the_segment_before_a_deleted_one_is_not_copied_as_if_it_had_its_records() {
     let mut node = scripted(&disk, super::tiers::tiered());
     unlink(&node, |name| name.starts_with("00000000000000000001"));
     let mut log = node.open(super::tiers::tiered());
+    assert_eq!(log.next_to_copy(log.end(), NOW).unwrap().unwrap().info.offsets, Offset(0)..Offset(1));
+    log.set_copied(Offset(1));
     assert!(log.next_to_copy(log.end(), NOW).unwrap().is_none());
-    assert_eq!(log.obstacle(), Some((crate::Obstacle::Damaged, Offset(0)..Offset(2))));
+    assert_eq!(log.obstacle(), Some((crate::Obstacle::Damaged, Offset(1)..Offset(2))));
 }
 
 #[test]
@@ -373,6 +378,8 @@ fn restored_segments_know_their_open_transactions_in_their_copies_and_once_earli
         lose();
 
         let mut log = node.open(super::tiers::tiered());
+        scrub_all(&log);
+        reindex(&mut log);
         log.set_copied(Offset(first - 1));
         assert_eq!(log.next_to_copy(log.end(), NOW).unwrap().unwrap().producers().unwrap(), snapshot, "at {first}");
         // A follower makes no copies.

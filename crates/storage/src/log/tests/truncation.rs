@@ -235,8 +235,8 @@ fn a_truncation_keeps_the_intact_records_and_the_corruption_below_it() {
             let mut bytes = node.file(&name);
             apply(&mut bytes, batch(1).len());
             write_file(&disk, &node.path(&name), &bytes).unwrap();
-            let mut log = node.open(small());
-            if is_scrubbed {
+            let (mut log, warnings) = node.try_open(small()).unwrap();
+            if is_scrubbed && warnings.is_empty() {
                 let mut scrub = log.scrub(None).unwrap().unwrap();
                 scrub.run(u64::MAX);
                 assert!(log.scrubbed(&scrub), "{case}");
@@ -253,9 +253,9 @@ fn a_truncation_keeps_the_intact_records_and_the_corruption_below_it() {
             assert_eq!(offsets(append(&mut log, &batch(1))), (to, to + 1), "{case}");
             let left: Vec<_> = (corrupt.start..corrupt.end.min(to)).collect();
             assert_only_corrupt(&log, &left, &case);
-            assert!(left.is_empty() || !log.shared.take_damage().is_empty(), "{case}: not reported");
+            assert!(left.is_empty() || warnings.len() + log.shared.take_damage().len() > 0, "{case}: not reported");
 
-            log.quarantine_file().write().unwrap();
+            log.list_update().save().unwrap();
             sync(&mut log, SyncScope::Records);
             drop(log);
             disk.kill();

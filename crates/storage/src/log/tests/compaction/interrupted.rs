@@ -56,6 +56,7 @@ fn what_apache_kafka_left_in_the_middle_of_a_compaction_is_brought_to_its_end_or
         }
         append(&mut log, &keyed(&[("b", Some("4"))])).unwrap();
         node.stop(log);
+        run_earlier_release(&node);
         let mut cleaned = BatchBuilder::new(Compression::NONE).base_offset(Offset(2)).leader_epoch(EPOCH);
         cleaned.append(NOW, Some(b"a"), Some(b"3"), &[]);
         let cleaned = cleaned.build();

@@ -1,0 +1,126 @@
+//! The partition's part in [scrubbing](crate::replicas::scrubber) and [repair](crate::replicas::repair).
+
+use protocol::types::{Offset, OffsetRange};
+use replication::repair::Compaction;
+use storage::{CleanError, Damage, Log, Repair, RetiredSegments, Scrub, ScrubCursor, compaction::CleanedGroup};
+
+use super::{Follows, Inner, Partition};
+
+/// How readers are affected by holes.
+#[derive(Debug, Default)]
+pub(super) struct RepairWaits {
+    /// Whether the last round of repairs has left a hole, so that readers get an error instead of waiting.
+    pub(super) is_stuck: bool,
+    /// Whether a read has failed, and the log has not been found intact since.
+    pub(super) is_awaited: bool,
+    /// How many reads have failed because of holes and unreadable files.
+    pub(super) failed_reads: u64,
+}
+
+impl Inner {
+    pub(super) fn compaction(&self) -> Compaction {
+        Compaction { cleaned: self.log.first_dirty(), purged: self.log.purged() }
+    }
+}
+
+impl Partition {
+    /// The holes of the log.
+    #[must_use]
+    pub fn damage(&self) -> Vec<Damage> {
+        self.inner().log.damage()
+    }
+
+    /// The offsets of each segment with records that may be read, oldest first. `None` while their files change names.
+    #[must_use]
+    pub fn segments(&self) -> Option<Vec<OffsetRange>> {
+        self.inner().log.segment_offsets()
+    }
+
+    /// The next part of the log to scrub, or `None` at the end.
+    #[must_use]
+    pub fn scrub(&self, after: Option<ScrubCursor>) -> Option<Scrub> {
+        let scrub = self.inner().log.scrub(after);
+        scrub.unwrap_or_else(|error| {
+            tracing::error!(partition = ?self, %error, "cannot scrub a log");
+            None
+        })
+    }
+
+    /// Where a scrub of the segment with `offset` begins.
+    #[must_use]
+    pub fn scrub_cursor(&self, offset: Offset) -> Option<ScrubCursor> {
+        self.inner().log.scrub_cursor(offset)
+    }
+
+    /// Takes the result of a scrub.
+    pub fn scrubbed(&self, scrub: &Scrub) {
+        _ = self.inner().log.scrubbed(scrub);
+    }
+
+    /// How many reads have failed for a reason that a repair may fix.
+    #[must_use]
+    pub fn failed_reads(&self) -> u64 {
+        self.inner().repair.failed_reads
+    }
+
+    /// Whether such a read would probably fail again.
+    #[must_use]
+    pub fn awaits_repair(&self) -> bool {
+        self.is_open() && self.try_inner(crate::stall::LockTimeout::Long).is_some_and(|inner| inner.repair.is_awaited)
+    }
+
+    /// Returns whether a read had failed, and the log has no holes now.
+    pub(in crate::replicas) fn end_waiting_for_repair(&self) -> bool {
+        let inner = &mut *self.inner();
+        inner.log.damage().is_empty() && std::mem::take(&mut inner.repair.is_awaited)
+    }
+
+    /// Also wakes the readers, which may be waiting at a hole.
+    pub(in crate::replicas) fn set_repair_stuck(&self, is_stuck: bool) -> Follows {
+        let inner = &mut *self.inner();
+        let was_stuck = std::mem::replace(&mut inner.repair.is_stuck, is_stuck);
+        let has_news = inner.repair.is_awaited && !(was_stuck && is_stuck);
+        Follows { woken: if has_news { inner.waiters.take_all() } else { Vec::new() }, ..Follows::default() }
+    }
+
+    pub(in crate::replicas) fn is_usable(&self) -> bool {
+        self.is_open() && !self.is_offline() && self.inner().log.is_usable()
+    }
+
+    pub(in crate::replicas) fn is_compacting(&self) -> bool {
+        self.inner().log.is_cleaning()
+    }
+
+    pub(in crate::replicas) fn compaction(&self) -> Compaction {
+        self.inner().compaction()
+    }
+
+    /// Runs a step of a repair under the lock.
+    pub(in crate::replicas) fn with_log<T>(
+        &self,
+        step: impl FnOnce(&mut Log) -> Result<T, storage::AppendError>,
+    ) -> Result<T, storage::AppendError> {
+        let inner = &mut *self.inner();
+        // A full disk only delays a repair. It is no reason to leave the ISR.
+        step(&mut inner.log).inspect_err(|error| {
+            if !error.may_pass() {
+                self.failed(inner, error.clone());
+            }
+        })
+    }
+
+    pub(in crate::replicas) fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
+        self.inner().log.give_up(repair, offsets)
+    }
+
+    /// Replaces segments by repaired ones, and returns the segments to remove. `None` if the log has changed or failed.
+    pub(in crate::replicas) fn install_repair(
+        &self,
+        repair: &Repair,
+        group: CleanedGroup,
+    ) -> Option<(Option<RetiredSegments>, Follows)> {
+        let installed = self.inner().log.install_repair(repair, group);
+        let (retired, is_installed) = self.swap(installed);
+        is_installed.then(|| (retired, Follows { woken: self.inner().waiters.take_all(), ..Follows::default() }))
+    }
+}

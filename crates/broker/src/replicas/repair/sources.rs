@@ -1,0 +1,156 @@
+//! Requests records for a repair from another replica or the remote store.
+
+use std::task::Poll;
+
+use protocol::{
+    ErrorCode,
+    messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData},
+    types::{BrokerId, LeaderEpoch, Monotonic, Offset},
+};
+use replication::repair::{Compaction, Epochs, Response, Source};
+use storage::epochs::EpochCheck;
+
+use super::Context;
+use crate::{
+    outbox::{Destination, PendingResponse, Purpose},
+    replicas::{Replicas, partition::Partition, remote::StoreRead},
+};
+
+/// The size of one response, unless its first batch is larger.
+const FETCH_BYTES: u32 = 1 << 20;
+
+const REPLICA_TIMEOUT_MS: u64 = 5_000;
+const STORE_TIMEOUT_MS: u64 = 60_000;
+const STORE_POLL_MS: u64 = 5;
+
+/// Where the records of a partition may be.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Sources {
+    /// In the order in which to ask them.
+    pub(super) reachable: Vec<Source>,
+    pub(super) fenced: Vec<BrokerId>,
+}
+
+impl Sources {
+    /// `None` if the metadata no longer has the partition.
+    pub(super) fn of(replicas: &Replicas, partition: &Partition) -> Option<Self> {
+        let (image, own) = (replicas.published.image(), replicas.published.broker_id());
+        let state = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
+        let others = state.replicas.iter().copied().filter(|id| *id != own);
+        let (mut ids, fenced): (Vec<_>, _) =
+            others.partition(|id| image.cluster.broker(*id).is_some_and(|it| !it.fenced));
+        // The leader has other work to do.
+        ids.sort_by_key(|id| (!state.isr.contains(id), state.leader == Some(*id)));
+        let others = ids.into_iter().map(|id| Source::Replica { id, is_in_sync: state.isr.contains(&id) });
+        let store = partition.config().remote.is_some().then_some(Source::RemoteStore);
+        Some(Self { reachable: others.chain(store).collect(), fenced })
+    }
+}
+
+pub(super) struct LogEpochs<'a>(pub(super) &'a EpochCheck);
+
+impl Epochs for LogEpochs<'_> {
+    fn recorded(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.0.recorded(offset)
+    }
+
+    fn allows(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
+        self.0.allows(offset, epoch)
+    }
+}
+
+/// A request that has no response yet.
+#[derive(Debug)]
+pub(super) enum Request {
+    Replica(BrokerId, PendingResponse),
+    Store { offset: Offset, deadline: Monotonic },
+}
+
+/// The result of [`Request::poll`].
+pub(super) enum Polled<T> {
+    /// Poll again at this time, or when woken.
+    Pending(Monotonic),
+    Ready(T),
+    /// This broker did not respond, or denied the request. There is no point in asking it for other segments.
+    Failed(BrokerId, String),
+}
+
+impl Request {
+    pub(super) fn send(cx: &Context<'_>, partition: &Partition, source: Source, offset: Offset) -> Self {
+        let Source::Replica { id, .. } = source else {
+            return Self::Store { offset, deadline: cx.now.mono.plus_ms(STORE_TIMEOUT_MS) };
+        };
+        let wanted = FetchPartition {
+            partition: partition.index(),
+            // Leadership does not matter, and the source may have newer or older metadata.
+            current_leader_epoch: LeaderEpoch::NONE,
+            fetch_offset: offset,
+            partition_max_bytes: FETCH_BYTES.cast_signed(),
+            ..FetchPartition::default()
+        };
+        let request = FetchRequest {
+            is_repair: true,
+            max_bytes: FETCH_BYTES.cast_signed(),
+            topics: vec![FetchTopic {
+                topic_id: partition.topic_id(),
+                partitions: vec![wanted],
+                ..FetchTopic::default()
+            }],
+            ..FetchRequest::default()
+        };
+        let destination = Destination::Broker { id, purpose: Purpose::Repair };
+        Self::Replica(id, cx.outbox.ask(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)))
+    }
+
+    /// Passes the response to `take` once it has arrived.
+    pub(super) fn poll<T>(
+        &mut self,
+        cx: &Context<'_>,
+        partition: &Partition,
+        take: impl FnOnce(Response<'_>) -> T,
+    ) -> Polled<T> {
+        match self {
+            Self::Replica(id, pending) => {
+                let Poll::Ready(raw) = pending.poll(cx.now.mono, &cx.waker) else {
+                    return Polled::Pending(pending.deadline());
+                };
+                let response = match raw.as_ref().map_err(|error| *error).and_then(|raw| raw.read::<FetchRequest<'_>>())
+                {
+                    Ok(response) => response,
+                    Err(error) => return Polled::Failed(*id, error.to_string()),
+                };
+                match response.responses.first().and_then(|topic| topic.partitions.first()) {
+                    Some(data) if data.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
+                        Polled::Failed(*id, "it denies this broker READ on the topic".to_owned())
+                    }
+                    Some(data) => Polled::Ready(take(interpret(data))),
+                    None => Polled::Failed(*id, format!("it returned {}", response.error_code)),
+                }
+            }
+            Self::Store { offset, deadline } => {
+                Polled::Ready(match cx.replicas.remote.read_for_repair(partition, *offset, FETCH_BYTES, cx.now) {
+                    StoreRead::Pending if cx.now.mono < *deadline => {
+                        return Polled::Pending(cx.now.mono.plus_ms(STORE_POLL_MS));
+                    }
+                    StoreRead::Records(bytes) => take(Response::Batches { bytes: &bytes, compaction: None }),
+                    StoreRead::Lacks { until } => take(Response::Lacks { until }),
+                    StoreRead::Pending | StoreRead::Unavailable => take(Response::Unavailable),
+                })
+            }
+        }
+    }
+}
+
+fn interpret<'a>(data: &'a PartitionData<'_>) -> Response<'a> {
+    match data.error_code {
+        _ if data.hole_end >= Offset::ZERO => Response::Lacks { until: data.hole_end },
+        // Apache Kafka does not tell on which side of its log the offset is.
+        ErrorCode::OFFSET_OUT_OF_RANGE => Response::Lacks { until: Offset(i64::MAX) },
+        ErrorCode::NONE => Response::Batches {
+            bytes: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
+            compaction: (data.purged_offset >= Offset::ZERO)
+                .then_some(Compaction { cleaned: data.cleaned_offset, purged: data.purged_offset }),
+        },
+        _ => Response::Unavailable,
+    }
+}

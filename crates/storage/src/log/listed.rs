@@ -1,0 +1,431 @@
+//! Keeps a log's [segment list](crate::segment_list) up to date, and compares the files with it when the log is opened.
+//!
+//! A listed segment whose file is missing gets an empty file, so that it is handled like any other short segment.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use protocol::types::{Offset, OffsetRange};
+
+use super::{
+    DiskError, Log, OpenInput, OpenWarning,
+    holes::holes_of,
+    recovery::{Listing, SMALL_FILE_MAX},
+    repair::CORRUPT_PREFIX,
+    transactions::union,
+};
+use crate::{
+    checkpoint::Checkpoint,
+    checksummed::verified_lines,
+    disk::{Open, pass_missing, read_file},
+    epochs::{EpochTrust, LeaderEpochs},
+    log_dir::is_metadata,
+    names::{Kind, START_PREFIX},
+    scan::{Flaw, chain::Hole},
+    segment::{Seal, Segment},
+    segment_list::{self, Found, Listed, SegmentList},
+    shared::Shared,
+};
+
+/// Where earlier releases listed the holes.
+pub(super) const QUARANTINE_FILE: &str = "milena.quarantine";
+
+/// What the directory of a log should contain.
+#[derive(Debug, Default)]
+pub(super) struct Expectation {
+    pub(super) listed: Listed,
+    /// The content of the file, if it is valid and current.
+    saved: Option<Listed>,
+    /// Set if a backup was copied over the directory: the base offset of the last segment in it.
+    restored_to: Option<Offset>,
+}
+
+impl Log {
+    /// Reads the list, and makes `listing` agree with it. Raises the recovery point to the end of the listed segments.
+    pub(super) fn load_list(
+        &mut self,
+        input: &mut OpenInput,
+        listing: &mut Listing,
+        warnings: &mut Vec<OpenWarning>,
+    ) -> Result<Expectation, DiskError> {
+        self.epoch_trust.exact_from = Offset(i64::MAX);
+        if is_metadata(&self.partition) {
+            return Ok(Expectation::default());
+        }
+        let mut expected = Expectation::default();
+        match segment_list::read(&self.shared, &self.dir)? {
+            Found::Nothing => self.read_legacy_files(input, listing, &mut expected.listed)?,
+            Found::Corrupt => {
+                let path = self.dir.join(segment_list::FILE_NAME);
+                warnings.push(OpenWarning::Ignored { path, reason: "checksum mismatch".to_owned() });
+            }
+            // A segment is listed before the recovery point passes its end.
+            Found::List(listed)
+                if listing
+                    .bases
+                    .windows(2)
+                    .any(|pair| pair[0] >= listed.sealed_to && pair[1] < input.recovery_point) =>
+            {
+                expected.restored_to = Some(listed.sealed_to);
+            }
+            Found::List(listed) => (expected.listed, expected.saved) = ((*listed).clone(), Some(*listed)),
+        }
+        let listed = &mut expected.listed;
+        if expected.saved.is_none() {
+            listed.purged = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
+            return Ok(expected);
+        }
+        if input.is_shortened && listed.sealed_to > input.recovery_point {
+            listed.truncate(input.recovery_point);
+        } else if !input.checks_everything {
+            input.recovery_point = input.recovery_point.max(listed.sealed_to);
+        }
+        if listed.epochs.latest().is_some() {
+            self.sync.epochs_changed |= self.epochs != listed.epochs;
+            (self.epochs, self.epoch_trust) = (listed.epochs.clone(), listed.epoch_trust);
+        }
+        self.match_files(listed, &mut listing.bases)?;
+        Ok(expected)
+    }
+
+    /// Removes the segments that should not exist, and creates the missing ones.
+    fn match_files(&self, listed: &mut Listed, bases: &mut Vec<Offset>) -> Result<(), DiskError> {
+        let Some(&last) = bases.last().filter(|last| **last >= listed.first) else { return Ok(()) };
+        let (disk, mut is_changed) = (&*self.shared.disk, false);
+        for base in std::mem::take(bases) {
+            let path = Kind::Log.path(&self.dir, base);
+            let is_inside = |(_, seal): (&Offset, &Seal)| base < seal.next;
+            if base < listed.first {
+                // Retention was interrupted.
+                disk.unlink(&path)?;
+            } else if base < last && listed.segments.range(..base).next_back().is_some_and(is_inside) {
+                // Compaction has merged it into another segment, so it comes from a backup.
+                disk.rename(&path, &self.dir.join(format!("{CORRUPT_PREFIX}{:020}", base.0)))?;
+            } else {
+                bases.push(base);
+                continue;
+            }
+            is_changed = true;
+        }
+        let expected = listed.segments.keys().copied().chain([listed.sealed_to]);
+        for base in expected.filter(|base| (listed.first..last).contains(base)).collect::<Vec<_>>() {
+            if !listed.segments.contains_key(&base) {
+                listed.holes.extend(missing_segment(bases, base));
+            }
+            is_changed |= self.create_missing(bases, base)?;
+        }
+        if is_changed { disk.sync_dir(&self.dir) } else { Ok(()) }
+    }
+
+    /// Returns whether the segment was missing.
+    fn create_missing(&self, bases: &mut Vec<Offset>, base: Offset) -> Result<bool, DiskError> {
+        let Err(at) = bases.binary_search(&base) else { return Ok(false) };
+        self.shared.disk.open(&Kind::Log.path(&self.dir, base), Open::OrCreate)?;
+        bases.insert(at, base);
+        Ok(true)
+    }
+
+    /// Takes over the holes that an earlier release has recorded.
+    fn read_legacy_files(
+        &self,
+        input: &OpenInput,
+        listing: &mut Listing,
+        listed: &mut Listed,
+    ) -> Result<(), DiskError> {
+        if listing.has_quarantine {
+            let bytes = read_file(&*self.shared.disk, &self.dir.join(QUARANTINE_FILE), SMALL_FILE_MAX)?;
+            listed.holes.extend(verified_lines(&bytes).flatten().filter_map(parse_quarantine_line));
+        }
+        // Releases before the start file removed segments without renaming it, so the epochs have to agree.
+        let marked = listing.starts.iter().max().zip(self.epochs.entries().first());
+        let from = marked.map(|(marked, epoch)| epoch.start.max(*marked).max(self.start));
+        let is_known = input.lineage.is_some() && self.config.tiers.is_none();
+        let is_lost =
+            |from: &Offset| listing.bases.first().is_some_and(|first| *from < input.recovery_point.min(*first));
+        if let Some(from) = from.filter(|from| is_known && is_lost(from)) {
+            listed.holes.extend(missing_segment(&listing.bases, from));
+            self.create_missing(&mut listing.bases, from)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_legacy_files(&self, listing: &Listing) -> Result<(), DiskError> {
+        let starts = listing.starts.iter().map(|offset| format!("{START_PREFIX}{offset}"));
+        let mut names = starts.chain(listing.has_quarantine.then(|| QUARANTINE_FILE.to_owned())).peekable();
+        if names.peek().is_some() && self.needs_repair() {
+            self.list_update().save()?;
+        }
+        names.try_for_each(|name| pass_missing(self.shared.disk.unlink(&self.dir.join(name))))
+    }
+
+    /// Finds the holes in the segments that were just loaded, and starts the list of the open log.
+    pub(super) fn compare_with_list(&mut self, expected: Expectation) -> Result<(), DiskError> {
+        let Expectation { mut listed, saved, restored_to } = expected;
+        self.epoch_trust.exact_from = self.epoch_trust.exact_from.min(self.end);
+        if is_metadata(&self.partition) {
+            return Ok(());
+        }
+        let (active, sealed) = self.segments.split_last().expect("a log was loaded");
+        for segment in sealed {
+            match listed.segments.get(&segment.base).filter(|seal| seal.next == segment.next) {
+                Some(seal) => self.compare_segment(segment, seal)?,
+                None if restored_to.is_none_or(|last| segment.base > last) => {}
+                // It may have values whose tombstones are gone.
+                None if segment.gaps => self.add_replaced(segment),
+                None => segment.check_end(&self.shared, &self.dir)?,
+            }
+        }
+        for (base, hole) in &listed.holes {
+            let segment = self.segment_of(*base).map(|at| &self.segments[at]);
+            if let Some(segment) = segment.filter(|it| it.base == *base && hole.offsets.end <= it.next) {
+                self.verify_listed_hole(segment, hole)?;
+            }
+        }
+        listed.forget(&(active.base..Offset(i64::MAX)));
+        listed.sealed_to = listed.sealed_to.min(active.base);
+        let must_save = saved.as_ref().is_some_and(|saved| saved.sealed_to > listed.sealed_to) || restored_to.is_some();
+        for segment in sealed.iter().filter(|segment| segment.is_stored()) {
+            let is_listed =
+                |seal: &Seal| seal.next == segment.next && (seal.size == segment.size || segment.is_damaged());
+            if !listed.segments.get(&segment.base).is_some_and(is_listed) {
+                listed.add(segment.base, segment.listed());
+            }
+        }
+        listed.holes = self.holes().collect();
+        if saved.is_none() {
+            listed.first = self.segments[0].base;
+            listed.sealed_to = listed.sealed_to.max(listed.first);
+            (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
+        }
+        self.sync.clean &= listed.active.is_some_and(|(base, seal)| (base, seal.size) == (active.base, active.size));
+        self.purged = listed.purged;
+        listed.stale.iter().for_each(|stale| self.stale.add(stale.clone()));
+        let is_saved = saved.as_ref() == Some(&listed);
+        // A log with one segment gets its list with its next leader epoch. A first start stays cheap that way.
+        self.sync.list_changed |= !is_saved && (saved.is_some() || !sealed.is_empty());
+        self.list = Arc::new(SegmentList::new(listed, is_saved));
+        if must_save { self.list.release(&self.shared, &self.dir, |_| {}) } else { Ok(()) }
+    }
+
+    fn compare_segment(&self, segment: &Segment, seal: &Seal) -> Result<(), DiskError> {
+        if segment.size == seal.size {
+            let digests = segment.digest().zip(seal.checksums.and_then(|checksums| checksums.digest));
+            if digests.is_some_and(|(found, listed)| found != listed) {
+                self.add_replaced(segment);
+            }
+            return Ok(());
+        }
+        // Another version of a compacted segment comes with its own indexes. Its first batches prove nothing.
+        if let Some(checksums) = seal.checksums.filter(|_| segment.gaps && segment.size > 0)
+            && !checksums.match_files(&*self.shared.disk, &self.dir, segment.base)?
+        {
+            self.add_replaced(segment);
+            return Ok(());
+        }
+        let mut scrub = self.scrub_of(segment, (0, segment.base))?;
+        scrub.known.gaps &= segment.size > seal.size;
+        scrub.verify_batches(u64::MAX);
+        self.scrubbed(&scrub);
+        if segment.gaps && !segment.is_damaged() {
+            self.add_replaced(segment);
+        }
+        Ok(())
+    }
+
+    fn add_replaced(&self, segment: &Segment) {
+        let hole = Hole { positions: 0..segment.size, offsets: segment.base..segment.next, flaw: Flaw::Replaced };
+        segment.add_hole(&self.shared, &self.dir, hole);
+    }
+
+    /// Adds a hole from the list, unless it has been repaired, for example by restoring the file from a backup.
+    fn verify_listed_hole(&self, segment: &Segment, hole: &Hole) -> Result<(), DiskError> {
+        if hole.flaw == Flaw::Replaced {
+            if hole.positions.end == segment.size {
+                self.add_replaced(segment);
+            }
+            return Ok(());
+        }
+        match segment.locate(&self.shared, &self.dir, hole.offsets.start)? {
+            None if hole.positions.end >= segment.size && !hole.offsets.is_empty() => {
+                let positions = segment.size..segment.size;
+                segment.add_hole(&self.shared, &self.dir, Hole { positions, ..hole.clone() });
+            }
+            Some(place) if place.position < hole.positions.end => {
+                let scrub = self.scrub_of(segment, (place.position, place.base))?;
+                self.scrubbed(&scrub.verified_to(hole.positions.end));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// What a sync that begins now has to record.
+    pub(super) fn list_sync(&self) -> Option<ListSync> {
+        let unstored = self.segments.iter().rev().skip(1).take_while(|segment| !segment.is_stored());
+        Some(ListSync {
+            list: Arc::clone(&self.list),
+            segments: self.segments.first()?.base..self.segments.last()?.base,
+            purged: self.purged,
+            epochs: self.epochs.clone(),
+            epoch_trust: self.epoch_trust,
+            holes: unstored.flat_map(holes_of).collect(),
+            stale: self.stale_on_disk(),
+        })
+    }
+
+    /// The content of the list once the index files of all segments are on disk.
+    pub(super) fn list_at_shutdown(&self) -> Option<Vec<u8>> {
+        let (sync, (active, sealed)) = (self.list_sync()?, self.segments.split_last()?);
+        self.list.take_bytes(&self.shared, |listed| {
+            let unstored = sealed.iter().filter(|segment| !segment.is_stored());
+            sync.apply(listed, unstored.map(|segment| (segment.base, segment.listed())));
+            (listed.holes, listed.stale) = (self.holes().collect(), sync.stale.clone());
+            listed.active = Some((active.base, active.listed()));
+        })
+    }
+
+    /// What a swap that installs these segments has to record.
+    pub(super) fn list_swap<'a>(&self, segments: impl Iterator<Item = &'a Segment> + Clone) -> ListSwap {
+        ListSwap {
+            list: Arc::clone(&self.list),
+            holes: segments.clone().flat_map(holes_of).collect(),
+            seals: segments.map(|segment| (segment.base, segment.listed())).collect(),
+            purged: self.purged,
+            stale: self.stale.get(),
+        }
+    }
+
+    /// The known holes and the checksums of new index files, to save without the log's lock.
+    pub fn list_update(&self) -> ListUpdate {
+        let stored = self.segments.iter().filter(|segment| segment.checksums().is_some());
+        ListUpdate {
+            shared: Arc::clone(&self.shared),
+            dir: self.dir.clone(),
+            list: Arc::clone(&self.list),
+            seals: stored.map(|segment| (segment.base, segment.listed())).collect(),
+            holes: self.holes().collect(),
+            stale: self.stale_on_disk(),
+        }
+    }
+}
+
+/// The hole in place of an unlisted segment that should begin at `base`, if there is none.
+fn missing_segment(bases: &[Offset], base: Offset) -> Option<(Offset, Hole)> {
+    let next = *bases.get(bases.binary_search(&base).err()?)?;
+    Some((base, Hole { positions: 0..0, offsets: base..next, flaw: Flaw::Missing }))
+}
+
+/// Parses `! <base> <from byte> <to byte> <from offset> <to offset>`.
+fn parse_quarantine_line(line: &str) -> Option<(Offset, Hole)> {
+    let numbers = line.strip_prefix("! ")?.split(' ').map(|word| word.parse().ok().filter(|number: &i64| *number >= 0));
+    let [base, from, to, first, end] = numbers.collect::<Option<Vec<_>>>()?[..] else { return None };
+    let hole = Hole { positions: from as u64..to as u64, offsets: Offset(first)..Offset(end), flaw: Flaw::Missing };
+    (base <= first && first < end && from <= to).then_some((Offset(base), hole))
+}
+
+/// The part of a sync that updates the list.
+#[derive(Debug)]
+pub(super) struct ListSync {
+    list: Arc<SegmentList>,
+    /// From the base offset of the first segment to that of the active one.
+    segments: OffsetRange,
+    purged: Offset,
+    epochs: LeaderEpochs,
+    epoch_trust: EpochTrust,
+    /// Those of the segments that it seals.
+    holes: Vec<(Offset, Hole)>,
+    stale: Option<OffsetRange>,
+}
+
+impl ListSync {
+    pub(super) fn save(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        sealed: impl Iterator<Item = (Offset, Seal)>,
+    ) -> Result<(), DiskError> {
+        self.list.update(shared, dir, |listed| self.apply(listed, sealed))
+    }
+
+    /// Other jobs may have changed the list since the sync began, so this only adds to it.
+    fn apply(&self, listed: &mut Listed, sealed: impl Iterator<Item = (Offset, Seal)>) {
+        if listed.sealed_to == Offset::ZERO {
+            listed.first = self.segments.start;
+        }
+        for (base, seal) in sealed {
+            listed.add(base, seal);
+            listed.holes.retain(|(of, _)| *of != base);
+            listed.holes.extend(self.holes.iter().filter(|(of, _)| *of == base).cloned());
+        }
+        listed.sealed_to = listed.sealed_to.max(self.segments.end);
+        listed.purged = listed.purged.max(self.purged);
+        (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
+        listed.stale = union(listed.stale.take(), self.stale.clone());
+    }
+}
+
+/// The part of a swap that updates the list.
+#[derive(Debug)]
+pub(crate) struct ListSwap {
+    list: Arc<SegmentList>,
+    /// The new segments, oldest first.
+    seals: Vec<(Offset, Seal)>,
+    holes: Vec<(Offset, Hole)>,
+    purged: Offset,
+    stale: Option<OffsetRange>,
+}
+
+impl ListSwap {
+    fn offsets(&self) -> OffsetRange {
+        let ends = self.seals.first().zip(self.seals.last());
+        ends.map_or_else(OffsetRange::default, |((base, _), (_, last))| *base..last.next)
+    }
+
+    /// Makes the list accept both the old and the new segments.
+    pub(crate) fn begin(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        self.list.release(shared, dir, |listed| {
+            listed.forget(&self.offsets());
+            listed.holes.extend(self.holes.iter().cloned());
+            listed.purged = listed.purged.max(self.purged);
+            listed.stale = union(listed.stale.take(), self.stale.clone());
+        })
+    }
+
+    pub(crate) fn end(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        self.list.release(shared, dir, |listed| {
+            self.seals.iter().for_each(|(base, seal)| listed.add(*base, *seal));
+            listed.holes.retain(|(base, _)| !self.offsets().contains(base));
+            listed.holes.extend(self.holes.iter().cloned());
+        })
+    }
+}
+
+/// See [`Log::list_update`].
+#[derive(Debug)]
+#[must_use = "nothing is remembered until it is saved"]
+pub struct ListUpdate {
+    shared: Arc<Shared>,
+    dir: PathBuf,
+    list: Arc<SegmentList>,
+    seals: Vec<(Offset, Seal)>,
+    holes: Vec<(Offset, Hole)>,
+    stale: Option<OffsetRange>,
+}
+
+impl ListUpdate {
+    /// Writes the list, if that changes it.
+    ///
+    /// # Errors
+    /// The disk failed or is full. Nothing is lost: a later verification finds the holes again.
+    pub fn save(self) -> Result<(), DiskError> {
+        self.list.update(&self.shared, &self.dir, |listed| {
+            for (base, seal) in self.seals {
+                let is_same = |known: &&mut Seal| (known.next, known.size) == (seal.next, seal.size);
+                listed.segments.get_mut(&base).filter(is_same).into_iter().for_each(|known| *known = seal);
+            }
+            (listed.holes, listed.stale) = (self.holes, self.stale);
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! Lets an open log continue after its segment files, or its whole directory, were deleted.
+//!
+//! Each missing segment gets an empty file. If the old file is still open, it is kept open until a
+//! [repair](super::repair) has copied it. Otherwise the segment becomes a hole.
+
+use std::io::ErrorKind;
+
+use protocol::{sorted::SortedSet, types::Timestamp};
+
+use super::{AppendError, DiskError, Log};
+use crate::{
+    disk::{Open, write_file},
+    log_dir::is_metadata,
+    names::{FileName, Kind, parse_file_name},
+    scan::{Flaw, chain::Hole},
+};
+
+impl Log {
+    /// The indexes of the segments without a file.
+    fn missing_files(&self) -> Result<Vec<usize>, DiskError> {
+        // A swap changes the names.
+        if self.segments.is_empty() || self.cleaning.swap.is_some() || is_metadata(&self.partition) {
+            return Ok(Vec::new());
+        }
+        let entries = match self.shared.disk.list(&self.dir) {
+            Err(error) if error.is_missing() && self.shared.is_mounted() => Vec::new(),
+            listed => listed?,
+        };
+        let base = |name: &str| match parse_file_name(name) {
+            FileName::Segment(base, Kind::Log) => Some(base),
+            _ => None,
+        };
+        let found: SortedSet<_> = entries.iter().filter_map(|entry| base(&entry.name)).collect();
+        Ok((0..self.segments.len()).filter(|at| !found.contains(&self.segments[*at].base)).collect())
+    }
+
+    /// Fails if a segment has no file, because a truncation could not stop halfway.
+    pub(super) fn check_files(&self) -> Result<(), DiskError> {
+        let unlinked = self.segments.iter().position(|segment| segment.is_unlinked);
+        match self.missing_files()?.first().copied().or(unlinked) {
+            Some(at) => {
+                Err(DiskError::new("open", &Kind::Log.path(&self.dir, self.segments[at].base), ErrorKind::NotFound))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Looks for deleted files, and returns how many segments have lost theirs. This waits for the disk.
+    ///
+    /// # Errors
+    /// [`AppendError::Offline`]. Or space or a descriptor is missing: call this again later.
+    pub fn restore_files(&mut self, now: Timestamp) -> Result<usize, AppendError> {
+        self.check_open().map_err(AppendError::Offline)?;
+        let missing = self.missing_files().map_err(|error| self.shared.refusal(&error))?;
+        if !missing.is_empty() {
+            self.create_files(&missing).map_err(|error| self.shared.refusal(&error))?;
+        }
+        if self.segments.last().is_some_and(|active| active.is_unlinked) {
+            self.roll(self.end, now)?;
+        }
+        Ok(missing.len())
+    }
+
+    fn create_files(&mut self, missing: &[usize]) -> Result<(), DiskError> {
+        let (shared, dir) = (&self.shared.clone(), &self.dir.clone());
+        match shared.disk.create_dir(dir) {
+            Err(error) if error.source.kind() != ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
+        let topic_id = dir.join(crate::PARTITION_METADATA);
+        if !self.topic_id.is_zero() && shared.disk.size(&topic_id).is_err() {
+            write_file(&*shared.disk, &topic_id, &crate::partition_metadata(self.topic_id))?.sync()?;
+        }
+        (self.sync.dir_made, self.sync.names_changed, self.sync.epochs_changed) = (true, true, true);
+        self.sync.clean = false;
+        self.sync.indexed = None;
+        // First, or a restart would take the empty files for the log.
+        self.list.distrust_file();
+        self.list.update(shared, dir, |_| {})?;
+        for &at in missing {
+            let segment = &mut self.segments[at];
+            shared.disk.open(&Kind::Log.path(dir, segment.base), Open::OrCreate)?;
+            match segment.open_file().filter(|_| segment.size > 0) {
+                Some(file) => {
+                    segment.pin(file);
+                    segment.is_unlinked = true;
+                }
+                None => self.lose_file(at),
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives up the old file of a segment.
+    pub(super) fn lose_file(&mut self, at: usize) {
+        let segment = &mut self.segments[at];
+        segment.is_unlinked = false;
+        segment.seal();
+        segment.reopen();
+        if segment.size > 0 {
+            let hole = Hole { positions: 0..segment.size, offsets: segment.base..segment.next, flaw: Flaw::Missing };
+            segment.add_hole(&self.shared, &self.dir, hole);
+        }
+    }
+}

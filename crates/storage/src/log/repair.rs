@@ -1,0 +1,347 @@
+//! Fills the [holes](super::holes) of a segment with batches from elsewhere.
+//!
+//! ```text
+//! Log::next_repair ─▶ Repair::add … ─▶ Log::begin_repair ─▶ Repair::write ─▶ Log::install_repair ─▶ Swap::run
+//!   under the lock     without it        under the lock       without it        under the lock       without it
+//! ```
+//!
+//! The owner finds the batches, and decides whether they belong in the log. They are collected in a temporary file,
+//! and then merged with the segment's intact batches into a new segment, which replaces the old one as in a
+//! [compaction](crate::compaction::swap). So a repair only adds records, and a crash leaves the old or the new segment.
+//! Corrupt bytes that are not fully replaced are kept as `milena.corrupt-<offset>`.
+
+use std::{
+    io::IoSlice,
+    ops::Range,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use protocol::{
+    records::next_stored,
+    sorted::SortedMap,
+    types::{Offset, OffsetRange, Timestamp},
+};
+
+use super::{AppendError, Installed, Log};
+use crate::{
+    checkpoint::Checkpoint,
+    compaction::{CleanError, CleanedGroup, Source, Target},
+    disk::{DiskFile, Open},
+    epochs::EpochCheck,
+    scan::{Flaw, chain::Hole},
+    txn_index::AbortedTxn,
+};
+
+mod giving_up;
+mod merge;
+
+pub(super) const CORRUPT_PREFIX: &str = "milena.corrupt-";
+
+/// What [`Log::next_repair`] returns.
+#[derive(Debug)]
+pub enum NextRepair {
+    Nothing,
+    /// The segment has to be [synced](Log::sync_job) first.
+    AfterSync,
+    Job(Box<Repair>),
+}
+
+/// The repair of one segment, or the replacement of several. See the [module](self).
+#[derive(Debug)]
+pub struct Repair {
+    target: Target,
+    sources: Vec<Source>,
+    /// The segment whose intact batches are kept; `None` for a replacement.
+    local: Option<Arc<dyn DiskFile>>,
+    is_unlinked: bool,
+    holes: Vec<Hole>,
+    log_start: Offset,
+    epochs: EpochCheck,
+    /// The batches that were added, and their size.
+    spool: Option<(Arc<dyn DiskFile>, u64)>,
+    /// By first offset.
+    pieces: SortedMap<Offset, Piece>,
+    /// The offsets that were given up.
+    given_up: Vec<OffsetRange>,
+    has_transactions: bool,
+    /// How far the log is compacted afterward, at most.
+    cleaned: Offset,
+    purged: Offset,
+    /// The aborted transactions of the segment, if they are known.
+    aborted: Option<Vec<AbortedTxn>>,
+    cancelled: Arc<AtomicBool>,
+}
+
+/// Offsets that need no more repair, and where their batches are in the spool.
+#[derive(Debug)]
+struct Piece {
+    end: Offset,
+    positions: Range<u64>,
+}
+
+impl Repair {
+    /// The offsets of the segments.
+    #[must_use]
+    pub fn offsets(&self) -> OffsetRange {
+        self.sources[0].base..self.sources[self.sources.len() - 1].next
+    }
+
+    /// The offsets to fill, in order. Those below [`log_start`](Self::log_start) are not needed.
+    #[must_use]
+    pub fn holes(&self) -> Vec<OffsetRange> {
+        self.holes.iter().map(|hole| hole.offsets.clone()).filter(|offsets| !offsets.is_empty()).collect()
+    }
+
+    #[must_use]
+    pub fn log_start(&self) -> Offset {
+        self.log_start
+    }
+
+    /// Whether the log may have offset gaps.
+    #[must_use]
+    pub fn has_gaps(&self) -> bool {
+        self.target.gaps
+    }
+
+    /// The leader epochs of the log, from these segments on.
+    #[must_use]
+    pub fn epochs(&self) -> &EpochCheck {
+        &self.epochs
+    }
+
+    /// Whether bytes have changed on the disk, as opposed to files that were deleted or truncated.
+    #[must_use]
+    pub fn is_corrupt(&self) -> bool {
+        self.holes.iter().any(|hole| !matches!(hole.flaw, Flaw::Missing | Flaw::Replaced))
+    }
+
+    /// How many bytes were added.
+    #[must_use]
+    pub fn added_bytes(&self) -> u64 {
+        self.spool.as_ref().map_or(0, |(_, size)| *size)
+    }
+
+    /// Fills `offsets`, a part of one hole, with whole, verified batches. There may be none after compaction.
+    ///
+    /// # Arguments
+    /// - `cleaned`, `purged`: [`Log::first_dirty`] and [`Log::purged`] of the log that they come from.
+    ///
+    /// # Errors
+    /// [`CleanError::DiskFull`] if the repair would leave too little space. Files are often deleted to free space.
+    ///
+    /// # Panics
+    /// If the offsets are not missing.
+    pub fn add(
+        &mut self,
+        offsets: OffsetRange,
+        batches: &[u8],
+        (cleaned, purged): (Offset, Offset),
+    ) -> Result<(), CleanError> {
+        let is_within = |hole: &Hole| hole.offsets.start <= offsets.start && offsets.end <= hole.offsets.end;
+        let before = self.pieces.range(..offsets.end).next_back();
+        let is_new = before.is_none_or(|(_, piece)| piece.end <= offsets.start);
+        assert!(is_new && self.holes.iter().any(is_within), "a repair must only add records");
+        let (position, size) = (self.added_bytes(), batches.len() as u64);
+        if size > 0 {
+            self.check_space(size)?;
+            let file = match self.spool.take() {
+                Some((file, _)) => file,
+                None => self.target.shared.disk.open(&self.spool_path(), Open::Empty)?,
+            };
+            let (file, spooled) = self.spool.insert((file, position));
+            file.write_at(position, &mut [IoSlice::new(batches)])?;
+            *spooled += size;
+        }
+        let mut rest = batches;
+        while let Ok(Some((batch, behind))) = next_stored(rest) {
+            self.has_transactions |= batch.header().attributes.is_transactional();
+            rest = behind;
+        }
+        self.purged = self.purged.max(purged.min(offsets.end));
+        self.cleaned = self.cleaned.min(cleaned.max(offsets.start));
+        self.pieces.insert(offsets.start, Piece { end: offsets.end, positions: position..position + size });
+        Ok(())
+    }
+
+    /// Checks that there is space for the spool and for the new segment, if `more` bytes are added.
+    fn check_space(&self, more: u64) -> Result<(), CleanError> {
+        let kept = if self.local.is_some() { self.sources[0].size } else { 0 };
+        let holes = self.holes.iter().map(|hole| hole.positions.end - hole.positions.start).sum();
+        let needed = kept.saturating_sub(holes) + 2 * (self.added_bytes() + more);
+        // Coordinators cannot work without their logs, which are small.
+        let has_space = self.target.config.headroom || self.target.shared.space.has_spare(needed);
+        if has_space { Ok(()) } else { Err(CleanError::DiskFull) }
+    }
+
+    fn spool_path(&self) -> PathBuf {
+        self.target.dir.join(format!("milena.repair-{}.tmp", self.offsets().end))
+    }
+
+    /// The parts of `hole` from the log start on that have not been filled.
+    fn unfilled(&self, hole: &Hole) -> Vec<OffsetRange> {
+        let (mut unfilled, mut at) = (Vec::new(), hole.offsets.start.max(self.log_start));
+        let end = [(hole.offsets.end, hole.offsets.end)];
+        let pieces = self.pieces.range(hole.offsets.clone()).map(|(start, piece)| (*start, piece.end));
+        for (start, end) in pieces.chain(end) {
+            unfilled.extend((at < start).then_some(at..start));
+            at = at.max(end);
+        }
+        unfilled
+    }
+
+    /// The offsets that would still be missing afterward.
+    #[must_use]
+    pub fn remaining(&self) -> Vec<OffsetRange> {
+        self.holes.iter().flat_map(|hole| self.unfilled(hole)).collect()
+    }
+
+    /// The offsets that were [given up](Log::give_up).
+    #[must_use]
+    pub fn given_up(&self) -> &[OffsetRange] {
+        &self.given_up
+    }
+
+    /// Whether writing the new segment would improve the log.
+    #[must_use]
+    pub fn has_progress(&self) -> bool {
+        let is_filled = |hole: &Hole| self.unfilled(hole).is_empty();
+        // Valid batches are only replaced by a complete set of others.
+        let is_ready = self.holes.iter().all(|hole| hole.flaw != Flaw::Replaced || is_filled(hole));
+        is_ready && (self.is_unlinked || !self.pieces.is_empty() || self.holes.iter().any(is_filled))
+    }
+}
+
+impl Drop for Repair {
+    fn drop(&mut self) {
+        if self.spool.is_some() {
+            _ = self.target.shared.disk.unlink(&self.spool_path());
+        }
+    }
+}
+
+impl Log {
+    /// The first segment from the offset `from` on that [needs a repair](Self::needs_repair). Seals it if necessary.
+    ///
+    /// # Errors
+    /// [`AppendError::Offline`], or a reason to try again later.
+    pub fn next_repair(&mut self, from: Offset, now: Timestamp) -> Result<NextRepair, AppendError> {
+        self.check_open().map_err(AppendError::Offline)?;
+        let Some(at) = self.segments.iter().position(|it| it.base >= from && self.must_rewrite(it)) else {
+            return Ok(NextRepair::Nothing);
+        };
+        if at + 1 == self.segments.len() {
+            self.roll(self.end, now)?;
+        }
+        let segment = &self.segments[at];
+        if !segment.is_stored() {
+            return Ok(NextRepair::AfterSync);
+        }
+        let mut repair = self.repair_of(at..at + 1, segment.holes());
+        repair.local = Some(segment.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?);
+        repair.is_unlinked = segment.is_unlinked;
+        if repair.is_unlinked && repair.check_space(0).is_err() {
+            // Closing the file frees its space, which is probably why it was deleted.
+            self.lose_file(at);
+            return self.next_repair(from, now);
+        }
+        Ok(NextRepair::Job(Box::new(repair)))
+    }
+
+    /// A repair that replaces all segments up to the one with the offset before `end`; `None` until they are all synced.
+    #[must_use]
+    pub fn replacement(&self, end: Offset) -> Option<Repair> {
+        let count = self.segments.partition_point(|segment| segment.base < end);
+        let (first, next) = (self.segments.first()?, self.segments.get(count)?);
+        let hole = Hole { positions: 0..0, offsets: first.base..next.base, flaw: Flaw::Replaced };
+        let is_synced = count > 0 && self.segments[..count].iter().all(|segment| segment.is_stored());
+        is_synced.then(|| self.repair_of(0..count, vec![hole]))
+    }
+
+    fn repair_of(&self, segments: Range<usize>, holes: Vec<Hole>) -> Repair {
+        let segments = &self.segments[segments];
+        Repair {
+            target: Target {
+                shared: Arc::clone(&self.shared),
+                dir: self.dir.clone(),
+                generation: self.sync.generation,
+                config: self.config,
+                floor: 0,
+                gaps: segments.iter().any(|segment| segment.gaps),
+            },
+            sources: segments.iter().map(|segment| segment.source(segment.next)).collect(),
+            local: None,
+            is_unlinked: false,
+            holes,
+            log_start: self.start,
+            epochs: self.epoch_check(&(segments[0].base..Offset(i64::MAX))),
+            spool: None,
+            pieces: SortedMap::new(),
+            given_up: Vec::new(),
+            has_transactions: false,
+            cleaned: Offset(i64::MAX),
+            purged: Offset::ZERO,
+            aborted: None,
+            cancelled: Arc::default(),
+        }
+    }
+
+    /// The index of the first segment of `repair`, if the log has not changed under it.
+    fn segment_under(&self, repair: &Repair) -> Option<usize> {
+        let is_same =
+            Arc::ptr_eq(&repair.target.shared, &self.shared) && repair.target.generation == self.sync.generation;
+        let at = self.segments.binary_search_by_key(&repair.sources[0].base, |segment| segment.base).ok()?;
+        (is_same && self.is_usable()).then_some(at)
+    }
+
+    /// Prepares [`Repair::write`]. Returns `false` if a compaction has yet to end, or the log has changed.
+    ///
+    /// # Errors
+    /// [`AppendError::Offline`], or a reason to try again later.
+    pub fn begin_repair(&mut self, repair: &mut Repair) -> Result<bool, AppendError> {
+        let Some(at) = self.segment_under(repair) else { return Ok(false) };
+        // Both write files with the same names.
+        if let Some(cancelled) = self.cleaning.cancelled.upgrade() {
+            cancelled.store(true, Ordering::Release);
+            return Ok(false);
+        }
+        if !repair.given_up.is_empty() {
+            self.allow_gaps()?;
+            repair.target.gaps = true;
+        }
+        if repair.local.is_some() {
+            repair.aborted = self.known_aborted(at).map_err(|error| self.shared.refusal(&error))?;
+        }
+        // The new batches may be less compacted. Their old values must not outlive the tombstones.
+        if self.config.compact && repair.cleaned < self.first_dirty() {
+            self.cleaning.first_dirty = repair.cleaned;
+            self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(self.cleaning.first_dirty));
+        }
+        self.cleaning.cancelled = Arc::downgrade(&repair.cancelled);
+        Ok(true)
+    }
+
+    /// Like [`Log::install`], for what [`Repair::write`] returned.
+    pub fn install_repair(&mut self, repair: &Repair, group: CleanedGroup) -> Installed {
+        let offsets = repair.offsets();
+        if repair.has_transactions && self.config.compact {
+            // The source may still have aborted records that this log has compacted away.
+            self.stale.add(offsets.start..self.end);
+        } else if repair.aborted.is_none() {
+            self.stale.add(offsets.clone());
+        }
+        let installed = self.replace(group);
+        if matches!(installed, Installed::Swap(_)) {
+            if repair.local.is_none() {
+                self.moving.cut(offsets.start);
+            }
+            if let Err(error) = self.rebuild_stale() {
+                self.shared.refusal(&error);
+            }
+        }
+        installed
+    }
+}

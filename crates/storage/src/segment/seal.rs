@@ -1,0 +1,81 @@
+//! What the [segment list](crate::segment_list) records about a segment, so that changes to its files can be detected.
+
+use std::path::Path;
+
+use protocol::{records::BatchHeader, types::Offset};
+
+use super::Largest;
+use crate::{
+    disk::{Disk, DiskError, read_file},
+    names::Kind,
+};
+
+/// The files that [`Checksums::indexes`] covers, in order.
+const INDEX_KINDS: [Kind; 3] = [Kind::Index, Kind::TimeIndex, Kind::TxnIndex];
+
+const INDEX_BYTES_MAX: u64 = 1 << 30;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Seal {
+    /// The base offset of the next segment.
+    pub(crate) next: Offset,
+    pub(crate) size: u64,
+    /// `None` for a segment that another program wrote, until the scrubber has read it.
+    pub(crate) checksums: Option<Checksums>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Checksums {
+    /// The CRC-32C of each index file. A missing file counts as empty.
+    pub(crate) indexes: [u32; 3],
+    /// Only for a segment with offset gaps. Elsewhere, a wrong base offset makes a batch overlap its neighbor.
+    pub(crate) digest: Option<u64>,
+    pub(crate) largest: Largest,
+}
+
+impl Checksums {
+    /// Whether the index files of the segment at `base` are unchanged.
+    pub(crate) fn match_files(&self, disk: &dyn Disk, dir: &Path, base: Offset) -> Result<bool, DiskError> {
+        for (kind, expected) in INDEX_KINDS.into_iter().zip(self.indexes) {
+            let bytes = match read_file(disk, &kind.path(dir, base), INDEX_BYTES_MAX) {
+                Ok(bytes) => bytes,
+                // Apache Kafka recovers the whole log if either of the other two is missing.
+                Err(error) if error.is_missing() && kind == Kind::TxnIndex => Vec::new(),
+                Err(error) if error.is_unreadable() => return Ok(false),
+                Err(error) => return Err(error),
+            };
+            if crc32c::crc32c(&bytes) != expected {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// A hash of the base offsets and leader epochs of a segment's batches, which their CRCs do not cover.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Digest {
+    hash: u64,
+    has_gap: bool,
+}
+
+impl Digest {
+    /// Adds the next batch, which begins at `expected` unless there is a gap.
+    pub(crate) fn add(&mut self, header: &BatchHeader, expected: Offset) {
+        // Any odd multiplier makes a change to a single field change the hash.
+        const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+        for field in [header.last_offset().0, header.partition_leader_epoch.0.into()] {
+            self.hash = self.hash.wrapping_add(field.cast_unsigned()).wrapping_mul(MULTIPLIER);
+        }
+        self.has_gap |= header.base_offset != expected;
+    }
+
+    pub(crate) fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    /// The value for [`Checksums::digest`].
+    pub(crate) fn if_needed(&self, ends_with_gap: bool) -> Option<u64> {
+        (self.has_gap || ends_with_gap).then_some(self.hash)
+    }
+}

@@ -1,0 +1,348 @@
+//! `milena.segments`: what a partition's directory should contain.
+//!
+//! The segment files alone cannot show that one of them is missing or short, because retention and compaction leave
+//! gaps too. Index files and the leader epoch checkpoint have no checksums. This file records all of that:
+//!
+//! ```text
+//! milena.segments 1 <generation> <first> <sealed to> <purged>
+//! epochs <bounded from> <exact from> <epoch>:<start> …
+//! segment <base> <next> <size> [<.index> <.timeindex> <.txnindex> <digest> <largest timestamp>:<offset>]
+//! active <base> <next> <size> …                       the active segment at the last clean shutdown
+//! hole <base> <from byte> <to byte> <from offset> <to offset> [replaced]
+//! stale <from offset> <to offset>                     transaction state that has to be rebuilt
+//! end <checksum of everything above>
+//! ```
+//!
+//! The list never promises more than the disk has. A segment is added after it is synced, and is removed before its
+//! files are deleted, truncated or replaced. If there is no space for the new list, the old one is deleted instead. A
+//! crash therefore leaves at worst unlisted segments, which are accepted as they are.
+//!
+//! Apache Kafka and earlier releases do not maintain the list. It is ignored after they have run, because the
+//! [generation](crate::manifest) changes.
+
+use std::{fmt::Write as _, path::Path};
+
+use parking_lot::Mutex;
+use protocol::{
+    bugs,
+    sorted::SortedMap,
+    types::{LeaderEpoch, Offset, OffsetRange, Timestamp, Uuid},
+};
+
+use crate::{
+    disk::{Disk, DiskError, pass_missing, read_file, replace_file, temporary_path},
+    epochs::{EpochTrust, LeaderEpochs},
+    scan::{Flaw, chain::Hole},
+    segment::{Checksums, Seal},
+    shared::Shared,
+};
+
+pub(crate) const FILE_NAME: &str = "milena.segments";
+
+const FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// The content of the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Listed {
+    /// Retention has removed the segments below this offset.
+    pub(crate) first: Offset,
+    /// The end of the last sealed segment. Everything below is synced.
+    pub(crate) sealed_to: Offset,
+    /// See [`Log::purged`](crate::Log::purged).
+    pub(crate) purged: Offset,
+    pub(crate) epochs: LeaderEpochs,
+    pub(crate) epoch_trust: EpochTrust,
+    /// The sealed segments, by base offset.
+    pub(crate) segments: SortedMap<Offset, Seal>,
+    pub(crate) active: Option<(Offset, Seal)>,
+    /// Each with the base offset of its segment.
+    pub(crate) holes: Vec<(Offset, Hole)>,
+    pub(crate) stale: Option<OffsetRange>,
+}
+
+impl Listed {
+    /// Adds a sealed segment, in place of any that it overlaps.
+    pub(crate) fn add(&mut self, base: Offset, seal: Seal) {
+        self.forget(&(base..seal.next));
+        self.sealed_to = self.sealed_to.max(seal.next);
+        self.segments.insert(base, seal);
+    }
+
+    /// Stops expecting the segments that overlap `offsets`.
+    pub(crate) fn forget(&mut self, offsets: &OffsetRange) {
+        if offsets.start < self.sealed_to {
+            self.segments.retain(|base, seal| seal.next <= offsets.start || *base >= offsets.end);
+        }
+    }
+
+    /// Prepares the removal of the segments below `first`.
+    pub(crate) fn retire(&mut self, first: Offset) {
+        self.segments.retain(|base, _| *base >= first);
+        self.holes.retain(|(base, _)| *base >= first);
+        self.first = self.first.max(first);
+    }
+
+    /// Prepares a truncation to `to`. A segment that ends there may become the active one again.
+    pub(crate) fn truncate(&mut self, to: Offset) {
+        let unsealed = self.segments.iter().find(|(_, seal)| seal.next >= to).map_or(to, |(base, _)| to.min(*base));
+        self.segments.retain(|base, _| *base < unsealed);
+        self.holes.retain(|(_, hole)| hole.offsets.start < to);
+        self.active = None;
+        self.sealed_to = self.sealed_to.min(unsealed).max(self.first);
+        self.purged = self.purged.min(to);
+    }
+
+    fn to_bytes(&self, generation: Uuid) -> Vec<u8> {
+        let Self { first, sealed_to, purged, epoch_trust, .. } = self;
+        let mut text = format!("milena.segments 1 {generation} {first} {sealed_to} {purged}\n");
+        _ = write!(text, "epochs {} {}", epoch_trust.bounded_from, epoch_trust.exact_from);
+        self.epochs.entries().iter().for_each(|entry| _ = write!(text, " {}:{}", entry.epoch, entry.start));
+        let sealed = self.segments.iter().map(|(base, seal)| ("segment", base, seal));
+        for (kind, base, seal) in sealed.chain(self.active.iter().map(|(base, seal)| ("active", base, seal))) {
+            _ = write!(text, "\n{kind} {base} {} {}", seal.next, seal.size);
+            if let Some(Checksums { indexes: [offsets, times, aborted], digest, largest }) = seal.checksums {
+                let digest = digest.map_or_else(|| "-".to_owned(), |digest| format!("{digest:x}"));
+                let largest = largest.map_or_else(|| "-".to_owned(), |(time, offset)| format!("{}:{offset}", time.0));
+                _ = write!(text, " {offsets:x} {times:x} {aborted:x} {digest} {largest}");
+            }
+        }
+        for (base, Hole { positions, offsets, flaw }) in &self.holes {
+            _ = write!(text, "\nhole {base} {} {} {} {}", positions.start, positions.end, offsets.start, offsets.end);
+            if *flaw == Flaw::Replaced {
+                text += " replaced";
+            }
+        }
+        if let Some(stale) = &self.stale {
+            _ = write!(text, "\nstale {} {}", stale.start, stale.end);
+        }
+        let checksum = crc32c::crc32c(text.as_bytes());
+        _ = writeln!(text, "\nend {checksum:08x}");
+        text.into_bytes()
+    }
+
+    /// The list and its generation; `None` if the file is corrupt.
+    fn parse(bytes: &[u8]) -> Option<(Uuid, Self)> {
+        let (text, checksum) = std::str::from_utf8(bytes).ok()?.rsplit_once("\nend ")?;
+        if checksum != format!("{:08x}\n", crc32c::crc32c(text.as_bytes())) {
+            return None;
+        }
+        let (mut generation, mut listed) = (None, Self::default());
+        for line in text.lines() {
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["milena.segments", "1", id, first, sealed_to, purged] => {
+                    generation = Some(id.parse().ok()?);
+                    (listed.first, listed.sealed_to) = (offset(first)?, offset(sealed_to)?);
+                    listed.purged = offset(purged)?;
+                }
+                ["epochs", bounded, exact, ref entries @ ..] => {
+                    listed.epoch_trust = EpochTrust { bounded_from: offset(bounded)?, exact_from: offset(exact)? };
+                    for entry in entries {
+                        let (epoch, start) = entry.split_once(':')?;
+                        listed.epochs.assign(LeaderEpoch(epoch.parse().ok()?), offset(start)?);
+                    }
+                }
+                ["segment", base, ref seal @ ..] => _ = listed.segments.insert(offset(base)?, parse_seal(seal)?),
+                ["active", base, ref seal @ ..] => listed.active = Some((offset(base)?, parse_seal(seal)?)),
+                ["hole", base, from, to, first, end, ref flaw @ ..] => {
+                    let (positions, offsets) = (from.parse().ok()?..to.parse().ok()?, offset(first)?..offset(end)?);
+                    let flaw = if flaw == ["replaced"] { Flaw::Replaced } else { Flaw::Missing };
+                    listed.holes.push((offset(base)?, Hole { positions, offsets, flaw }));
+                }
+                ["stale", from, to] => listed.stale = Some(offset(from)?..offset(to)?),
+                _ => return None,
+            }
+        }
+        Some((generation?, listed))
+    }
+}
+
+fn offset(word: &str) -> Option<Offset> {
+    word.parse().ok().filter(|offset| *offset >= 0).map(Offset)
+}
+
+fn parse_seal(words: &[&str]) -> Option<Seal> {
+    let [next, size, rest @ ..] = words else { return None };
+    let checksums = match *rest {
+        [] => None,
+        [offsets, times, aborted, digest, largest] => {
+            let checksum = |word| u32::from_str_radix(word, 16).ok();
+            Some(Checksums {
+                indexes: [checksum(offsets)?, checksum(times)?, checksum(aborted)?],
+                digest: if digest == "-" { None } else { Some(u64::from_str_radix(digest, 16).ok()?) },
+                largest: match largest.split_once(':') {
+                    Some((time, at)) => Some((Timestamp(time.parse().ok()?), offset(at)?)),
+                    None => None,
+                },
+            })
+        }
+        _ => return None,
+    };
+    Some(Seal { next: offset(next)?, size: size.parse().ok()?, checksums })
+}
+
+/// What [`read`] found.
+pub(crate) enum Found {
+    /// There is no list of this generation.
+    Nothing,
+    Corrupt,
+    List(Box<Listed>),
+}
+
+pub(crate) fn read(shared: &Shared, dir: &Path) -> Result<Found, DiskError> {
+    let bytes = match read_file(&*shared.disk, &dir.join(FILE_NAME), FILE_BYTES_MAX) {
+        Ok(bytes) => bytes,
+        Err(error) if error.is_missing() => return Ok(Found::Nothing),
+        Err(error) if error.is_unreadable() => return Ok(Found::Corrupt),
+        Err(error) => return Err(error),
+    };
+    Ok(match Listed::parse(&bytes) {
+        Some(_) if bugs::on("segment-list-is-ignored") => Found::Nothing,
+        Some((generation, listed)) if Some(generation) == shared.generation() => Found::List(Box::new(listed)),
+        Some(_) => Found::Nothing,
+        None => Found::Corrupt,
+    })
+}
+
+/// The list of an open log, which jobs change without the log's lock. Its own lock is held while the file is written.
+#[derive(Debug)]
+pub(crate) struct SegmentList(Mutex<Option<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    listed: Listed,
+    /// Whether the file is known to match `listed`.
+    is_saved: bool,
+}
+
+impl SegmentList {
+    pub(crate) fn new(listed: Listed, is_saved: bool) -> Self {
+        Self(Mutex::new(Some(State { listed, is_saved })))
+    }
+
+    /// For the metadata log, which has no list because it is repaired in another way.
+    pub(crate) fn closed() -> Self {
+        Self(Mutex::new(None))
+    }
+
+    /// Stops all writes, because another log may get the directory's name.
+    pub(crate) fn close(&self) {
+        *self.0.lock() = None;
+    }
+
+    /// Changes the list, and saves it.
+    pub(crate) fn update(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        change: impl FnOnce(&mut Listed),
+    ) -> Result<(), DiskError> {
+        self.0.lock().as_mut().map_or(Ok(()), |state| state.update(shared, dir, change))
+    }
+
+    /// Like [`update`](Self::update), before files are removed. This succeeds even on a full disk.
+    pub(crate) fn release(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        change: impl FnOnce(&mut Listed),
+    ) -> Result<(), DiskError> {
+        let mut state = self.0.lock();
+        let Some(state) = state.as_mut() else { return Ok(()) };
+        match state.update(shared, dir, change) {
+            Err(error) if error.is_full() && error.operation != "sync" => remove(&*shared.disk, dir),
+            saved => pass_missing(saved),
+        }
+    }
+
+    /// Changes the list, and returns the bytes for the caller to save.
+    pub(crate) fn take_bytes(&self, shared: &Shared, change: impl FnOnce(&mut Listed)) -> Option<Vec<u8>> {
+        let mut state = self.0.lock();
+        let state = state.as_mut()?;
+        change(&mut state.listed);
+        state.is_saved = false;
+        Some(state.listed.to_bytes(shared.generation()?))
+    }
+
+    /// Makes the next update write the file, because it may have been deleted or corrupted.
+    pub(crate) fn distrust_file(&self) {
+        self.0.lock().iter_mut().for_each(|state| state.is_saved = false);
+    }
+
+    /// Empties the list and deletes its file, before the log starts over.
+    pub(crate) fn reset(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+        let mut state = self.0.lock();
+        let Some(state) = state.as_mut() else { return Ok(()) };
+        *state = State::default();
+        remove(disk, dir)
+    }
+}
+
+impl State {
+    fn update(&mut self, shared: &Shared, dir: &Path, change: impl FnOnce(&mut Listed)) -> Result<(), DiskError> {
+        let before = self.listed.clone();
+        change(&mut self.listed);
+        self.is_saved &= self.listed == before;
+        // Only a sync knows enough to begin a list.
+        let is_begun = self.listed.sealed_to > Offset::ZERO || self.listed.epochs.latest().is_some();
+        if let Some(generation) = shared.generation().filter(|_| is_begun && !self.is_saved) {
+            replace_file(&*shared.disk, &dir.join(FILE_NAME), &self.listed.to_bytes(generation))?;
+            self.is_saved = true;
+        }
+        Ok(())
+    }
+}
+
+fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+    let path = dir.join(FILE_NAME);
+    pass_missing(disk.unlink(&temporary_path(&path)))?;
+    pass_missing(disk.unlink(&path).and_then(|()| disk.sync_dir(dir)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed() -> Listed {
+        let checksums =
+            Checksums { indexes: [1, 0xffff_ffff, 0], digest: Some(7), largest: Some((Timestamp(5), Offset(9))) };
+        let seal = |next, checksums| Seal { next: Offset(next), size: 100, checksums };
+        let hole = |flaw| Hole { positions: 10..20, offsets: Offset(11)..Offset(13), flaw };
+        let mut listed = Listed {
+            purged: Offset(15),
+            active: Some((Offset(30), seal(33, Some(Checksums { digest: None, largest: None, ..checksums })))),
+            holes: vec![(Offset(10), hole(Flaw::Missing)), (Offset(10), hole(Flaw::Replaced))],
+            stale: Some(Offset(11)..Offset(i64::MAX)),
+            ..Listed::default()
+        };
+        listed.epochs.assign(LeaderEpoch(3), Offset(0));
+        for (base, checksums) in [(0, Some(checksums)), (10, None), (20, None)] {
+            listed.add(Offset(base), seal(base + 10, checksums));
+        }
+        listed
+    }
+
+    #[test]
+    fn a_list_reads_back_unless_a_bit_is_flipped_or_it_is_truncated() {
+        let generation = Uuid([4; 16]);
+        let bytes = listed().to_bytes(generation);
+        assert_eq!(Listed::parse(&bytes), Some((generation, listed())));
+        for at in 0..bytes.len() {
+            assert_eq!(Listed::parse(&bytes[..at]), None, "truncated at {at}");
+            for bit in 0..8 {
+                let mut flipped = bytes.clone();
+                flipped[at] ^= 1 << bit;
+                assert_eq!(Listed::parse(&flipped), None, "bit {bit} of byte {at}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_truncation_unlists_the_segment_that_becomes_active() {
+        for (to, sealed_to) in [(31, 30), (30, 20), (25, 20), (20, 10), (0, 0)] {
+            let mut listed = listed();
+            listed.truncate(Offset(to));
+            assert_eq!(listed.sealed_to, Offset(sealed_to), "{to}");
+            assert_eq!(listed.segments.len() as i64, sealed_to / 10, "{to}");
+        }
+    }
+}
