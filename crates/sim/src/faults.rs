@@ -37,7 +37,11 @@ impl World {
             return Ok(());
         }
         if self.options.corruption.is_some() && self.faults.u8(..5) > 0 {
-            self.corrupt();
+            if self.faults.u8(..8) == 0 {
+                self.corrupt_running_metadata()
+            } else {
+                self.corrupt()
+            }
             return Ok(());
         }
         let host = self.faults.usize(..self.hosts.len());

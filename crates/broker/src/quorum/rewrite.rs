@@ -54,6 +54,12 @@ impl Quorum {
         }
     }
 
+    /// Whether corruption was found and is not repaired yet.
+    #[must_use]
+    pub fn is_corrupt(&self) -> bool {
+        self.replica.lock().corruption.is_some()
+    }
+
     /// Frees the batches that are published, unless a rewrite may need them.
     pub(crate) fn note_published(&self, offset: Offset) {
         let mut replica = self.replica.lock();
@@ -75,7 +81,7 @@ impl Quorum {
     }
 
     /// Checks the files now, and repairs whatever is known to be corrupt. Only one thread at a time may call this.
-    pub(crate) fn repair(&self, published: &Published, failures: &FailureTracker, now: Now) {
+    pub fn repair(&self, published: &Published, failures: &FailureTracker, now: Now) {
         if self.trouble().is_some() || !self.replica.lock().log.is_usable() {
             return;
         }
@@ -170,11 +176,16 @@ impl Quorum {
         if !replica.log.has_room_to_cut(2 * batches.len() as u64) {
             return Err(Postponed::NoRoom);
         }
-        // A salvage that stayed behind could bring back batches that are truncated later, so its errors are final too.
+        if !batches.is_empty()
+            && let Err(error) = replace_file(&*self.disk, &self.dir.join(files::SALVAGE), &batches)
+        {
+            // A salvage that stayed behind could bring back batches that are truncated later.
+            return match marks::remove(&*self.disk, &self.dir, files::SALVAGE) {
+                Ok(()) => Err(error.into()),
+                Err(error) => Ok(Err(AppendFailed::broken(&error))),
+            };
+        }
         let mut restart = || -> Result<Offset, Box<dyn std::error::Error>> {
-            if !batches.is_empty() {
-                replace_file(&*self.disk, &self.dir.join(files::SALVAGE), &batches)?;
-            }
             replica.log.truncate_fully(start, now.wall)?;
             if !batches.is_empty() {
                 replica.log.append_placed(&batches, now.wall)?;

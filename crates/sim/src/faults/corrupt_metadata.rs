@@ -1,6 +1,8 @@
 //! Corrupts the synced metadata log of nodes that are down, with [`Options::lost_disks`]. Any number of
-//! nodes may be corrupt at once, as long as an intact voter has everything that they had.
+//! nodes may be corrupt at once, as long as an intact voter has everything that they had. With
+//! [`Options::corruption`], running nodes lose files too.
 //!
+//! [`Options::corruption`]: crate::Options::corruption
 //! [`Options::lost_disks`]: crate::Options::lost_disks
 
 use std::path::Path;
@@ -16,7 +18,8 @@ impl World {
     /// Whether a metadata log is corrupt, so that its length says nothing about what is committed.
     pub(super) fn is_metadata_corrupt(&mut self) -> bool {
         for host in &mut self.hosts {
-            host.has_corrupt_metadata &= host.node.as_ref().is_none_or(|node| node.quorum.lost_offsets().is_some());
+            host.has_corrupt_metadata &=
+                host.node.as_ref().is_none_or(|node| node.quorum.lost_offsets().is_some() || node.quorum.is_corrupt());
         }
         self.hosts.iter().any(|host| host.has_corrupt_metadata)
     }
@@ -25,6 +28,30 @@ impl World {
         if self.faults.u8(..4) == 0 && (0..self.hosts.len()).any(|source| self.can_repair(source, host)) {
             self.corrupt_metadata(host);
         }
+    }
+
+    /// Deletes a segment of a running node's metadata log. The node checks its files at once, because few nodes live
+    /// until their periodic check. So the repair meets every state of the quorum.
+    pub(super) fn corrupt_running_metadata(&mut self) {
+        let host = self.faults.usize(..self.hosts.len());
+        let is_idle = self.hosts[host].is_paused || self.hosts[host].dying.is_some();
+        if is_idle || self.is_metadata_corrupt() || !(0..self.hosts.len()).any(|source| self.can_repair(source, host)) {
+            return;
+        }
+        let target = &self.hosts[host];
+        let Some(node) = &target.node else { return };
+        let dir = Path::new(&target.config.metadata_log_dir).join("__cluster_metadata-0");
+        let names = target.disk.list(&dir).unwrap_or_default().into_iter().map(|entry| entry.name);
+        let Some(name) = self.faults.choice(names.filter(|name| name.ends_with(".log")).collect::<Vec<_>>()) else {
+            return;
+        };
+        if target.disk.unlink(&dir.join(&name)).is_err() {
+            return;
+        }
+        node.quorum.repair(&node.published, &node.replicas.failures, target.now(self.time_ns));
+        self.hosts[host].has_corrupt_metadata = true;
+        self.count("metadata segments deleted while the node runs");
+        self.note(format_args!("host {host}: metadata segment {name} deleted"));
     }
 
     /// The worst case: all other voters are corrupt, and cannot reach the `intact` one. Returns whether that happens.
