@@ -129,7 +129,8 @@ class Quorum:
                     content += b"".join(batch.data for batch in snapshot)
                 missing = sorted(topic for topic in self.topics if topic.encode() not in content)
                 require(not missing, f"no file has {missing}")
-                json.loads(logs.read(self.directory(node) / "quorum-state"))
+                # Like Apache Kafka, this reads only the first line.
+                json.loads(logs.read(self.directory(node) / "quorum-state").partition(b"\n")[0])
             except (Failure, ValueError) as error:
                 raise Failure(f"node {node}: {error}") from None
             found += batches

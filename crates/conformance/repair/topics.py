@@ -84,6 +84,7 @@ class Round:
         self.verify_cluster("after the repair")
         self.restart()
         self.verify_cluster("after a restart")
+        self.once("advice", self.verify_advice, self.subjects)
 
     def remaining(self, subjects: list[Subject] | None = None) -> list[Subject]:
         return [
@@ -279,6 +280,14 @@ class Round:
             self.expect("after discard-lost", lambda s: reader.verify(s, ends[s]), subjects, partial(reader.poll, 0.1))
         finally:
             reader.consumer.close()
+
+    def verify_advice(self, subject: Subject) -> None:
+        """Even a brief report of a loss could make an operator discard records."""
+        name = f"partition={subject.topic}-{subject.partition} "
+        for node in self.cluster.milena_nodes:
+            lines = self.cluster.data(node).with_name("node.log").read_text().splitlines()
+            is_advised = any("discard-lost" in line and name in line for line in lines)
+            require(is_advised == bool(subject.lost), f"whether node {node} has logged a loss: {is_advised}")
 
     def verify_cluster(self, stage: str) -> None:
         def is_healthy(subject: Subject) -> None:
