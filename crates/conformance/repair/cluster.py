@@ -24,6 +24,8 @@ NODES = (1, 2, 3)
 MIXED_MILENA = 2
 # A wait fails after this long without any progress.
 PATIENCE_SECONDS = 60
+# For steps that show no progress until they are done, such as the start of a JVM on a busy machine.
+SETUP_SECONDS = 300
 
 SETTINGS = {
     "auto.create.topics.enable": "false",
@@ -64,9 +66,9 @@ def request(*words: object) -> list[str]:
     return fields
 
 
-def until(attempt: Callable[[], T]) -> T:
+def until(attempt: Callable[[], T], seconds: float = PATIENCE_SECONDS) -> T:
     """Repeats the attempt until it no longer fails."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + seconds
     while True:
         try:
             return attempt()
@@ -117,7 +119,7 @@ class Cluster:
             states = [broker["state"] for broker in self.describe()["brokers"]]
             require(states == ["up"] * len(NODES), f"the brokers are {states}")
 
-        until(have_started)
+        until(have_started, SETUP_SECONDS)
         self.admin = AdminClient(self.client)
 
     def stop(self, nodes: Collection[int], state: str = "stopped") -> None:

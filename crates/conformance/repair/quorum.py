@@ -63,8 +63,11 @@ class Quorum:
     def play(self, case: Case, subject: Subject) -> None:
         old = [self.create_topic() for _ in NODES]
         before = {node: self.snapshots(node)[-1:] for node in NODES}
-        self.create_topic(padding=20_000)
+        padded = self.create_topic(padding=20_000)
         until(lambda: require(all(self.snapshots(node)[-1:] != before[node] for node in NODES), "there is no snapshot"))
+        # Or each case would make `cluster describe` slower.
+        self.topics.remove(padded)
+        results(self.cluster.admin.delete_topics([padded]))
         recent = [self.create_topic() for _ in range(len(NODES) + 1)]
         until(self.verify_metadata)
         original = until(lambda: self.verify_files([]))

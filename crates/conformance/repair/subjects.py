@@ -130,12 +130,13 @@ class Subject:
             sealed = logs.data_records(logs.batches_of(logs.segments(self.directory(node))[:-1]))
             require(len({record.key for record in sealed.values()}) == len(sealed), "the log is not compacted")
         if self.is_tiered:
-            uploads = {Path(name).name[:20] for name in self.remote(".snapshot")}
-            require(uploads >= {segment.path.stem for segment in log[:-1]}, "segments are not uploaded")
             for node in NODES:
                 local = logs.segments(self.directory(node))
                 size = sum(len(batch.data) for batch in logs.batches_of(local[1:]))
                 require(local[0].base and size < int(self.config()["local.retention.bytes"]), "local retention is due")
+            # Last, because listings keep the emulator from serving uploads.
+            uploads = {Path(name).name[:20] for name in self.remote(".snapshot")}
+            require(uploads >= {segment.path.stem for segment in log[:-1]}, "segments are not uploaded")
         self.verify_files()
 
     def remote(self, suffix: str) -> list[str]:

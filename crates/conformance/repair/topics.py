@@ -14,7 +14,7 @@ import logs
 import wire
 from cases import Case, Failure, WrongResponse, require, require_at_once
 from clients import Load, Reader, Writer
-from cluster import MIXED_MILENA, NODES, PATIENCE_SECONDS, Cluster, NodeExited, Options, results, until
+from cluster import MIXED_MILENA, NODES, PATIENCE_SECONDS, SETUP_SECONDS, Cluster, NodeExited, Options, results, until
 from coordinators import Coordinator, name_for
 from subjects import INTERNAL_TOPICS, Subject
 
@@ -62,7 +62,7 @@ class Round:
     def run(self) -> None:
         self.create_topics()
         self.fill()
-        self.expect("setup", Subject.settle)
+        self.expect("setup", Subject.settle, patience=SETUP_SECONDS)
         time.sleep(FRESH_SECONDS)
         if self.state != "running":
             self.cluster.stop(NODES, self.state)
