@@ -114,11 +114,28 @@ groups:
           summary: "Partitions on {{ $labels.instance }} are blocked on disk I/O"
           runbook: docs/guides/troubleshooting.md#failed-or-hung-disk
 
-      - alert: MilenaCorruptRecords
-        expr: count by (env, job, instance, topic) (milena_log_damaged_offsets) > 0
+      - alert: MilenaRecordsLost
+        expr: milena_repair_partitions{state="lost"} > 0
         labels: {severity: critical}
         annotations:
-          summary: "Topic {{ $labels.topic }} has corrupt records on {{ $labels.instance }}"
+          summary: "{{ $labels.instance }} found no intact copy of some records"
+          runbook: docs/guides/troubleshooting.md#corrupt-records
+
+      # Dropping the state keeps a repair that alternates between retrying and waiting from restarting the timer.
+      - alert: MilenaRepairStuck
+        expr: sum without (state) (milena_repair_partitions{state!="lost"}) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has not finished repairing corrupt or missing records"
+          runbook: docs/guides/troubleshooting.md#corrupt-records
+
+      # A successful repair hides a failing disk from everyone else.
+      - alert: MilenaRecordsRepaired
+        expr: increase(milena_repair_segments_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} repaired corrupt or missing records; check its disks"
           runbook: docs/guides/troubleshooting.md#corrupt-records
 
       # Dropping the reason keeps a changing error message from restarting the timer.

@@ -153,17 +153,48 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: milena_log_damaged_offsets{job="milena", instance="one", topic="orders", partition="0", file="0.log"}
-        values: _x20 5+0x20
+      - series: milena_repair_partitions{job="milena", instance="one", state="lost"}
+        values: 0x19 1x20
     alert_rule_test:
-      - {alertname: MilenaCorruptRecords, eval_time: 19m, exp_alerts: []}
-      - alertname: MilenaCorruptRecords
+      - {alertname: MilenaRecordsLost, eval_time: 19m, exp_alerts: []}
+      - {alertname: MilenaRepairStuck, eval_time: 35m, exp_alerts: []}
+      - alertname: MilenaRecordsLost
         eval_time: 20m
         exp_alerts:
-          - exp_labels: {severity: critical, job: milena, instance: one, topic: orders}
+          - exp_labels: {severity: critical, job: milena, instance: one, state: lost}
             exp_annotations:
-              summary: Topic orders has corrupt records on one
+              summary: one found no intact copy of some records
               runbook: docs/guides/troubleshooting.md#corrupt-records
+
+  - interval: 1m
+    input_series:
+      - series: milena_repair_partitions{job="milena", instance="one", state="repairing"}
+        values: 1x4 0x15
+      - series: milena_repair_partitions{job="milena", instance="one", state="waiting"}
+        values: 0x4 1x15
+      - series: milena_repair_partitions{job="milena", instance="two", state="repairing"}
+        values: 1x4 0x15
+      - series: milena_repair_segments_total{job="milena", instance="two"}
+        values: 0x4 1x70
+    alert_rule_test:
+      - {alertname: MilenaRepairStuck, eval_time: 9m, exp_alerts: []}
+      - {alertname: MilenaRecordsLost, eval_time: 10m, exp_alerts: []}
+      - alertname: MilenaRepairStuck
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: milena, instance: one}
+            exp_annotations:
+              summary: one has not finished repairing corrupt or missing records
+              runbook: docs/guides/troubleshooting.md#corrupt-records
+      - {alertname: MilenaRecordsRepaired, eval_time: 4m, exp_alerts: []}
+      - alertname: MilenaRecordsRepaired
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: milena, instance: two}
+            exp_annotations:
+              summary: two repaired corrupt or missing records; check its disks
+              runbook: docs/guides/troubleshooting.md#corrupt-records
+      - {alertname: MilenaRecordsRepaired, eval_time: 70m, exp_alerts: []}
 
   - interval: 1m
     input_series:

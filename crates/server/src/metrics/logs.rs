@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker::{node::Node, replicas::partition::Partition};
 use http::metrics::Writer;
+use protocol::status::RepairState;
 
 pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], out: &mut Writer) {
     let mut per_log = |name: &str, help: &str, value: fn(&Partition) -> i64| {
@@ -21,6 +22,7 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], out: &mut Writer
     out.gauge("milena_log_clock_ahead_ms", help, node.replicas.clock_ahead_ms());
     write_directories(node, out);
     write_damage(node, responsive, out);
+    write_repairs(node, out);
 }
 
 fn write_directories(node: &Node, out: &mut Writer) {
@@ -61,5 +63,27 @@ fn write_damage(node: &Node, responsive: &[Arc<Partition>], out: &mut Writer) {
             ],
             damage.offsets.end.0 - damage.offsets.start.0,
         );
+    }
+}
+
+fn write_repairs(node: &Node, out: &mut Writer) {
+    let repairs = &node.replicas.repairs;
+    out.counter("milena_repair_segments", "Segments rewritten by repairs", repairs.segments.get());
+    let help = "Bytes that repairs restored from other replicas or remote storage";
+    out.counter("milena_repair_bytes", help, repairs.bytes.get());
+    out.counter("milena_repair_indexes", "Corrupt or missing index files that were rebuilt", repairs.indexes.get());
+    let help = "Offsets without an intact copy that an operator discarded";
+    out.counter("milena_repair_discarded_offsets", help, repairs.discarded_offsets.get());
+    let label = |state: &RepairState| match state {
+        RepairState::Repairing | RepairState::Unknown => "repairing",
+        RepairState::Waiting { .. } => "waiting",
+        RepairState::NeedsSpace => "needs_space",
+        RepairState::Lost => "lost",
+    };
+    let states = repairs.states();
+    let help = "Partitions with corrupt or missing records, by state: repairing, waiting, needs_space or lost";
+    let mut family = out.gauges("milena_repair_partitions", help);
+    for name in ["repairing", "waiting", "needs_space", "lost"] {
+        family.series(&[("state", &name)], states.iter().filter(|(_, state)| label(state) == name).count());
     }
 }
