@@ -89,7 +89,7 @@ const LABELS: &[(&str, &str)] = &[
     ("kafka_topic_partition_", "topic partition"),
 ];
 
-fn scrape(address: &str, path: &str) -> String {
+pub(super) fn scrape(address: &str, path: &str) -> String {
     let (mut stream, mut response) = (TcpStream::connect(address).unwrap(), String::new());
     write!(stream, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap();
     stream.read_to_string(&mut response).unwrap();

@@ -21,6 +21,8 @@ mod group_progress;
 mod layout;
 #[path = "remedies/operations.rs"]
 mod operations;
+#[path = "remedies/repairs.rs"]
+mod repairs;
 #[path = "remedies/site.rs"]
 pub(super) mod site;
 
@@ -39,7 +41,8 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::RecordsMissed
         | Kind::OffsetsBeyondEnd
         | Kind::TransactionOpen => "remedies/clients.rs",
-        Kind::ConnectionsFail | Kind::RecordsDamaged => "remedies/findings.rs",
+        Kind::ConnectionsFail => "remedies/findings.rs",
+        Kind::RecordsDamaged => "remedies/repairs.rs",
         Kind::GroupsWithoutMembers | Kind::DeliveryLimitReached => "remedies/group_progress.rs",
         Kind::FollowerStalled | Kind::OperationFails => "remedies/operations.rs",
         Kind::ClientsThrottled => "quotas.rs",

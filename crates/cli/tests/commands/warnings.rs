@@ -25,28 +25,23 @@ fn warnings(site: &Site, words: &str) -> String {
     said
 }
 
-/// Broker 2 has the only replica of `orders`, whose first batch is damaged while it runs.
-fn with_damage(config: &str) -> Site {
-    let mut site = Site::of(&[1], &[]);
-    site.add(2, BROKER, config);
-    site.wait_for_brokers(2);
+/// Broker 2 has the only replica of `orders`, whose first batch is corrupt.
+fn with_damage() -> Site {
+    let mut site = Site::of(&[1], &[2]);
     site.create("orders", "--replica-assignment 2 -c internal.segment.bytes=1");
     ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
+    site.stop(2);
     let segment = fs::OpenOptions::new().write(true).open(site.path(2, "data/orders-0/00000000000000000000.log"));
     let segment = segment.unwrap();
     segment.write_all_at(b"?", segment.metadata().unwrap().len() - 2).unwrap();
+    site.start(2);
+    site.wait_for_brokers(2);
     site
 }
 
 #[test]
-fn a_wrong_checksum_names_its_broker() {
-    let (code, said) = said(&with_damage("milena.scrub.bytes.per.second=0"), "consume orders", "");
-    assert!(code == Some(1) && said.contains("from broker 2") && said.contains("cluster describe`"), "{said}");
-}
-
-#[test]
 fn a_move_names_the_damaged_leader_that_holds_it_up() {
-    let site = with_damage("");
+    let site = with_damage();
     let mut moving = shell(&format!("exec timeout 90 {}", site.line("topic replicas orders -r 2 --yes")));
     let mut moving = moving.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(moving.stderr.take().unwrap()).lines().map(Result::unwrap);
@@ -59,7 +54,7 @@ fn a_move_names_the_damaged_leader_that_holds_it_up() {
 #[test]
 fn the_description_of_a_topic_names_damaged_replicas() {
     let mut site = Site::of(&[1], &[2]);
-    site.create("orders", "--replica-assignment 1:2 -c internal.segment.bytes=1");
+    site.create("orders", "--replica-assignment 2 -c internal.segment.bytes=1");
     ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
     let damaged = |site: &Site| {
         let json: Value = serde_json::from_str(&site.ok("topic describe orders -o json")).unwrap();

@@ -75,7 +75,7 @@ fn print_plan(out: &mut Out, plan: &DiscardPlan) -> Result<()> {
     out.line("")?;
     let count = text::counted(plan.offset_count(), "offset");
     out.line(format!("This permanently discards {count} in {}, which consumers will skip.", plan.topic))?;
-    out.line("Restoring a backup afterward does not bring the records back.")?;
+    out.line("If you have a backup of these segments, restore it instead.")?;
     if plan.has_more {
         out.line("More offsets are lost than the brokers can list, so another run will be required.")?;
     }

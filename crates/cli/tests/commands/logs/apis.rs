@@ -22,7 +22,7 @@ fn logged(api: K) -> Option<Logged> {
         K::METADATA => Changes(&["created a topic by using it"]),
         K::DELETE_TOPICS => Changes(&["deleted a topic"]),
         K::CREATE_PARTITIONS => Changes(&["added partitions"]),
-        K::DELETE_RECORDS => Changes(&["deleted records"]),
+        K::DELETE_RECORDS => Changes(&["deleted records", "discarded lost offsets"]),
         K::ALTER_CONFIGS => Changes(&["changed a config"]),
         K::INCREMENTAL_ALTER_CONFIGS => Changes(&["changed a config", "changed a log level"]),
         K::ALTER_CLIENT_QUOTAS => Changes(&["changed a quota"]),

@@ -130,18 +130,6 @@ fn the_only_controller_keeps_its_metadata_when_its_partitions_were_deleted() {
     assert_eq!(site.ok("consume orders"), "a\n");
 }
 
-/// Follows the advice for a replica of `orders` on broker 2 whose records are on broker 1, too.
-fn copy_again(site: &mut Site, words: &str) {
-    site.until(|| site.find("records_damaged", "Another replica is intact").filter(|it| it.text.contains(words)));
-    site.ok("cluster can-stop 2 --wait");
-    site.stop(2);
-    _ = fs::rename(site.path(2, "data/orders-0"), site.path(2, "aside"));
-    site.start(2);
-    site.recovers_from("records_damaged");
-    site.until(|| site.run("topic replicas orders -p 0 --brokers 2 --yes", "").status.success().then_some(()));
-    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
-}
-
 /// A topic with three batches. `options` begin with its replicas.
 fn with_records(options: &str) -> Site {
     let site = Site::of(&[1], &[2]);
@@ -201,48 +189,6 @@ fn a_node_that_cannot_open_a_segment_does_not_count_until_it_can() {
 }
 
 #[test]
-fn a_replica_that_has_lost_a_segment_is_copied_again_restored_or_trimmed() {
-    for (replicas, is_restored) in [("2:1", false), ("2", true), ("2", false)] {
-        let mut site = with_records(&format!("{replicas} -c internal.segment.bytes=1"));
-        site.stop(2);
-        let [segment, backup] = ["data/orders-0/00000000000000000001.log", "backup"].map(|name| site.path(2, name));
-        fs::rename(&segment, &backup).unwrap();
-        // No client reads the log, and the scrub may take days to get there.
-        site.configure(2, BROKER, "milena.scrub.bytes.per.second=0");
-        site.start(2);
-        let words = "orders-0 is corrupt between offsets 1 and 1";
-        let problem = site.problem("records_damaged", words);
-        if is_restored {
-            site.problem("records_damaged", "If a backup has the segments, stop the broker, restore them");
-            site.stop(2);
-            fs::rename(&backup, &segment).unwrap();
-            site.start(2);
-            site.recovers_from("records_damaged");
-            assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
-        } else if replicas == "2" {
-            site.problem("records_damaged", "Consumers cannot read past");
-            problem.follow_and_agree("topic trim");
-            site.recovers_from("records_damaged");
-            assert_eq!(site.ok("consume orders"), "c\n");
-        } else {
-            let said = site.run("topic replicas orders -p 0 --brokers 2 --yes", "").stderr;
-            assert!(String::from_utf8_lossy(&said).contains("would be missing records or unable to open their logs"));
-            site.problem("records_damaged", "Another replica is intact");
-            assert!(
-                site.ok("cluster can-stop 1 --wait")
-                    .contains("The node has the only intact in-sync replica of orders-0")
-            );
-            let said = site.run("topic elect orders --dry-run", "").stderr;
-            assert!(
-                String::from_utf8_lossy(&said)
-                    .contains("broker 2 has corrupt, missing or inaccessible records in orders-0")
-            );
-            copy_again(&mut site, words);
-        }
-    }
-}
-
-#[test]
 fn a_trim_names_the_broker_that_would_bring_the_records_back() {
     let mut site = with_records("1:2");
     assert!(!site.ok("topic trim orders --all --dry-run").contains("not in sync"));
@@ -251,167 +197,6 @@ fn a_trim_names_the_broker_that_would_bring_the_records_back() {
 }
 
 const OLDEST: &str = "data/orders-0/00000000000000000000.log";
-const OLDEST_IS_GONE: &str = "of orders-0 between offsets 0 and 0 were deleted";
-
-#[test]
-fn the_other_replicas_keep_the_oldest_segment_that_the_leader_has_lost() {
-    let mut site = with_records("2:1 -c internal.segment.bytes=1");
-    site.ok("cluster can-stop 2 --wait");
-    site.stop(2);
-    fs::remove_file(site.path(2, OLDEST)).unwrap();
-    site.start(2);
-    site.restart(2);
-    site.ok("cluster can-stop 1 --wait");
-    site.restart(1);
-    site.problem("records_damaged", "Consumers skip the oldest records");
-    site.until(|| site.ok("topic list").find("1 with corrupt, missing or unusable files"));
-    site.ok("cluster can-stop 2 --wait");
-    assert_eq!(site.ok("consume orders"), "b\nc\n");
-    copy_again(&mut site, OLDEST_IS_GONE);
-}
-
-#[test]
-fn a_trim_by_time_keeps_new_records_that_only_the_followers_have() {
-    let mut site = with_records("2:1 -c internal.segment.bytes=1");
-    site.ok("cluster can-stop 2 --wait");
-    site.stop(2);
-    succeeds(&format!("cd {}; rm 0*; touch {:020}.log", site.path(2, "data/orders-0").display(), 3), "");
-    site.start(2);
-    site.until(|| site.run("topic elect orders", "").status.success().then_some(()));
-    site.problem("records_damaged", "Consumers skip the oldest records");
-    site.ok("topic trim orders --before 2020-01-01T00:00:00Z --yes");
-    copy_again(&mut site, "of orders-0 between offsets 0 and 2 were deleted");
-}
-
-#[test]
-fn of_two_replicas_without_the_oldest_segment_neither_is_copied_from_the_other() {
-    let mut site = Site::of(&[1], &[2, 3, 4]);
-    site.create("orders", "--replica-assignment 2:3:1 -c internal.segment.bytes=1");
-    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
-    let restart_without = |site: &mut Site, id: i32, name: &str| {
-        site.ok(&format!("cluster can-stop {id} --wait"));
-        site.stop(id);
-        succeeds(&format!("rm -r {}", site.path(id, name).display()), "");
-        site.start(id);
-        site.until(|| site.run("cluster can-stop 2 --wait", "").status.success().then_some(()));
-    };
-    [2, 3].into_iter().for_each(|id| restart_without(&mut site, id, OLDEST));
-    site.until(|| site.run("topic elect orders", "").status.success().then_some(()));
-    let mover = site.ok("topic replicas orders -p 0 --brokers 2,3,4 --yes >/dev/null 2>&1 & echo $!");
-    let problem = site.problem("records_damaged", "The partition is being reassigned");
-    run(&format!("kill -9 {mover}"), "");
-    problem.follow_and_agree("cluster balance");
-    let problem = site.problem("records_damaged", "--brokers 1,");
-    problem.follow_and_agree("topic replicas");
-    problem.follow("topic elect");
-    for id in [2, 3] {
-        site.problem("records_damaged", &format!("cluster can-stop {id}"));
-        restart_without(&mut site, id, "data/orders-0");
-    }
-    site.recovers_from("records_damaged");
-    site.until(|| site.run("topic replicas orders -p 0 --brokers 2 --yes", "").status.success().then_some(()));
-    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
-}
-
-#[test]
-fn a_flawed_leader_makes_way_before_it_stops_if_a_replica_cannot_catch_up() {
-    let mut site = Site::of(&[1], &[2, 3]);
-    site.create("orders", "--replica-assignment 2:1:3 -c internal.segment.bytes=1 -c min.insync.replicas=2");
-    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
-    site.ok("cluster can-stop 2 --wait");
-    site.stop(2);
-    fs::remove_file(site.path(2, OLDEST)).unwrap();
-    site.start(2);
-    site.until(|| site.run("topic elect orders", "").status.success().then_some(()));
-    site.stop(3);
-    fs::remove_dir_all(site.path(3, "data/orders-0")).unwrap();
-    site.start(3);
-    site.wait_for_brokers(3);
-    let problem = site.problem("records_damaged", "--brokers 1,2,3");
-    problem.follow_and_agree("topic replicas");
-    problem.follow("topic elect");
-    site.ok("cluster can-stop 2 --wait");
-    site.ok("topic alter orders --set min.insync.replicas=1");
-    copy_again(&mut site, OLDEST_IS_GONE);
-}
-
-#[test]
-fn the_oldest_segment_of_the_only_replica_is_restored_or_given_up() {
-    for (policy, is_restarted, is_restored) in [
-        ("delete", false, false),
-        ("delete", true, false),
-        ("delete", false, true),
-        ("compact", true, true),
-        ("compact", false, false),
-    ] {
-        let mut site = with_records("2 -c internal.segment.bytes=1");
-        site.ok(&format!("topic alter orders --set min.compaction.lag.ms=1000000000 --set cleanup.policy={policy}"));
-        let [oldest, backup] = [OLDEST, "backup"].map(|name| site.path(2, name));
-        site.until(|| oldest.with_extension("index").exists().then_some(()));
-        fs::rename(&oldest, &backup).unwrap();
-        site.problem("records_damaged", OLDEST_IS_GONE);
-        if is_restarted {
-            site.restart(2);
-            site.problem("records_damaged", "Consumers skip the oldest records");
-        }
-        if is_restored {
-            site.problem("records_damaged", "If a backup has the segments, stop the broker, restore them");
-            site.stop(2);
-            fs::rename(&backup, &oldest).unwrap();
-            site.start(2);
-        } else if policy == "delete" {
-            site.problem("records_damaged", OLDEST_IS_GONE).follow_and_agree("topic trim");
-        } else {
-            site.problem("records_damaged", "restart the broker, then check again");
-            site.restart(2);
-            let problem = site.problem("records_damaged", "stop the broker, delete the file");
-            site.stop(2);
-            let file = problem.text.split('`').nth(1).unwrap();
-            succeeds(&format!("rm {}/{file}", site.path(2, "data").display()), "");
-            site.start(2);
-        }
-        for _ in 0..2 {
-            site.recovers_from("records_damaged");
-            assert_eq!(site.ok("consume orders"), if is_restored { "a\nb\nc\n" } else { "b\nc\n" });
-            site.restart(2);
-        }
-    }
-}
-
-#[test]
-fn of_several_deleted_segments_only_the_open_one_is_read() {
-    let mut site = with_records("2 -c internal.segment.bytes=1");
-    site.restart(2);
-    site.produce("orders", "d\n");
-    site.until(|| site.path(2, "data/orders-0/00000000000000000002.index").exists().then_some(()));
-    succeeds(&format!("rm {}/*.log", site.path(2, "data/orders-0").display()), "");
-    let saved = site.problem("records_damaged", "from offset 3 on").follow("consume");
-    site.ok("topic delete orders --yes");
-    site.recovers_from("records_damaged");
-    site.create("again", "");
-    site.produce("again --input json", &saved);
-    assert_eq!(site.ok("consume again"), "d\n");
-}
-
-#[test]
-fn damaged_records_that_the_remote_store_has_are_not_given_up() {
-    let (mut site, store) = (Site::new(&[1]), tempfile::tempdir().unwrap());
-    let tiers = format!("milena.remote.storage={}\nremote.log.manager.task.interval.ms=200", store.path().display());
-    site.add(1, COMBINED, &tiers);
-    site.wait_for_brokers(1);
-    site.create("orders", "-c remote.storage.enable=true -c internal.segment.bytes=1");
-    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
-    site.until(|| site.ok("topic describe orders -o json").replace(' ', "").find("\"next_copy_offset\":2"));
-    site.stop(1);
-    fs::remove_file(site.path(1, "data/orders-0/00000000000000000001.log")).unwrap();
-    site.start(1);
-    site.wait_for_brokers(1);
-    site.run("consume orders --max-time 2s", "");
-    let problem = site.problem("records_damaged", "These records are in remote storage");
-    succeeds(&problem.command("topic alter").replace("=MS", "=1"), "");
-    site.recovers_from("records_damaged");
-    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
-}
 
 #[test]
 fn an_unclean_election_keeps_the_copies_if_the_outdated_broker_begins_empty() {
@@ -449,17 +234,6 @@ fn an_unclean_election_keeps_the_copies_if_the_outdated_broker_begins_empty() {
     site.ok("topic elect orders --unclean --yes");
     assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
     assert!(site.log(3).contains("any later records are lost"), "{}", site.log(3));
-}
-
-#[test]
-fn the_only_replica_is_copied_from_its_deleted_files() {
-    let mut site = with_records("2");
-    fs::remove_file(site.path(2, "data/orders-0/00000000000000000000.log")).unwrap();
-    let problem = site.problem("records_damaged", "Do not stop the broker");
-    assert!(site.ok("cluster can-stop 2 --wait").contains("will lose its records of orders-0"));
-    assert_eq!(problem.follow("consume").lines().count(), 3);
-    succeeds(&(problem.command("topic replicas").replace("IDS", "2,1") + " --yes"), "");
-    copy_again(&mut site, "files of orders-0 were deleted");
 }
 
 #[test]
