@@ -59,7 +59,7 @@ pub fn handle(
                 partitions.push(DeleteRecordsPartitionResult {
                     partition_index: asked.partition_index,
                     low_watermark: Offset::NONE.0,
-                    error_code: discard(node, cx, &name, asked).err().unwrap_or(ErrorCode::NONE),
+                    error_code: discard(node, cx, &name, asked, now).err().unwrap_or(ErrorCode::NONE),
                 });
                 continue;
             }
@@ -154,13 +154,20 @@ impl Wait for Waiting {
 }
 
 /// Milena's own use of the request: lets this replica, leader or not, give up offsets of which no copy is left.
-fn discard(node: &Node, cx: &Context<'_>, topic: &str, asked: &DeleteRecordsPartition) -> Result<(), ErrorCode> {
+fn discard(
+    node: &Node,
+    cx: &Context<'_>,
+    topic: &str,
+    asked: &DeleteRecordsPartition,
+    now: Now,
+) -> Result<(), ErrorCode> {
     let key = TopicKey::Name(topic.into());
     let partition = super::find(&node.replicas, cx.rights.as_ref(), &key, asked.partition_index)?;
     let offsets = Some(asked.discard_start..asked.discard_end).filter(|offsets| !offsets.is_empty());
     let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
     let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);
-    node.replicas.repairs.discard(&partition, offsets).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    node.replicas.repairs.discard(&partition, offsets.clone()).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    node.replicas.remote.discard(&partition, &offsets, now);
     cx.asker().did(&Change::of("discarded lost offsets", "topic", topic).is(description));
     Ok(())
 }

@@ -4,7 +4,10 @@ use std::path::{Path, PathBuf};
 
 use protocol::{
     ErrorCode,
-    messages::fetch::{FetchRequest, PartitionData},
+    messages::{
+        delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+        fetch::{FetchRequest, PartitionData},
+    },
     types::Offset,
 };
 use storage::disk::{Disk, FaultDisk, read_file, write_file};
@@ -13,9 +16,9 @@ use crate::{
     batches::{batch, timed, values},
     cluster::{Cluster, is_agreed},
     far_store::FarStore,
-    following::{TOPIC, leader, replica},
+    following::{TOPIC, create, leader, replica},
     node::TestNode,
-    requests::{bytes, fetch_partition, fetch_request, only_fetched},
+    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched},
     restores::{CUT, Leader, node_with},
     tiered_clusters::{self, is_in_sync, local_start, reassign, replicas, send, write},
     tiers::{SETTINGS, TIERED, changed_configs, copy_at, numbers, read, settle},
@@ -85,6 +88,32 @@ fn the_start_of_a_truncated_segment_stays_readable() {
     let (path, len) = (copy_at(&node, 0), 7 * batch_size() + 5);
     write_file(&node.disk, &path, &read_file(&node.disk, &path, u64::MAX).expect("a file")[..len]).expect("a file");
     assert_eq!((failing(&node), unreadable(&node)), (vec![7, 8, 9], vec![(7, 10)]));
+}
+
+#[test]
+fn consumers_skip_only_the_lost_offsets_that_are_discarded() {
+    let discard = |node: &TestNode| {
+        let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(21))];
+        let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
+        let response = node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
+        assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
+        settle(node);
+    };
+    let node = moved(false);
+    let (first, second) = (copy_at(&node, 0), copy_at(&node, 10));
+    node.disk.flip_bit(&first, 4 * batch_size() + 68, 0);
+    node.disk.rename(&second, &second.with_extension("away")).expect("a file");
+    assert_eq!(failing(&node), [4].into_iter().chain(10..20).collect::<Vec<_>>());
+    discard(&node);
+    let rest = [numbers(10..14), numbers(15..20), numbers(30..31)].concat();
+    assert_eq!((node.node.replicas.remote.activity.failure(), read(&node, 0, 1)), (None, rest.clone()));
+    let node = node.restart();
+    assert_eq!(read(&node, 0, 0), rest);
+    settle(&node);
+    assert_eq!(node.node.replicas.remote.activity.failure(), None);
+
+    node.disk.flip_bit(&first, 7 * batch_size() + 68, 0);
+    assert_eq!(fetch(&node, 7).error_code, ErrorCode::KAFKA_STORAGE_ERROR, "it was intact at the time");
 }
 
 #[test]
@@ -203,4 +232,41 @@ fn a_follower_replaces_a_segment_that_fails_its_own_verification() {
     assert_eq!(cluster.ask(at, 1, &changed_configs(TOPIC, &[TIERED[2]])).responses[0].error_code, ErrorCode::NONE);
     cluster.until("the follower has deleted its own", |cluster| local_start(cluster, 1) == 5);
     assert_eq!((tiered_clusters::read(&mut cluster, at), leader(&cluster)), (numbers(0..6), Some(at)));
+}
+
+fn local_segment(partition: &str, base: i64) -> PathBuf {
+    Path::new(DIR).join(partition).join(format!("{base:020}.log"))
+}
+
+#[test]
+fn a_leader_with_a_hole_in_the_same_records_is_repaired_and_the_store_gets_them_again() {
+    let mut cluster = Cluster::new(3, &SETTINGS);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[TIERED[0], TIERED[1], TIERED[3]]);
+    write(&mut cluster, 0, 0..4);
+    cluster.until("three are uploaded", |cluster| replica(cluster, 0).copied() == Offset(3));
+    // Bytes that were just written are not verified.
+    cluster.pass(3000);
+    cluster.archive.flip_bit(&files(&cluster.archive, 1, ".log")[0], 67, 0);
+    cluster.members[0].disk.flip_bit(&local_segment("orders-0", 1), 67, 1);
+    assert_eq!(cluster.ask(0, 1, &changed_configs(TOPIC, &[TIERED[2]])).responses[0].error_code, ErrorCode::NONE);
+    cluster.until("all have deleted theirs", |cluster| (0..3).all(|at| local_start(cluster, at) == 3));
+    assert_eq!(tiered_clusters::read(&mut cluster, 0), numbers(0..4));
+}
+
+#[test]
+fn a_restarted_broker_loads_remote_log_metadata_that_its_leader_has_to_repair_first() {
+    let mut cluster = tiered_clusters::moved(&[("rlmm.config.remote.log.metadata.topic.num.partitions", "1")], 4);
+    let image = cluster.node(0).image();
+    let keeper = image.topics.by_name("__remote_log_metadata").and_then(|topic| topic.partitions[&0].leader);
+    let keeper = keeper.expect("it has a leader").0 as usize - 1;
+    let other = (keeper + 1) % 3;
+    cluster.pass(3000);
+    cluster.stop(other);
+    cluster.members[keeper].disk.flip_bit(&local_segment("__remote_log_metadata-0", 0), 100, 0);
+    cluster.start(other);
+    cluster.until("all three are in sync", |cluster| is_agreed(cluster) && is_in_sync(cluster));
+    let key = replica(&cluster, other).key();
+    cluster.until("it knows all segments", |cluster| cluster.node(other).replicas.remote.size(key).0 == 3);
+    assert_eq!(tiered_clusters::read(&mut cluster, other), numbers(0..4));
 }

@@ -45,10 +45,12 @@ fn read_once_well(node: &Node) -> String {
     node.ok(&["consume", "orders", "--from-beginning"])
 }
 
-fn first_copy(folder: &Path) -> PathBuf {
+fn copies(folder: &Path) -> Vec<PathBuf> {
     let entries = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let files = entries(folder.join("kafka-tiered-storage")).flat_map(entries);
-    files.filter(|file| file.extension().is_some_and(|extension| extension == "log")).min().unwrap()
+    let mut logs: Vec<_> = files.filter(|file| file.extension().is_some_and(|extension| extension == "log")).collect();
+    logs.sort();
+    logs
 }
 
 #[test]
@@ -56,7 +58,7 @@ fn a_damaged_copy_is_a_problem_until_it_is_put_back() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::start_with(tempfile::tempdir().unwrap(), &["--remote".as_ref(), folder.path().as_os_str()]);
     fill(&node);
-    let copy = first_copy(folder.path());
+    let copy = copies(folder.path()).remove(0);
     let whole = fs::read(&copy).unwrap();
     fs::write(&copy, vec![0; whole.len()]).unwrap();
     let problem = problem_after_reading(&node, "is corrupt").to_string();
@@ -72,11 +74,11 @@ fn the_command_for_a_lost_copy_gives_up_only_its_records() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::start_with(tempfile::tempdir().unwrap(), &["--remote".as_ref(), folder.path().as_os_str()]);
     fill(&node);
-    fs::remove_file(first_copy(folder.path())).unwrap();
+    fs::remove_file(copies(folder.path()).remove(1)).unwrap();
     let problem = problem_after_reading(&node, "is missing").to_string();
     let command = problem.split('`').nth(1).unwrap().split(' ').skip_while(|word| *word != "topic");
     node.ok(&command.chain(["--yes"]).collect::<Vec<_>>());
-    assert_eq!(read_once_well(&node), "b\nc\n");
+    assert_eq!(read_once_well(&node), "a\nc\n");
 }
 
 #[cfg(feature = "full")]

@@ -3,7 +3,7 @@
 use client::{Admin, cluster::Partition};
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    status::{LogCheck, LogFault, RemoteStorageFailure, Sections},
+    status::{LogCheck, LogFault, RemoteStorageFailure, Sections, UnreadableRecords},
     types::{BrokerId, TopicPartition},
 };
 
@@ -30,7 +30,9 @@ impl Faults {
     /// The log faults of these brokers. Unlike [`Self::of`], this fails if the user may not see them.
     pub(crate) async fn authorized(admin: &Admin, ids: &SortedSet<BrokerId>) -> Result<Self, Error> {
         let request = async |id: &BrokerId| {
-            tokio::time::timeout(ANSWER_TIMEOUT, admin.node_status(*id, Sections::CHECKS)).await.ok()
+            tokio::time::timeout(ANSWER_TIMEOUT, admin.node_status(*id, Sections::CHECKS | Sections::STORAGE))
+                .await
+                .ok()
         };
         let mut reports = Vec::new();
         for result in join_all(ids.iter().map(request)).await.into_iter().flatten() {
@@ -55,6 +57,11 @@ impl Faults {
 
     pub(crate) fn get(&self, id: BrokerId, topic: &str, partition: i32) -> Option<&LogFault> {
         self.statuses.log_fault(id, topic, partition)
+    }
+
+    /// The first records of a partition that a broker cannot read from remote storage.
+    pub(crate) fn unreadable(&self, id: BrokerId, name: &TopicPartition) -> Option<&UnreadableRecords> {
+        self.statuses.remote_failure(id)?.unreadable.iter().find(|records| records.partition == *name)
     }
 
     pub(crate) fn discard_obstacle(&self, topic: &str, partition: &Partition) -> Option<DiscardObstacle> {
@@ -85,7 +92,9 @@ impl ClusterSnapshot {
     /// Whether a broker has found no intact copy of some records in a topic.
     #[must_use]
     pub fn has_lost_offsets(&self, topic: &str) -> bool {
+        let mut remote = self.statuses().remote_failures().flat_map(|(_, failure)| &failure.unreadable);
         self.statuses().all_log_faults().any(|(_, fault)| fault.topic == topic && holes::is_lost(fault))
+            || remote.any(|records| records.partition.topic == topic && records.discardable_from.is_some())
     }
 
     /// Whether a replica of a partition reports corrupt, missing or inaccessible files.

@@ -10,7 +10,7 @@ use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     ErrorCode,
     sorted::SortedSet,
-    status::LogFault,
+    status::{LogFault, UnreadableRecords},
     types::{BrokerId, Offset, TopicPartition, Uuid},
 };
 use serde_json::json;
@@ -37,6 +37,8 @@ pub struct Loss {
     pub partition: TopicPartition,
     pub broker: BrokerId,
     pub offsets: Vec<Range<i64>>,
+    /// Whether they are in a remote segment, rather than in the local log.
+    is_remote: bool,
     /// `None` if a request was sent, but the broker has not reported the result.
     pub is_discarded: Option<bool>,
 }
@@ -45,6 +47,11 @@ impl Loss {
     /// Whether the broker is known to have no hole in these offsets.
     fn is_gone(&self, faults: &Faults) -> bool {
         let Some(check) = faults.logs(self.broker).filter(|check| check.is_complete) else { return false };
+        if self.is_remote {
+            // A broker lists only the first range, and forgets it in a restart.
+            let is_later = |records: &UnreadableRecords| self.offsets.iter().all(|range| range.end < records.end.0);
+            return self.is_discarded.is_none() && faults.unreadable(self.broker, &self.partition).is_none_or(is_later);
+        }
         match faults.get(self.broker, &self.partition.topic, self.partition.partition) {
             Some(fault) => self.remaining(fault).next().is_none(),
             None => check.repairs.is_some(),
@@ -127,18 +134,25 @@ impl DiscardPlan {
         for partition in &topic.partitions {
             let reported = |id: &BrokerId| Some((*id, faults.get(*id, &topic.name, partition.index)?));
             let reported = partition.replicas.iter().filter_map(reported).collect::<Vec<_>>();
-            if reported.is_empty() {
+            let name = TopicPartition::new(&*topic.name, partition.index);
+            let remote = partition.replicas.iter().filter_map(|&broker| {
+                let records = faults.unreadable(broker, &name)?;
+                let offsets = std::iter::once(records.discardable_from?.0..records.end.0).collect();
+                Some(Loss { partition: name.clone(), broker, offsets, is_remote: true, is_discarded: Some(false) })
+            });
+            let remote = remote.collect::<Vec<_>>();
+            if reported.is_empty() && remote.is_empty() {
                 continue;
             }
             if let Some(obstacle) = faults.discard_obstacle(&topic.name, partition) {
                 blocked.get_or_insert((partition.index, obstacle));
                 continue;
             }
+            losses.extend(remote);
             for (broker, repair) in reported.into_iter().filter_map(|(id, fault)| Some((id, fault.repair.as_ref()?))) {
                 has_more |= repair.holes.omitted > 0;
-                let (partition, offsets) =
-                    (TopicPartition::new(&*topic.name, partition.index), repair.holes.items.clone());
-                losses.push(Loss { partition, broker, offsets, is_discarded: Some(false) });
+                let (partition, offsets) = (name.clone(), repair.holes.items.clone());
+                losses.push(Loss { partition, broker, offsets, is_remote: false, is_discarded: Some(false) });
             }
         }
         if let Some((partition, obstacle)) = blocked {
@@ -232,8 +246,12 @@ async fn warnings(admin: &Admin, name: &str) -> Vec<DiscardWarning> {
 /// Fails only if repeating the request cannot help.
 async fn send(admin: &Admin, loss: &mut Loss, faults: &Faults) -> Result<(), Error> {
     let fault = faults.get(loss.broker, &loss.partition.topic, loss.partition.partition);
-    let Some(fault) = fault.filter(|fault| holes::is_lost(fault)) else { return Ok(()) };
-    for range in loss.remaining(fault).cloned().collect::<Vec<_>>() {
+    let ranges = match fault.filter(|fault| holes::is_lost(fault)) {
+        _ if loss.is_remote && faults.unreadable(loss.broker, &loss.partition).is_some() => loss.offsets.clone(),
+        Some(fault) if !loss.is_remote => loss.remaining(fault).cloned().collect(),
+        _ => return Ok(()),
+    };
+    for range in ranges {
         let before = loss.is_discarded.take();
         match admin.discard_lost(loss.broker, &loss.partition, Offset(range.start)..Offset(range.end)).await {
             Ok(()) => {}

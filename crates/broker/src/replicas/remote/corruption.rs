@@ -56,7 +56,6 @@ impl RemoteLogManager {
 
     /// Gives up the records among `offsets` that consumers of this broker cannot read because they are corrupt or
     /// missing in the store. Nothing is deleted.
-    #[allow(dead_code)]
     pub(crate) fn discard(&self, partition: &Partition, offsets: &OffsetRange, now: Now) {
         for (id, lost) in self.lost_records(partition.key()) {
             let offsets = lost.start.max(offsets.start)..lost.end.min(offsets.end);

@@ -292,8 +292,8 @@ fn obstacle(partition: &Partition) -> Option<String> {
     let (name, from, end) = (format!("{}-{}", partition.topic(), partition.index()), offsets.start, offsets.end);
     Some(match obstacle {
         Obstacle::Damaged => format!(
-            "the segment of {name} at offset {from} is corrupt; move leadership to another replica, or delete the \
-             records before {end}"
+            "the segment of {name} at offset {from} is corrupt; uploads resume once it is repaired, or its lost \
+             offsets are discarded"
         ),
         Obstacle::NoEpochs => format!(
             "the segment of {name} at offset {from} has records in a format from before Kafka 0.11; delete the \

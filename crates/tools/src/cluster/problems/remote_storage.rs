@@ -41,6 +41,7 @@ pub enum RemoteStorageRemedy {
     FixUploads,
     FixReads,
     RestoreOrTrim { partition: TopicPartition, end: Offset },
+    RestoreOrDiscard { partition: TopicPartition, start: Offset, end: Offset },
     RecoverUntracked,
 }
 
@@ -87,9 +88,11 @@ fn failed_reads(snapshot: &ClusterSnapshot, is_lost: bool) -> Option<Problem> {
     let partitions = Partitions::of(names.into_iter().map(|name| &name.topic))?;
     let same = all.iter().filter(|(_, failure, records)| failure.reason == records.reason);
     let same: Failures<'_> = same.map(|(id, failure, _)| (*id, *failure)).collect();
-    let remedy = match is_lost {
-        true => RemoteStorageRemedy::RestoreOrTrim { partition: example.partition.clone(), end: example.end },
-        false => RemoteStorageRemedy::FixReads,
+    let (partition, end) = (example.partition.clone(), example.end);
+    let remedy = match example.discardable_from {
+        _ if !is_lost => RemoteStorageRemedy::FixReads,
+        Some(start) => RemoteStorageRemedy::RestoreOrDiscard { partition, start, end },
+        None => RemoteStorageRemedy::RestoreOrTrim { partition, end },
     };
     let detail =
         RemoteStorageProblem::Unreadable { partitions, broker, example: example.clone(), forecast: forecast(&same) };

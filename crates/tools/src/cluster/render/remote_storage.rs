@@ -56,6 +56,13 @@ pub(super) fn advise(remedy: &RemoteStorageRemedy) -> Sentence {
             partition.partition,
             operands(&[&partition.topic])
         )],
+        RemoteStorageRemedy::RestoreOrDiscard { partition, start, end } => say![format!(
+            "restore the remote segment, unless a replica that still has the records uploads it again. If it is \
+             permanently lost, `milena topic discard-lost -p {} {}` lets consumers skip {}",
+            partition.partition,
+            operands(&[&partition.topic]),
+            human::offsets(std::slice::from_ref(&(start.0..end.0)))
+        )],
         RemoteStorageRemedy::RecoverUntracked => say![
             "`milena storage check STORE -o json` reports these segments as unlisted. Move their files to another \
              prefix, keeping their relative paths, and copy milena.cluster there. A new cluster can then restore them \
