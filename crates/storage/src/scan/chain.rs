@@ -123,6 +123,7 @@ pub(crate) struct Chain<'a> {
     epochs: Option<&'a EpochCheck>,
     /// If set, batches that end beyond this position are only checked against their neighbors.
     verified_to: Option<u64>,
+    finds_unsynced_holes: bool,
 }
 
 impl<'a> Chain<'a> {
@@ -136,8 +137,17 @@ impl<'a> Chain<'a> {
         holes: Vec<Range<u64>>,
     ) -> Self {
         let walk = Walk::headers(file, positions.start, positions.end).around(holes);
-        let mut chain =
-            Self { file, walk, end: positions.end, known, next, held: None, epochs: None, verified_to: None };
+        let mut chain = Self {
+            file,
+            walk,
+            end: positions.end,
+            known,
+            next,
+            held: None,
+            epochs: None,
+            verified_to: None,
+            finds_unsynced_holes: false,
+        };
         if known.checked_from <= next {
             chain.walk.look_at_contents();
         }
@@ -147,6 +157,11 @@ impl<'a> Chain<'a> {
     /// Also verifies the leader epochs of the batches below the mark.
     pub(crate) fn with_epochs(self, epochs: &'a EpochCheck) -> Self {
         Self { epochs: Some(epochs), ..self }
+    }
+
+    /// Also tells corruption from a torn write above the mark, where that is possible. For a log that can be repaired.
+    pub(crate) fn finding_unsynced_holes(self, finds_unsynced_holes: bool) -> Self {
+        Self { finds_unsynced_holes, ..self }
     }
 
     /// Reads no more than necessary to verify the batches that end at or before `position`.
@@ -286,10 +301,30 @@ impl<'a> Chain<'a> {
                 }
             }
         }
-        if self.next >= self.known.mark || bugs::on("rot-is-torn-tail") {
+        if self.next >= self.known.mark && !self.is_corrupt(found)? || bugs::on("rot-is-torn-tail") {
             return Ok(Link::Torn { flaw });
         }
         self.hole(position, self.next, found.map(|found| found.end()), flaw)
+    }
+
+    /// Whether an invalid batch above the mark cannot be a torn write: an intact batch follows it, and none of its
+    /// sectors was lost. What a power cut loses in the middle of a file reads as zeros up to the end of a sector.
+    fn is_corrupt(&self, found: Option<Found>) -> Result<bool, DiskError> {
+        const SECTOR: u64 = 512;
+        let Some(found) = found.filter(|found| self.finds_unsynced_holes && found.end() < self.end) else {
+            return Ok(false);
+        };
+        let later = self.next.plus(1)..self.known.limit;
+        if whole_at(self.file, found.end(), self.end, self.known.base, &later)?.is_none() {
+            return Ok(false);
+        }
+        let mut bytes = vec![0; (found.end().next_multiple_of(SECTOR).min(self.end) - found.position) as usize];
+        disk::read_exact(self.file, found.position, &mut bytes)?;
+        let (first, rest) = bytes.split_at(bytes.len().min((SECTOR - found.position % SECTOR) as usize));
+        let is_lost = |sector: &[u8]| sector.iter().all(|byte| *byte == 0);
+        // The first bytes of a base offset are zeros anyway.
+        let first = Some(first).filter(|first| !self.next.0.to_be_bytes().starts_with(first));
+        Ok(!first.into_iter().chain(rest.chunks(SECTOR as usize)).any(is_lost))
     }
 
     /// Decides which of two overlapping batches is damaged.
