@@ -10,9 +10,11 @@ use crate::{
         who_lags_leaves_only_when_the_controller_agrees_and_returns_when_it_has_all,
         with_too_few_in_sync_nothing_is_committed,
     },
+    repair::tests::a_hole_is_filled_with_the_right_batches_if_each_is_intact_somewhere,
 };
 
-const BUGS: [(&str, fn()); 6] = [
+const BUGS: [(&str, fn()); 7] = [
+    ("repair-ignores-epochs", a_hole_is_filled_with_the_right_batches_if_each_is_intact_somewhere),
     ("only-leaders-epochs-count", logs_converge),
     ("joins-at-high-watermark", who_lacks_what_the_last_leader_may_have_committed_does_not_join),
     ("commits-below-min-isr", with_too_few_in_sync_nothing_is_committed),

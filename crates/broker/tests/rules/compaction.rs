@@ -1,6 +1,5 @@
 //! Compacted topics: of each key the last value is there, and nothing that was written is there otherwise.
 
-use broker::replicas::cleaner::CleanFailure;
 use protocol::{
     ErrorCode,
     messages::{
@@ -10,7 +9,8 @@ use protocol::{
         offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics},
     },
     records::{BatchBuilder, Compression, CompressionType},
-    types::Offset,
+    status::RepairState,
+    types::{Offset, TopicPartition},
 };
 
 use crate::{
@@ -179,6 +179,27 @@ fn a_tombstone_stays_until_every_replica_has_removed_the_value() {
 }
 
 #[test]
+pub(crate) fn a_replica_from_an_old_backup_does_not_bring_deleted_keys_back() {
+    let mut cluster = replicated("100");
+    write(&mut cluster, 0, "a", Some("1"));
+    write(&mut cluster, 0, "b", Some("1"));
+    cluster.stop(2);
+    let backup = cluster.members[2].disk.fork();
+    cluster.start(2);
+    cluster.pass(5000);
+    write(&mut cluster, 0, "a", None);
+    (0..8).for_each(|_| write(&mut cluster, 0, "b", Some("2")));
+    assert_eq!(values_of_a(&mut cluster, 0), [], "the tombstone is gone");
+    cluster.stop(2);
+    cluster.members[2].disk = backup;
+    cluster.start(2);
+    cluster.pass(15_000);
+    assert_eq!(values_of_a(&mut cluster, 2), []);
+    let files = storage::disk::Disk::list(&cluster.members[2].disk, "/data/t-0".as_ref()).expect("a directory");
+    assert!(files.iter().all(|file| !file.name.starts_with("milena.outdated-")), "{files:?}");
+}
+
+#[test]
 fn what_is_cleaned_when_follows_the_topics_settings_as_they_are_now() {
     let node = TestNode::new();
     node.topic("t", 1, &[("cleanup.policy", "compact"), ("internal.segment.bytes", "1")]);
@@ -290,7 +311,7 @@ fn committed_offsets_are_compacted_and_stay() {
 }
 
 #[test]
-fn a_log_with_a_damaged_batch_is_left_alone_and_named_and_the_others_are_cleaned() {
+fn a_log_with_a_damaged_batch_is_not_compacted_until_the_batch_is_given_up() {
     let node = TestNode::new();
     for topic in ["good", "bad"] {
         node.topic(topic, 1, EAGER);
@@ -303,11 +324,14 @@ fn a_log_with_a_damaged_batch_is_left_alone_and_named_and_the_others_are_cleaned
     node.pass_ms(15_000);
     assert_eq!(all(&node, "good").len(), 2);
     assert_eq!(node.segments("bad"), [0, 1, 2]);
-    let status = node.node.replicas.cleaner.status(&node.node.replicas, node.now());
-    let [CleanFailure { topic, partition: 0, dir, reason }] = &status.uncleanable[..] else { panic!("{status:?}") };
-    assert_eq!((topic.as_str(), reason.as_str()), ("bad", "the batch at offset 1 cannot be read: checksum mismatch"));
-    assert_eq!(status.failure.as_ref(), status.uncleanable.first());
-    assert!(status.uncleanable_bytes[dir] > 0);
+    node.pass_ms(2000);
+    assert_eq!(node.node.replicas.repairs.states(), [(TopicPartition::new("bad", 0), RepairState::Lost)]);
+
+    let bad = node.node.replicas.topics.by_name("bad").unwrap().partition(0).unwrap().clone();
+    node.node.replicas.repairs.discard(&bad, Offset(1)..Offset(2)).unwrap();
+    node.produced("bad", pairs(CompressionType::None, &[("a", Some("4"))]));
+    (0..3).for_each(|_| node.pass_ms(15_000));
+    assert_eq!(all(&node, "bad").len(), 2, "compaction continues");
 }
 
 #[test]

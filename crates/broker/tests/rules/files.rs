@@ -396,6 +396,7 @@ fn records_with_a_flipped_bit_are_refused_and_all_others_are_served() {
         assert_eq!((damage.len(), damage[0].offsets.clone(), &damage[0].path), (1, Offset(1)..Offset(2), &path));
         node.produced("t", batch(&["more"]));
         node = node.kill();
+        node.pass_ms(2000);
     }
 }
 

@@ -123,12 +123,12 @@ fn a_replica_that_has_left_its_place_keeps_the_segment_that_its_leader_has_lost(
         cluster.pass(15_000);
     }
     let (leads, away) = (replica(&cluster, leader(&cluster).expect("a leader")), replica(&cluster, 2));
-    assert_eq!((leads.log_start(), leads.damage()), (Offset(0), Vec::new()), "it was repaired from the full replica");
+    assert_eq!((leads.log_start(), leads.damage()), (Offset(0), Vec::new()), "it was repaired");
     assert_eq!((away.gives_way(), away.log_start()), (true, Offset(0)));
 }
 
 #[test]
-fn a_replica_that_is_behind_does_not_begin_again_behind_the_segments_that_its_leader_has_lost() {
+fn a_replica_that_is_behind_gets_the_segments_that_its_leader_had_lost() {
     let mut cluster = Cluster::new(3, &[]);
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &[("internal.segment.bytes", "1")]);
@@ -146,8 +146,7 @@ fn a_replica_that_is_behind_does_not_begin_again_behind_the_segments_that_its_le
     }
     cluster.members[2].disk.set_capacity(u64::MAX);
     cluster.pass(30_000);
-    let (leads, behind) = (replica(&cluster, leader(&cluster).expect("a leader")), replica(&cluster, 2));
-    assert_eq!((behind.gives_way(), behind.log_start(), behind.log_end()), (false, Offset(0), Offset(1)));
-    assert!(leads.delete_records(Offset(2)).is_ok());
+    let behind = replica(&cluster, 2);
+    assert_eq!((behind.gives_way(), behind.log_start(), behind.log_end()), (false, Offset(0), Offset(3)));
     cluster.until("it is in sync again", |cluster| in_sync(cluster, 0).len() == 3);
 }

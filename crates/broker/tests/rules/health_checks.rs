@@ -107,20 +107,24 @@ fn meta_properties_is_not_written_into_another_directory_at_the_same_path() {
 }
 
 #[test]
-fn deleted_segments_are_reported() {
-    let cases = [
-        (segment(1), LogFaultKind::Missing { first: 1, end: 2, is_skipped: false, is_copied: false }),
-        (segment(3), LogFaultKind::Deleted { open_from: None }),
-        ("t-0".to_owned(), LogFaultKind::Deleted { open_from: Some(3) }),
-    ];
-    for (name, expected) in cases {
+fn deleted_segments_are_restored_from_their_open_files() {
+    for name in [segment(1), segment(3), "t-0".to_owned()] {
         let node = node();
         delete(&node, &name);
-        node.pass_ms(2000);
-        assert_eq!(log_faults(&node), [], "{name}: a single pass may race with a move or a truncation");
-        run(&node, 1);
-        assert_eq!((dir_faults(&node), log_faults(&node)), (vec![], vec![expected]), "{name}");
+        run(&node, 4);
+        assert_eq!((dir_faults(&node), log_faults(&node)), (vec![], vec![]), "{name}");
+        node.produced("t", batch(&["value"]));
+        assert_eq!(node.kill().all_values("t", 0).len(), 5, "{name}");
     }
+}
+
+#[test]
+fn segments_that_were_deleted_before_the_start_are_reported() {
+    let node = node();
+    delete(&node, &segment(1));
+    let node = node.kill();
+    run(&node, 3);
+    assert_eq!(log_faults(&node), [LogFaultKind::Missing { first: 1, end: 2, is_skipped: false, is_copied: false }]);
 }
 
 #[test]

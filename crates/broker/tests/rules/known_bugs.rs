@@ -3,6 +3,7 @@
 use protocol::bugs;
 
 use crate::{
+    compaction::a_replica_from_an_old_backup_does_not_bring_deleted_keys_back,
     corrupt_remote_segments::a_corrupt_remote_segment_is_replaced_before_the_local_one_is_deleted,
     following::{
         a_follower_cuts_what_differs_before_it_takes_more_for_committed,
@@ -15,6 +16,10 @@ use crate::{
     group_failover::a_node_that_coordinates_a_group_no_longer_says_so,
     lost_ends::the_last_leader_waits_for_the_replica_that_has_what_it_lost,
     mounts::no_record_is_lost_whenever_the_mount_goes_and_comes_back,
+    repair::{
+        consumers_get_every_record_although_each_replica_is_corrupt,
+        the_oldest_segment_comes_back_instead_of_moving_the_log_start,
+    },
     replication::a_follower_with_other_records_commits_nothing,
     restores::{
         a_restore_aborts_the_transactions_whose_end_was_not_copied,
@@ -36,7 +41,10 @@ use crate::{
     transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 23] = [
+const BUGS: [(&str, fn()); 26] = [
+    ("reads-are-not-verified", consumers_get_every_record_although_each_replica_is_corrupt),
+    ("segment-list-is-ignored", the_oldest_segment_comes_back_instead_of_moving_the_log_start),
+    ("outdated-follower-continues", a_replica_from_an_old_backup_does_not_bring_deleted_keys_back),
     ("replica-with-lost-end-leads", the_last_leader_waits_for_the_replica_that_has_what_it_lost),
     ("remote-segments-are-not-verified", a_corrupt_remote_segment_is_replaced_before_the_local_one_is_deleted),
     ("clocks-stop-copies", a_leader_whose_clock_is_hours_ahead_copies_its_segments),

@@ -60,6 +60,7 @@ mod quorum;
 mod quotas;
 mod recurring_failures;
 mod released;
+mod repair;
 mod replication;
 mod restart;
 mod restores;

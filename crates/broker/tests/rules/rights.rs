@@ -200,3 +200,25 @@ fn acls_are_created_once_and_only_by_who_may() {
     assert_eq!(node.ask(3, &filter()).error_code, ErrorCode::SECURITY_DISABLED);
     assert!(node.ask(4, &ListGroupsRequest::default()).error_code.is_none());
 }
+
+#[test]
+fn repairs_need_cluster_action_and_discards_need_delete() {
+    use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+    const DELETE: i8 = 6;
+    let mut node = node();
+    let fetch = crate::requests::fetch_request(&[("orders", &[crate::requests::fetch_partition(0, 0)])]);
+    let fetch = protocol::messages::fetch::FetchRequest { is_repair: true, ..fetch };
+    let partitions = vec![DeleteRecordsPartition::discard(0, protocol::types::Offset(0)..protocol::types::Offset(1))];
+    let discard =
+        DeleteRecordsRequest { topics: vec![DeleteRecordsTopic { name: "orders".into(), partitions }], timeout_ms: 0 };
+    allow(&mut node, "reader", READ, "orders");
+    allow(&mut node, "deleter", DELETE, "orders");
+    for (user, may_fetch, may_discard) in [("reader", false, false), ("deleter", false, true), ("root", true, true)] {
+        node.log_in(user);
+        let codes = [
+            node.ask(12, &fetch).responses[0].partitions[0].error_code,
+            node.ask(2, &discard).topics[0].partitions[0].error_code,
+        ];
+        assert_eq!(codes.map(|code| code != ErrorCode::TOPIC_AUTHORIZATION_FAILED), [may_fetch, may_discard], "{user}");
+    }
+}

@@ -88,7 +88,7 @@ fn with(at: usize, stored: Stored) -> Vec<Stored> {
 }
 
 #[test]
-fn a_hole_is_filled_with_the_right_batches_if_each_is_intact_somewhere() {
+pub(crate) fn a_hole_is_filled_with_the_right_batches_if_each_is_intact_somewhere() {
     let faults = [
         Stored::Absent,
         Stored::BadCrc,

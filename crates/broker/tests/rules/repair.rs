@@ -1,0 +1,133 @@
+//! Replicas repair corrupt and missing records from each other.
+
+use std::path::{Path, PathBuf};
+
+use protocol::{
+    ErrorCode,
+    messages::{
+        delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+        fetch::FetchRequest,
+    },
+    status::RepairState,
+    types::{BrokerId, Offset},
+};
+use storage::disk::Disk;
+
+use crate::{
+    batches::values,
+    cluster::{Cluster, is_agreed},
+    following::{TOPIC, are_equal, create, leader, produce, replica},
+    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched},
+};
+
+const VALUES: [&str; 5] = ["zero", "one", "two", "three", "four"];
+
+/// A cluster whose topic has one segment with a batch for each value.
+fn filled() -> Cluster {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[]);
+    VALUES.chunks(1).for_each(|value| assert_eq!(produce(&mut cluster, 0, -1, value), ErrorCode::NONE));
+    cluster.pass(3000);
+    cluster
+}
+
+fn segment() -> PathBuf {
+    Path::new(DIR).join(format!("{TOPIC}-0/{:020}.log", 0))
+}
+
+fn corrupt(cluster: &Cluster, at: usize, value: &str) {
+    let disk = &cluster.members[at].disk;
+    let bytes = storage::disk::read_file(disk, &segment(), 1 << 20).expect("a segment");
+    let byte = bytes.windows(value.len()).position(|window| window == value.as_bytes()).expect("the value");
+    disk.flip_bit(&segment(), byte, 0);
+}
+
+fn fetch(cluster: &mut Cluster, at: usize, offset: i64) -> Result<Vec<String>, ErrorCode> {
+    let request = fetch_request(&[(TOPIC, &[fetch_partition(0, offset)])]);
+    let data = only_fetched(cluster.ask(at, 12, &FetchRequest { max_wait_ms: 5000, min_bytes: 1, ..request }));
+    if data.error_code.is_none() { Ok(values(&bytes(&data))) } else { Err(data.error_code) }
+}
+
+/// Reads as a consumer does, which must never see an error.
+fn consume(cluster: &mut Cluster, at: usize) -> Vec<String> {
+    let mut all = Vec::new();
+    while all.len() < VALUES.len() {
+        let more = fetch(cluster, at, all.len() as i64).expect("records");
+        assert!(!more.is_empty(), "the fetch did not wait for the repair");
+        all.extend(more);
+    }
+    all
+}
+
+fn state(cluster: &Cluster, at: usize) -> Option<RepairState> {
+    cluster.node(at).replicas.repairs.states().pop().map(|(_, state)| state)
+}
+
+fn discard(cluster: &mut Cluster, at: usize, offsets: std::ops::Range<i64>) -> ErrorCode {
+    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(offsets.start)..Offset(offsets.end))];
+    let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
+    cluster.ask(at, 2, &DeleteRecordsRequest { topics, timeout_ms: 1000 }).topics[0].partitions[0].error_code
+}
+
+#[test]
+pub(crate) fn consumers_get_every_record_although_each_replica_is_corrupt() {
+    let mut cluster = filled();
+    for (at, intact) in ["one", "two", "three"].into_iter().enumerate() {
+        VALUES[1..4].iter().filter(|value| **value != intact).for_each(|value| corrupt(&cluster, at, value));
+    }
+    for at in 0..3 {
+        assert_eq!(consume(&mut cluster, at), VALUES, "{at}");
+    }
+    cluster.until("the end of the repairs", |cluster| (0..3).all(|at| state(cluster, at).is_none()));
+    assert!(are_equal(&cluster, &VALUES));
+    assert_eq!((leader(&cluster), cluster.node(0).replicas.repairs.segments.get()), (Some(0), 1));
+}
+
+#[test]
+fn a_repair_waits_for_the_broker_that_may_have_the_last_copy() {
+    let mut cluster = filled();
+    cluster.stop(2);
+    (0..2).for_each(|at| corrupt(&cluster, at, "two"));
+    assert_eq!(fetch(&mut cluster, 0, 2), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    assert_eq!(state(&cluster, 0), Some(RepairState::Waiting { brokers: vec![BrokerId(3)], remote_store: false }));
+    assert_eq!(fetch(&mut cluster, 0, 3).expect("the later records"), VALUES[3..]);
+    assert_eq!(discard(&mut cluster, 0, 2..3), ErrorCode::INVALID_REQUEST);
+    cluster.start(2);
+    cluster.until("the repair", |cluster| are_equal(cluster, &VALUES));
+}
+
+#[test]
+fn only_the_offsets_without_any_copy_are_given_up() {
+    let mut cluster = filled();
+    (0..3).for_each(|at| corrupt(&cluster, at, "two"));
+    corrupt(&cluster, 0, "three");
+    assert_eq!(fetch(&mut cluster, 0, 2), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+    cluster.stop(0);
+    cluster.start(0);
+    cluster.until("the same loss after a restart", |cluster| state(cluster, 0) == Some(RepairState::Lost));
+    for at in 0..3 {
+        assert_eq!(discard(&mut cluster, at, 0..5), ErrorCode::NONE);
+    }
+    cluster.until("no hole", |cluster| (0..3).all(|at| state(cluster, at).is_none()));
+    for at in 0..3 {
+        assert_eq!(cluster.node(at).replicas.repairs.discarded_offsets.get(), 1);
+        assert_eq!(fetch(&mut cluster, at, 2).expect("the later records"), VALUES[3..]);
+    }
+    assert!(are_equal(&cluster, &["zero", "one", "three", "four"]));
+}
+
+#[test]
+pub(crate) fn the_oldest_segment_comes_back_instead_of_moving_the_log_start() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[("internal.segment.bytes", "1")]);
+    VALUES.chunks(1).for_each(|value| assert_eq!(produce(&mut cluster, 0, -1, value), ErrorCode::NONE));
+    cluster.stop(1);
+    cluster.members[1].disk.unlink(&segment()).expect("a segment");
+    cluster.start(1);
+    cluster.pass(5000);
+    assert_eq!(replica(&cluster, 1).log_start(), Offset(0));
+    assert!(are_equal(&cluster, &VALUES));
+}
