@@ -20,7 +20,7 @@ use protocol::{
 };
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
@@ -139,6 +139,12 @@ impl Search {
         }
     }
 
+    /// The last offset that is still missing.
+    #[must_use]
+    pub fn last_missing(&self) -> Option<Offset> {
+        self.wanted.holes.last().map(|hole| hole.end.plus(-1))
+    }
+
     fn next_source(&mut self) {
         self.sources.pop_front();
         self.cursor = self.wanted.log_start;
@@ -208,6 +214,14 @@ impl Search {
             if !batch.is_intact || !is_placed || offsets.start < pieces.last().map_or(hole.start, |it| it.offsets.end) {
                 shown = None;
                 continue;
+            }
+            // The record of this log may be wrong. Once the source is in sync, its batch settles that.
+            if !has_epoch
+                && offsets.start < hole.end
+                && epochs.allows(offsets.start, epoch)
+                && !self.unavailable.contains(&source)
+            {
+                self.unavailable.push(source);
             }
             self.cursor = self.cursor.max(offsets.end.min(hole.end));
             let gap = shown.map(|shown| shown..offsets.start.min(hole.end)).filter(|gap| !gap.is_empty());

@@ -32,12 +32,16 @@ pub struct LeaderEpochs(Vec<EpochEntry>);
 /// From which offsets on the epochs of a log can be used to verify its batches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EpochTrust {
-    /// From here on, no batch has a higher epoch than the latest.
+    /// From here on, no batch has a higher epoch than the latest. Earlier ones may, because restoring the metadata from
+    /// a backup lowers the epochs.
     pub(crate) bounded_from: Offset,
     /// From here on, each batch has exactly the recorded epoch. The entries below may come from a file without a
     /// checksum.
     pub(crate) exact_from: Offset,
 }
+
+/// The most by which the epochs of a log are assumed to have been lowered.
+const LOWERED_MAX: i32 = 1 << 16;
 
 /// Verifies the leader epochs of the batches in a range of offsets. Their CRCs do not cover that field.
 #[derive(Clone, Debug, Default)]
@@ -65,8 +69,10 @@ impl EpochCheck {
     pub fn allows(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
         match self.recorded(offset) {
             Some(recorded) if offset >= self.trust.exact_from => epoch == recorded,
-            _ if offset < self.trust.bounded_from => true,
-            _ => epoch >= LeaderEpoch::NONE && self.latest.is_none_or(|latest| epoch <= latest),
+            _ => {
+                let slack = if offset < self.trust.bounded_from { LOWERED_MAX } else { 0 };
+                epoch >= LeaderEpoch::NONE && self.latest.is_none_or(|latest| epoch.0 <= latest.0.saturating_add(slack))
+            }
         }
     }
 }
@@ -94,6 +100,20 @@ impl LeaderEpochs {
             self.0.pop();
         }
         self.0.push(EpochEntry { epoch, start });
+        true
+    }
+
+    /// Records that `epoch` had begun at `offset`, unless that contradicts the later entries. Returns whether anything
+    /// changed.
+    pub(crate) fn insert(&mut self, epoch: LeaderEpoch, offset: Offset) -> bool {
+        let at = self.0.partition_point(|entry| entry.start <= offset);
+        let Some(before) = at.checked_sub(1).map(|before| self.0[before]) else { return false };
+        match self.0.get(at).map(|next| next.epoch) {
+            _ if before.epoch >= epoch || before.start == offset => return false,
+            Some(next) if next == epoch => self.0[at].start = offset,
+            Some(next) if next > epoch => self.0.insert(at, EpochEntry { epoch, start: offset }),
+            _ => return false,
+        }
         true
     }
 

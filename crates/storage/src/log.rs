@@ -194,6 +194,12 @@ impl Log {
         self.cleaning.swap.is_none().then(|| all.skip(from).collect())
     }
 
+    /// The base offset and size of the active segment.
+    #[must_use]
+    pub fn active_segment(&self) -> Option<(Offset, u64)> {
+        self.segments.last().map(|active| (active.base, active.size))
+    }
+
     /// The leader epochs, and where each began.
     #[must_use]
     pub fn epochs(&self) -> &LeaderEpochs {

@@ -305,7 +305,7 @@ impl Segment {
 
     /// The digest of its batches, if all were [added](Self::note).
     pub(crate) fn digest(&self) -> Option<u64> {
-        self.digest.map(|digest| digest.hash())
+        self.digest.map(|digest| digest.0)
     }
 
     /// Called when new index files have replaced the old ones.
@@ -433,7 +433,7 @@ impl Segment {
             self.bytes_since_entry = 0;
         }
         self.bytes_since_entry += size;
-        self.digest.iter_mut().for_each(|digest| digest.add(header, self.next));
+        self.digest.iter_mut().for_each(|digest| digest.add(header));
         self.has_markers |= header.attributes.is_control() && header.has_producer_id();
         if position == 0 {
             self.first_timestamp = Some(header.max_timestamp);
@@ -464,6 +464,21 @@ impl Segment {
         examined.add(hole);
         self.digest = None;
         self.flags.has_holes.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes that a hole may have records as recent as `timestamp`, so that retention does not remove it early.
+    pub(crate) fn note_largest_in_hole(&mut self, timestamp: Timestamp) {
+        let Some(hole) = self.holes().into_iter().rfind(|hole| relative(self.base, hole.offsets.start).is_some())
+        else {
+            return;
+        };
+        if let Index::Held { largest, index } = &mut self.index
+            && largest.is_none_or(|(known, _)| known < timestamp)
+        {
+            // The entries of the time index must not decrease.
+            let indexed = index.times.last().map_or(0, |last| last.relative_offset);
+            *largest = Some((timestamp, hole.offsets.start.max(self.base.plus(indexed.into()))));
+        }
     }
 
     /// The known damage.
@@ -617,10 +632,9 @@ impl Segment {
             other => other.rebuilt().map(|aborted| txn_index::to_bytes(aborted)).unwrap_or_default(),
         };
         let (offsets, times) = (index.offset_bytes(), index.time_bytes());
-        let ends_with_gap = self.recent.back().is_some_and(|batch| batch.last.plus(1) < self.next);
         self.checksums = Some(Checksums {
             indexes: [&offsets, &times, &aborted].map(|bytes| crc32c::crc32c(bytes)),
-            digest: self.digest.and_then(|digest| digest.if_needed(ends_with_gap)),
+            digest: self.digest.map(|digest| digest.0),
             largest: *largest,
         });
         Some(IndexFiles { offsets, times, aborted, seal: self.listed() })

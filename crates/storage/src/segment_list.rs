@@ -20,7 +20,11 @@
 //! Apache Kafka and earlier releases do not maintain the list. It is ignored after they have run, because the
 //! [generation](crate::manifest) changes.
 
-use std::{fmt::Write as _, path::Path};
+use std::{
+    fmt::Write as _,
+    path::Path,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use parking_lot::Mutex;
 use protocol::{
@@ -31,7 +35,7 @@ use protocol::{
 
 use crate::{
     disk::{Disk, DiskError, pass_missing, read_file, replace_file, temporary_path},
-    epochs::{EpochTrust, LeaderEpochs},
+    epochs::{self, EpochTrust, LeaderEpochs},
     scan::{Flaw, chain::Hole},
     segment::{Checksums, Seal},
     shared::Shared,
@@ -205,7 +209,11 @@ pub(crate) fn read(shared: &Shared, dir: &Path) -> Result<Found, DiskError> {
 
 /// The list of an open log, which jobs change without the log's lock. Its own lock is held while the file is written.
 #[derive(Debug)]
-pub(crate) struct SegmentList(Mutex<Option<State>>);
+pub(crate) struct SegmentList {
+    state: Mutex<Option<State>>,
+    is_deleted: AtomicBool,
+    is_corrupt: AtomicBool,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -216,17 +224,21 @@ struct State {
 
 impl SegmentList {
     pub(crate) fn new(listed: Listed, is_saved: bool) -> Self {
-        Self(Mutex::new(Some(State { listed, is_saved })))
+        Self {
+            state: Mutex::new(Some(State { listed, is_saved })),
+            is_deleted: AtomicBool::new(false),
+            is_corrupt: AtomicBool::new(false),
+        }
     }
 
     /// For the metadata log, which has no list because it is repaired in another way.
     pub(crate) fn closed() -> Self {
-        Self(Mutex::new(None))
+        Self { state: Mutex::new(None), is_deleted: AtomicBool::new(false), is_corrupt: AtomicBool::new(false) }
     }
 
     /// Stops all writes, because another log may get the directory's name.
     pub(crate) fn close(&self) {
-        *self.0.lock() = None;
+        *self.state.lock() = None;
     }
 
     /// Changes the list, and saves it.
@@ -236,27 +248,58 @@ impl SegmentList {
         dir: &Path,
         change: impl FnOnce(&mut Listed),
     ) -> Result<(), DiskError> {
-        self.0.lock().as_mut().map_or(Ok(()), |state| state.update(shared, dir, change))
+        self.state.lock().as_mut().map_or(Ok(()), |state| state.update(shared, dir, change))
     }
 
-    /// Like [`update`](Self::update), before files are removed. This succeeds even on a full disk.
+    /// Like [`update`](Self::update), but deletes the file if there is no space for the new one.
     pub(crate) fn release(
         &self,
         shared: &Shared,
         dir: &Path,
         change: impl FnOnce(&mut Listed),
     ) -> Result<(), DiskError> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
         match state.update(shared, dir, change) {
-            Err(error) if error.is_full() && error.operation != "sync" => remove(&*shared.disk, dir),
+            Err(error) if error.is_full() && error.operation != "sync" => {
+                self.is_deleted.store(true, Ordering::Relaxed);
+                remove(&*shared.disk, dir)
+            }
             saved => pass_missing(saved),
         }
     }
 
+    /// Checks that the file is intact, and that the leader epoch checkpoint agrees with it.
+    pub(crate) fn verify_files(&self, shared: &Shared, dir: &Path) {
+        let mut state = self.state.lock();
+        let Some(state) = state.as_mut().filter(|state| state.is_saved) else { return };
+        let Some(generation) = shared.generation() else { return };
+        let differs = |name: &str, expected: Vec<u8>| match read_file(&*shared.disk, &dir.join(name), FILE_BYTES_MAX) {
+            Ok(bytes) => bytes != expected,
+            Err(error) => error.is_unreadable(),
+        };
+        // A sync that is running may have written only one of the two. Writing both again does no harm.
+        if differs(FILE_NAME, state.listed.to_bytes(generation))
+            || differs(epochs::FILE_NAME, state.listed.epochs.to_bytes())
+        {
+            state.is_saved = false;
+            self.is_corrupt.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether [`verify_files`](Self::verify_files) has found a difference since the last call.
+    pub(crate) fn take_corrupt(&self) -> bool {
+        self.is_corrupt.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether the file was deleted for lack of space since the last call.
+    pub(crate) fn take_deleted(&self) -> bool {
+        self.is_deleted.swap(false, Ordering::Relaxed)
+    }
+
     /// Changes the list, and returns the bytes for the caller to save.
     pub(crate) fn take_bytes(&self, shared: &Shared, change: impl FnOnce(&mut Listed)) -> Option<Vec<u8>> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let state = state.as_mut()?;
         change(&mut state.listed);
         state.is_saved = false;
@@ -265,12 +308,12 @@ impl SegmentList {
 
     /// Makes the next update write the file, because it may have been deleted or corrupted.
     pub(crate) fn distrust_file(&self) {
-        self.0.lock().iter_mut().for_each(|state| state.is_saved = false);
+        self.state.lock().iter_mut().for_each(|state| state.is_saved = false);
     }
 
     /// Empties the list and deletes its file, before the log starts over.
     pub(crate) fn reset(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
         *state = State::default();
         remove(disk, dir)

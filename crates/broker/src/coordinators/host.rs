@@ -510,7 +510,7 @@ impl<C: Kind> Host<C> {
         self.replicas.failures.clear(&operation);
         if is_repairable {
             tracing::warn!(?partition, "a partition of {} is loaded once its log has been repaired", C::TOPIC);
-            self.replicas.repairs.examine(&partition, true);
+            self.replicas.repairs.examine(&partition, None);
         } else if let Some(Err(error)) = &loaded {
             tracing::error!(?partition, %error, "cannot load a partition of {}", C::TOPIC);
             self.replicas.failures.record_failure(operation, Cause::storage(error), now.mono);

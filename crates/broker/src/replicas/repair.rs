@@ -90,16 +90,18 @@ impl Repairs {
         }
     }
 
-    /// Has the worker look at a log if it has holes that are not reported yet, or if it is suspect for another reason.
-    pub(crate) fn examine(&self, partition: &Partition, is_suspect: bool) {
+    /// Has the worker look for deleted files of a log, and verify the segment with the offset `suspect`.
+    pub(crate) fn examine(&self, partition: &Partition, suspect: Option<Offset>) {
+        self.inbox.lock().entry(partition.key()).or_default().suspects.extend(suspect);
+        self.notify.notify_one();
+    }
+
+    /// Reports the holes of a log that the worker has not seen yet.
+    pub(super) fn note_holes(&self, partition: &Partition) {
         let damage = partition.damage();
-        let is_new = !damage.is_empty() && !self.faults.lock().contains_key(&partition.key());
-        if is_new {
+        if !damage.is_empty() && !self.faults.lock().contains_key(&partition.key()) {
             self.publish(partition, &damage, RepairState::Repairing, None);
-        }
-        if is_new || is_suspect {
-            self.inbox.lock().entry(partition.key()).or_default();
-            self.notify.notify_one();
+            self.examine(partition, None);
         }
     }
 

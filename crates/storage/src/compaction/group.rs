@@ -10,7 +10,7 @@ use std::{io::IoSlice, mem, path::PathBuf, sync::Arc};
 use protocol::{
     bugs,
     records::{BatchHeader, RecordBatch},
-    types::{Offset, OffsetRange},
+    types::{Offset, OffsetRange, Timestamp},
 };
 
 use super::{
@@ -141,18 +141,23 @@ impl GroupWriter {
         if self.must_begin(header) {
             self.begin(self.next())?;
         }
+        // A replacement of a whole log may have gaps that are larger than a segment can span.
+        if self.made.last().is_some_and(|last| relative(last.segment.base, header.last_offset()).is_none()) {
+            self.begin(header.base_offset)?;
+        }
         self.made.last_mut().expect("one was begun").segment.note(header, self.config.index_interval_bytes);
         self.buffer.extend_from_slice(bytes);
         if self.buffer.len() >= self.buffer_max { self.flush() } else { Ok(()) }
     }
 
     /// Leaves a hole. It ends its segment, so that the files show it even without the segment list.
-    pub(crate) fn skip(&mut self, offsets: OffsetRange) -> Result<(), CleanError> {
+    pub(crate) fn skip(&mut self, offsets: OffsetRange, largest: Option<Timestamp>) -> Result<(), CleanError> {
         if self.made.last().is_none_or(|last| last.segment.is_damaged()) {
             self.begin(self.next())?;
         }
         let segment = &mut self.made.last_mut().expect("one was begun").segment;
         segment.note_hole(Hole { positions: segment.size..segment.size, offsets, flaw: Flaw::Missing });
+        largest.into_iter().for_each(|timestamp| segment.note_largest_in_hole(timestamp));
         Ok(())
     }
 

@@ -178,7 +178,7 @@ impl CleanJob {
                 if header.base_offset < end || !has_epoch {
                     return Err(damaged(end, &"its base offset or leader epoch is wrong"));
                 }
-                digest.add(header, end);
+                digest.add(header);
                 let offsets = header.next_offset().0 - end.0;
                 end = header.next_offset();
                 if header.base_offset >= self.input.high_watermark {
@@ -201,7 +201,7 @@ impl CleanJob {
                     records += u64::try_from(count).unwrap_or(0);
                 }
             }
-            if source.digest.is_some_and(|expected| expected != digest.hash()) {
+            if source.digest.is_some_and(|expected| expected != digest.0) {
                 return Err(damaged(source.base, &"the segment was modified"));
             }
         }

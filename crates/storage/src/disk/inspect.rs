@@ -27,6 +27,8 @@ pub enum Permission {
 pub trait Inspector {
     fn file_id(&self, path: &Path) -> Result<FileId>;
 
+    fn file_size(&self, path: &Path) -> Result<u64>;
+
     /// The entries of a directory, by name.
     fn entries(&self, dir: &Path) -> Result<Vec<Entry>>;
 

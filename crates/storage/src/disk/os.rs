@@ -220,6 +220,10 @@ impl Inspector for OsDisk {
         Ok(FileId { device: stat.st_dev, inode: stat.st_ino })
     }
 
+    fn file_size(&self, path: &Path) -> Result<u64> {
+        Disk::size(self, path)
+    }
+
     fn entries(&self, dir: &Path) -> Result<Vec<Entry>> {
         read_entries(dir, open_dir(dir)?)
     }

@@ -50,7 +50,7 @@ impl Log {
         listing: &mut Listing,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<Expectation, DiskError> {
-        self.epoch_trust.exact_from = Offset(i64::MAX);
+        self.epoch_trust = EpochTrust { bounded_from: Offset(i64::MAX), exact_from: Offset(i64::MAX) };
         if is_metadata(&self.partition) {
             return Ok(Expectation::default());
         }
@@ -79,8 +79,8 @@ impl Log {
         }
         if input.is_shortened && listed.sealed_to > input.recovery_point {
             listed.truncate(input.recovery_point);
-        } else if !input.checks_everything {
-            input.recovery_point = input.recovery_point.max(listed.sealed_to);
+        } else if !input.checks_everything && listed.sealed_to > input.recovery_point {
+            input.recovery_point = listed.sealed_to;
         }
         if listed.epochs.latest().is_some() {
             self.sync.epochs_changed |= self.epochs != listed.epochs;
@@ -163,7 +163,9 @@ impl Log {
     /// Finds the holes in the segments that were just loaded, and starts the list of the open log.
     pub(super) fn compare_with_list(&mut self, expected: Expectation) -> Result<(), DiskError> {
         let Expectation { mut listed, saved, restored_to } = expected;
-        self.epoch_trust.exact_from = self.epoch_trust.exact_from.min(self.end);
+        let EpochTrust { bounded_from, exact_from } = self.epoch_trust;
+        self.epoch_trust =
+            EpochTrust { bounded_from: bounded_from.min(self.end), exact_from: exact_from.min(self.end) };
         if is_metadata(&self.partition) {
             return Ok(());
         }
@@ -199,12 +201,17 @@ impl Log {
             listed.sealed_to = listed.sealed_to.max(listed.first);
             (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         }
-        self.sync.clean &= listed.active.is_some_and(|(base, seal)| (base, seal.size) == (active.base, active.size));
+        let active = (active.base, active.size);
+        for segment in self.segments.iter_mut().filter(|segment| segment.is_damaged()) {
+            let largest = listed.segments.get(&segment.base).and_then(|seal| seal.checksums?.largest);
+            largest.into_iter().for_each(|(timestamp, _)| segment.note_largest_in_hole(timestamp));
+        }
+        self.sync.clean &= listed.active.is_some_and(|(base, seal)| (base, seal.size) == active);
         self.purged = listed.purged;
         listed.stale.iter().for_each(|stale| self.stale.add(stale.clone()));
         let is_saved = saved.as_ref() == Some(&listed);
         // A log with one segment gets its list with its next leader epoch. A first start stays cheap that way.
-        self.sync.list_changed |= !is_saved && (saved.is_some() || !sealed.is_empty());
+        self.sync.list_changed |= !is_saved && (saved.is_some() || self.segments.len() > 1);
         self.list = Arc::new(SegmentList::new(listed, is_saved));
         if must_save { self.list.release(&self.shared, &self.dir, |_| {}) } else { Ok(()) }
     }
@@ -346,7 +353,8 @@ impl ListSync {
         dir: &Path,
         sealed: impl Iterator<Item = (Offset, Seal)>,
     ) -> Result<(), DiskError> {
-        self.list.update(shared, dir, |listed| self.apply(listed, sealed))
+        // Acknowledgments must not wait for space for the list.
+        self.list.release(shared, dir, |listed| self.apply(listed, sealed))
     }
 
     /// Other jobs may have changed the list since the sync began, so this only adds to it.

@@ -3,20 +3,22 @@
 //! Each missing segment gets an empty file. If the old file is still open, it is kept open until a
 //! [repair](super::repair) has copied it. Otherwise the segment becomes a hole.
 
-use std::io::ErrorKind;
+use std::{io::ErrorKind, sync::Arc};
 
 use protocol::{sorted::SortedSet, types::Timestamp};
 
 use super::{AppendError, DiskError, Log};
 use crate::{
-    disk::{Open, write_file},
+    MetaProperties,
+    disk::{DiskFile, Open, write_file},
     log_dir::is_metadata,
     names::{FileName, Kind, parse_file_name},
     scan::{Flaw, chain::Hole},
+    segment::Segment,
 };
 
 impl Log {
-    /// The indexes of the segments without a file.
+    /// The indexes of the segments whose files were deleted, or replaced while they are open.
     fn missing_files(&self) -> Result<Vec<usize>, DiskError> {
         // A swap changes the names.
         if self.segments.is_empty() || self.cleaning.swap.is_some() || is_metadata(&self.partition) {
@@ -31,7 +33,13 @@ impl Log {
             _ => None,
         };
         let found: SortedSet<_> = entries.iter().filter_map(|entry| base(&entry.name)).collect();
-        Ok((0..self.segments.len()).filter(|at| !found.contains(&self.segments[*at].base)).collect())
+        let is_missing = |segment: &Segment| {
+            let named = || self.shared.disk.size(&Kind::Log.path(&self.dir, segment.base)).ok();
+            let is_replaced =
+                |file: Arc<dyn DiskFile>| named().zip(file.size().ok()).is_some_and(|(named, open)| named != open);
+            !found.contains(&segment.base) || !segment.is_unlinked && segment.open_file().is_some_and(is_replaced)
+        };
+        Ok((0..self.segments.len()).filter(|at| is_missing(&self.segments[*at])).collect())
     }
 
     /// Fails if a segment has no file, because a truncation could not stop halfway.
@@ -53,6 +61,10 @@ impl Log {
         self.check_open().map_err(AppendError::Offline)?;
         let missing = self.missing_files().map_err(|error| self.shared.refusal(&error))?;
         if !missing.is_empty() {
+            // Otherwise the whole log directory may be in the middle of being deleted.
+            if let Err(error) = self.shared.disk.size(&self.shared.root.join(MetaProperties::FILE_NAME)) {
+                return Err(AppendError::Shortage(error.to_string().into()));
+            }
             self.create_files(&missing).map_err(|error| self.shared.refusal(&error))?;
         }
         if self.segments.last().is_some_and(|active| active.is_unlinked) {

@@ -7,7 +7,7 @@
 //! ([`index`]).
 //!
 //! What happens to a damaged batch depends on where it is ([`crate::scan::chain`]). Above the recovery point, the log
-//! is truncated there. Below it, nothing is ever truncated, and the damage is recorded ([`super::holes`]).
+//! is truncated there, unless it has other replicas and the damage cannot be a torn write. Below it, nothing is ever truncated, and the damage is recorded ([`super::holes`]).
 //!
 //! If no other program has used the directory ([`crate::manifest`]), a log that *ends* below its recovery point is
 //! damaged too, because Milena lowers the recovery point before it shortens a log. The missing part is recorded as
@@ -236,6 +236,10 @@ impl Log {
             }
         }
         self.sync.durable = recovery_point.clamp(first, self.end);
+        if self.shared.checkpoint(Checkpoint::RecoveryPoint, &self.partition).unwrap_or_default() < recovery_point {
+            // The segment list has raised it.
+            self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));
+        }
         if self.start > self.end {
             // The remaining records had been deleted before the rest of the log was lost.
             let (start, now) = (self.start, input.now);
@@ -538,7 +542,9 @@ impl Log {
             true => EpochCheck::default(),
             false => self.epoch_check(&(base..Offset(i64::MAX))),
         };
-        let mut chain = Chain::new(&*file, position..size, next, known, Vec::new()).with_epochs(&epochs);
+        let mut chain = Chain::new(&*file, position..size, next, known, Vec::new())
+            .with_epochs(&epochs)
+            .finding_unsynced_holes(input.is_replicated && input.lineage.is_some());
         let flaw = loop {
             match chain.step()? {
                 Link::Batch(found) => {

@@ -7,15 +7,17 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use protocol::types::Offset;
+use protocol::{records::RecordBatch, sorted::SortedMap, types::Offset};
 
 use super::{AppendError, DiskError, Log, recovery::SMALL_FILE_MAX};
 use crate::{
     disk::{DiskFile, pass_missing, read_file, temporary_path, write_file},
     epochs::EpochCheck,
+    producer_state::{Marker, ProducerStates},
     scan::chain::{Chain, Expected, Link},
     segment::{Aborted, Checksums, Flags, Segment},
     shared::Shared,
+    txn_index::AbortedTxn,
 };
 
 /// Call [`run`](Self::run), and then [`Log::reindexed`].
@@ -31,6 +33,9 @@ pub struct Reindex {
     index_interval: u32,
     /// Identifies the segment.
     flags: Arc<Flags>,
+    /// The producers at the start of a segment whose transaction index has no checksum, to find what that lacks.
+    producers: Option<ProducerStates>,
+    aborted: SortedMap<Offset, AbortedTxn>,
     /// Gets the batches.
     rebuilt: Segment,
     checksums: Option<Checksums>,
@@ -48,12 +53,25 @@ impl Reindex {
         let mut chain = Chain::new(&*self.file, 0..self.size, base, self.known, Vec::new()).with_epochs(&self.epochs);
         loop {
             match chain.step()? {
-                Link::Batch(found) => self.rebuilt.note(&found.header, self.index_interval),
+                Link::Batch(found) => {
+                    self.rebuilt.note(&found.header, self.index_interval);
+                    let Some(producers) = self.producers.as_mut().filter(|_| found.header.has_producer_id()) else {
+                        continue;
+                    };
+                    let marker = match found.header.attributes.is_control() {
+                        true => RecordBatch::new(&chain.read(&found)?).as_ref().and_then(Marker::of),
+                        false => None,
+                    };
+                    if let Some(entry) = producers.apply(&found.header, marker) {
+                        self.aborted.entry(entry.last_offset).or_insert(entry);
+                    }
+                }
                 Link::End => break,
                 Link::Hole(_) | Link::Torn { .. } => return Ok(()),
             }
         }
         self.rebuilt.next = self.known.limit;
+        self.rebuilt.aborted = Aborted::Held(self.aborted.values().copied().collect());
         let files = self.rebuilt.index_files().expect("a rebuilt index is held");
         let disk = &*self.shared.disk;
         for (path, bytes) in files.files(&self.dir, base) {
@@ -106,12 +124,17 @@ impl Log {
                 continue;
             }
             let offsets = segment.base..segment.next;
-            let aborted = self.aborted_in(at)?.to_vec();
+            let aborted = self.aborted_in(at)?.iter().map(|entry| (entry.last_offset, *entry)).collect();
             if self.stale.overlaps(&offsets) {
                 continue;
             }
-            let mut rebuilt = Segment::found(segment.base, segment.touched);
-            rebuilt.aborted = Aborted::Held(aborted);
+            let producers = match segment.checksums() {
+                Some(_) => None,
+                None if at == 0 && segment.base == Offset::ZERO => Some(ProducerStates::default()),
+                None => {
+                    self.load_snapshot(&[segment.base], segment.base, &mut Vec::new())?.map(|(_, producers)| producers)
+                }
+            };
             return Ok(Some(Reindex {
                 shared: Arc::clone(&self.shared),
                 dir: self.dir.clone(),
@@ -121,7 +144,9 @@ impl Log {
                 epochs: self.epoch_check(&offsets),
                 index_interval: self.config.index_interval_bytes,
                 flags: Arc::clone(&segment.flags),
-                rebuilt,
+                producers,
+                aborted,
+                rebuilt: Segment::found(segment.base, segment.touched),
                 checksums: None,
                 changes: Vec::new(),
             }));

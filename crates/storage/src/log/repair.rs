@@ -8,7 +8,8 @@
 //! The owner finds the batches, and decides whether they belong in the log. They are collected in a temporary file,
 //! and then merged with the segment's intact batches into a new segment, which replaces the old one as in a
 //! [compaction](crate::compaction::swap). So a repair only adds records, and a crash leaves the old or the new segment.
-//! Corrupt bytes that are not fully replaced are kept as `milena.corrupt-<offset>`.
+//! Corrupt bytes that are not fully replaced are kept as `milena.corrupt-<offset>`, and so are the segments of a log
+//! that is replaced as a whole.
 
 use std::{
     io::IoSlice,
@@ -23,15 +24,16 @@ use std::{
 use protocol::{
     records::next_stored,
     sorted::SortedMap,
-    types::{Offset, OffsetRange, Timestamp},
+    types::{LeaderEpoch, Offset, OffsetRange, Timestamp},
 };
 
 use super::{AppendError, Installed, Log};
 use crate::{
     checkpoint::Checkpoint,
     compaction::{CleanError, CleanedGroup, Source, Target},
-    disk::{DiskFile, Open},
+    disk::{DiskFile, FileRange, Open},
     epochs::EpochCheck,
+    names::Kind,
     scan::{Flaw, chain::Hole},
     txn_index::AbortedTxn,
 };
@@ -67,7 +69,12 @@ pub struct Repair {
     pieces: SortedMap<Offset, Piece>,
     /// The offsets that were given up.
     given_up: Vec<OffsetRange>,
-    has_transactions: bool,
+    /// Whether the added batches may have aborted records.
+    may_have_aborted: bool,
+    /// Where the added batches begin whose leader epochs the log had not recorded there.
+    new_epochs: SortedMap<LeaderEpoch, Offset>,
+    /// The largest timestamp that the segment had.
+    largest: Option<Timestamp>,
     /// How far the log is compacted afterward, at most.
     cleaned: Offset,
     purged: Offset,
@@ -93,7 +100,7 @@ impl Repair {
     /// The offsets to fill, in order. Those below [`log_start`](Self::log_start) are not needed.
     #[must_use]
     pub fn holes(&self) -> Vec<OffsetRange> {
-        self.holes.iter().map(|hole| hole.offsets.clone()).filter(|offsets| !offsets.is_empty()).collect()
+        self.holes.iter().flat_map(|hole| self.unfilled_from(hole, hole.offsets.start)).collect()
     }
 
     #[must_use]
@@ -158,7 +165,13 @@ impl Repair {
         }
         let mut rest = batches;
         while let Ok(Some((batch, behind))) = next_stored(rest) {
-            self.has_transactions |= batch.header().attributes.is_transactional();
+            let header = batch.header();
+            self.may_have_aborted |= header.attributes.is_transactional() && header.next_offset() > cleaned;
+            let epoch = header.partition_leader_epoch;
+            if self.epochs.recorded(header.base_offset) != Some(epoch) {
+                let first = self.new_epochs.entry(epoch).or_insert(header.base_offset);
+                *first = header.base_offset.min(*first);
+            }
             rest = behind;
         }
         self.purged = self.purged.max(purged.min(offsets.end));
@@ -167,9 +180,41 @@ impl Repair {
         Ok(())
     }
 
+    /// Reads the holes once more, and fills those that are intact now. A read error may have been temporary.
+    ///
+    /// # Errors
+    /// As for [`add`](Self::add).
+    pub fn reread(&mut self) -> Result<(), CleanError> {
+        const BYTES_MAX: u64 = 64 << 20;
+        let path = Kind::Log.path(&self.target.dir, self.offsets().start);
+        let Ok(file) = self.target.shared.disk.open(&path, Open::ReadOnly) else { return Ok(()) };
+        for Hole { positions, offsets, flaw } in self.holes.clone() {
+            let len = positions.end - positions.start;
+            // Other flaws only show beside the neighboring batches.
+            if !matches!(flaw, Flaw::Unreadable | Flaw::Crc) || offsets.is_empty() || len > BYTES_MAX {
+                continue;
+            }
+            let Ok(bytes) = (FileRange { file: Arc::clone(&file), position: positions.start, len }).read() else {
+                continue;
+            };
+            let (mut rest, mut next) = (&bytes[..], offsets.start);
+            while let Ok(Some((batch, behind))) = next_stored(rest)
+                && let header = batch.header()
+                && (header.base_offset == next && batch.crc_is_valid())
+                && self.epochs.allows(next, header.partition_leader_epoch)
+            {
+                (rest, next) = (behind, header.next_offset());
+            }
+            if rest.is_empty() && next == offsets.end {
+                self.add(offsets, &bytes, giving_up::UNCHANGED)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that there is space for the spool and for the new segment, if `more` bytes are added.
     fn check_space(&self, more: u64) -> Result<(), CleanError> {
-        let kept = if self.local.is_some() { self.sources[0].size } else { 0 };
+        let kept: u64 = self.sources.iter().map(|source| source.size).sum();
         let holes = self.holes.iter().map(|hole| hole.positions.end - hole.positions.start).sum();
         let needed = kept.saturating_sub(holes) + 2 * (self.added_bytes() + more);
         // Coordinators cannot work without their logs, which are small.
@@ -183,7 +228,11 @@ impl Repair {
 
     /// The parts of `hole` from the log start on that have not been filled.
     fn unfilled(&self, hole: &Hole) -> Vec<OffsetRange> {
-        let (mut unfilled, mut at) = (Vec::new(), hole.offsets.start.max(self.log_start));
+        self.unfilled_from(hole, hole.offsets.start.max(self.log_start))
+    }
+
+    fn unfilled_from(&self, hole: &Hole, mut at: Offset) -> Vec<OffsetRange> {
+        let mut unfilled = Vec::new();
         let end = [(hole.offsets.end, hole.offsets.end)];
         let pieces = self.pieces.range(hole.offsets.clone()).map(|(start, piece)| (*start, piece.end));
         for (start, end) in pieces.chain(end) {
@@ -243,6 +292,7 @@ impl Log {
         let mut repair = self.repair_of(at..at + 1, segment.holes());
         repair.local = Some(segment.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?);
         repair.is_unlinked = segment.is_unlinked;
+        repair.largest = segment.largest(&self.shared, &self.dir).ok().flatten().map(|(timestamp, _)| timestamp);
         if repair.is_unlinked && repair.check_space(0).is_err() {
             // Closing the file frees its space, which is probably why it was deleted.
             self.lose_file(at);
@@ -270,7 +320,7 @@ impl Log {
                 generation: self.sync.generation,
                 config: self.config,
                 floor: 0,
-                gaps: segments.iter().any(|segment| segment.gaps),
+                gaps: self.may_have_gaps(),
             },
             sources: segments.iter().map(|segment| segment.source(segment.next)).collect(),
             local: None,
@@ -281,7 +331,9 @@ impl Log {
             spool: None,
             pieces: SortedMap::new(),
             given_up: Vec::new(),
-            has_transactions: false,
+            may_have_aborted: false,
+            new_epochs: SortedMap::new(),
+            largest: None,
             cleaned: Offset(i64::MAX),
             purged: Offset::ZERO,
             aborted: None,
@@ -316,8 +368,8 @@ impl Log {
             repair.aborted = self.known_aborted(at).map_err(|error| self.shared.refusal(&error))?;
         }
         // The new batches may be less compacted. Their old values must not outlive the tombstones.
-        if self.config.compact && repair.cleaned < self.first_dirty() {
-            self.cleaning.first_dirty = repair.cleaned;
+        if self.config.compact {
+            self.cleaning.first_dirty = repair.cleaned.min(self.first_dirty());
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(self.cleaning.first_dirty));
         }
         self.cleaning.cancelled = Arc::downgrade(&repair.cancelled);
@@ -327,7 +379,7 @@ impl Log {
     /// Like [`Log::install`], for what [`Repair::write`] returned.
     pub fn install_repair(&mut self, repair: &Repair, group: CleanedGroup) -> Installed {
         let offsets = repair.offsets();
-        if repair.has_transactions && self.config.compact {
+        if repair.may_have_aborted && self.config.compact {
             // The source may still have aborted records that this log has compacted away.
             self.stale.add(offsets.start..self.end);
         } else if repair.aborted.is_none() {
@@ -335,6 +387,9 @@ impl Log {
         }
         let installed = self.replace(group);
         if matches!(installed, Installed::Swap(_)) {
+            for (epoch, offset) in &repair.new_epochs {
+                self.sync.epochs_changed |= self.epochs.insert(*epoch, *offset);
+            }
             if repair.local.is_none() {
                 self.moving.cut(offsets.start);
             }

@@ -416,9 +416,6 @@ impl Log {
             retired.remove()?;
         }
         self.cancel_sync();
-        if !self.segments.is_empty() {
-            self.list.release(&self.shared, &self.dir, |listed| listed.truncate(to))?;
-        }
         self.purged = self.purged.min(to);
         self.fresh_from = self.fresh_from.map(|from| from.min(to));
         self.shared.journal.settle(&self.shared, &self.dir, Offset::ZERO..=Offset(i64::MAX))?;
@@ -434,6 +431,10 @@ impl Log {
             self.sync.durable = self.sync.durable.min(to);
             self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(mark));
             self.shared.save(Checkpoint::RecoveryPoint)?;
+        }
+        // After the recovery point, or the list would look older than the segments.
+        if !self.segments.is_empty() {
+            self.list.release(&self.shared, &self.dir, |listed| listed.truncate(to))?;
         }
         for own in [OWN_FILE_NAME, active_index::FILE_NAME] {
             pass_missing(self.shared.disk.unlink(&self.dir.join(own)))?;

@@ -11,15 +11,18 @@ use std::{
 
 use protocol::{bugs, types::Offset};
 
-use super::{Log, LogRead, ReadError};
+use super::{Log, LogRead, ReadError, recovery::SMALL_FILE_MAX};
 use crate::{
-    disk::{DiskError, DiskFile, TolerantFile},
+    disk::{DiskError, DiskFile, TolerantFile, read_file},
     epochs::EpochCheck,
+    names::Kind,
+    producer_state::ProducerStates,
     scan::{
         Flaw, Step, Walk,
         chain::{Chain, Expected, Hole, Link},
     },
     segment::{Checksums, Digest, Flags, Segment},
+    segment_list::SegmentList,
     shared::Shared,
 };
 
@@ -67,7 +70,11 @@ impl Log {
             }
             match self.scrub_of(segment, (position, next)) {
                 Err(error) if self.shared.is_repairable(&error) => {}
-                scrub => return scrub.map(Some),
+                scrub => {
+                    // The last segment with records.
+                    let list = (segment.next >= self.end).then(|| Arc::clone(&self.list));
+                    return scrub.map(|scrub| Some(Scrub { list, ..scrub }));
+                }
             }
         }
         Ok(None)
@@ -92,6 +99,7 @@ impl Log {
             until: None,
             epochs: self.epoch_check(&(segment.base..segment.next)),
             is_stored: segment.is_stored(),
+            list: None,
             checksums: segment.checksums(),
             flags: Arc::clone(&segment.flags),
             holes: segment.holes(),
@@ -148,6 +156,8 @@ pub struct Scrub {
     until: Option<u64>,
     epochs: EpochCheck,
     is_stored: bool,
+    /// Set if this is the end of the log.
+    list: Option<Arc<SegmentList>>,
     checksums: Option<Checksums>,
     flags: Arc<Flags>,
     /// The holes that were known before.
@@ -164,9 +174,8 @@ impl Scrub {
     pub fn run(&mut self, budget: u64) -> (u64, ScrubCursor) {
         let begin = self.position;
         let inside = self.verify_batches(budget);
-        if inside.is_none() && self.is_stored {
-            self.verify_digest();
-            self.verify_indexes();
+        if inside.is_none() {
+            self.verify_files();
         }
         let end = inside.map_or(self.size, |(position, _)| position);
         (end - begin, ScrubCursor { base: self.known.base, inside, rewritten: self.rewritten })
@@ -175,7 +184,8 @@ impl Scrub {
     /// Verifies the bytes of a read, and returns whether they may be used.
     pub fn verify(&mut self) -> bool {
         self.verify_batches(u64::MAX);
-        if !self.flags.has_verified_digest.load(Ordering::Relaxed) {
+        // Without gaps, a wrong base offset makes a batch overlap its neighbor.
+        if self.known.gaps && !self.flags.has_verified_digest.load(Ordering::Relaxed) {
             self.verify_digest();
         }
         self.is_clean()
@@ -272,10 +282,32 @@ impl Scrub {
         let (mut walk, mut digest) = (Walk::headers(&*self.file, 0, self.size), Digest::default());
         loop {
             match walk.step().ok()? {
-                Step::Batch(found) => digest.add(&found.header, found.header.base_offset),
-                Step::End => return Some(digest.hash()),
+                Step::Batch(found) => digest.add(&found.header),
+                Step::End => return Some(digest.0),
                 Step::Flaw(_) => return None,
             }
+        }
+    }
+
+    /// Verifies what belongs to the segment, after its last batch.
+    fn verify_files(&mut self) {
+        let (disk, base) = (&*self.shared.disk, self.known.base);
+        // An open file hides that another one has taken its name.
+        if disk.size(&Kind::Log.path(&self.dir, base)).is_ok_and(|size| size < self.size) {
+            self.shared.suspect(&self.dir, None);
+        }
+        if let Some(list) = &self.list {
+            list.verify_files(&self.shared, &self.dir);
+        }
+        if self.is_stored {
+            // An invalid snapshot is never used, and is rebuilt where it is needed.
+            let path = Kind::Snapshot.path(&self.dir, self.known.limit);
+            if read_file(disk, &path, SMALL_FILE_MAX).is_ok_and(|bytes| ProducerStates::from_snapshot(&bytes).is_err())
+            {
+                _ = disk.unlink(&path);
+            }
+            self.verify_digest();
+            self.verify_indexes();
         }
     }
 

@@ -324,6 +324,7 @@ impl Log {
     /// [`AppendError::Offline`], or [`AppendError::Shortage`]: call this again later.
     pub fn sync_job(&mut self, scope: SyncScope) -> Result<Option<SyncJob>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
+        self.sync.epochs_changed |= self.list.take_corrupt();
         let dirty = self.sync.durable < self.end || !self.sync.sealed.is_empty();
         let state_dirty = (self.sync.epochs_changed || self.sync.list_changed) && !self.segments.is_empty();
         if self.sync.running || self.moving.holds_syncs || !(dirty || state_dirty) {
@@ -413,6 +414,7 @@ impl Log {
             }),
             _ => None,
         };
+        self.sync.list_changed |= scope == SyncScope::Checkpoint && self.list.take_deleted();
         let is_listed = mem::take(&mut self.sync.list_changed) || self.sync.epochs_changed || !sealed.is_empty();
         Ok(SyncJob {
             list: is_listed.then(|| self.list_sync()).flatten(),
@@ -560,6 +562,8 @@ impl Log {
             unnamed: Vec::new(),
             unsynced_dir: None,
         };
+        self.sync.list_changed |= self.list.take_deleted();
+        self.sync.epochs_changed |= self.list.take_corrupt();
         if self.sync.clean && !self.sync.epochs_changed && !self.sync.list_changed || self.segments.is_empty() {
             return Ok(stopped);
         }

@@ -195,8 +195,12 @@ impl Log {
         Ok(Arc::clone(&lists[at - first]))
     }
 
-    /// The list of a sealed segment, unless it would have to be rebuilt.
+    /// The list of a sealed segment, if it is known to cover the holes too.
     pub(super) fn known_aborted(&self, at: usize) -> Result<Option<Vec<AbortedTxn>>, DiskError> {
+        // Without a checksum, the file may be that of a shorter segment.
+        if self.segments[at].checksums().is_none() {
+            return Ok(None);
+        }
         let cached = match &self.segments[at].aborted {
             Aborted::Stored { slot, rebuilt } => rebuilt.get().cloned().or_else(|| slot.peek()),
             Aborted::Held(_) | Aborted::Unknown => None,
@@ -262,7 +266,7 @@ impl Log {
         }
         let is_unknown = |segment: &Segment| matches!(segment.aborted, Aborted::Unknown);
         let Some(first) = self.segments.iter().position(is_unknown) else { return Ok(()) };
-        let has_markers = |segment: &Segment| segment.has_markers || segment.is_resumed;
+        let has_markers = |segment: &Segment| segment.has_markers || segment.is_resumed || segment.is_damaged();
         let mut followed = if self.segments[first..].iter().any(|segment| is_unknown(segment) && has_markers(segment)) {
             self.follow_transactions(first, self.segments.len(), snapshots)?
         } else {

@@ -28,7 +28,7 @@ pub(crate) struct Seal {
 pub(crate) struct Checksums {
     /// The CRC-32C of each index file. A missing file counts as empty.
     pub(crate) indexes: [u32; 3],
-    /// Only for a segment with offset gaps. Elsewhere, a wrong base offset makes a batch overlap its neighbor.
+    /// `None` if a part of the segment was never read.
     pub(crate) digest: Option<u64>,
     pub(crate) largest: Largest,
 }
@@ -54,28 +54,14 @@ impl Checksums {
 
 /// A hash of the base offsets and leader epochs of a segment's batches, which their CRCs do not cover.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Digest {
-    hash: u64,
-    has_gap: bool,
-}
+pub(crate) struct Digest(pub(crate) u64);
 
 impl Digest {
-    /// Adds the next batch, which begins at `expected` unless there is a gap.
-    pub(crate) fn add(&mut self, header: &BatchHeader, expected: Offset) {
+    pub(crate) fn add(&mut self, header: &BatchHeader) {
         // Any odd multiplier makes a change to a single field change the hash.
         const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
         for field in [header.last_offset().0, header.partition_leader_epoch.0.into()] {
-            self.hash = self.hash.wrapping_add(field.cast_unsigned()).wrapping_mul(MULTIPLIER);
+            self.0 = self.0.wrapping_add(field.cast_unsigned()).wrapping_mul(MULTIPLIER);
         }
-        self.has_gap |= header.base_offset != expected;
-    }
-
-    pub(crate) fn hash(&self) -> u64 {
-        self.hash
-    }
-
-    /// The value for [`Checksums::digest`].
-    pub(crate) fn if_needed(&self, ends_with_gap: bool) -> Option<u64> {
-        (self.has_gap || ends_with_gap).then_some(self.hash)
     }
 }

@@ -4,8 +4,8 @@
 //! The directories come from random workloads, after a kill or a clean stop; one of them already has known damage.
 //! After the damage we scrub the log, as the node does in the background, and read it from end to end.
 //!
-//! Some damage cannot be noticed, because no checksum covers it and no neighbour contradicts it: a changed leader epoch
-//! of a batch; in a compacted log, a base offset changed to one in a gap, and a segment cut between two batches.
+//! Some damage to records that are not synced, or not in a sealed segment, cannot be noticed: a changed leader epoch,
+//! and in a compacted log a base offset that was moved into a gap.
 
 use std::{fmt, ops::Range, path::PathBuf};
 
@@ -137,8 +137,9 @@ impl Left {
         let Some(first) = segments.next() else { return Ok(None) };
         let rotten = Self { disk: self.disk.fork(), ..*self };
         rotten.disk.flip_bit(&first, 70, 1);
-        let known = rotten.used(|_, log| {
+        let known = rotten.used(|node, log| {
             scrub(&log)?;
+            node.dir().save_checkpoint(storage::Checkpoint::RecoveryPoint).map_err(|error| error.to_string())?;
             log.list_update().save().map_err(|error| error.to_string())
         });
         known.map(Some)

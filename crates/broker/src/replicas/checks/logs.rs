@@ -5,7 +5,7 @@
 use protocol::{
     sorted::SortedSet,
     status::{Bounded, LogCheck, LogFault, LogFaultKind},
-    types::{Monotonic, TopicPartition},
+    types::{Monotonic, Offset, TopicPartition},
 };
 use storage::DiskError;
 
@@ -74,13 +74,20 @@ impl LogChecker {
 fn check_files(replicas: &Replicas, partition: &Partition, segment_count: &mut u64) -> Option<DiskError> {
     let dir = partition.dir().filter(|dir| partition.is_open() && !dir.is_offline())?;
     // Ask the log before listing its files, because it may roll a new segment in between.
-    let expected = partition.segments().unwrap_or_default();
+    let (expected, active) = (partition.segments().unwrap_or_default(), partition.active_segment());
     *segment_count += expected.len() as u64;
     let path = dir.log_dir.path().join(partition.name().to_string());
     let files = dir.log_dir.disk().inspector().map(|disk| permissions::check_log(disk, &path));
     let found = files.as_ref().and_then(|files| files.segments.as_ref());
     let is_any_missing = found.is_some_and(|found| expected.iter().any(|segment| !found.contains(&segment.start)));
-    replicas.repairs.examine(partition, is_any_missing);
+    // Appends to a file that was truncated or replaced would go unnoticed until the next scrub.
+    let size_of =
+        |base: Offset| dir.log_dir.disk().inspector()?.file_size(&path.join(format!("{:020}.log", base.0))).ok();
+    let short = active.filter(|(base, size)| size_of(*base).is_some_and(|found| found < *size));
+    if is_any_missing || short.is_some() {
+        replicas.repairs.examine(partition, short.map(|(base, _)| base));
+    }
+    replicas.repairs.note_holes(partition);
     files?.error
 }
 

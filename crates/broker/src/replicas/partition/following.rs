@@ -110,6 +110,9 @@ pub struct Source {
     pub is_busy: bool,
 }
 
+/// A follower that is throttled must not count as absent, or it would start over forever.
+const ABSENCE_MIN_MS: i64 = 300_000;
+
 /// Whether a follower of a compacted log has been away for longer than `delete.retention.ms`. Apache Kafka and earlier
 /// releases do not say how far they have purged, so this is the only sign that it may have missed tombstones.
 #[derive(Debug, Default)]
@@ -159,27 +162,23 @@ impl Inner {
         if !log.config().compact {
             return false;
         }
-        let mut purged = answer.purged;
-        if purged < Offset::ZERO {
-            let newest =
-                || log.segments_from(log.start()).ok()?.iter().filter(|it| it.size > 0).map(|it| it.newest).max();
-            let since = self.absence.last_response.replace(now.wall).or_else(newest).unwrap_or(now.wall);
-            self.absence.was_long |= now.wall.0.saturating_sub(since.0) > log.config().delete_retention_ms;
-            self.absence.was_long &= end < answer.high_watermark && log.start() < end;
-            if !repair::is_compacted(answer.records, end) {
-                return false;
+        if answer.purged >= Offset::ZERO {
+            let is_outdated = log.start() < end && follower::is_outdated(end, log.purged(), answer.purged);
+            if !is_outdated && end < answer.purged {
+                log.note_purged(answer.purged);
             }
-            if self.absence.was_long {
-                return true;
-            }
-            purged = answer.high_watermark;
-        } else if log.start() < end && follower::is_outdated(end, log.purged(), purged) {
-            return true;
+            return is_outdated;
         }
-        if end < purged {
-            log.note_purged(purged);
+        // Earlier releases keep tombstones until all replicas have them.
+        if answer.cleaned_by_all >= Offset::ZERO {
+            return false;
         }
-        false
+        let newest = || log.segments_from(log.start()).ok()?.iter().filter(|it| it.size > 0).map(|it| it.newest).max();
+        let since = self.absence.last_response.replace(now.wall).or_else(newest).unwrap_or(now.wall);
+        self.absence.was_long |=
+            now.wall.0.saturating_sub(since.0) > log.config().delete_retention_ms.max(ABSENCE_MIN_MS);
+        self.absence.was_long &= end < answer.high_watermark && log.start() < end;
+        self.absence.was_long && repair::is_compacted(answer.records, end)
     }
 
     pub(super) fn must_sync(&self, config: &PartitionConfig, topic: &str) -> bool {
@@ -364,6 +363,9 @@ impl Partition {
         if let Some(leader) = inner.term.leader {
             inner.note_cleaned(leader, answer.cleaned_by_all);
         }
+        let may_be_purged = answer.purged < Offset::ZERO
+            && inner.log.config().compact
+            && repair::is_compacted(records, inner.log.end());
         let mut appended = inner.log.append_placed(records, now.wall);
         if let Err(storage::AppendError::OutOfPlace { base, expected }) = &appended
             && inner.log.start() == inner.log.end()
@@ -375,6 +377,9 @@ impl Partition {
                 Ok(()) => inner.log.append_placed(records, now.wall),
                 Err(error) => Err(error.into()),
             };
+        }
+        if may_be_purged {
+            inner.log.note_purged(inner.log.end());
         }
         if inner.log.end() >= answer.high_watermark {
             inner.log.remove_outdated();

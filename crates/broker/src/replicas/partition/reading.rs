@@ -594,6 +594,13 @@ impl Inner {
                 return Err(ReadError::Diverging { epoch, end_offset });
             }
         }
+        // An outdated follower would set its files aside, and they may have the last copy of the hole.
+        if request.follower.is_some()
+            && request.offset < self.log.purged()
+            && let Some(hole) = self.log.damage().into_iter().next()
+        {
+            return Err(storage::ReadError::Damaged(Box::new(hole)).into());
+        }
         let nothing = self.read_nothing(request);
         let (log_start, until) = (nothing.log_start, nothing.end);
         if request.offset < log_start {

@@ -36,6 +36,11 @@ impl Partition {
         self.inner().log.segment_offsets()
     }
 
+    /// The base offset and size of the active segment.
+    pub(in crate::replicas) fn active_segment(&self) -> Option<(Offset, u64)> {
+        self.inner().log.active_segment()
+    }
+
     /// The next part of the log to scrub, or `None` at the end.
     #[must_use]
     pub fn scrub(&self, after: Option<ScrubCursor>) -> Option<Scrub> {

@@ -62,8 +62,20 @@ impl Epochs for LogEpochs<'_> {
 /// A request that has no response yet.
 #[derive(Debug)]
 pub(super) enum Request {
-    Replica(BrokerId, PendingResponse),
+    Replica(BrokerId, PendingResponse, Asked),
     Store { offset: Offset, deadline: Monotonic },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Asked {
+    Records {
+        offset: Offset,
+        last_missing: Offset,
+    },
+    /// The offset was out of range. Apache Kafka does not tell on which side, but a successful fetch names its log start.
+    LogStart {
+        offset: Offset,
+    },
 }
 
 /// The result of [`Request::poll`].
@@ -76,10 +88,20 @@ pub(super) enum Polled<T> {
 }
 
 impl Request {
-    pub(super) fn send(cx: &Context<'_>, partition: &Partition, source: Source, offset: Offset) -> Self {
+    pub(super) fn send(
+        cx: &Context<'_>,
+        partition: &Partition,
+        source: Source,
+        offset: Offset,
+        last_missing: Offset,
+    ) -> Self {
         let Source::Replica { id, .. } = source else {
             return Self::Store { offset, deadline: cx.now.mono.plus_ms(STORE_TIMEOUT_MS) };
         };
+        Self::fetch(cx, partition, id, offset, Asked::Records { offset, last_missing })
+    }
+
+    fn fetch(cx: &Context<'_>, partition: &Partition, id: BrokerId, offset: Offset, asked: Asked) -> Self {
         let wanted = FetchPartition {
             partition: partition.index(),
             // Leadership does not matter, and the source may have newer or older metadata.
@@ -99,7 +121,7 @@ impl Request {
             ..FetchRequest::default()
         };
         let destination = Destination::Broker { id, purpose: Purpose::Repair };
-        Self::Replica(id, cx.outbox.ask(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)))
+        Self::Replica(id, cx.outbox.ask(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)), asked)
     }
 
     /// Passes the response to `take` once it has arrived.
@@ -110,7 +132,7 @@ impl Request {
         take: impl FnOnce(Response<'_>) -> T,
     ) -> Polled<T> {
         match self {
-            Self::Replica(id, pending) => {
+            Self::Replica(id, pending, asked) => {
                 let Poll::Ready(raw) = pending.poll(cx.now.mono, &cx.waker) else {
                     return Polled::Pending(pending.deadline());
                 };
@@ -123,7 +145,23 @@ impl Request {
                     Some(data) if data.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
                         Polled::Failed(*id, "it denies this broker READ on the topic".to_owned())
                     }
-                    Some(data) => Polled::Ready(take(interpret(data))),
+                    Some(data) => match *asked {
+                        Asked::Records { offset, last_missing }
+                            if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE =>
+                        {
+                            *self = Self::fetch(cx, partition, *id, last_missing, Asked::LogStart { offset });
+                            Polled::Pending(cx.now.mono)
+                        }
+                        Asked::LogStart { offset } if data.error_code.is_none() => {
+                            let start = data.log_start_offset;
+                            Polled::Ready(take(if start > offset {
+                                Response::Lacks { until: start }
+                            } else {
+                                Response::Unavailable
+                            }))
+                        }
+                        _ => Polled::Ready(take(interpret(data))),
+                    },
                     None => Polled::Failed(*id, format!("it returned {}", response.error_code)),
                 }
             }
@@ -144,7 +182,6 @@ impl Request {
 fn interpret<'a>(data: &'a PartitionData<'_>) -> Response<'a> {
     match data.error_code {
         _ if data.hole_end >= Offset::ZERO => Response::Lacks { until: data.hole_end },
-        // Apache Kafka does not tell on which side of its log the offset is.
         ErrorCode::OFFSET_OUT_OF_RANGE => Response::Lacks { until: Offset(i64::MAX) },
         ErrorCode::NONE => Response::Batches {
             bytes: data.records.as_ref().map_or(&[], |records| records.as_bytes()),

@@ -191,7 +191,8 @@ impl Task {
             return Ok(false);
         }
         match partition.with_log(|log| log.next_repair(round.from, cx.now.wall))? {
-            NextRepair::Job(repair) => {
+            NextRepair::Job(mut repair) => {
+                repair.reread().map_err(|error| self.pause_after(error))?;
                 let is_wanted = |hole: &OffsetRange| round.discards.iter().any(|it| !intersection(it, hole).is_empty());
                 let mode = if repair.holes().iter().any(is_wanted) { Mode::Salvage } else { Mode::Merge };
                 round.attempt = Some(self.attempt(repair, mode, self.sources.reachable.clone(), None));
@@ -224,6 +225,7 @@ impl Task {
     fn search(&self, round: &mut Round, cx: &Context<'_>) -> Result<bool, Pause> {
         let Attempt { repair, search, request, .. } = round.attempt.as_mut().expect("there is an attempt");
         let Some((source, offset)) = search.next_request() else { return Ok(true) };
+        let last_missing = search.last_missing().unwrap_or(offset);
         let mut take = |response: Response<'_>| {
             let pieces = search.take(response, &LogEpochs(repair.epochs()));
             let Response::Batches { bytes, .. } = response else { return Ok(()) };
@@ -234,7 +236,8 @@ impl Task {
         let polled = match source {
             Source::Replica { id, .. } if round.failed.contains(&id) => Polled::Ready(take(Response::Unavailable)),
             _ => {
-                let request = request.get_or_insert_with(|| Request::send(cx, &self.partition, source, offset));
+                let request =
+                    request.get_or_insert_with(|| Request::send(cx, &self.partition, source, offset, last_missing));
                 request.poll(cx, &self.partition, &mut take)
             }
         };
@@ -346,6 +349,8 @@ impl Task {
     fn end_round(&mut self, mut round: Round, cx: &Context<'_>) -> bool {
         let (replicas, partition) = (cx.replicas, &self.partition);
         self.save_list();
+        // A repair may have added leader epochs.
+        replicas.ask_for_sync(partition);
         let damage = partition.damage();
         round.brokers.extend(self.sources.fenced.iter().copied());
         let missing = coalesce(round.missing);
@@ -388,7 +393,7 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
         RepairState::Lost => tracing::error!(
             ?partition,
             offsets,
-            "no intact copy of some records is left; restore them from a backup, or run `milena topic discard-lost`"
+            "no intact copy of some records is left; restore them from a backup and restart the broker, or run `milena topic discard-lost`"
         ),
         RepairState::Waiting { brokers, remote_store } => {
             let brokers = crate::logging::listed(brokers.iter().map(ToString::to_string));

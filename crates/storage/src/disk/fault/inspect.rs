@@ -41,6 +41,14 @@ impl Inspector for FaultDisk {
         Ok(FileId { device: 0, inode })
     }
 
+    fn file_size(&self, path: &Path) -> Result<u64> {
+        let state = self.0.lock();
+        match state.find(path).and_then(|inode| state.inodes.get(&inode)) {
+            Some(super::Inode::File(file)) => Ok(file.size() as u64),
+            _ => Err(DiskError::new("stat", path, ErrorKind::NotFound)),
+        }
+    }
+
     fn entries(&self, dir: &Path) -> Result<Vec<Entry>> {
         self.0.lock().entries(dir)
     }

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// For [`Repair::add`]: no records come from elsewhere, so the log stays as compacted as it is.
-const UNCHANGED: (Offset, Offset) = (Offset(i64::MAX), Offset::ZERO);
+pub(super) const UNCHANGED: (Offset, Offset) = (Offset(i64::MAX), Offset::ZERO);
 
 impl Log {
     /// Lets `repair` drop `offsets`, which it has not filled.
@@ -38,7 +38,7 @@ impl Log {
         if repair.holes.iter().any(|hole| hole.flaw == Flaw::Replaced) {
             self.keep_valid_batches(repair, at, offsets.clone())?;
         } else {
-            let markers = self.replacement_markers(at, &offsets)?;
+            let markers = self.replacement_markers(at, &offsets, repair.is_corrupt())?;
             repair.add(offsets.clone(), &markers, UNCHANGED)?;
         }
         repair.given_up.push(offsets);
@@ -65,9 +65,10 @@ impl Log {
         }
     }
 
-    fn replacement_markers(&self, at: usize, offsets: &OffsetRange) -> Result<Vec<u8>, DiskError> {
+    fn replacement_markers(&self, at: usize, offsets: &OffsetRange, is_corrupt: bool) -> Result<Vec<u8>, DiskError> {
         let (aborted, _) = self.collect_aborted(offsets.start, offsets.end)?;
-        let is_known = !self.stale.overlaps(offsets);
+        // Without a checksum, the index of a missing segment may be missing too.
+        let is_known = !self.stale.overlaps(offsets) && (is_corrupt || self.segments[at].checksums().is_some());
         let lost_aborts = aborted.iter().filter(|entry| is_known && offsets.contains(&entry.last_offset));
         let mut markers: SortedMap<_, _> = lost_aborts
             .map(|entry| (entry.last_offset, (entry.producer_id, entry.first_offset, ControlRecordType::Abort)))

@@ -1,13 +1,15 @@
 //! Writes the new segment of a repair: the intact batches of the old one, and those that were added.
 
-use std::sync::atomic::Ordering;
+use std::sync::{Arc, atomic::Ordering};
 
 use protocol::{records::StoredBatch, types::Offset};
 
 use super::{CORRUPT_PREFIX, Repair};
 use crate::{
     compaction::{CleanError, CleanedGroup, GroupWriter, Pace},
+    disk::{DiskFile, Open, TolerantFile},
     log::preserve::copy_out,
+    names::Kind,
     scan::{Step, Walk, chain::Hole},
 };
 
@@ -49,6 +51,9 @@ impl Repair {
 
 impl Merge<'_> {
     fn run(&mut self) -> Result<(), CleanError> {
+        if self.repair.local.is_none() {
+            self.keep_replaced_segments()?;
+        }
         let mut position = 0;
         for hole in &self.repair.holes {
             self.copy_local(position, hole.positions.start, hole.offsets.start)?;
@@ -81,7 +86,9 @@ impl Merge<'_> {
             self.keep_corrupt_bytes(hole)?;
         }
         for (start, piece) in repair.pieces.range(hole.offsets.clone()) {
-            unfilled.next_if(|offsets| offsets.start < *start).map_or(Ok(()), |offsets| self.writer.skip(offsets))?;
+            unfilled
+                .next_if(|offsets| offsets.start < *start)
+                .map_or(Ok(()), |offsets| self.writer.skip(offsets, repair.largest))?;
             let Some((spool, _)) = &repair.spool else { continue };
             let mut walk = Walk::in_chunks(&**spool, piece.positions.end, BUFFER_BYTES);
             walk.jump(piece.positions.start);
@@ -90,7 +97,19 @@ impl Merge<'_> {
             }
         }
         self.next = self.next.max(hole.offsets.end);
-        unfilled.try_for_each(|offsets| self.writer.skip(offsets))
+        unfilled.try_for_each(|offsets| self.writer.skip(offsets, repair.largest))
+    }
+
+    /// The source of a replacement may have gaps of its own that it does not know about.
+    fn keep_replaced_segments(&self) -> Result<(), CleanError> {
+        let Repair { target, sources, .. } = self.repair;
+        let disk = &*target.shared.disk;
+        for source in sources {
+            let file = disk.open(&Kind::Log.path(&target.dir, source.base), Open::ReadOnly)?;
+            let (size, file) = (file.size()?, Arc::new(TolerantFile(file)) as Arc<dyn DiskFile>);
+            copy_out(disk, &file, 0..size, &target.dir.join(format!("{CORRUPT_PREFIX}{:020}", source.base.0)))?;
+        }
+        Ok(())
     }
 
     /// An operator may be able to extract records from them.

@@ -436,6 +436,32 @@ fn only_records_that_were_just_appended_are_sent_without_verification() {
 }
 
 #[test]
+fn corruption_of_unsynced_records_is_a_hole_but_a_power_cut_is_not() {
+    for seed in 0..40 {
+        let (disk, is_corrupt) = (FaultDisk::new(seed), seed < 10);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(LogConfig::default());
+        append(&mut log, &batch(1)).unwrap();
+        sync(&mut log, SyncScope::Checkpoint);
+        (0..12).for_each(|_| _ = append(&mut log, &batch(9)).unwrap());
+        drop(log);
+        let lost = Offset(1 + 9 * seed as i64);
+        if is_corrupt {
+            let byte = batch(1).len() + seed as usize * batch(9).len() + 100;
+            disk.flip_bit(&node.path("00000000000000000000.log"), byte, 0);
+            disk.kill();
+        } else {
+            disk.crash();
+        }
+        node.dir = None;
+        let (log, _) = node.start().open_replicated_log(&partition(), TOPIC_ID, LogConfig::default(), NOW).unwrap();
+        let holes: Vec<_> = log.damage().into_iter().map(|hole| hole.offsets).collect();
+        assert_eq!(holes, Vec::from_iter(is_corrupt.then(|| lost..lost.plus(9))), "seed {seed}");
+        assert!(!is_corrupt || log.end() == Offset(109));
+    }
+}
+
+#[test]
 fn a_repair_does_not_use_the_last_free_space() {
     let disk = FaultDisk::new(1);
     let (mut node, mut log) = filled(&disk, false);
