@@ -151,6 +151,7 @@ impl World {
         let answered = frame[FRAME_SIZE_LEN..].first_chunk().map(|id| i32::from_be_bytes(*id));
         match link.under_way.pop_front() {
             Some((id, version, _)) if answered == Some(id) => {
+                let frame = self.strip_tagged_fields(destination, frame, version);
                 outbox.answered(id, Ok(RawResponse::new(frame, FRAME_SIZE_LEN, version)));
             }
             other => self.history.violated(format!("#{connection}: answer {answered:?} where {other:?} was due")),

@@ -122,6 +122,8 @@ pub(crate) struct World {
     pub(crate) restores: Restores,
     /// What the disks contain, in runs with corruption.
     pub(crate) replicas: Replicas,
+    /// The broker that sends no tagged fields to repairs.
+    pub(crate) old_peer: Option<BrokerId>,
     /// Nodes that stop one after the other.
     pub(crate) outage: Outage,
     /// The voters of the metadata quorum with their directories, as they were when a node died last.
@@ -226,6 +228,7 @@ impl World {
             balancing: Balancing::default(),
             restores: Restores::default(),
             replicas: Replicas::default(),
+            old_peer: None,
             outage: Outage::default(),
             voters: Vec::new(),
             cuts: SortedSet::new(),

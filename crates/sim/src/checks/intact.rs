@@ -83,7 +83,7 @@ impl World {
     }
 
     fn check_replica(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
-        if partition.is_offline() {
+        if partition.is_offline() && !partition.has_lost_end() {
             return Err("the partition is offline".to_owned());
         }
         if !partition.is_open() {

@@ -16,6 +16,7 @@ use crate::{
     settings::Corruption,
 };
 
+mod old_peers;
 mod sources;
 
 /// The age from which a running node verifies a batch: two seconds on the slowest clock.

@@ -16,7 +16,7 @@ use crate::{
     history::CommittedLog,
     host::{Death, Host},
     segments::{Copies, Replica},
-    settings::pick,
+    settings::{Corruption, pick},
 };
 
 /// How long clients write before the faults begin. Newer bytes must not be corrupted on a running node.
@@ -69,6 +69,11 @@ impl World {
                     )
                 }
             });
+        }
+        // Without tagged fields, a source cannot show that it lacks a record, or how far it has compacted.
+        let is_compacted = self.history.ledger.logs.iter().any(|log| log.is_compacted);
+        if self.options.corruption == Some(Corruption::Repairable) && !is_compacted && rng.bool() {
+            self.old_peer = Some(pick(rng, &self.nodes));
         }
         clients.push(Box::new(Verifier::new(pick(rng, &[50_000, 200_000, 2_000_000]))));
         clients.push(Box::new(Operator::new(self.hosts.iter().map(|host| host.config.log_dirs.clone()).collect())));

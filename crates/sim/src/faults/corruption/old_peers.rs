@@ -1,0 +1,29 @@
+//! A source that sends no tagged fields in its responses to repairs, like Apache Kafka and earlier releases.
+
+use broker::outbox::{Destination, Purpose};
+use protocol::{
+    api::{self, Api, ApiKey, FRAME_SIZE_LEN},
+    codec::Writer,
+    messages::fetch::FetchRequest,
+    types::Offset,
+};
+
+use crate::world::World;
+
+impl World {
+    /// Removes Milena's own fields from a response, if it comes from the old peer.
+    pub(crate) fn strip_tagged_fields(&mut self, from: Destination, frame: Vec<u8>, version: i16) -> Vec<u8> {
+        if self.old_peer.is_none_or(|id| from != Destination::Broker { id, purpose: Purpose::Repair }) {
+            return frame;
+        }
+        self.count("repair responses without tagged fields");
+        let decoded = api::decode_response::<FetchRequest<'_>>(&frame[FRAME_SIZE_LEN..], version);
+        let (correlation_id, mut response) = decoded.expect("repairs send only Fetch");
+        for data in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            (data.hole_end, data.cleaned_offset, data.purged_offset) = (Offset::NONE, Offset::NONE, Offset::NONE);
+        }
+        let (mut writer, api) = (Writer::new(), Api::of(ApiKey::FETCH).expect("an API"));
+        api::write_response(&mut writer, api, version, correlation_id, &response).expect("it was encoded before");
+        writer.into_bytes()
+    }
+}
