@@ -79,6 +79,12 @@ impl DiskError {
         self.source.kind() == io::ErrorKind::NotFound
     }
 
+    /// Whether the device could not read a part of a file.
+    #[must_use]
+    pub fn is_bad_sector(&self) -> bool {
+        self.operation == "read" && Errno::from_io_error(&self.source) == Some(Errno::IO)
+    }
+
     /// Whether a file is missing, too short or cannot be read. Unlike a failed write, this leaves the state of the other
     /// files known.
     #[must_use]

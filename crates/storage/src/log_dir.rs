@@ -576,13 +576,25 @@ impl LogDir {
         }
         let input = || OpenInput { is_replicated, ..self.open_input(partition, None, topic_id, config, exists, now) };
         let open = || Log::open(&self.shared, input());
-        match open() {
+        let mut opened = match open() {
             Err(error) if error.is_full() => {
                 self.shared.release_reserve();
                 open()
             }
             opened => opened,
+        };
+        let is_new = |path: &Path| self.shared.bad_files.lock().insert(path.to_owned());
+        // Recovery may truncate what it cannot read. Without other replicas, it is better to wait for the disk.
+        while let Err(OpenError::Disk(error)) = &opened
+            && is_replicated
+            && error.is_bad_sector()
+            && is_new(&error.path)
+        {
+            opened = open();
         }
+        let dir = self.shared.root.join(partition.to_string());
+        self.shared.bad_files.lock().retain(|path| !path.starts_with(&dir));
+        opened
     }
 
     fn open_input(

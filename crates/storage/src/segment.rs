@@ -406,9 +406,7 @@ impl Segment {
     pub(crate) fn file(&self, shared: &Shared, dir: &Path) -> Result<Arc<dyn DiskFile>, DiskError> {
         let file = match &self.pinned {
             Some(file) => Arc::clone(file),
-            None => {
-                shared.files.get(&self.file, || shared.disk.open(&Kind::Log.path(dir, self.base), Open::Existing))?
-            }
+            None => shared.files.get(&self.file, || shared.open_segment(&Kind::Log.path(dir, self.base)))?,
         };
         // Reads of intact batches are buffered, and may reach into a hole.
         Ok(if self.is_damaged() { Arc::new(TolerantFile(file)) } else { file })
@@ -520,6 +518,7 @@ impl Segment {
             checked_from,
             gaps: self.gaps,
             contiguous: false,
+            reaches_mark: false,
         }
     }
 

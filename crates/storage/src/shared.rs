@@ -20,7 +20,7 @@ use crate::{
     LogDirLimits, MetaProperties,
     cache::{Cache, SegmentFiles},
     checkpoint::{Checkpoint, format_offsets, seal_copy},
-    disk::{Disk, DiskError, DiskFile, Open, Waiting, is_waiting, replace_file, wait_in_shortage},
+    disk::{Disk, DiskError, DiskFile, Open, TolerantFile, Waiting, is_waiting, replace_file, wait_in_shortage},
     index::SegmentIndex,
     journal::Journal,
     log::{AppendError, Damage},
@@ -57,6 +57,8 @@ pub(crate) struct Shared {
     damage: Mutex<Vec<Damage>>,
     /// See [`suspect`](Self::suspect).
     suspects: Mutex<SortedMap<TopicPartition, SortedSet<Offset>>>,
+    /// Segment files with bad sectors, while their logs are being opened.
+    pub(crate) bad_files: Mutex<SortedSet<PathBuf>>,
     pub(crate) journal: Journal,
     /// The free space.
     pub(crate) space: Space,
@@ -163,6 +165,7 @@ impl Shared {
             saving: Mutex::default(),
             damage: Mutex::default(),
             suspects: Mutex::default(),
+            bad_files: Mutex::default(),
             journal: Journal::new(limits.journal_segments),
             space: Space::new(),
             recovered: Recovered::default(),
@@ -209,6 +212,12 @@ impl Shared {
             _ => None,
         };
         error.is_unreadable() && self.is_mounted() && self.suspect(&self.root.join(name), base)
+    }
+
+    /// Opens an existing segment file. Known bad sectors read as zeros, so recovery takes them for corrupt batches.
+    pub(crate) fn open_segment(&self, path: &Path) -> Result<Arc<dyn DiskFile>, DiskError> {
+        let file = self.disk.open(path, Open::Existing)?;
+        Ok(if self.bad_files.lock().contains(path) { Arc::new(TolerantFile(file)) } else { file })
     }
 
     /// Whether the log directory itself is still there.

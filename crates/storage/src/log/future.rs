@@ -133,7 +133,11 @@ impl FutureLog {
                 self.log.truncate_to(to)?;
                 self.cut_to = None;
             }
-            What::Append(range) => copied = self.append(&range, now)?,
+            What::Append(range, verification) => {
+                // The copy would record a corrupt leader epoch or base offset as the right one.
+                let is_intact = verification.is_none_or(|mut verification| verification.verify());
+                copied = self.append(&range, is_intact, now)?;
+            }
             What::Skip(to) => {
                 self.log.roll(to, now)?;
                 self.log.end = to;
@@ -155,12 +159,12 @@ impl FutureLog {
         Ok(())
     }
 
-    fn append(&mut self, range: &FileRange, now: Timestamp) -> Result<u64, CopyError> {
+    fn append(&mut self, range: &FileRange, is_intact: bool, now: Timestamp) -> Result<u64, CopyError> {
         if !self.log.shared.space.has_spare(range.len) {
             return Err(AppendError::DiskFull.into());
         }
         // If the file was truncated in the meantime, it is too short or has other content.
-        let bytes = range.read().unwrap_or_default();
+        let bytes = if is_intact { range.read().unwrap_or_default() } else { Vec::new() };
         let mut rest = &bytes[..];
         while let Ok(Some((batch, behind))) = next_stored(rest)
             && batch.crc_is_valid()

@@ -42,6 +42,17 @@ impl Log {
         Ok((0..self.segments.len()).filter(|at| is_missing(&self.segments[*at])).collect())
     }
 
+    /// Whether the log's directory is missing, although the log directory around it is still there.
+    pub(super) fn is_dir_deleted(&self) -> bool {
+        let disk = &self.shared.disk;
+        // A stat is cheaper than a listing.
+        let is_missing = || {
+            disk.size(&self.dir.join(crate::PARTITION_METADATA)).is_err()
+                && disk.list(&self.dir).is_err_and(|error| error.is_missing())
+        };
+        !is_metadata(&self.partition) && is_missing() && self.shared.is_mounted()
+    }
+
     /// Fails if a segment has no file, because a truncation could not stop halfway.
     pub(super) fn check_files(&self) -> Result<(), DiskError> {
         let unlinked = self.segments.iter().position(|segment| segment.is_unlinked);

@@ -36,7 +36,7 @@ use protocol::{
     types::{Offset, Timestamp, TopicPartition},
 };
 
-use super::{AppendError, CopyError, DeletedDir, FileRange, FutureLog, Log, ReadError};
+use super::{AppendError, CopyError, DeletedDir, FileRange, FutureLog, Log, ReadError, Scrub};
 use crate::{
     cache::Reader, checkpoint::Checkpoint, disk::wait_in_shortage, manifest::Change, names::Kind, scan::Found,
     shared::Shared,
@@ -93,8 +93,8 @@ pub(super) enum What {
     },
     /// The copy differs from the log from this offset on.
     Cut(Offset),
-    /// The next batches. The last one may be incomplete.
-    Append(FileRange),
+    /// The next batches, and how to verify them. The last one may be incomplete.
+    Append(FileRange, Option<Box<Scrub>>),
     /// There are no more batches, but offsets that were assigned.
     Skip(Offset),
 }
@@ -213,8 +213,11 @@ impl Log {
         if future.end() >= self.end {
             return Ok(What::Nothing);
         }
-        let read = self.find(future.end(), bytes_max, self.end, true, Reader::Other)?;
-        Ok(read.map_or(What::Skip(self.end), |read| What::Append(read.range)))
+        let Some(read) = self.find(future.end(), bytes_max, self.end, true, Reader::Other)? else {
+            return Ok(What::Skip(self.end));
+        };
+        let verification = self.verification(&read)?.map(Box::new);
+        Ok(What::Append(read.range, verification))
     }
 
     /// Whole segments are copied, even if the first records of one are deleted, so that both logs rebuild the same
@@ -276,7 +279,7 @@ impl Log {
             let step = self.copy_step(future, TAIL_BYTES_MAX)?;
             let is_level = match step.what {
                 What::Nothing => true,
-                What::Append(_) | What::Skip(_) => false,
+                What::Append(..) | What::Skip(_) => false,
                 // These have to wait for the disk.
                 What::Wait | What::Restart { .. } | What::Cut(_) => return Ok(false),
             };

@@ -47,7 +47,7 @@ use crate::{
     LogConfig, active_index,
     checkpoint::Checkpoint,
     compaction::swap,
-    disk::{DiskFile, Open, pass_missing, read_exact, read_file, write_file},
+    disk::{DiskFile, TolerantFile, pass_missing, read_exact, read_file, write_file},
     epochs::{self, EpochCheck, EpochTrust, LeaderEpochs},
     index::relative,
     log_dir::is_metadata,
@@ -167,7 +167,7 @@ impl Log {
         let mut warnings = Vec::new();
         if input.exists {
             log.load(&mut input, &mut warnings).inspect_err(|error| {
-                if matches!(error, OpenError::Disk(_)) && !error.is_full() {
+                if matches!(error, OpenError::Disk(error) if !error.is_full() && !error.is_bad_sector()) {
                     shared.note_lost_writes();
                 }
             })?;
@@ -315,7 +315,10 @@ impl Log {
             Err(error) if error.source.kind() == std::io::ErrorKind::InvalidData => {
                 (None, Some(error.source.to_string()))
             }
-            Err(error) if error.is_missing() => (None, None),
+            Err(error) if error.is_missing() => {
+                self.restore_dir()?;
+                (None, None)
+            }
             Err(error) => return Err(error.into()),
         };
         if self.topic_id.is_zero() {
@@ -330,6 +333,15 @@ impl Log {
         }
         warnings.extend(reason.map(|reason| OpenWarning::Ignored { path: path.clone(), reason }));
         write_file(&*self.shared.disk, &path, &crate::partition_metadata(self.topic_id))?;
+        Ok(())
+    }
+
+    /// Creates the directory again if it was deleted since the node started. The recovery point then shows the loss.
+    fn restore_dir(&self) -> Result<(), DiskError> {
+        if self.is_dir_deleted() {
+            self.shared.disk.create_dir(&self.dir)?;
+            self.shared.disk.sync_dir(&self.shared.root)?;
+        }
         Ok(())
     }
 
@@ -490,7 +502,7 @@ impl Log {
     fn first_batch(&self, base: Offset) -> Result<Option<Offset>, DiskError> {
         let path = Kind::Log.path(&self.dir, base);
         let size = self.shared.disk.size(&path)?;
-        let file = self.shared.disk.open(&path, Open::Existing)?;
+        let file = self.shared.open_segment(&path)?;
         Ok(match Walk::headers(&*file, 0, size).step()? {
             Step::Batch(found) => Some(found.header.base_offset),
             Step::End | Step::Flaw(_) => None,
@@ -528,6 +540,7 @@ impl Log {
             gaps: self.may_have_gaps(),
             // Another program may have left gaps.
             contiguous: input.lineage.is_some() && !self.may_have_gaps(),
+            reaches_mark: input.lineage.is_some(),
         };
         let (position, next) =
             if input.clean || all { (0, base) } else { self.take_up_index(&mut segment, size, input)? };
@@ -676,8 +689,9 @@ impl Log {
         let mut aborted = self.aborted_in(last)?.to_vec();
         let old = self.segments.remove(last);
         let mut segment = Segment::found(old.base, old.touched);
-        segment.created = old.created;
+        (segment.created, segment.gaps) = (old.created, old.gaps);
         let file = segment.file(&self.shared, &self.dir)?;
+        let file: Arc<dyn DiskFile> = if old.is_damaged() { Arc::new(TolerantFile(file)) } else { file };
         self.end = old.base;
         // Known holes are carried over, because headers do not show a wrong checksum.
         for hole in old.holes().into_iter().filter(|hole| hole.offsets.start < end) {

@@ -320,6 +320,7 @@ impl Log {
         }
         if to < self.end {
             let _waiting = self.begin_cut()?;
+            self.check_sectors(to).map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))?;
             let cut = self.batch_start(to).and_then(|to| self.cut(to));
             return cut.map_err(|error| TruncateError::Offline(self.shared.fail(&error)));
         }
@@ -342,6 +343,19 @@ impl Log {
         }
         let begun = self.shared.begin_steps().and_then(|waiting| self.check_files().map(|()| waiting));
         begun.map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))
+    }
+
+    /// Fails if a truncation to `to` would meet bad sectors that are not known holes, because it cannot stop halfway.
+    fn check_sectors(&self, to: Offset) -> Result<(), DiskError> {
+        let segments = [to.plus(-1), to].into_iter().filter_map(|offset| self.segment_of(offset));
+        for segment in segments.map(|at| &self.segments[at]).filter(|_| !is_metadata(&self.partition)) {
+            if let Err(error) = segment.read_headers(&self.shared, &self.dir)
+                && error.is_bad_sector()
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 
     /// The base offset of the batch that contains `offset`, or `offset` if none does.

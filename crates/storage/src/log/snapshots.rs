@@ -87,8 +87,15 @@ pub(super) fn rebuild(shared: &Shared, dir: &Path, base: Offset) -> Result<Vec<u
     }
     for &[base, next] in offsets(Kind::Log).array_windows().filter(|[_, next]| *next > from) {
         let file = disk.open(&Kind::Log.path(dir, base), Open::Existing)?;
-        let known =
-            Expected { base, limit: next, mark: next, checked_from: Offset(i64::MAX), gaps: true, contiguous: false };
+        let known = Expected {
+            base,
+            limit: next,
+            mark: next,
+            checked_from: Offset(i64::MAX),
+            gaps: true,
+            contiguous: false,
+            reaches_mark: false,
+        };
         replay(Chain::new(&*file, 0..file.size()?, base, known, Vec::new()), from, &mut producers, drop)?;
     }
     Ok(producers.to_snapshot())

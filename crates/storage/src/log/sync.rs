@@ -567,6 +567,10 @@ impl Log {
         if self.sync.clean && !self.sync.epochs_changed && !self.sync.list_changed || self.segments.is_empty() {
             return Ok(stopped);
         }
+        if self.is_dir_deleted() {
+            // The next start finds that the log ends before its recovery point.
+            return Ok(stopped);
+        }
         let (shared, dir) = (self.shared.clone(), self.dir.clone());
         // The next start can do without these files, but not without the last of the space.
         if !shared.make_room(KEPT_FOR_START.min(shared.space.reserve_bytes() / 4)) {

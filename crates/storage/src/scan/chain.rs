@@ -87,6 +87,8 @@ pub(crate) struct Expected {
     pub(crate) gaps: bool,
     /// Whether batches above the mark follow each other without gaps.
     pub(crate) contiguous: bool,
+    /// Whether a batch ends at the mark even if there are gaps, as in every log that Milena has written.
+    pub(crate) reaches_mark: bool,
 }
 
 /// The result of a step.
@@ -241,7 +243,7 @@ impl<'a> Chain<'a> {
 
     fn flaw_of(&mut self, found: &Found) -> Result<Option<Flaw>, DiskError> {
         let header = &found.header;
-        let Expected { base, limit, mark, checked_from, gaps, contiguous } = self.known;
+        let Expected { base, limit, mark, checked_from, gaps, contiguous, reaches_mark } = self.known;
         let offsets = Flaw::Offsets { base: header.base_offset, expected: self.next };
         if header.base_offset < self.next
             || header.last_offset_delta < 0
@@ -252,13 +254,15 @@ impl<'a> Chain<'a> {
         }
         // The mark is the end of a batch, and the next batch got the offset after it.
         let across = header.base_offset < mark && header.next_offset() > mark;
-        let beyond = self.next < mark && header.base_offset > mark && !gaps;
+        let beyond = self.next < mark && header.base_offset > mark && (reaches_mark || !gaps);
         // Otherwise a last batch with a wrong base offset would move the end of the log.
         let ahead = contiguous && self.next >= mark && header.base_offset > self.next;
         if across || beyond || ahead {
             return Ok(Some(offsets));
         }
-        if header.base_offset >= checked_from && self.verified_to.is_none_or(|to| found.end() <= to) {
+        // A read includes its first batch, unless the length of that is corrupt.
+        let is_read = self.held.is_none() || self.verified_to.is_none_or(|to| found.end() <= to);
+        if header.base_offset >= checked_from && is_read {
             if self.verified_to.is_none() {
                 self.walk.look_at_contents();
             }
@@ -351,14 +355,17 @@ impl<'a> Chain<'a> {
             Some(at) if at < self.end => whole_at(self.file, at, self.end, self.known.base, &wanted)?,
             _ => None,
         };
-        let whole = match whole {
+        let mut whole = match whole {
             Some(found) => Some(found),
             // It was the last batch. Do not search inside it, because a value might contain a valid batch.
             None if likely == Some(self.end) => None,
             None => next_whole(self.file, position + 1, self.end, self.known.base, &wanted)?,
         };
-        // Beyond the mark, only the batch that follows directly is possible.
-        let whole = whole.filter(|found| expected >= mark || found.header.base_offset <= mark || self.known.gaps);
+        while let Some(found) = whole
+            && !self.may_resume_at(&found, &wanted)?
+        {
+            whole = next_whole(self.file, found.end(), self.end, self.known.base, &wanted)?;
+        }
         let (end, next) = match whole {
             Some(found) => (found.position, found.header.base_offset),
             None => (self.end, limit.min(mark.max(expected))),
@@ -366,6 +373,20 @@ impl<'a> Chain<'a> {
         self.walk.jump(end);
         (self.held, self.next) = (None, next);
         Ok(Link::Hole(Hole { positions: position..end, offsets: expected..next, flaw }))
+    }
+
+    /// Whether the base offset of the first intact batch after a hole is plausible. No earlier batch confirms it.
+    fn may_resume_at(&self, found: &Found, wanted: &OffsetRange) -> Result<bool, DiskError> {
+        let Expected { base, mark, gaps, reaches_mark, .. } = self.known;
+        // Beyond the mark, only the batch that follows directly is possible.
+        if wanted.start < mark && found.header.base_offset > mark && (reaches_mark || !gaps) {
+            return Ok(false);
+        }
+        if gaps || found.end() >= self.end || found.header.next_offset() >= mark {
+            return Ok(true);
+        }
+        let following = whole_at(self.file, found.end(), self.end, base, wanted)?;
+        Ok(following.is_none_or(|next| next.is_legacy || next.header.base_offset == found.header.next_offset()))
     }
 }
 

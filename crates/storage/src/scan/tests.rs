@@ -59,7 +59,15 @@ fn chain(bytes: &[u8], known: Expected) -> (Vec<(u64, OffsetRange)>, Vec<Hole>, 
 
 fn whole(places: &[(u64, OffsetRange)]) -> Expected {
     let end = places.last().map_or(BASE, |(_, offsets)| offsets.end);
-    Expected { base: BASE, limit: end, mark: end, checked_from: Offset::ZERO, gaps: false, contiguous: false }
+    Expected {
+        base: BASE,
+        limit: end,
+        mark: end,
+        checked_from: Offset::ZERO,
+        gaps: false,
+        contiguous: false,
+        reaches_mark: false,
+    }
 }
 
 const COUNTS: [(i64, i64); 6] = [(3, 0), (1, 0), (7, 0), (2, 0), (5, 0), (4, 0)];
@@ -141,8 +149,15 @@ fn a_batch_inside_of_a_value_is_not_taken_for_one() {
     bytes.extend(last);
     for end in [BASE.plus(11), BASE.plus(10)] {
         bytes[40] ^= 1;
-        let known =
-            Expected { base: BASE, limit: end, mark: end, checked_from: Offset::ZERO, gaps: false, contiguous: false };
+        let known = Expected {
+            base: BASE,
+            limit: end,
+            mark: end,
+            checked_from: Offset::ZERO,
+            gaps: false,
+            contiguous: false,
+            reaches_mark: false,
+        };
         let (batches, holes, _) = chain(&bytes, known);
         let rest = if end == BASE.plus(11) { vec![(size, BASE.plus(10)..end)] } else { vec![] };
         assert_eq!((batches, holes[0].offsets.clone()), (rest, BASE..BASE.plus(10)));
@@ -180,7 +195,7 @@ proptest! {
     #[test]
     fn no_bytes_make_a_chain_panic_or_run_for_ever(bytes in prop::collection::vec(any::<u8>(), 0..400), mark in 0..300i64) {
         let known = Expected {
-            base: BASE, limit: Offset(i64::MAX), mark: Offset(mark), checked_from: Offset(mark), gaps: false, contiguous: false,
+            base: BASE, limit: Offset(i64::MAX), mark: Offset(mark), checked_from: Offset(mark), gaps: false, contiguous: false, reaches_mark: false,
         };
         chain(&bytes, known);
     }

@@ -52,6 +52,14 @@ impl Segment {
         self.first_batch(shared, dir, entry, |header| header.last_offset() >= offset)
     }
 
+    /// Reads the headers of all batches, to see whether the disk can.
+    pub(crate) fn read_headers(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        let file = self.file(shared, dir)?;
+        let mut walk = Walk::headers(&*file, 0, self.size);
+        while let Step::Batch(_) = walk.step()? {}
+        Ok(())
+    }
+
     /// The first batch or corrupt part that a truncation to `to` removes.
     pub(crate) fn locate_cut(&self, shared: &Shared, dir: &Path, to: Offset) -> Result<Option<Place>, DiskError> {
         let batch = self.locate(shared, dir, to)?;
