@@ -52,6 +52,12 @@ pub(crate) struct Replica {
     pub(crate) has_lost_end: bool,
     /// The index files that were corrupted, with what was left of them.
     pub(crate) corrupt_indexes: Vec<(PathBuf, Arc<Vec<u8>>)>,
+    /// The inodes of the segments that were corrupted.
+    pub(crate) harmed: Vec<u64>,
+    /// The inodes of compacted segments with a corrupt base offset.
+    pub(crate) moved: Vec<u64>,
+    /// The inodes of compacted segments that its node may reject as a whole.
+    pub(crate) ambiguous: Vec<u64>,
     /// An earlier state of its directory.
     pub(crate) backup: Option<Vec<FileView>>,
 }
@@ -151,11 +157,15 @@ impl Replica {
     /// Reads the directories of a log on a host again.
     pub(crate) fn scan(&mut self, disk: &FaultDisk, log_dirs: &[String], log: &CommittedLog, now_ns: u64) {
         let (name, mut known) = (format!("{}-0", log.name), std::mem::take(&mut self.segments));
-        self.dir = None;
+        let last_dir = self.dir.take();
         self.replacements.clear();
         for root in log_dirs.iter().map(Path::new) {
             let dir = root.join(&name);
             let Some(files) = disk.view(&dir) else { continue };
+            if self.dir.is_none() && last_dir.as_ref() != Some(&dir) {
+                // A move has just written these files.
+                known.clear();
+            }
             for file in files {
                 if file.name.ends_with(".log") && self.dir.is_none() {
                     let earlier = known.iter().position(|known| known.file.name == file.name);

@@ -4,7 +4,7 @@
 //! `broker/tests/rules`, because a seed gives another run as soon as the order of events changes.
 
 use broker::work::LIST;
-use milena_sim::{Options, run};
+use milena_sim::{Corruption, Options, run};
 use protocol::{bugs, sorted::SortedSet};
 
 /// `SEED=N cargo test -p milena-sim --test seeds` replays one.
@@ -161,6 +161,31 @@ fn some_run_finds_a_replica_that_leads_without_the_end_of_its_log() {
 #[test]
 fn some_run_finds_a_corrupt_remote_segment_that_replaces_an_intact_local_one() {
     find("remote-segments-are-not-verified", 0, Options { tiers: true, ..Options::default() });
+}
+
+fn corrupting(mode: Corruption) -> Options {
+    Options { hosts: 3, corruption: Some(mode), ..Options::default() }
+}
+
+#[test]
+fn corrupt_replicas_repair_themselves_while_one_copy_of_each_batch_is_intact() {
+    let options = corrupting(Corruption::Repairable);
+    let run = |seed| run(seed, options).unwrap_or_else(|failure| panic!("{failure}"));
+    let repaired: u64 = seeds(0, 16).filter_map(|seed| run(seed).happened.get("holes repaired").copied()).sum();
+    assert!(repaired > 50 || std::env::var_os("SEED").is_some(), "only {repaired} holes were repaired");
+    check(seeds(0, 4), Options { tiers: true, ..options });
+}
+
+#[test]
+fn an_operator_discards_only_the_offsets_that_have_no_intact_copy() {
+    check(seeds(0, 6), corrupting(Corruption::Lossy));
+}
+
+#[test]
+fn some_run_finds_each_known_bug_of_repair() {
+    for (bug, first) in [("reads-are-not-verified", 0), ("segment-list-is-ignored", 0), ("repair-ignores-epochs", 0)] {
+        find(bug, first, corrupting(Corruption::Repairable));
+    }
 }
 
 /// Looks for a seed from `first` on that fails with a bug, and passes without it.

@@ -76,7 +76,14 @@ impl World {
         copies.compare(committed);
         let mut is_present = vec![false; committed.end() as usize];
         copies.hosts.iter().chain([&copies.store]).for_each(|replica| replica.mark_records(&mut is_present));
-        match (0..committed.end()).find(|offset| !is_present[*offset as usize] && committed.is_required(*offset)) {
+        // After a power cut, a batch may be only in the journal, until the node starts again.
+        let is_in_journal = |offset: i64| {
+            let mut stopped = self.hosts.iter().zip(&copies.hosts).filter(|(host, _)| host.node.is_none());
+            stopped.any(|(host, replica)| replica.saved_recovery_point(&host.disk, committed) <= offset)
+        };
+        let is_gone =
+            |offset: i64| !is_present[offset as usize] && committed.is_required(offset) && !is_in_journal(offset);
+        match (0..committed.end()).find(|offset| is_gone(*offset)) {
             Some(offset) => Err(format!("{}-0: the last intact copy of offset {offset} is gone", committed.name)),
             None => Ok(()),
         }

@@ -127,8 +127,26 @@ impl World {
         if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
             return;
         }
+        // Between gaps, a node cannot tell which base offset is wrong, or a short file from an older version of it.
+        let is_ambiguous = self.history.ledger.logs[log].is_compacted
+            && match harm {
+                Harm::Truncate(_) => true,
+                _ => segment
+                    .batches
+                    .iter()
+                    .any(|it| overlap(&written, &(it.bytes.start..it.bytes.start + BASE_OFFSET.end))),
+            };
+        // Only the digest of a sealed segment shows such a base offset, and only if nothing else is wrong with it.
+        let is_moved = is_ambiguous && matches!(harm, Harm::Flip { .. });
+        let is_checked = is_sealed && segment.batches.iter().all(&may_corrupt) && replica.holes.is_empty();
+        let was_harmed =
+            replica.harmed.contains(&segment.file.inode) || replica.ambiguous.contains(&segment.file.inode);
+        if is_moved && (!is_checked || was_harmed) || replica.moved.contains(&segment.file.inode) {
+            return;
+        }
+        let (lost, inode) = (if is_ambiguous { 0..usize::MAX } else { harm.bytes() }, segment.file.inode);
         // Offsets that compaction has removed next to the batches become part of the hole.
-        let mut hit = segment.batches.iter().filter(|batch| batch.is_intact() && overlap(&batch.bytes, &harm.bytes()));
+        let mut hit = segment.batches.iter().filter(|batch| batch.is_intact() && overlap(&batch.bytes, &lost));
         let (first, last) = (hit.next().unwrap_or(batch), hit.next_back().unwrap_or(batch));
         let before = replica.intact().map(|batch| batch.offsets.end).rfind(|end| *end <= first.offsets.start);
         let after = replica.intact().map(|batch| batch.offsets.start).find(|start| *start >= last.offsets.end);
@@ -144,6 +162,10 @@ impl World {
             }
             self.allow_loss(log, &last_copies);
         }
+        let replica = &mut self.replicas[log].hosts[host];
+        replica.harmed.push(inode);
+        replica.ambiguous.extend(is_ambiguous.then_some(inode));
+        replica.moved.extend(is_moved.then_some(inode));
         self.harm(host, &path, &harm);
         self.note_corruption(host, log, what, format_args!("{}, {harm:?}, offsets {offsets:?}", path.display()));
     }
@@ -221,6 +243,10 @@ impl World {
             "backups copied over a partition directory"
         };
         self.hosts[host].disk.copy_into(&dir, &files);
+        if self.history.ledger.logs[log].is_compacted {
+            let restored = self.hosts[host].disk.view(&dir).unwrap_or_default();
+            self.replicas[log].hosts[host].ambiguous.extend(restored.iter().map(|file| file.inode));
+        }
         self.replicas[log].hosts[host].has_lost_end = true;
         self.note_corruption(host, log, what, format_args!("{}", dir.display()));
     }

@@ -44,7 +44,8 @@ impl World {
         let replica = &self.replicas[log].hosts[host];
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
         let (mut provided, mut offset) = (Vec::new(), None);
-        for segment in replica.segments.iter().filter(|segment| segment.file.bad_sectors.is_empty()) {
+        let files = replica.segments.iter().filter(|segment| segment.file.bad_sectors.is_empty());
+        for segment in files.filter(|segment| !replica.ambiguous.contains(&segment.file.inode)) {
             // The offsets before a segment may have been in a file that was deleted.
             let mut end = (0, offset.filter(|_| !replica.was_corrupted).unwrap_or(segment.base));
             for batch in segment.batches.iter().filter(|it| it.is_intact() && it.offsets.end <= recovery_point) {

@@ -16,6 +16,8 @@ use super::{Dir, DirChange, FaultDisk, File, FileChange, Inode, State};
 pub struct FileView {
     /// Its name in the directory.
     pub name: Arc<str>,
+    /// Stays the same as long as the file is not replaced.
+    pub inode: u64,
     /// Its bytes. Two views share the allocation only if the file has not changed in between.
     pub content: Arc<Vec<u8>>,
     /// The bytes that cannot be read; usually none.
@@ -29,9 +31,12 @@ impl FaultDisk {
         let state = self.0.lock();
         let Inode::Dir(dir) = state.inodes.get(&state.find(dir)?)? else { return None };
         let view = |(name, inode): (&Arc<str>, &u64)| match state.inodes.get(inode)? {
-            Inode::File(file) => {
-                Some(FileView { name: name.clone(), content: file.share(), bad_sectors: file.bad_sectors.clone() })
-            }
+            Inode::File(file) => Some(FileView {
+                name: name.clone(),
+                inode: *inode,
+                content: file.share(),
+                bad_sectors: file.bad_sectors.clone(),
+            }),
             Inode::Dir(_) => None,
         };
         Some(dir.names().iter().filter_map(view).collect())
