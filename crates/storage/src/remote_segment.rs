@@ -47,6 +47,7 @@ const BLOCK: u64 = 1 << 20;
 #[derive(Clone, Debug)]
 struct Passed {
     bytes: Range<u64>,
+    first_offset: Offset,
     last_offset: Offset,
     newest: Timestamp,
     is_verified: bool,
@@ -222,7 +223,7 @@ impl RemoteSegment {
     ) -> Result<Option<TimestampOffset>, RemoteSegmentError> {
         let mut from = start;
         loop {
-            from = from.max(self.base().plus(self.index.offset_before(timestamp).into()));
+            from = self.skip_older(from.max(self.base().plus(self.index.offset_before(timestamp).into())), timestamp);
             let first = match self.locate(from) {
                 Err(RemoteSegmentError::Exhausted) => return Ok(None),
                 first => first?,
@@ -245,6 +246,16 @@ impl RemoteSegment {
                 Err(_) => return Err(RemoteSegmentError::Undecodable(found.header.base_offset)),
             }
         }
+    }
+
+    /// Advances `from` past the batches that an earlier search has verified to be older than `timestamp`. A search that
+    /// is repeated after a download would otherwise need its first batch again.
+    fn skip_older(&self, from: Offset, timestamp: Timestamp) -> Offset {
+        let passed = self.passed.lock();
+        let older = passed.values().filter(|passed| passed.is_verified && passed.newest < timestamp);
+        older.fold(from, |from, passed| {
+            if (passed.first_offset..=passed.last_offset).contains(&from) { passed.last_offset.plus(1) } else { from }
+        })
     }
 
     fn base(&self) -> Offset {
@@ -339,7 +350,8 @@ impl RemoteSegment {
                 walk.jump(at.position);
                 continue;
             }
-            let (mut last_offset, mut newest) = (Offset(i64::MIN), Timestamp(i64::MIN));
+            let (mut first_offset, mut last_offset) = (Offset(i64::MAX), Offset(i64::MIN));
+            let mut newest = Timestamp(i64::MIN);
             while at.position / BLOCK == block && at.position < end {
                 let Step::Batch(found) = walk.step()? else { return Err(RemoteSegmentError::Damaged) };
                 let len = found.end() - found.position;
@@ -352,12 +364,14 @@ impl RemoteSegment {
                 if is_wanted(found.header.last_offset(), found.header.max_timestamp) {
                     return Ok(Some(found));
                 }
+                first_offset = first_offset.min(found.header.base_offset);
                 last_offset = last_offset.max(found.header.last_offset());
                 newest = newest.max(found.header.max_timestamp);
                 *at = Place::after(&found);
             }
             if known.is_none() {
-                let passed = Passed { bytes: start..at.position, last_offset, newest, is_verified: verifies };
+                let bytes = start..at.position;
+                let passed = Passed { bytes, first_offset, last_offset, newest, is_verified: verifies };
                 self.passed.lock().insert(block, passed);
             }
         }
