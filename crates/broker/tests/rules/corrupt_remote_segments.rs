@@ -46,14 +46,24 @@ pub(crate) fn a_corrupt_remote_segment_is_replaced_before_the_local_one_is_delet
 
 #[test]
 fn uploads_that_are_always_corrupt_stop_and_are_reported() {
-    let node = TestNode::with(&SETTINGS);
-    node.topic("t", 1, &[TIERED[0], TIERED[1], TIERED[3], ("remote.log.copy.disable", "true")]);
-    (0..4).for_each(|number| _ = node.produced("t", batch(&[&number.to_string()])));
-    // The upload only checks the CRC, which leaves out the leader epoch.
-    node.disk.flip_bit(&node.path("t-0/00000000000000000001.log"), 15, 2);
-    assert_eq!(alter(&node, &[("remote.log.copy.disable", "false"), ("local.retention.bytes", "0")]), ErrorCode::NONE);
-    settle(&node);
-    let uploads = second_segments(&node.disk, copy_at(&node, 1).parent().expect("a directory"));
+    let node = uploaded();
+    let dir = copy_at(&node, 1).parent().expect("a directory").to_owned();
+    assert_eq!(alter(&node, &[("local.retention.bytes", "0")]), ErrorCode::NONE);
+    let mut corrupted = Vec::new();
+    for _ in 0..60 {
+        for upload in second_segments(&node.disk, &dir) {
+            if !corrupted.contains(&upload) {
+                node.disk.flip_bit(&upload, 67, 1);
+                corrupted.push(upload);
+            }
+        }
+        // The workers take turns, so that each upload is corrupt before it is verified.
+        node.left_out.set("remote-copier");
+        node.pass_ms(200);
+        node.left_out.set("remote-inspector");
+        node.pass_ms(200);
+    }
+    let uploads = second_segments(&node.disk, &dir);
     assert_eq!((node.segments("t"), uploads.len()), (vec![1, 2, 3], 3));
     let failure = node.node.replicas.remote.activity.failure().expect("a reason");
     assert!(failure.contains("the batch at byte 0 is corrupt"), "{failure}");
