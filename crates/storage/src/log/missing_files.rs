@@ -25,7 +25,7 @@ impl Log {
             return Ok(Vec::new());
         }
         let entries = match self.shared.disk.list(&self.dir) {
-            Err(error) if error.is_missing() && self.shared.is_mounted() => Vec::new(),
+            Err(error) if error.is_missing() => Vec::new(),
             listed => listed?,
         };
         let base = |name: &str| match parse_file_name(name) {
