@@ -3,8 +3,8 @@
 //! Each worker looks at all compacted partitions, cleans the dirtiest one that is due, and looks again. With nothing to
 //! do, it rests for `log.cleaner.backoff.ms`. [`storage::compaction`] does the actual cleaning.
 //!
-//! A partition with a damaged batch cannot be cleaned. The cleaner skips it until the node restarts, and the metrics
-//! show it with the reason.
+//! A partition with a corrupt batch is compacted again once it has been repaired. If an intact batch cannot be decoded,
+//! the cleaner skips the partition until the node restarts, and the metrics show it with the reason.
 //!
 //! Only the cleaning itself shows how much space the new segments take. If they do not fit, the cleaner skips that log
 //! until clearly more space is free, or for ten minutes, and cleans the others.

@@ -322,17 +322,19 @@ impl Task {
         retired.into_iter().for_each(|retired| replicas.discard(retired, cx.now));
         replicas.follow(partition, follows);
 
-        repairs.segments.add(1);
-        repairs.bytes.add(repair.added_bytes());
-        let (segment, remaining) = (repair.offsets().start, repair.remaining());
         for offsets in repair.given_up() {
             repairs.discarded_offsets.add(offsets.end.0.abs_diff(offsets.start.0));
             tracing::warn!(?partition, from = %offsets.start, to = %offsets.end, "discarded lost offsets as requested");
         }
-        tracing::info!(
-            ?partition, %segment, fetched_bytes = repair.added_bytes(), holes_left = remaining.len(),
-            "repaired a segment"
-        );
+        let (segment, remaining) = (repair.offsets().start, repair.remaining());
+        if repair.added_bytes() > 0 || repair.given_up().is_empty() {
+            repairs.segments.add(1);
+            repairs.bytes.add(repair.added_bytes());
+            tracing::info!(
+                ?partition, %segment, fetched_bytes = repair.added_bytes(), holes_left = remaining.len(),
+                "repaired a segment"
+            );
+        }
         let Some(dir) = partition.dir() else { return Ok(()) };
         dir.save_checkpoint(Checkpoint::Cleaner);
         if repair.is_corrupt()
