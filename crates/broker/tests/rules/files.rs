@@ -396,6 +396,8 @@ fn records_with_a_flipped_bit_are_refused_and_all_others_are_served() {
         assert_eq!((damage.len(), damage[0].offsets.clone(), &damage[0].path), (1, Offset(1)..Offset(2), &path));
         node.produced("t", batch(&["more"]));
         node = node.kill();
+        // A log is opened on first use. The repair then finds no other copy.
+        node.records("t", 0);
         node.pass_ms(2000);
     }
 }

@@ -123,6 +123,8 @@ fn segments_that_were_deleted_before_the_start_are_reported() {
     let node = node();
     delete(&node, &segment(1));
     let node = node.kill();
+    // A log is opened on first use.
+    node.records("t", 0);
     run(&node, 3);
     assert_eq!(log_faults(&node), [LogFaultKind::Missing { first: 1, end: 2, is_skipped: false, is_copied: false }]);
 }

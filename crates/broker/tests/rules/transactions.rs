@@ -242,25 +242,29 @@ fn what_was_aborted_stays_hidden_in_the_remote_store() {
     }
     tiers::settle(&node);
     assert_eq!(node.segments("old"), [17], "three batches for each transaction");
-    let mut seen = Vec::new();
-    for offset in 0..18 {
-        let request = fetch_request(&[("old", &[fetch_partition(0, offset)])]);
-        let request = FetchRequest { isolation_level: 1, max_wait_ms: 500, min_bytes: 1, ..request };
-        let data = only_fetched(node.ask(12, &request));
-        let records = bytes(&data);
-        let batch = crate::batches::parse(&records).remove(0);
-        let header = batch.header();
-        assert_eq!((data.error_code, header.base_offset.0), (ErrorCode::NONE, offset));
-        let aborted = data.aborted_transactions.unwrap_or_default();
-        let is_aborted = aborted.iter().any(|one| one.first_offset <= header.base_offset);
-        if !header.attributes.is_control() && !is_aborted {
-            seen.extend(values(batch.bytes()));
+    let seen = |node: &TestNode| {
+        let mut seen = Vec::new();
+        for offset in 0..18 {
+            let request = fetch_request(&[("old", &[fetch_partition(0, offset)])]);
+            let request = FetchRequest { isolation_level: 1, max_wait_ms: 500, min_bytes: 1, ..request };
+            let data = only_fetched(node.ask(12, &request));
+            let records = bytes(&data);
+            let batch = crate::batches::parse(&records).remove(0);
+            let header = batch.header();
+            assert_eq!((data.error_code, header.base_offset.0), (ErrorCode::NONE, offset));
+            let aborted = data.aborted_transactions.unwrap_or_default();
+            let is_aborted = aborted.iter().any(|one| one.first_offset <= header.base_offset);
+            if !header.attributes.is_control() && !is_aborted {
+                seen.extend(values(batch.bytes()));
+            }
         }
-    }
+        seen
+    };
     let expected = [0, 2, 4].iter().flat_map(|number| ["first", "second"].map(|which| format!("{number}, {which}")));
-    assert_eq!(seen, expected.collect::<Vec<_>>());
+    let expected: Vec<_> = expected.collect();
+    assert_eq!(seen(&node), expected);
 
-    // If the list of aborted transactions is lost, nobody can tell.
+    // Missing transaction indexes are rebuilt from the records.
     let topic = node.disk.list("/archive/kafka-tiered-storage".as_ref()).expect("the folder").remove(0).name;
     let folder = std::path::Path::new("/archive/kafka-tiered-storage").join(topic);
     for file in node.disk.list(&folder).expect("the copies") {
@@ -268,10 +272,7 @@ fn what_was_aborted_stays_hidden_in_the_remote_store() {
             node.disk.unlink(&folder.join(file.name)).expect("it was there");
         }
     }
-    let node = node.kill();
-    let request = fetch_request(&[("old", &[fetch_partition(0, 3)])]);
-    let request = FetchRequest { isolation_level: 1, max_wait_ms: 500, min_bytes: 1, ..request };
-    assert_eq!(only_fetched(node.ask(12, &request)).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(seen(&node.kill()), expected);
 }
 
 #[test]
