@@ -112,6 +112,8 @@ pub struct LogDir {
     leftovers: Vec<DeletedDirName>,
     /// Logs whose lost end was accepted. They need recovery even after a clean stop.
     shortened: Mutex<SortedSet<TopicPartition>>,
+    /// Those of them that have not been opened since, and whose bytes beyond the recovery point are corrupt.
+    corrupt_tails: Mutex<SortedSet<TopicPartition>>,
     /// Checkpoints whose file was missing.
     removed: SortedSet<Checkpoint>,
     warnings: Vec<OpenWarning>,
@@ -247,6 +249,7 @@ impl LogDir {
             is_unfinished: Mutex::new(false),
             leftovers: Vec::new(),
             shortened: Mutex::default(),
+            corrupt_tails: Mutex::default(),
             removed: SortedSet::new(),
             warnings: Vec::new(),
             file_system,
@@ -592,6 +595,9 @@ impl LogDir {
         {
             opened = open();
         }
+        if opened.is_ok() {
+            self.corrupt_tails.lock().remove(partition);
+        }
         let dir = self.shared.root.join(partition.to_string());
         self.shared.bad_files.lock().retain(|path| !path.starts_with(&dir));
         opened
@@ -615,6 +621,7 @@ impl LogDir {
             exists,
             clean: self.clean.is_some() && !is_metadata(partition) && !self.shortened.lock().contains(partition),
             is_replicated: false,
+            has_corrupt_tail: future.is_none() && self.corrupt_tails.lock().contains(partition),
             is_shortened: self.shortened.lock().contains(partition),
             checks_everything: self.removed.contains(&Checkpoint::RecoveryPoint),
             lineage: self.shared.lineage().filter(|_| trusted),

@@ -87,6 +87,8 @@ pub(crate) struct OpenInput {
     pub(crate) is_replicated: bool,
     /// Whether the owner has accepted that the log ends at its recovery point.
     pub(crate) is_shortened: bool,
+    /// Whether all batches beyond the recovery point are known to be corrupt, which their checksums may not show.
+    pub(crate) has_corrupt_tail: bool,
     /// Whether the operator has deleted the recovery points.
     pub(crate) checks_everything: bool,
     /// The lineage, if our own files in this directory can be trusted.
@@ -560,6 +562,9 @@ impl Log {
             .finding_unsynced_holes(input.is_replicated && input.lineage.is_some());
         let flaw = loop {
             match chain.step()? {
+                Link::Batch(found) if input.has_corrupt_tail && found.header.next_offset() > input.recovery_point => {
+                    break Some(Flaw::Epoch(found.header.partition_leader_epoch));
+                }
                 Link::Batch(found) => {
                     let header = &found.header;
                     let (epoch, base) = (header.partition_leader_epoch, header.base_offset);

@@ -53,6 +53,9 @@ impl LogDir {
             return self.start_empty(partition, unique);
         }
         self.shortened.lock().insert(partition.clone());
+        if lost.end < lost.expected {
+            self.corrupt_tails.lock().insert(partition.clone());
+        }
         // Restored segments may not be compacted yet. The recovery point is the evidence, so it changes last.
         for (kind, limit) in
             [(Checkpoint::Cleaner, Offset::ZERO), (Checkpoint::HighWatermark, end), (Checkpoint::RecoveryPoint, end)]

@@ -110,6 +110,8 @@ struct Held {
     found: Found,
     /// The lowest valid base offset.
     expected: Offset,
+    /// Whether it begins later than that, although neither compaction nor a known hole explains the gap.
+    is_unconfirmed: bool,
 }
 
 /// Reads batches and finds damage. See the [module](self).
@@ -209,7 +211,8 @@ impl<'a> Chain<'a> {
             if let Some(flaw) = self.flaw_of(&found)? {
                 return self.broken(found.position, Some(found), flaw);
             }
-            let held = Held { found, expected: self.next };
+            let is_unconfirmed = !self.known.gaps && found.position == position && found.header.base_offset > self.next;
+            let held = Held { found, expected: self.next, is_unconfirmed };
             self.next = found.header.next_offset();
             if let Some(before) = self.held.replace(held) {
                 return Ok(Link::Batch(before.found));
@@ -280,6 +283,7 @@ impl<'a> Chain<'a> {
         let overlaps = matches!(flaw, Flaw::Offsets { .. });
         if let Some(held) = self.held.take() {
             let blame = match &found {
+                _ if held.is_unconfirmed && held.found.header.next_offset() <= self.known.mark => Blame::First,
                 Some(found) if overlaps && held.found.header.next_offset() > found.header.base_offset => {
                     self.blame(&held, found)?
                 }
