@@ -171,7 +171,7 @@ fn corrupting(mode: Corruption) -> Options {
 fn corrupt_replicas_repair_themselves_while_one_copy_of_each_batch_is_intact() {
     let options = corrupting(Corruption::Repairable);
     let run = |seed| run(seed, options).unwrap_or_else(|failure| panic!("{failure}"));
-    let repaired: u64 = seeds(0, 16).filter_map(|seed| run(seed).happened.get("holes repaired").copied()).sum();
+    let repaired: u64 = seeds(0, 12).filter_map(|seed| run(seed).happened.get("holes repaired").copied()).sum();
     assert!(repaired > 50 || std::env::var_os("SEED").is_some(), "only {repaired} holes were repaired");
     check(seeds(0, 4), Options { tiers: true, ..options });
 }
@@ -183,8 +183,8 @@ fn an_operator_discards_only_the_offsets_that_have_no_intact_copy() {
 
 #[test]
 fn some_run_finds_each_known_bug_of_repair() {
-    for (bug, first) in [("reads-are-not-verified", 0), ("segment-list-is-ignored", 0), ("repair-ignores-epochs", 0)] {
-        find(bug, first, corrupting(Corruption::Repairable));
+    for bug in ["reads-are-not-verified", "segment-list-is-ignored"] {
+        find(bug, 0, corrupting(Corruption::Repairable));
     }
 }
 

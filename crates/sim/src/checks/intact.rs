@@ -76,9 +76,13 @@ impl World {
         copies.compare(committed);
         let mut is_present = vec![false; committed.end() as usize];
         copies.hosts.iter().chain([&copies.store]).for_each(|replica| replica.mark_records(&mut is_present));
-        // After a power cut, a batch may be only in the journal, until the node starts again.
+        // After a power cut, a batch may be only in the journal, until the node is up again.
         let is_in_journal = |offset: i64| {
-            let mut stopped = self.hosts.iter().zip(&copies.hosts).filter(|(host, _)| host.node.is_none());
+            let mut stopped = self
+                .hosts
+                .iter()
+                .zip(&copies.hosts)
+                .filter(|(host, _)| host.node.as_ref().is_none_or(|node| !node.is_up()));
             stopped.any(|(host, replica)| replica.saved_recovery_point(&host.disk, committed) <= offset)
         };
         let is_gone =

@@ -124,6 +124,7 @@ impl Lookup {
         let found = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or("an empty response")?;
         match found.error_code {
             ErrorCode::NONE => {}
+            ErrorCode::CORRUPT_MESSAGE if history.ledger.was_corrupted => return Ok(()),
             code if history.may_refuse(code) => return Ok(()),
             code => return Err(format!("{self:?} fails with {code:?}")),
         }

@@ -3,6 +3,9 @@
 //! It keeps to the limits of what a node can detect. Only batches below the saved recovery point are corrupted, because
 //! anything above it counts as a torn write after a crash. A running node does not verify what it has just appended.
 //!
+//! In a compacted log, a segment that is truncated, restored or has a corrupt base offset is no source for others. A
+//! base offset is only corrupted there in a sealed segment that has no other fault.
+//!
 //! A fault happens only if each offset that it destroys has a [source](sources) elsewhere. With
 //! [`Corruption::Lossy`], some faults hit the same batch on every host regardless.
 

@@ -140,7 +140,9 @@ impl CommittedLog {
         if !batch.crc_is_valid() {
             return altered("a wrong checksum");
         }
-        if batch.record_count == 0 {
+        // A discard ends the transactions that may have ended in the lost offsets.
+        let is_new_marker = batch.attributes.is_control() && known.may_be_lost && self.may_be_skipped(offsets.start);
+        if batch.record_count == 0 || is_new_marker {
             return Ok(Vec::new());
         }
         if known.batch.offsets != offsets {
