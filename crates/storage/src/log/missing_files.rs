@@ -99,7 +99,8 @@ impl Log {
         self.sync.indexed = None;
         // First, or a restart would take the empty files for the log.
         self.list.distrust_file();
-        self.list.update(shared, dir, |_| {})?;
+        let with_records = missing.iter().map(|at| &self.segments[*at]).filter(|segment| segment.size > 0);
+        self.list.update(shared, dir, |listed| with_records.for_each(|it| listed.add(it.base, it.listed())))?;
         for &at in missing {
             let segment = &mut self.segments[at];
             shared.disk.open(&Kind::Log.path(dir, segment.base), Open::OrCreate)?;
