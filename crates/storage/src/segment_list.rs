@@ -260,13 +260,20 @@ impl SegmentList {
     ) -> Result<(), DiskError> {
         let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
-        match state.update(shared, dir, change) {
-            Err(error) if error.is_full() && error.operation != "sync" => {
-                self.is_deleted.store(true, Ordering::Relaxed);
-                remove(&*shared.disk, dir)
-            }
-            saved => pass_missing(saved),
+        let lacks_space = |saved: &Result<(), DiskError>| {
+            saved.as_ref().is_err_and(|error| error.is_full() && error.operation != "sync")
+        };
+        let mut saved = state.update(shared, dir, change);
+        if lacks_space(&saved) {
+            remove(&*shared.disk, dir)?;
+            // The space of the old file is usually enough.
+            saved = state.update(shared, dir, |_| {});
         }
+        if lacks_space(&saved) {
+            self.is_deleted.store(true, Ordering::Relaxed);
+            return remove(&*shared.disk, dir);
+        }
+        pass_missing(saved)
     }
 
     /// Checks that the file is intact, and that the leader epoch checkpoint agrees with it.

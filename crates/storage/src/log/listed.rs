@@ -69,6 +69,11 @@ impl Log {
                     .any(|pair| pair[0] >= listed.sealed_to && pair[1] < input.recovery_point) =>
             {
                 expected.restored_to = Some(listed.sealed_to);
+                let first = listed.first.max(self.start);
+                if self.config.tiers.is_none() && first < listing.bases[0] {
+                    expected.listed.holes.extend(missing_segment(&listing.bases, first));
+                    self.create_missing(&mut listing.bases, first)?;
+                }
             }
             Found::List(listed) => (expected.listed, expected.saved) = ((*listed).clone(), Some(*listed)),
         }
