@@ -39,7 +39,7 @@ mod lookup;
 mod seal;
 mod stored_index;
 
-pub(crate) use seal::{Checksums, Digest, Seal};
+pub(crate) use seal::{Checksums, Digest, PartialDigests, Seal};
 pub(crate) use stored_index::{last_indexed, load_index};
 
 /// How many of the last batches in the active segment can be found without reading.
@@ -95,7 +95,8 @@ pub(crate) struct Segment {
 #[derive(Debug, Default)]
 pub(crate) struct Flags {
     pub(crate) has_holes: AtomicBool,
-    pub(crate) has_verified_digest: AtomicBool,
+    /// Set once the digest of the whole segment has been verified. Reads then only need to verify their part.
+    pub(crate) partial_digests: Mutex<Option<Arc<PartialDigests>>>,
     /// Whether an index file is corrupt or missing, or has no checksum yet.
     pub(crate) needs_reindex: AtomicBool,
 }

@@ -201,9 +201,7 @@ impl CleanJob {
                     records += u64::try_from(count).unwrap_or(0);
                 }
             }
-            if source.digest.is_some_and(|expected| expected != digest.0) {
-                return Err(damaged(source.base, &"the segment was modified"));
-            }
+            verify_digest(source, digest)?;
         }
         Ok((aborted, records))
     }
@@ -306,8 +304,9 @@ impl CleanJob {
         let (last, bound) = (sources.last().expect("a group has a segment").next, self.input.what.bound);
         for source in sources {
             let file = self.open(source)?;
-            let mut walk = self.walk(source, &*file);
+            let (mut walk, mut digest) = (self.walk(source, &*file), Digest::default());
             while let Some(found) = next(source, &mut walk)? {
+                digest.add(&found.header);
                 let bytes = whole(&mut walk, &found)?;
                 let batch = view(&bytes);
                 let filter = Filter {
@@ -331,6 +330,8 @@ impl CleanJob {
                 self.cleaned.bytes_kept += written;
                 self.go_on(pace, found.header.size() as u64 + written)?;
             }
+            // These bytes may have been read from the disk again since the first pass.
+            verify_digest(source, digest)?;
         }
         Ok(is_changed)
     }
@@ -356,6 +357,11 @@ impl CleanJob {
 
 fn damaged(base: Offset, reason: &dyn std::fmt::Display) -> CleanError {
     Unreadable { base, reason: reason.to_string() }.into()
+}
+
+fn verify_digest(source: &Source, found: Digest) -> Result<(), CleanError> {
+    let is_intact = source.digest.is_none_or(|expected| expected == found.0);
+    if is_intact { Ok(()) } else { Err(damaged(source.base, &"the segment was modified")) }
 }
 
 /// The next batch of a segment.

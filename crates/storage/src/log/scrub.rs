@@ -5,6 +5,7 @@
 //! read it from the disk again.
 
 use std::{
+    ops::Range,
     path::PathBuf,
     sync::{Arc, atomic::Ordering},
 };
@@ -18,10 +19,10 @@ use crate::{
     names::Kind,
     producer_state::ProducerStates,
     scan::{
-        Flaw, Step, Walk,
+        Flaw,
         chain::{Chain, Expected, Hole, Link},
     },
-    segment::{Checksums, Digest, Flags, Segment},
+    segment::{Checksums, Flags, PartialDigests, Segment},
     segment_list::SegmentList,
     shared::Shared,
 };
@@ -183,9 +184,10 @@ impl Scrub {
 
     /// Verifies the bytes of a read, and returns whether they may be used.
     pub fn verify(&mut self) -> bool {
+        let positions = self.position..self.until.unwrap_or(self.size);
         self.verify_batches(u64::MAX);
         // Without gaps, a wrong base offset makes a batch overlap its neighbor.
-        if self.known.gaps && !self.flags.has_verified_digest.load(Ordering::Relaxed) {
+        if self.known.gaps && !self.has_matching_digest(positions) {
             self.verify_digest();
         }
         self.is_clean()
@@ -262,12 +264,20 @@ impl Scrub {
         }
     }
 
+    fn has_matching_digest(&self, positions: Range<u64>) -> bool {
+        let expected = self.checksums.and_then(|checksums| checksums.digest);
+        let digests = self.flags.partial_digests.lock().clone();
+        digests.is_some_and(|digests| digests.whole() == expected && digests.still_match(&*self.file, positions))
+    }
+
     fn verify_digest(&mut self) {
         let expected = self.checksums.and_then(|checksums| checksums.digest);
         let Some(expected) = expected.filter(|_| self.holes.is_empty() && self.is_clean()) else { return };
-        let digest = self.digest();
+        let digests = PartialDigests::of(&*self.file, self.size);
+        let digest = digests.as_ref().and_then(PartialDigests::whole);
         if digest == Some(expected) {
-            return self.flags.has_verified_digest.store(true, Ordering::Relaxed);
+            *self.flags.partial_digests.lock() = digests.filter(|_| self.known.gaps).map(Arc::new);
+            return;
         }
         // The batches may show where the corruption is.
         (self.position, self.next, self.until) = (0, self.known.base, None);
@@ -275,17 +285,6 @@ impl Scrub {
         if self.is_clean() && digest.is_some() {
             let (positions, offsets) = (0..self.size, self.known.base..self.known.limit);
             self.found.push(Hole { positions, offsets, flaw: Flaw::Replaced });
-        }
-    }
-
-    fn digest(&self) -> Option<u64> {
-        let (mut walk, mut digest) = (Walk::headers(&*self.file, 0, self.size), Digest::default());
-        loop {
-            match walk.step().ok()? {
-                Step::Batch(found) => digest.add(&found.header),
-                Step::End => return Some(digest.0),
-                Step::Flaw(_) => return None,
-            }
         }
     }
 
@@ -299,13 +298,16 @@ impl Scrub {
         if let Some(list) = &self.list {
             list.verify_files(&self.shared, &self.dir);
         }
-        if self.is_stored {
+        // A shutdown leaves a snapshot at the end of the log.
+        if self.is_stored || self.list.is_some() {
             // An invalid snapshot is never used, and is rebuilt where it is needed.
             let path = Kind::Snapshot.path(&self.dir, self.known.limit);
             if read_file(disk, &path, SMALL_FILE_MAX).is_ok_and(|bytes| ProducerStates::from_snapshot(&bytes).is_err())
             {
                 _ = disk.unlink(&path);
             }
+        }
+        if self.is_stored {
             self.verify_digest();
             self.verify_indexes();
         }

@@ -1,13 +1,14 @@
 //! What the [segment list](crate::segment_list) records about a segment, so that changes to its files can be detected.
 
-use std::path::Path;
+use std::{ops::Range, path::Path};
 
 use protocol::{records::BatchHeader, types::Offset};
 
 use super::Largest;
 use crate::{
-    disk::{Disk, DiskError, read_file},
+    disk::{Disk, DiskError, DiskFile, read_file},
     names::Kind,
+    scan::{Step, Walk},
 };
 
 /// The files that [`Checksums::indexes`] covers, in order.
@@ -53,7 +54,7 @@ impl Checksums {
 }
 
 /// A hash of the base offsets and leader epochs of a segment's batches, which their CRCs do not cover.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Digest(pub(crate) u64);
 
 impl Digest {
@@ -62,6 +63,49 @@ impl Digest {
         const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
         for field in [header.last_offset().0, header.partition_leader_epoch.0.into()] {
             self.0 = self.0.wrapping_add(field.cast_unsigned()).wrapping_mul(MULTIPLIER);
+        }
+    }
+}
+
+/// The digest of a segment's batches up to each of several positions, from the start of the segment to its end.
+#[derive(Debug)]
+pub(crate) struct PartialDigests(Vec<(u64, Digest)>);
+
+impl PartialDigests {
+    /// The bytes between two positions. A read verifies the headers in up to twice as many bytes as this in addition.
+    const STRIDE: u64 = 128 << 10;
+
+    /// Reads the headers of a segment. `None` if they cannot all be read.
+    pub(crate) fn of(file: &dyn DiskFile, size: u64) -> Option<Self> {
+        Self::walk(file, (0, Digest::default()), size).map(Self)
+    }
+
+    pub(crate) fn whole(&self) -> Option<u64> {
+        self.0.last().map(|(_, digest)| digest.0)
+    }
+
+    /// Whether the batches at `positions` still have the same offsets and leader epochs.
+    pub(crate) fn still_match(&self, file: &dyn DiskFile, positions: Range<u64>) -> bool {
+        let from = self.0[self.0.partition_point(|(position, _)| *position <= positions.start) - 1];
+        self.0
+            .iter()
+            .find(|(position, _)| *position >= positions.end)
+            .is_some_and(|to| Self::walk(file, from, to.0).is_some_and(|found| found.last() == Some(to)))
+    }
+
+    fn walk(file: &dyn DiskFile, from: (u64, Digest), end: u64) -> Option<Vec<(u64, Digest)>> {
+        let (mut walk, mut digest, mut all) = (Walk::headers(file, from.0, end), from.1, vec![from]);
+        loop {
+            match walk.step().ok()? {
+                Step::Batch(found) => {
+                    digest.add(&found.header);
+                    if found.end() == end || found.end() - all.last()?.0 >= Self::STRIDE {
+                        all.push((found.end(), digest));
+                    }
+                }
+                Step::End => return Some(all),
+                Step::Flaw(_) => return None,
+            }
         }
     }
 }

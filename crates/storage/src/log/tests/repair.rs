@@ -242,10 +242,6 @@ fn every_fault_is_found_by_readers_and_repaired() {
             let before = content(&node, &mut log);
             if is_running {
                 inject(&node, &disk, base, fault);
-                // The digest of a compacted segment is verified once for readers, and again in each scrub.
-                if is_compacted && matches!(fault, Fault::Flip(7, _)) {
-                    scrub_all(&log);
-                }
             } else {
                 node.stop(log);
                 inject(&node, &disk, base, fault);
@@ -362,6 +358,34 @@ fn giving_up_a_batch_changes_the_outcome_of_no_transaction() {
         let expected: Vec<_> = committed(&before).into_iter().filter(|offset| *offset != lost.start).collect();
         assert_eq!(committed(&content(&node, &mut log)), expected, "without {lost:?}");
         assert_eq!(log.last_stable_offset(log.end()), log.end());
+    }
+}
+
+#[test]
+fn a_kill_after_the_directory_was_deleted_hides_no_hole() {
+    for is_compacted in [false, true] {
+        let disk = FaultDisk::new(1);
+        let (mut node, mut log) = filled(&disk, is_compacted);
+        let before = content(&node, &mut log);
+        inject(&node, &disk, Offset::ZERO, Fault::DeleteDirectory);
+        log.restore_files(NOW).unwrap();
+        drop(log);
+        let mut log = node.open(config(is_compacted));
+        assert_no_silent_change(&before, &content(&node, &mut log), &format!("compacted {is_compacted}"));
+    }
+}
+
+#[test]
+fn compaction_does_not_copy_a_header_that_changes_between_its_passes() {
+    for fault in [Fault::Flip(7, 0), Fault::Flip(7, 1), Fault::Flip(15, 0)] {
+        let disk = FaultDisk::new(1);
+        let (node, mut log) = filled(&disk, true);
+        append_rounds(&mut log, 14..30);
+        let limits = CleanLimits { map_bytes_max: 1 << 16, load_factor: 0.9, io_bytes: 1, secret: [1, 2] };
+        let mut job = log.clean_job(NOW, log.end(), limits).unwrap().unwrap();
+        job.prepare(&mut |_| true).unwrap();
+        inject(&node, &disk, Offset::ZERO, fault);
+        assert!(matches!(job.next_group(&mut |_| true), Err(crate::CleanError::Unreadable(_))), "{fault:?}");
     }
 }
 
