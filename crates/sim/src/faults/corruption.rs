@@ -30,6 +30,8 @@ const BASE_OFFSET: Range<usize> = 0..8;
 const LENGTH: Range<usize> = 8..12;
 const LEADER_EPOCH: Range<usize> = 12..16;
 
+const PAGE: usize = 4096;
+
 /// What happens to a file.
 #[derive(Clone, Debug)]
 enum Harm {
@@ -126,7 +128,11 @@ impl World {
         };
         let (segment, is_sealed) = (&replica.segments[i], i + 1 < replica.segments.len());
         let (harm, what) = draw_harm(&mut self.faults, segment, batch, is_sealed, i == 0);
-        let written = if let Harm::BadSectors(bytes) = &harm { bytes.clone() } else { harm.bytes() };
+        let written = match &harm {
+            // The kernel fails the read of a whole page.
+            Harm::BadSectors(bytes) => bytes.start / PAGE * PAGE..bytes.end.next_multiple_of(PAGE),
+            harm => harm.bytes(),
+        };
         if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
             return;
         }
