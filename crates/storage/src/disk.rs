@@ -85,8 +85,8 @@ impl DiskError {
         self.operation == "read" && Errno::from_io_error(&self.source) == Some(Errno::IO)
     }
 
-    /// Whether a file is missing, too short or cannot be read. Unlike a failed write, this leaves the state of the other
-    /// files known.
+    /// Whether a file is missing, too short or cannot be read. Unlike a failed write, this leaves the state of the
+    /// other files known.
     #[must_use]
     pub fn is_unreadable(&self) -> bool {
         self.is_missing() || self.operation == "read"

@@ -82,8 +82,8 @@ impl Log {
         self.config.compact.then(|| self.cleaning.first_dirty.max(self.start))
     }
 
-    /// Below this offset, compaction may have removed tombstones and transaction markers, from this log or from one that
-    /// it was copied from. A replica that lacks them too must not keep the records that they cancel.
+    /// Below this offset, compaction may have removed tombstones and transaction markers, from this log or from one
+    /// that it was copied from. A replica that lacks them too must not keep the records that they cancel.
     #[must_use]
     pub fn purged(&self) -> Offset {
         self.purged

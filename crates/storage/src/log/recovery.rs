@@ -7,7 +7,8 @@
 //! ([`index`]).
 //!
 //! What happens to a damaged batch depends on where it is ([`crate::scan::chain`]). Above the recovery point, the log
-//! is truncated there, unless it has other replicas and the damage cannot be a torn write. Below it, nothing is ever truncated, and the damage is recorded ([`super::holes`]).
+//! is truncated there, unless it has other replicas and the damage cannot be a torn write. Below it, nothing is
+//! ever truncated, and the damage is recorded ([`super::holes`]).
 //!
 //! If no other program has used the directory ([`crate::manifest`]), a log that *ends* below its recovery point is
 //! damaged too, because Milena lowers the recovery point before it shortens a log. The missing part is recorded as

@@ -301,7 +301,7 @@ impl Log {
         Ok(NextRepair::Job(Box::new(repair)))
     }
 
-    /// A repair that replaces all segments up to the one with the offset before `end`; `None` until they are all synced.
+    /// A repair that replaces all segments that begin before `end`; `None` until they are all synced.
     #[must_use]
     pub fn replacement(&self, end: Offset) -> Option<Repair> {
         let count = self.segments.partition_point(|segment| segment.base < end);

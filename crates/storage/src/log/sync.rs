@@ -8,7 +8,8 @@
 //! that would write files that refer to removed records.
 //!
 //! A job writes to disk in this order: sealed segments and their indexes, the active segment, the leader epochs, the
-//! producers, the new part of the active segment's index, the names, and the segment list. Only then are the offsets durable.
+//! producers, the new part of the active segment's index, the names, and the segment list. Only then are the
+//! offsets durable.
 //!
 //! If only a little was appended since the last sync, there is a shorter way: the small jobs of many logs run together
 //! ([`SyncJob::run_together`]), and write to the [journal](crate::journal).

@@ -21,8 +21,8 @@
 //! - The next intact batch is first searched at the end of the damaged one, and then byte by byte. It must have a valid
 //!   checksum and a possible offset.
 //!
-//! By itself, a chain cannot detect a wrong leader epoch, a base offset that was moved into a gap left by compaction, or
-//! that a compacted segment has lost its last batches. The [segment list](crate::segment_list) covers these.
+//! By itself, a chain cannot detect a wrong leader epoch, a base offset that was moved into a gap left by compaction,
+//! or that a compacted segment has lost its last batches. The [segment list](crate::segment_list) covers these.
 //!
 //! Below the recovery point, corruption becomes a hole. Recovery truncates there only to repair the metadata log, or
 //! once a replica may accept that the end of its log is lost.

@@ -72,7 +72,7 @@ pub(super) enum Asked {
         offset: Offset,
         last_missing: Offset,
     },
-    /// The offset was out of range. Apache Kafka does not tell on which side, but a successful fetch names its log start.
+    /// The offset was out of range. Kafka does not tell on which side, but a successful fetch has its log start.
     LogStart {
         offset: Offset,
     },
