@@ -79,6 +79,18 @@ fn meta_properties_is_not_restored_if_more_is_gone() {
 }
 
 #[test]
+fn a_log_with_unsynced_files_stays_online_when_its_log_directory_is_emptied() {
+    let node = TestNode::new();
+    node.topic("t", 1, &[]);
+    node.produced("t", batch(&["value"]));
+    for name in [META, "milena.manifest", "t-0"] {
+        delete(&node, name);
+    }
+    run(&node, 5);
+    assert_eq!(dir_faults(&node), lost());
+}
+
+#[test]
 fn meta_properties_is_not_restored_while_segments_keep_disappearing() {
     let node = node();
     delete(&node, META);

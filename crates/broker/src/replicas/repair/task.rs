@@ -58,6 +58,8 @@ struct Round {
     brokers: SortedSet<BrokerId>,
     remote_store: bool,
     needs_space: bool,
+    /// Whether deleted files could not be restored. A sync would take the log directory offline.
+    lacks_files: bool,
     /// Whether it has left work for another reason.
     is_incomplete: bool,
 }
@@ -159,7 +161,10 @@ impl Task {
                 tracing::error!(?partition, segments, "files of an open log were deleted; restoring them");
                 replicas.ask_for_sync(partition);
             }
-            Err(error) => (round.needs_space, round.is_incomplete) = (error == AppendError::DiskFull, true),
+            Err(error) => {
+                round.needs_space = error == AppendError::DiskFull;
+                (round.is_incomplete, round.lacks_files) = (true, true);
+            }
         }
         for base in suspects.into_iter().collect::<SortedSet<_>>() {
             replicas.scrub_offset(partition, base);
@@ -352,7 +357,9 @@ impl Task {
         let (replicas, partition) = (cx.replicas, &self.partition);
         self.save_list();
         // A repair may have added leader epochs.
-        replicas.ask_for_sync(partition);
+        if !round.lacks_files {
+            replicas.ask_for_sync(partition);
+        }
         let damage = partition.damage();
         round.brokers.extend(self.sources.fenced.iter().copied());
         let missing = coalesce(round.missing);
