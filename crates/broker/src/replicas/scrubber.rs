@@ -57,6 +57,7 @@ struct State {
     progress: Progress,
     pass: Option<Pass>,
     save_at: Monotonic,
+    measured_at: Monotonic,
 }
 
 impl State {
@@ -71,7 +72,7 @@ impl State {
             self.save(replicas);
         }
         let (bytes_left, _) = self.pass.insert(Pass::resume(replicas, &self.progress)).remaining(&self.progress);
-        self.save_at = now.mono.plus_ms(SAVE_MS);
+        (self.save_at, self.measured_at) = (now.mono.plus_ms(SAVE_MS), now.mono);
         tracing::info!(bytes_left, "{} a scrub of all logs", if is_resumed { "resuming" } else { "starting" });
     }
 
@@ -168,8 +169,11 @@ impl Replicas {
             return None;
         };
         self.scrubber.bytes.add(bytes);
-        if state.save_at <= now.mono {
+        if state.measured_at.plus_ms(if pass.is_underestimated { IDLE_MS } else { SAVE_MS }) <= now.mono {
             pass.measure();
+            state.measured_at = now.mono;
+        }
+        if state.save_at <= now.mono {
             state.save_at = now.mono.plus_ms(SAVE_MS);
             state.save(self);
         }

@@ -60,6 +60,20 @@ fn a_pass_continues_after_restarts_and_is_not_repeated() {
 }
 
 #[test]
+fn the_progress_includes_logs_that_are_opened_after_the_pass_has_resumed() {
+    let node = node(&[(RATE, "500000")]);
+    scrub(&node, 3000);
+    let node = node.restart();
+    scrub(&node, 100);
+    for name in ["a", "b", "c"] {
+        node.records(name, 0);
+    }
+    scrub(&node, 3000);
+    let percent = node.node.replicas.scrub_status().percent;
+    assert!((10..50).contains(&percent), "{percent}");
+}
+
+#[test]
 fn a_corrupt_position_starts_a_new_pass_and_a_full_disk_stops_none() {
     let node = node(&[]);
     scrub(&node, 5000);

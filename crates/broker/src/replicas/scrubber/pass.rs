@@ -27,6 +27,8 @@ pub(super) struct Pass {
     current: Option<Current>,
     /// The size of `left` when it was last measured, minus the partitions that were finished since.
     bytes_left: u64,
+    /// Whether that leaves out logs that were not open yet.
+    pub(super) is_underestimated: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,15 +45,17 @@ impl Pass {
         left.retain(|partition| Some(partition.key()) >= progress.partition);
         left.sort_by_key(|partition| partition.key());
         let metadata = progress.partition.is_none().then_some(MetadataCursor::START);
-        let mut pass = Self { metadata, left: left.iter().map(Arc::downgrade).collect(), current: None, bytes_left: 0 };
+        let left = left.iter().map(Arc::downgrade).collect();
+        let mut pass = Self { metadata, left, current: None, bytes_left: 0, is_underestimated: false };
         pass.measure();
         pass
     }
 
     /// Updates the size of what is left, because logs grow, shrink, and are opened late.
     pub(super) fn measure(&mut self) {
-        let open = self.left.iter().filter_map(Weak::upgrade).filter(|partition| partition.is_open());
-        self.bytes_left = open.map(|partition| partition.recent_size()).sum();
+        let (open, closed): (Vec<_>, Vec<_>) = self.left.iter().filter_map(Weak::upgrade).partition(|it| it.is_open());
+        self.bytes_left = open.iter().map(|partition| partition.recent_size()).sum();
+        self.is_underestimated = !closed.is_empty();
     }
 
     /// The bytes of partitions that are left to read, and those of the whole pass.
