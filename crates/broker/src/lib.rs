@@ -35,7 +35,7 @@
 //! | `request` | `answer`, `metrics`, `quotas`, `telemetry` | who asks, and which APIs a listener serves | `RequestContext`, `ApiVersionManager` |
 //! | `authenticator` | `answer`, `logging`, `outbox`, `published`, `request` | the login of a connection; who this node is at others | `SaslServerAuthenticator` |
 //! | `quorum` | `answer`, `failures`, `metrics`, `notify`, `outbox`, `published` | this node's replica of the metadata log | `KafkaRaftClient` |
-//! | `replicas` | `answer`, `failures`, `metrics`, `notify`, `outbox`, `pace`, `published`, `random`, `stall` | partitions, their logs and directories | `ReplicaManager`, `Partition`, `LogManager` |
+//! | `replicas` | `answer`, `failures`, `logging`, `metrics`, `notify`, `outbox`, `pace`, `published`, `quorum`, `random`, `stall` | partitions, their logs and directories | `ReplicaManager`, `Partition`, `LogManager` |
 //! | `broker` | `answer`, `failures`, `logging`, `notify`, `outbox`, `replicas`, `request` | what a broker asks of the controller | `BrokerLifecycleManager`, `ForwardingManager` |
 //! | `coordinators` | `answer`, `failures`, `logging`, `metrics`, `notify`, `outbox`, `published`, `random`, `replicas`, `request`, `stall` | groups, transactions and share states | `CoordinatorRuntime` |
 //! | `controller` | `answer`, `broker`, `logging`, `metrics`, `outbox`, `published`, `quorum`, `random` | decisions on metadata | `QuorumController` |

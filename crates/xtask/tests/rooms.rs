@@ -29,7 +29,22 @@ const ROOMS: &[(&str, Option<&[&str]>)] = &[
     ("request", Some(&["answer", "metrics", "quotas", "telemetry"])),
     ("authenticator", Some(&["answer", "logging", "outbox", "published", "request"])),
     ("quorum", Some(&["answer", "failures", "metrics", "notify", "outbox", "published"])),
-    ("replicas", Some(&["answer", "failures", "metrics", "notify", "outbox", "pace", "published", "random", "stall"])),
+    (
+        "replicas",
+        Some(&[
+            "answer",
+            "failures",
+            "logging",
+            "metrics",
+            "notify",
+            "outbox",
+            "pace",
+            "published",
+            "quorum",
+            "random",
+            "stall",
+        ]),
+    ),
     ("broker", Some(&["answer", "failures", "logging", "notify", "outbox", "replicas", "request"])),
     (
         "coordinators",
