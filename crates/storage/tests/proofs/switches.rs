@@ -347,7 +347,8 @@ fn old_segments_all_go() -> Result<(), String> {
     drop(log);
     disk.kill();
     let (log, _) = node.open(config)?;
-    require(log.end() == Offset(6) && log.size() == 0, "an offset would be given out twice")
+    // Recovery restores the log end, but leaves the start of a segment with the wrong base offset.
+    require((log.start(), log.end(), log.size()) == (Offset(6), Offset(6), 0), "an offset would be given out twice")
 }
 
 /// If the log is truncated during a cleaning, the cleaning changes nothing.
