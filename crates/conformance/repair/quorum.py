@@ -75,8 +75,10 @@ class Quorum:
         leader = until(lambda: int(self.cluster.describe()["quorum"]["leader"] or 0))
         follower = MIXED_MILENA if self.options.is_mixed else leader % len(NODES) + 1
         victims = {"leader": [leader], "follower": [follower], "each": list(NODES)}[case.victim]
+        acknowledged = len(subject.written)
         load = Load(self.cluster, [subject])
         try:
+            until(lambda: require(len(subject.written) > acknowledged, "setup: the producer has not started"))
             if case.state == "running":
                 time.sleep(FRESH_SECONDS)
             else:
