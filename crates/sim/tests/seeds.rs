@@ -179,7 +179,7 @@ fn corrupt_replicas_repair_themselves_while_one_copy_of_each_batch_is_intact() {
 #[test]
 fn an_operator_discards_only_the_offsets_that_have_no_intact_copy() {
     // Seed 3 is in failing.tsv.
-    check(seeds(4, 6), corrupting(Corruption::Lossy));
+    check(seeds(0, 3).chain(seeds(4, 6)), corrupting(Corruption::Lossy));
 }
 
 #[test]
