@@ -1,4 +1,4 @@
-//! A producer for a compacted topic. It overwrites a few keys, deletes some for good, and leaves others behind.
+//! A producer for a compacted topic. It overwrites a few keys, deletes some permanently, and leaves others behind.
 //!
 //! It never retries, because the [ledger](crate::history::Ledger) learns from the disks what was committed.
 
