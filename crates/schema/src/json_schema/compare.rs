@@ -5,7 +5,8 @@
 //! - A property may become required if it has a `default`.
 //! - The reader's `oneOf` counts as a union: it is enough that a value fits one of its alternatives. Whether it fits a
 //!   second one is not asked, or no union of open objects could ever grow.
-//! - [`Policy::Lenient`] assumes that the writer leaves out the properties that it does not name.
+//! - [`Policy::Lenient`] assumes that the writer leaves out the properties that an open object does not name, and
+//!   those that the reader's closed object does not name.
 //!
 //! A schema that refers to itself without going into the value has no meaning, and gets no particular answer.
 //! The answer "not compatible" may be too careful: patterns, for example, are only compared as text.

@@ -141,7 +141,7 @@ impl<'a> Comparison<'a> {
                 let (verb, helps) = if is_new { ("is", "Make it optional") } else { ("was", "Keep it") };
                 (["REQUIRED_FIELD_ADDED", "REQUIRED_FIELD_REMOVED"], format!("{fate} and {verb} required"), Some(helps))
             }
-            Some(oneof) if oneofs.partners[oneof].is_some() => {
+            Some(oneof) if oneofs.partners[oneof].is_some() || oneofs.shares_fields[oneof] => {
                 let (word, helps) = if is_new { ("in", "Put it outside the oneof") } else { ("from", "Keep it") };
                 let what = format!("{fate} {word} the oneof {}", message.oneofs[oneof].name);
                 (["ONEOF_FIELD_ADDED", "ONEOF_FIELD_REMOVED"], what, lacks.then_some(helps))
@@ -209,18 +209,19 @@ impl<'a> Comparison<'a> {
         let mut sides = [(old.1.oneof, &oneofs[0]), (new.1.oneof, &oneofs[1])];
         sides.rotate_left(usize::from(!self.is_backward));
         let [(left, of_writer), (joined, of_reader)] = sides;
-        let breaks = match (left.and_then(|oneof| of_writer.partners[oneof]), joined) {
-            (Some(_), _) => Some("ONEOF_FIELD_REMOVED"),
-            (None, Some(oneof)) if of_reader.is_mixed[oneof] => Some(
-                of_reader.partners[oneof].map_or("MULTIPLE_FIELDS_MOVED_TO_ONEOF", |_| "FIELD_MOVED_TO_EXISTING_ONEOF"),
-            ),
-            _ => None,
-        };
+        // Leaving a oneof loses nothing. Joining one does, if the writer can set several of its fields.
+        let breaks = joined.filter(|oneof| of_reader.is_mixed[*oneof]).map(|oneof| {
+            of_reader.partners[oneof].map_or("MULTIPLE_FIELDS_MOVED_TO_ONEOF", |_| "FIELD_MOVED_TO_EXISTING_ONEOF")
+        });
         let [was, is] = [old, new].map(|(message, field)| match field.oneof {
             Some(oneof) => format!("in the oneof {}", message.oneofs[oneof].name),
             None => "in no oneof".to_owned(),
         });
-        let kind = breaks.unwrap_or(if joined.is_some() { "ONEOF_ADDED" } else { "ONEOF_REMOVED" });
+        let kind = breaks.unwrap_or(match (left.and_then(|oneof| of_writer.partners[oneof]), joined) {
+            (_, Some(_)) => "ONEOF_ADDED",
+            (Some(_), None) => "ONEOF_FIELD_MOVED_TO_TOP_LEVEL",
+            (None, None) => "ONEOF_REMOVED",
+        });
         let helps = breaks.map(|_| "Leave it where it was, and add a field with another number");
         self.note(new, kind, &format!("was {was}, and is now {is}"), helps);
     }
@@ -230,6 +231,8 @@ impl<'a> Comparison<'a> {
 struct Oneofs {
     /// The oneof with the same name, or else a renamed one that shares a field.
     partners: Vec<Option<usize>>,
+    /// Whether any of its fields exists there.
+    shares_fields: Vec<bool>,
     /// Whether it has fields that can be set together there.
     is_mixed: Vec<bool>,
 }
@@ -238,11 +241,12 @@ impl Oneofs {
     /// Those of the old version, and those of the new one.
     fn of(old: &Message, new: &Message) -> [Self; 2] {
         let mut both = [(old, new), (new, old)].map(|(message, other)| {
-            let is_mixed = message.oneofs.iter().map(|oneof| {
+            let origins = message.oneofs.iter().map(|oneof| {
                 let shared = message.fields[oneof.fields.clone()].iter().filter_map(|one| other.index_of(one.number));
-                shared.map(|index| other.fields[index].oneof.ok_or(index)).collect::<Set<_>>().len() > 1
+                shared.map(|index| other.fields[index].oneof.ok_or(index)).collect::<Set<_>>().len()
             });
-            Self { partners: vec![None; message.oneofs.len()], is_mixed: is_mixed.collect() }
+            let (shares_fields, is_mixed) = origins.map(|count| (count > 0, count > 1)).unzip();
+            Self { partners: vec![None; message.oneofs.len()], shares_fields, is_mixed }
         });
         let names: Set<_> = new.oneofs.iter().map(|oneof| &oneof.name).collect();
         let named = old.oneofs.iter().enumerate().filter_map(|(was, one)| Some((was, names.get_index_of(&one.name)?)));

@@ -137,10 +137,14 @@ impl Planner<'_, '_> {
                 "PROPERTY_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
             ),
         };
-        let is_unwritten = is_readers && self.is_lenient() && !written.required.contains(name) && {
-            let mut patterns = written.wide.iter().flat_map(|object| &object.patterns);
-            patterns.all(|(pattern, _)| pattern.finds(name, &mut self.context.work) == Some(false))
-        };
+        let is_unwritten =
+            is_readers && writes == Model::Open && self.is_lenient() && !written.required.contains(name) && {
+                let mut patterns = written.wide.iter().flat_map(|object| &object.patterns);
+                patterns.all(|(pattern, _)| pattern.finds(name, &mut self.context.work) == Some(false))
+            };
+        if !is_readers && reads == Model::Closed && writes != Model::Closed && self.is_lenient() {
+            return self.found(Finding::harmless(bad, what).of(name));
+        }
         if bad.is_empty() || is_unwritten {
             return self.found(Finding::harmless(good, what).of(name));
         }
@@ -253,7 +257,9 @@ impl Planner<'_, '_> {
         } else {
             format!("allowed {old} {names}, and now allows {new}")
         };
-        let is_unwritten = writes == Model::Open && self.is_lenient() && (pattern.is_none() || !is_both);
+        let is_closing = reads == Model::Closed && pattern.is_none();
+        let is_unwritten =
+            self.is_lenient() && (is_closing || writes == Model::Open && (pattern.is_none() || !is_both));
         // A required property is written, even if it has no schema.
         if is_unwritten && written.required.iter().all(|name| written.named.contains_key(name)) {
             return self.found(Finding::harmless(kind, what));

@@ -88,8 +88,14 @@ fn combinations() {
 }
 
 #[test]
-fn lenient_forgives_only_what_is_not_named() {
+fn lenient_allows_adding_and_removing_properties_but_not_changing_types() {
     let table = "
+        {'additionalProperties':{'type':'string'}} \
+            | {'properties':{'a':{'type':'number'}},'additionalProperties':{'type':'string'}} \
+            | !PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
+        {'properties':{'a':{}},'additionalProperties':false} | {'additionalProperties':false} \
+            | PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL
+        {'additionalProperties':{'type':'string'}} | {'additionalProperties':false} | ADDITIONAL_PROPERTIES_REMOVED
         {} | {'properties':{'a':{'type':'null'}}} | PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL
         {} | {'additionalProperties':false} | ADDITIONAL_PROPERTIES_REMOVED
         {} | {'required':['a']} | !REQUIRED_ATTRIBUTE_ADDED

@@ -40,7 +40,15 @@ fn fields_follow_the_rules_of_evolution() {
         ("map<int32, N> a = 1;", "map<string, N> a = 1;", "!FIELD_SCALAR_KIND_CHANGED", ""),
         (one_of_one, one_of_two, "ONEOF_FIELD_ADDED", "!ONEOF_FIELD_REMOVED"),
         (two, beside, "ONEOF_ADDED", "ONEOF_REMOVED"),
-        (beside, one_of_two, "!FIELD_MOVED_TO_EXISTING_ONEOF", "!ONEOF_FIELD_REMOVED"),
+        (beside, one_of_two, "!FIELD_MOVED_TO_EXISTING_ONEOF", "ONEOF_FIELD_MOVED_TO_TOP_LEVEL"),
+        (
+            one_of_two,
+            "oneof o { bool a = 1; } oneof p { bool b = 2; }",
+            "ONEOF_ADDED",
+            "!FIELD_MOVED_TO_EXISTING_ONEOF",
+        ),
+        (one_of_two, "bool a = 1;", "!ONEOF_FIELD_REMOVED ONEOF_REMOVED", "ONEOF_ADDED ONEOF_FIELD_ADDED"),
+        (one_of_two, "", "FIELD_REMOVED FIELD_REMOVED", "FIELD_ADDED FIELD_ADDED"),
         (one_of_two, "oneof renamed { bool a = 1; bool b = 2; }", "", ""),
         (
             two,
