@@ -1,6 +1,7 @@
 //! Avro, by version 1.12 of its specification. Where that leaves a choice, this does what Java's library does.
 //!
 //! - `types`: the parsed form. `parse` builds it, and `print` makes text of it again.
+//! - `validate`: the stricter rules for new schemas.
 //! - `resolution`: whether one type can read another. `compare` says why not, and what else has changed.
 //! - `decode`, `encode` and `shape`: values. `logical` and `union` hold the rules that they share.
 
@@ -21,6 +22,7 @@ mod shape;
 mod tests;
 mod types;
 mod union;
+mod validate;
 
 pub(crate) use parse::imports;
 

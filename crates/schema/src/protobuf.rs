@@ -5,9 +5,10 @@
 //!                                                                            └ types ─▶ decode, encode, compare, shape
 //! ```
 //!
-//! Only `source` calls protox, and only `link` builds anything with prost-reflect. Both libraries trust their input, so
-//! these two check it first. `wire` is the binary format, `known` has the messages with a JSON of their own, and
-//! `builtin` the files that need no reference.
+//! Only `source` calls protox, and only `link` builds a pool of prost-reflect. Both libraries trust their input, so
+//! these two check it first. Both are also stricter than Confluent's registry, which `rewrite`, `names` and `options`
+//! make up for. `wire` is the binary format, `known` has the messages with a JSON of their own, and `builtin` the files
+//! that need no reference.
 
 use std::{fmt, sync::Arc};
 
@@ -30,8 +31,10 @@ mod encode;
 mod footprint;
 mod known;
 mod link;
+mod names;
 mod options;
 mod print;
+mod rewrite;
 mod shape;
 mod source;
 #[cfg(test)]
@@ -47,6 +50,8 @@ pub(crate) struct Schema {
     descriptor: Vec<u8>,
     imports: Imports,
     types: Types,
+    /// Why protoc rejects the file, although its records can be decoded.
+    conflict: Option<Invalid>,
 }
 
 pub(crate) fn imports(text: &str) -> Result<Vec<String>, Invalid> {
@@ -56,12 +61,7 @@ pub(crate) fn imports(text: &str) -> Result<Vec<String>, Invalid> {
 
 impl Schema {
     pub(crate) fn parse(text: &str, references: &[(&str, &Arc<Self>)]) -> Result<Self, Invalid> {
-        let given = Linked::new(Source::read(text)?, references).or_else(|invalid| {
-            // Confluent's registry takes its own options without their import.
-            let mut source = Source::read(text)?;
-            source.file.imports.push(builtin::META.to_owned());
-            Linked::new(source, references).map_err(|_| invalid)
-        })?;
+        let mut given = Linked::new(Source::read(text)?, references)?;
         let printed = print::file(&given, Style::Stored);
         budget::charge(footprint::of_names(&given.file) + 4 * printed.len() + 128 * given.imports.visible.len())?;
         if printed == text {
@@ -69,24 +69,35 @@ impl Schema {
         }
         // A registry keeps only the printed text, so that is the schema. A descriptor can say more than a text can.
         let unprintable = |why: &str| Invalid::new(format!("it cannot be written as a .proto file: {why}"));
-        let outline = given.file.outline();
+        let (outline, conflict) = (given.file.outline(), given.conflict.take());
         drop(given);
         let stored = Source::read(&printed).and_then(|source| Linked::new(source, references));
-        let stored = stored.map_err(|invalid| unprintable(&invalid.why))?;
+        let mut stored = stored.map_err(|invalid| unprintable(&invalid.why))?;
         if stored.file.outline() != outline {
             return Err(unprintable("its messages or fields would change"));
         }
+        // Its line and column must refer to the text that the user has sent.
+        stored.conflict = conflict;
+        // The features of a descriptor have only now become text, which has another layout.
+        let printed = print::file(&stored, Style::Stored);
         Ok(Self::new(stored, printed))
     }
 
-    fn new(linked: Linked, text: String) -> Self {
+    fn new(mut linked: Linked, text: String) -> Self {
+        let normalized = print::file(&linked, Style::Normalized);
+        linked.prepare_for_clients();
         Self {
             text,
-            normalized: print::file(&linked, Style::Normalized),
+            normalized,
             descriptor: linked.file.encode_to_vec(),
             types: Types::new(&linked.file, &linked.imports, &linked.explicit_entries),
             imports: linked.imports,
+            conflict: linked.conflict,
         }
+    }
+
+    pub(crate) fn validate(&self) -> Result<(), Invalid> {
+        self.conflict.clone().map_or(Ok(()), Err)
     }
 
     pub(crate) fn text(&self) -> &str {

@@ -135,6 +135,18 @@ impl Schema {
         })
     }
 
+    /// Applies the stricter rules for a new version. [`Self::parse`] accepts whatever a registry may have stored.
+    ///
+    /// # Errors
+    /// An Avro name or default is invalid, or Protobuf enum values or reserved numbers conflict.
+    pub fn validate(&self) -> Result<(), Invalid> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.validate(),
+            Parsed::Json(_) => Ok(()),
+            Parsed::Protobuf(schema) => schema.validate(),
+        }
+    }
+
     /// The bytes reserved for it, not counting its references.
     #[must_use]
     pub fn reserved_bytes(&self) -> usize {

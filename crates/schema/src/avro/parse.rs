@@ -1,7 +1,7 @@
 //! From text to types.
 //!
-//! It takes a little more than Java's parser does by default, because registries hold such schemas: defaults that do
-//! not fit their type, any characters in a namespace, and `{"type":"Name"}` for a name.
+//! It accepts more than Java's parser does by default, because registries hold such schemas: defaults that do not fit
+//! their type, any characters in a name, and `{"type":"Name"}` for a name. `validate` rejects the first two.
 //!
 //! A record is known from its name on. So within `a.R`, the name `R` is that record, as the specification says, even
 //! where Java 1.12.1 would take an earlier `R` that has no namespace.
@@ -205,7 +205,9 @@ impl<'a> Parser<'a> {
         let namespace = node.get("namespace").and_then(Node::text).unwrap_or(namespace);
         let name = qualify(self.text_of(written, "a name")?, namespace);
         let (namespace, short) = split(&name);
-        self.check_name(written, short)?;
+        if short.is_empty() {
+            return Err(self.expected(written, "a name"));
+        }
         if Kind::primitive(&name).is_some() {
             return Err(self.invalid(written, format!("{name} is a primitive type. Choose another name")));
         }
@@ -229,7 +231,6 @@ impl<'a> Parser<'a> {
         let mut symbols = Set::default();
         for item in self.items_of(self.member(node, "symbols", "enum")?, "symbols")? {
             let symbol = self.text_of(item, "a symbol")?;
-            self.check_name(item, symbol)?;
             if !symbols.insert(symbol.to_owned()) {
                 return Err(self.invalid(item, format!("the enum has {} twice. Remove one", excerpt(symbol))));
             }
@@ -247,7 +248,6 @@ impl<'a> Parser<'a> {
         for node in self.items_of(self.member(record, "fields", "record")?, "fields")? {
             let written = self.member(node, "name", "field")?;
             let name = self.text_of(written, "a name")?;
-            self.check_name(written, name)?;
             let ty = self.any(self.member(node, "type", "field")?, namespace, depth)?;
             if fields.insert(name.to_owned(), self.field(node, ty)?).is_some() {
                 return Err(self.invalid(written, format!("the record has {} twice. Rename one", excerpt(name))));
@@ -282,18 +282,6 @@ impl<'a> Parser<'a> {
     fn aliases(&self, node: &Node) -> Result<Set<String>, Invalid> {
         let aliases = node.get("aliases").map_or(Ok(&[][..]), |aliases| self.items_of(aliases, "aliases"))?;
         aliases.iter().map(|alias| self.text_of(alias, "an alias").map(str::to_owned)).collect()
-    }
-
-    fn check_name(&self, node: &Node, name: &str) -> Result<(), Invalid> {
-        let is_valid = name.starts_with(|first: char| first.is_alphabetic() || first == '_')
-            && name.chars().all(|char| char.is_alphanumeric() || char == '_');
-        let why = || {
-            format!(
-                "{} is not a valid name. Use letters, digits and _, and do not start with a digit",
-                node.described()
-            )
-        };
-        if is_valid { Ok(()) } else { Err(self.invalid(node, why())) }
     }
 
     fn deeper(&self, node: &Node, depth: usize) -> Result<usize, Invalid> {

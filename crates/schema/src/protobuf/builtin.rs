@@ -5,7 +5,12 @@ use std::sync::{Arc, LazyLock, OnceLock};
 use prost::Message as _;
 use prost_reflect::DescriptorPool;
 
-use super::{Schema, descriptor::File, link::Imports, types::Types};
+use super::{
+    Schema,
+    descriptor::{File, Range},
+    link::Imports,
+    types::Types,
+};
 use crate::Map;
 
 pub(super) const DESCRIPTOR: &str = "google/protobuf/descriptor.proto";
@@ -109,8 +114,12 @@ fn build(name: &str) -> Option<Schema> {
         return Schema::parse(&format!("syntax = 'proto3'; package {package}; {body}"), &[]).ok();
     }
     // These are linked already, and nobody asks for their text.
-    let file = File::decode(&*DescriptorPool::global().get_file_by_name(name)?.encode_to_vec()).ok()?;
-    let imports = Imports::new(&file, &[]).ok()?;
+    let mut file = File::decode(&*DescriptorPool::global().get_file_by_name(name)?.encode_to_vec()).ok()?;
+    // Later versions of Protobuf allow more extensions here, and `go_features.proto` uses one.
+    if let Some(features) = file.messages.iter_mut().find(|message| message.name == "FeatureSet") {
+        features.extension_ranges = vec![Range { start: Some(1000), end: Some(10_001), options: None }];
+    }
+    let imports = Imports::new(&file, &[]);
     let (descriptor, types) = (file.encode_to_vec(), Types::new(&file, &imports, &crate::Set::default()));
-    Some(Schema { text: String::new(), normalized: String::new(), descriptor, imports, types })
+    Some(Schema { text: String::new(), normalized: String::new(), descriptor, imports, types, conflict: None })
 }

@@ -188,28 +188,38 @@ impl File {
         walk(&self.package, &mut self.messages, &mut visit);
     }
 
-    /// Calls `visit` with all options, and with the word that precedes `Options` in the name of their message.
-    pub(super) fn each_options_mut(&mut self, mut visit: impl FnMut(&str, &mut Options)) {
-        fn in_scope(enums: &mut [Enum], extensions: &mut [Field], visit: &mut dyn FnMut(&str, &mut Options)) {
-            extensions.iter_mut().for_each(|extension| visit("Field", &mut extension.options));
+    /// Calls `visit` with all options, their scope, and the word that precedes `Options` in the name of their message.
+    pub(super) fn each_options_mut(&mut self, mut visit: impl FnMut(&str, &str, &mut Options)) {
+        type Visit<'a> = dyn FnMut(&str, &str, &mut Options) + 'a;
+        fn in_scope(scope: &str, enums: &mut [Enum], extensions: &mut [Field], visit: &mut Visit<'_>) {
+            extensions.iter_mut().for_each(|extension| visit(scope, "Field", &mut extension.options));
             for one in enums {
-                visit("Enum", &mut one.options);
-                one.values.iter_mut().for_each(|value| visit("EnumValue", &mut value.options));
+                visit(scope, "Enum", &mut one.options);
+                one.values.iter_mut().for_each(|value| visit(scope, "EnumValue", &mut value.options));
             }
         }
-        visit("File", &mut self.options);
-        in_scope(&mut self.enums, &mut self.extensions, &mut visit);
-        self.each_message_mut(|_, message| {
-            visit("Message", &mut message.options);
-            message.fields.iter_mut().for_each(|field| visit("Field", &mut field.options));
-            message.oneofs.iter_mut().for_each(|oneof| visit("Oneof", &mut oneof.options));
-            message.extension_ranges.iter_mut().for_each(|range| visit("ExtensionRange", &mut range.options));
-            in_scope(&mut message.enums, &mut message.extensions, &mut visit);
+        visit(&self.package, "File", &mut self.options);
+        in_scope(&self.package, &mut self.enums, &mut self.extensions, &mut visit);
+        self.each_message_mut(|name, message| {
+            visit(name, "Message", &mut message.options);
+            message.fields.iter_mut().for_each(|field| visit(name, "Field", &mut field.options));
+            message.oneofs.iter_mut().for_each(|oneof| visit(name, "Oneof", &mut oneof.options));
+            message.extension_ranges.iter_mut().for_each(|range| visit(name, "ExtensionRange", &mut range.options));
+            in_scope(name, &mut message.enums, &mut message.extensions, &mut visit);
         });
         for service in &mut self.services {
-            visit("Service", &mut service.options);
-            service.methods.iter_mut().for_each(|method| visit("Method", &mut method.options));
+            visit(&self.package, "Service", &mut service.options);
+            service.methods.iter_mut().for_each(|method| visit(&self.package, "Method", &mut method.options));
         }
+    }
+
+    pub(super) fn retain_imports(&mut self, keeps: impl Fn(&str) -> bool) {
+        let mut kept = 0..;
+        let new_indexes: Vec<_> = self.imports.iter().map(|name| keeps(name).then(|| kept.next()).flatten()).collect();
+        for indexes in [&mut self.public_imports, &mut self.weak_imports] {
+            *indexes = indexes.iter().filter_map(|index| *new_indexes.get(*index as usize)?).collect();
+        }
+        self.imports.retain(|name| keeps(name));
     }
 
     /// What records depend on: the order of the messages, and the numbers, names and types of their fields.

@@ -1,14 +1,23 @@
-//! Options and other constants, from their binary form to their text.
+//! Converts options and other constants between their text and their binary form.
+//!
+//! An option that is not declared, or whose value does not fit its declaration, stays text. It is part of the stored
+//! schema, but not of the descriptor that clients get. Confluent's registry does the same.
 
 use std::fmt::{self, Write as _};
 
-use prost_reflect::{DescriptorPool, Kind, MessageDescriptor};
+use prost::Message as _;
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor};
 
 use super::{
     descriptor::{Label, Options, Type},
+    names::candidates,
+    source::{DEPTH_MAX, shortened},
     wire::{self, Value, Wire},
 };
-use crate::Scalar;
+use crate::{Invalid, Scalar};
+
+/// The field of all options messages for unresolved options. Here, each of its values is the text `name = value`.
+pub(super) const UNINTERPRETED: u32 = 999;
 
 /// A field or extension that is set.
 pub(super) struct Setting {
@@ -43,13 +52,93 @@ fn declared(message: &MessageDescriptor, number: u32) -> Option<(Setting, Type, 
     Some((Setting { name, is_extension, is_list, values: Vec::new() }, proto.r#type(), kind))
 }
 
-/// Gives linked options one order, and removes those that no import declares: a text has no way to write them.
-pub(super) fn tidy(pool: &DescriptorPool, of: &str, options: &mut Options) {
-    let tidied = options.take().and_then(|bytes| Some(in_order(&message_of(pool, of)?, &bytes)));
-    *options = tidied.filter(|bytes| !bytes.is_empty());
+/// Separates the options in binary form from the unresolved ones.
+pub(super) fn split(bytes: &[u8]) -> (Vec<u8>, Vec<&[u8]>) {
+    let (mut binary, mut unresolved) = (Vec::new(), Vec::new());
+    for (number, wire, value) in wire::fields(bytes) {
+        match number {
+            UNINTERPRETED => unresolved.push(value.bytes),
+            _ => wire::write_field(number, wire, value, &mut binary),
+        }
+    }
+    (binary, unresolved)
 }
 
-/// The linker writes the entries of a map in a random order.
+pub(super) fn append_text(text: &str, out: &mut Vec<u8>) {
+    wire::write_field(UNINTERPRETED, Wire::Sized, Value { bits: 0, bytes: text.as_bytes() }, out);
+}
+
+/// The names and values of the unresolved options.
+pub(super) fn unresolved(options: &Options) -> impl Iterator<Item = (&str, &str)> {
+    let fields = wire::fields(options.as_deref().unwrap_or_default()).filter(|field| field.0 == UNINTERPRETED);
+    fields.filter_map(|field| str::from_utf8(field.2.bytes).ok()?.split_once(" = "))
+}
+
+pub(super) fn remove_unresolved(options: &mut Options) {
+    *options = options.as_deref().map(|bytes| split(bytes).0).filter(|bytes| !bytes.is_empty());
+}
+
+/// Converts the options that `pool` declares to their binary form.
+pub(super) fn resolve(pool: &DescriptorPool, scope: &str, of: &str, options: &mut Options) {
+    let Some(bytes) = options.as_deref() else { return };
+    let (message, mut out) = (message_of(pool, of), split(bytes).0);
+    for (name, value) in unresolved(options) {
+        // Protobuf merges concatenated messages: lists grow, and the last value of anything else wins.
+        match message.as_ref().and_then(|message| encoded(message, scope, name, value)) {
+            Some(bytes) => out.extend(bytes),
+            None => append_text(&format!("{name} = {value}"), &mut out),
+        }
+    }
+    *options = Some(out);
+}
+
+/// Parses `(a).b = 1` as `[full.name.of.a] { b: 1 }` in Protobuf's text format.
+fn encoded(message: &MessageDescriptor, scope: &str, name: &str, value: &str) -> Option<Vec<u8>> {
+    // Clients reject features in a file without an edition.
+    if matches!(name.split('.').next(), Some("features" | "uninterpreted_option")) {
+        return None;
+    }
+    let (mut parts, mut rest) = (Vec::new(), name);
+    loop {
+        let (part, after) = match rest.strip_prefix('(') {
+            Some(inner) => {
+                let (name, after) = inner.split_once(')')?;
+                let found = candidates(scope, name).find_map(|full| message.parent_pool().get_extension_by_name(&full));
+                (format!("[{}]", found?.full_name()), after)
+            }
+            None => {
+                let (name, after) = rest.split_at(rest.find('.').unwrap_or(rest.len()));
+                (name.to_owned(), after)
+            }
+        };
+        parts.push(part);
+        if after.is_empty() {
+            break;
+        }
+        rest = after.strip_prefix('.')?;
+    }
+    // The parser of the text format recurses for each part.
+    if parts.len() > DEPTH_MAX + 1 {
+        return None;
+    }
+    let text = format!("{}: {value}{}", parts.join(" { "), " }".repeat(parts.len() - 1));
+    DynamicMessage::parse_text_format(message.clone(), &text).ok().map(|options| options.encode_to_vec())
+}
+
+/// Merges and sorts the options in binary form. Removes those that no import declares: a text cannot express them.
+pub(super) fn tidy(pool: &DescriptorPool, of: &str, options: &mut Options) -> Result<(), Invalid> {
+    let (Some(bytes), Some(message)) = (options.as_deref(), options.as_ref().and_then(|_| message_of(pool, of))) else {
+        return Ok(());
+    };
+    let merged = DynamicMessage::decode(message.clone(), &*split(bytes).0);
+    let merged = merged.map_err(|error| Invalid::new(format!("an option is malformed: {}", shortened(&error))))?;
+    let mut out = in_order(&message, &merged.encode_to_vec());
+    unresolved(options).for_each(|(name, value)| append_text(&format!("{name} = {value}"), &mut out));
+    *options = Some(out).filter(|bytes| !bytes.is_empty());
+    Ok(())
+}
+
+/// prost-reflect writes the entries of a map in a random order.
 fn in_order(message: &MessageDescriptor, bytes: &[u8]) -> Vec<u8> {
     let mut fields = Vec::new();
     for (number, wire, value) in wire::fields(bytes) {
@@ -68,7 +157,7 @@ fn in_order(message: &MessageDescriptor, bytes: &[u8]) -> Vec<u8> {
 }
 
 pub(super) fn read(pool: &DescriptorPool, of: &str, options: &Options) -> Vec<Setting> {
-    options.as_ref().and_then(|bytes| Some(settings(&message_of(pool, of)?, bytes))).unwrap_or_default()
+    options.as_ref().and_then(|bytes| Some(settings(&message_of(pool, of)?, &split(bytes).0))).unwrap_or_default()
 }
 
 fn settings(message: &MessageDescriptor, bytes: &[u8]) -> Vec<Setting> {

@@ -8,6 +8,7 @@ use prost_reflect::DescriptorPool;
 use super::{
     descriptor::{self, Enum, Field, Label, Message, Options, Range, Service, Type, camel_case, flag, join, keyword},
     link::Linked,
+    names::outwards,
     options::{self, block, quoted},
 };
 use crate::{Map, Set};
@@ -136,11 +137,6 @@ fn symbols(Linked { file, pool, .. }: &Linked) -> Set<String> {
     symbols
 }
 
-/// `a.b`, `a` and the empty scope.
-fn outwards(scope: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(scope), |scope| (!scope.is_empty()).then(|| &scope[..scope.rfind('.').unwrap_or(0)]))
-}
-
 struct Printer<'a> {
     pool: &'a DescriptorPool,
     package: &'a str,
@@ -169,7 +165,11 @@ impl Printer<'_> {
             let name = if one.is_extension { format!("({})", self.name(scope, &one.name)) } else { one.name };
             one.values.into_iter().map(move |value| format!("{name} = {value}"))
         });
-        settings.collect()
+        let mut unresolved: Vec<_> = options::unresolved(options).collect();
+        if self.style == Style::Normalized {
+            unresolved.sort_by_key(|(name, _)| *name);
+        }
+        settings.chain(unresolved.into_iter().map(|(name, value)| format!("{name} = {value}"))).collect()
     }
 
     fn add_options(&self, scope: &str, of: &str, options: &Options, body: &mut Body) {
@@ -238,7 +238,7 @@ impl Printer<'_> {
         }
         for one in &message.extension_ranges {
             let options = bracketed(&self.options(&name, "ExtensionRange", &one.options));
-            // protox takes options only after a range with two ends.
+            // Earlier versions of Milena can parse options only after a range with two ends.
             let numbers = range(one);
             let to =
                 if options.is_empty() || numbers.contains("to") { String::new() } else { format!(" to {numbers}") };

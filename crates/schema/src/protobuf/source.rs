@@ -2,11 +2,14 @@
 
 use budget::Lease;
 use prost::Message as _;
-use prost_reflect::prost_types::source_code_info::Location;
+use prost_reflect::prost_types::{UninterpretedOption, source_code_info::Location};
 
 use super::{
-    descriptor::{File, Label, Message, Type},
-    footprint, wire,
+    descriptor::{File, Label, Message, Options, Type},
+    footprint,
+    options::{self, UNINTERPRETED},
+    rewrite::{PLACEHOLDER, Rewritten},
+    wire,
 };
 use crate::{Invalid, error::excerpt, plain::parse_bytes};
 
@@ -17,10 +20,8 @@ pub(super) const DEPTH_MAX: usize = 40;
 /// The linker keeps the full name of each field, so a long package would be in memory thousands of times.
 const NAME_BYTES_MAX: usize = 1024;
 
-/// The field in which options wait for the linker.
-const UNINTERPRETED: u32 = 999;
-
-const EDITIONS: &str = "Protobuf editions are not supported; use syntax = \"proto2\" or \"proto3\"";
+/// Confluent's registry rejects such a text too.
+const EDITIONS: &str = "Protobuf editions are not supported in .proto text; use syntax = \"proto2\" or \"proto3\"";
 
 /// A file whose names and options are still as they were written.
 pub(super) struct Source<'a> {
@@ -33,6 +34,8 @@ pub(super) struct Source<'a> {
 #[derive(Default)]
 pub(super) struct Places<'a> {
     text: &'a str,
+    /// The text to which the locations refer.
+    rewritten: Rewritten,
     locations: Vec<Location>,
 }
 
@@ -43,8 +46,8 @@ impl Places<'_> {
         let Some([line, column, ..]) = around.max_by_key(|place| place.path.len()).map(|place| &place.span[..]) else {
             return Invalid::new(why);
         };
-        let line_start: usize = self.text.split_inclusive('\n').take(*line as usize).map(str::len).sum();
-        Invalid::at(self.text, line_start + *column as usize, why)
+        let line_start: usize = self.rewritten.text.split_inclusive('\n').take(*line as usize).map(str::len).sum();
+        Invalid::at(self.text, self.rewritten.original_offset(line_start + *column as usize), why)
     }
 }
 
@@ -69,13 +72,32 @@ impl<'a> Source<'a> {
     fn parse(text: &'a str) -> Result<Self, Invalid> {
         let bare = without_comments(text)?;
         let lease = budget::reserve(footprint::of_text(&bare))?;
-        let mut parsed = protox_parse::parse("", &bare).map_err(|error| {
-            Invalid::at(text, error.span().map_or(text.len(), |span| span.start), shortened(&error))
+        let mut rewritten = Rewritten::new(text, &bare)?;
+        let mut parsed = protox_parse::parse("", &rewritten.text).map_err(|error| {
+            let offset = error.span().map_or(text.len(), |span| rewritten.original_offset(span.start));
+            Invalid::at(text, offset, shortened(&error))
         })?;
         let locations = parsed.source_code_info.take().unwrap_or_default().location;
-        let file = File::decode(&*parsed.encode_to_vec()).map_err(|error| Invalid::new(shortened(&error)))?;
-        Ok(Self { file, places: Places { text, locations }, lease })
+        let mut file = File::decode(&*parsed.encode_to_vec()).map_err(|error| Invalid::new(shortened(&error)))?;
+        file.imports = std::mem::take(&mut rewritten.imports);
+        let written = std::mem::take(&mut rewritten.options);
+        file.each_options_mut(|_, _, options| restore(options, &written));
+        Ok(Self { file, places: Places { text, rewritten, locations }, lease })
     }
+}
+
+/// Replaces placeholders with the text of their options. Only `map_entry` of a `map` is already in binary form.
+fn restore(options: &mut Options, written: &[String]) {
+    let Some(bytes) = options else { return };
+    let (mut restored, placeholders) = options::split(bytes);
+    for placeholder in placeholders.into_iter().filter_map(|bytes| UninterpretedOption::decode(bytes).ok()) {
+        if placeholder.name.first().is_some_and(|part| part.name_part == PLACEHOLDER)
+            && let Some(text) = placeholder.positive_int_value.and_then(|index| written.get(index as usize))
+        {
+            options::append_text(text, &mut restored);
+        }
+    }
+    *bytes = restored;
 }
 
 /// The message of a library, which may repeat any amount of the input.
@@ -87,9 +109,13 @@ pub(super) fn shortened(error: &dyn std::error::Error) -> String {
 fn read_descriptor(bytes: &[u8]) -> Result<File, Invalid> {
     let file = File::decode(bytes).ok().filter(|file| *file != File::default());
     let mut file = file.ok_or_else(|| Invalid::new("it is neither a .proto file nor a descriptor in base64"))?;
+    // Confluent's registry stores such a file as proto2, with its features as options.
+    if file.syntax == "editions" {
+        file.syntax.clear();
+    }
     // Such an option may hold text, which has not been checked for its depth.
     let mut is_compiled = true;
-    file.each_options_mut(|_, options| {
+    file.each_options_mut(|_, _, options| {
         is_compiled &= wire::find(options.as_deref().unwrap_or_default(), UNINTERPRETED).is_none();
     });
     if is_compiled { Ok(file) } else { Err(Invalid::new("the descriptor has options that were not compiled")) }
@@ -154,7 +180,6 @@ pub(super) fn check(file: &File) -> Result<(), Invalid> {
     let refuse = |why: String| Err(Invalid::new(why));
     match &*file.syntax {
         "" | "proto2" | "proto3" => {}
-        "editions" => return refuse(EDITIONS.to_owned()),
         other => return refuse(format!("the syntax {} is unknown", excerpt(other))),
     }
     if !file.package.is_empty() && !file.package.split('.').all(is_identifier) {

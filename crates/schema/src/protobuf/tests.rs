@@ -3,6 +3,7 @@
 use crate::{Format, Invalid, Schema};
 
 mod changes;
+mod migrated;
 mod records;
 mod texts;
 

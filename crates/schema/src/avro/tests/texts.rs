@@ -68,7 +68,7 @@ fn faults_have_a_place_and_advice() {
         ("{'type':'fixed','name':'int','size':1}", "int is a primitive type"),
         ("{'type':'enum','name':'E','symbols':['A','A']}", "the enum has A twice"),
         ("{'type':'enum','name':'E','symbols':['A'],'default':'B'}", "as its default"),
-        (&record("R", &["1st 'int'"]), "'1st' is not a valid name"),
+        (&record("a.", &[]), "expected a name"),
         (&record("R", &["f 'int'", "f 'int'"]), "the record has f twice"),
         (&record("R", &["f 'int','order':'up'"]), "expected the order"),
         (&record("R", &[&format!("f {}", record("R", &[]))]), "R has a conflicting definition above"),
@@ -77,6 +77,64 @@ fn faults_have_a_place_and_advice() {
         let found = Schema::parse(Format::Avro, &json(text), &[]).unwrap_err().to_string();
         assert!(found.contains(&json(error)), "{found}");
     }
+}
+
+#[test]
+fn invalid_names_parse_but_fail_validation() {
+    for (text, name) in [
+        (record("R", &["1st 'int'"]), "'1st' in R"),
+        (record("R", &["größe 'int'"]), "'größe' in R"),
+        (record("a.my-type", &[]), "'my-type' in a.my-type"),
+        (record("my-db.R", &[]), "'my-db' in my-db.R"),
+        ("{'type':'fixed','name':'F','size':1,'aliases':['a b']}".to_owned(), "'a b' in F"),
+        ("{'type':'enum','name':'E','symbols':['A','']}".to_owned(), "'' in E"),
+    ] {
+        let schema = parse(&text);
+        assert_eq!(parse(schema.text()).text(), schema.text());
+        let error = schema.validate().unwrap_err().to_string();
+        assert!(error.starts_with(&json(&format!("{name} is not a valid name"))), "{error}");
+    }
+    let quoted = parse(&record("R", &[r"a\'b {'type':'enum','name':'E','symbols':['c\nd']}"]));
+    assert_eq!(decode(&quoted, &[0]), Ok(json(r"{'a\'b':'c\nd'}")));
+}
+
+#[test]
+fn defaults_are_validated_against_their_type() {
+    let inner = record("I", &["a 'int'", "b 'int','default':1"]);
+    for (kind, valid, invalid) in [
+        ("'null'", "null", "'null' 0"),
+        ("'boolean'", "true", "'true' null"),
+        ("'int'", "-2147483648", "2147483648 1.0 1e3 '0'"),
+        ("'long'", "2147483648", "9223372036854775808"),
+        ("'double'", "1 1.5 '2' 'NaN'", "'x' null"),
+        ("'string'", "''", "null 0"),
+        ("{'type':'bytes','logicalType':'decimal','precision':3}", "''", "0"),
+        ("{'type':'enum','name':'E','symbols':['A']}", "'A' 'B'", "null"),
+        ("['null','int']", "null 1", "'null' {'int':1}"),
+        ("['null','float']", "1.5", "'NaN'"),
+        ("[]", "", "null"),
+        ("{'type':'array','items':'int'}", "[] [1]", "[1,null] {}"),
+        ("{'type':'map','values':'int'}", "{} {'a':1}", "{'a':'1'} []"),
+        (&inner, "{'a':1} {'a':1,'c':[]}", "{} {'b':1} {'a':1,'b':null}"),
+    ] {
+        for (defaults, is_valid) in [(valid, true), (invalid, false)] {
+            for default in defaults.split_whitespace() {
+                let schema = parse(&record("R", &[&format!("f {kind},'default':{default}")]));
+                assert_eq!(schema.validate().is_ok(), is_valid, "{kind}: {default}");
+            }
+        }
+    }
+    let invalid = parse(&record("a.R", &["x 'string','default':null"]));
+    assert!(invalid.validate().unwrap_err().why.starts_with("the default of the field a.R.x must be a valid string"));
+    assert_eq!(parse_with("['a.R']", &[&invalid]).validate(), Ok(()));
+}
+
+#[test]
+fn validating_nested_unions_takes_bounded_work() {
+    let default = format!("{}0{}", "{'f':".repeat(60), "}".repeat(60));
+    let other = record("B", &["f ['A','B']"]);
+    let schema = parse(&record("A", &[&format!("f ['A',{other}],'default':{default}")]));
+    assert!(schema.validate().unwrap_err().why.contains("too complex"));
 }
 
 #[test]

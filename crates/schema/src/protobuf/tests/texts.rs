@@ -118,11 +118,11 @@ message Last {}
 
 const TEXTS: [&str; 3] = [PROTO3, PROTO2, GROUPS_IN_EXTENSIONS];
 
-fn descriptor(text: &str) -> File {
+pub(super) fn descriptor(text: &str) -> File {
     File::decode(&*STANDARD.decode(parse(text).serialized().unwrap()).unwrap()).unwrap()
 }
 
-fn base64(file: &File) -> String {
+pub(super) fn base64(file: &File) -> String {
     STANDARD.encode(file.encode_to_vec())
 }
 
@@ -221,10 +221,9 @@ fn faults_are_named_with_their_place() {
         ("// a\n edition = \"2023\";", "line 2, column 2: Protobuf editions are not supported"),
         ("message M {\n  optional int32 a = ;", "line 2, column 22: expected"),
         ("message M {\n /*é*/ optional N a = 1; }", "line 2, column 17: name 'N' is not defined"),
-        ("message M {}\nimport 'x.proto';", "line 2, column 1: the import x.proto has no reference"),
+        ("message M { optional X x = 1; }\nimport 'x.proto';", "line 2, column 1: the import x.proto has no reference"),
         ("option a = 'b;\n'", "line 1, column 12: unterminated string"),
         ("message E { option map_entry = true; }", "E is a map entry"),
-        (&base64(&File { syntax: "editions".to_owned(), ..File::default() }), "Protobuf editions"),
         (&base64(&File { package: "a; message B {}".to_owned(), ..File::default() }), "\"a; message B {}\" is not"),
         (&format!("package {};", "a".repeat(2000)), "the name aaa"),
     ] {
@@ -236,13 +235,14 @@ fn faults_are_named_with_their_place() {
 #[test]
 fn nothing_nests_deep_enough_to_fill_the_stack() {
     let option = |name: String, open: &str, close: &str, depth| {
-        let declared = "import 'google/protobuf/descriptor.proto'; message R { optional R r = 1; }
-            extend google.protobuf.FileOptions { optional R o = 5000; }";
+        let declared = "import 'google/protobuf/descriptor.proto'; message R { optional R r = 1; extensions 2; }
+            extend R { optional R x = 2; } extend google.protobuf.FileOptions { optional R o = 5000; }";
         parse_with(&format!("{declared} option (o){name} = {{{}{}}};", open.repeat(depth), close.repeat(depth)), &[])
     };
     assert!(option(String::new(), "r{", "}", DEPTH_MAX - 1).is_ok());
     assert!(option(".r".repeat(DEPTH_MAX), "r<", ">", DEPTH_MAX - 1).is_err());
     assert!(option(".r".repeat(9999), "", "", 0).is_err());
+    assert!(option(".[x]".repeat(9999), "", "", 0).is_ok(), "it stays text");
     assert!(option(String::new(), "r<", ">", 9999).is_err());
     let nested = |depth| parse_with(&("message M {".repeat(depth) + &"}".repeat(depth)), &[]);
     assert!(nested(31).is_ok() && nested(9999).is_err());
@@ -273,7 +273,8 @@ fn the_options_of_confluent_get_their_import() {
 fn other_messages_for_options_do_not_reach_the_linker() {
     let own =
         parse("package google.protobuf; option java_package = 'x'; message FileOptions { optional int32 a = 1; }");
-    assert!(parse_with("import 'own'; option a = 1;", &[("own", &own)]).is_err());
+    let importer = parse_with("import 'own'; option a = 1;", &[("own", &own)]).unwrap();
+    assert_eq!(File::decode(&*STANDARD.decode(importer.serialized().unwrap()).unwrap()).unwrap().options, None);
     parse("package google.protobuf; option a = 1; message FileOptions { optional int32 a = 1; }");
 }
 
@@ -283,7 +284,8 @@ fn only_public_imports_are_passed_on() {
     for (word, is_seen) in [("public", true), ("", false)] {
         let second = parse_with("import public 'a';", &[("a", &first)]).unwrap();
         let third = parse_with(&format!("import {word} 'b';"), &[("b", &second)]).unwrap();
-        assert_eq!(parse_with("import 'c'; message M { optional A a = 1; }", &[("c", &third)]).is_ok(), is_seen);
+        let last = parse_with("import 'c'; message M { optional A a = 1; }", &[("c", &third)]).unwrap();
+        assert_eq!(last.text().contains("import \"a\";"), !is_seen, "it gets the import that it lacks");
     }
 }
 
