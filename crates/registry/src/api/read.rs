@@ -258,12 +258,20 @@ impl Request {
             Some((Which::Latest, found)) => Some(found.into_iter().collect()),
             None => None,
         };
-        let judged = state.candidate(subject, &draft).and_then(|new| match named {
-            Some(versions) => compared(|| state.objections(subject, &new, &versions)),
-            None if searched(|| state.has(subject, &draft, &new).then_some(()))?.is_some() => Ok(Vec::new()),
-            None => {
-                state.check_possible(subject, &new)?;
-                compared(|| state.objections(subject, &new, &state.rivals(subject, &new)))
+        let judged = state.candidate(subject, &draft).and_then(|new| {
+            let exists = || searched(|| state.has(subject, &draft, &new).then_some(())).map(|found| found.is_some());
+            if let Err(error) = state.validate(subject, &new)
+                && !exists()?
+            {
+                return Err(error);
+            }
+            match named {
+                Some(versions) => compared(|| state.objections(subject, &new, &versions)),
+                None if exists()? => Ok(Vec::new()),
+                None => {
+                    state.check_possible(subject, &new)?;
+                    compared(|| state.objections(subject, &new, &state.rivals(subject, &new)))
+                }
             }
         });
         let messages = match judged {

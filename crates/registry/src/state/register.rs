@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{
     Content, Decision, Event, Guid, Mode, Reference, State, Version, Which,
     contract::{self, VERSION, merged, pruned},
+    settings::VALIDATE,
 };
 use crate::{
     ApiError, Caller, Code, Right,
@@ -288,7 +289,18 @@ impl State {
         Ok(())
     }
 
+    /// Only for a schema that would become a new version. Existing and imported ones are in use, valid or not.
+    pub(crate) fn validate(&self, subject: &str, new: &Candidate) -> Result<(), ApiError> {
+        if self.config(subject).get(VALIDATE).is_some_and(|value| *value == false) {
+            return Ok(());
+        }
+        new.schema
+            .validate()
+            .map_err(|why| invalid(format!("{why}. To skip this check, set the config {VALIDATE}=false")))
+    }
+
     fn check_new(&self, subject: &str, number: i32, draft: &Draft, new: &Candidate) -> Result<(), ApiError> {
+        self.validate(subject, new)?;
         self.check_possible(subject, new)?;
         if let Some(asked) = draft.version.into_iter().chain(draft.numbered()).find(|asked| *asked != number) {
             return Err(invalid(format!("the next version is {number}, not {asked}")));

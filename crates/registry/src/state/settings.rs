@@ -19,6 +19,9 @@ use crate::{
 /// Requests call it `compatibility`, and records and answers `compatibilityLevel`.
 const LEVEL: &str = "compatibilityLevel";
 
+/// On unless a config turns it off, as in Confluent's registry since 8.2.
+pub(super) const VALIDATE: &str = "validateNewSchemas";
+
 const LEVELS: [&str; 7] =
     ["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];
 
@@ -256,12 +259,11 @@ fn field<'a>(name: &'a str, value: &Value, subject: &str) -> Result<(&'a str, Va
             (value.is_string(), "a subject")
         }
         "compatibilityGroup" => (value.is_string(), "a property name"),
-        "normalize" => (value.is_boolean(), "true or false"),
+        "normalize" | VALIDATE => (value.is_boolean(), "true or false"),
         "defaultMetadata" | "overrideMetadata" => (contract::is_metadata(value), contract::METADATA),
         "defaultRuleSet" | "overrideRuleSet" => (contract::is_rule_set(value), contract::RULE_SET),
         // These ask for what Milena does anyway.
         "validateFields" | "validateRules" if *value == false => (true, ""),
-        "validateNewSchemas" if *value == true => (true, ""),
         "alias" if *value == "" => (true, ""),
         _ => {
             let why = format!("Milena does not support the config {}={}.", excerpt(name), excerpt(&value.to_string()));

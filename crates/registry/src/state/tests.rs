@@ -370,6 +370,72 @@ fn the_owner_of_a_topic_reaches_no_other_subject() {
     }
 }
 
+/// The successor of `avro("x")` that has one more field.
+fn with_field(name: &str, kind: Value, default: Value) -> Value {
+    let fields = json!([{ "name": "x", "type": "int" }, { "name": name, "type": kind, "default": default }]);
+    json!({ "schema": json!({ "type": "record", "name": "Order", "fields": fields }).to_string() })
+}
+
+#[test]
+fn only_new_versions_are_validated() {
+    for body in [
+        with_field("y", json!("string"), Value::Null),
+        with_field("y", json!("int"), json!("0")),
+        with_field("y", json!(["null", "int"]), json!("null")),
+        with_field("unit-price", json!("int"), json!(0)),
+    ] {
+        let mut bench = Bench::default();
+        bench.add("a", avro("x"));
+        let checks = ["POST /compatibility/subjects/a/versions", "POST /compatibility/subjects/a/versions/latest"];
+        for check in checks {
+            assert_eq!(bench.send(check, body.clone()), 42201, "{body}");
+            assert_eq!(bench.send(&format!("{check}?verbose=true"), body.clone())["is_compatible"], false);
+        }
+        assert_eq!(bench.add("a", body.clone()), 42201);
+        assert_eq!(bench.send("POST /subjects/a", body.clone()), 40403);
+
+        let stored = with(body.clone(), json!({ "subject": "a", "version": 2, "id": 7 }));
+        bench.write(r#"{"keytype":"SCHEMA","subject":"a","version":2,"magic":1}"#, Some(stored));
+        assert_eq!(bench.add("a", body.clone()), 7);
+        assert_eq!(bench.send("POST /subjects/a", body.clone())["id"], 7);
+        for check in checks {
+            assert_eq!(bench.send(check, body.clone())["is_compatible"], true);
+        }
+        assert_eq!([bench.add("b", body.clone()), bench.add("a", avro("x z?"))], [42201, 8]);
+
+        bench.send("PUT /mode/c", json!({ "mode": "IMPORT" }));
+        assert_eq!(bench.add("c", with(body, json!({ "id": 7 }))), 7);
+    }
+}
+
+#[test]
+fn validation_follows_the_inherited_config() {
+    let (mut bench, body) = (Bench::default(), with_field("y", json!("string"), Value::Null));
+    assert_eq!(bench.send("PUT /config", json!({ "validateNewSchemas": "no" })), 400);
+    for (scope, value) in [("", false), (":.eu:", true), (":.eu:lax", false), ("strict", true)] {
+        let config = json!({ "validateNewSchemas": value });
+        assert_eq!(bench.send(&format!("PUT /config/{scope}"), config.clone()), config);
+    }
+    bench.compact();
+    for (subject, validates) in [("a", false), (":.eu:a", true), (":.eu:lax", false), ("strict", true)] {
+        assert_eq!(bench.ask(&format!("GET /config/{subject}?defaultToGlobal=true"))["validateNewSchemas"], validates);
+        assert_eq!(bench.add(subject, body.clone()), if validates { 42201 } else { 1 }, "{subject}");
+    }
+}
+
+#[test]
+fn protobuf_from_another_registry_is_served_as_a_descriptor() {
+    let mut bench = Bench::default();
+    let text =
+        "syntax = 'proto3'; option (own) = true; message M { bool a = 1 [(confluent.field_meta).tags = ['A']]; }";
+    let body = json!({ "schemaType": "PROTOBUF", "schema": text });
+    let stored = with(body.clone(), json!({ "subject": "a", "version": 1, "id": 7 }));
+    bench.write(r#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#, Some(stored));
+    assert_eq!(bench.ask("GET /schemas/ids/7")["schema"], text);
+    assert!(bench.ask("GET /schemas/ids/7?format=serialized")["schema"].is_string());
+    assert_eq!([bench.add("a", body.clone()), bench.add("b", body)], [7, 8]);
+}
+
 #[test]
 fn a_topic_admits_only_the_ids_of_its_subjects() {
     let mut bench = Bench::default();
