@@ -213,7 +213,6 @@ impl State {
     }
 
     pub(super) fn register(&self, subject: &str, draft: &Draft, caller: &Caller) -> Result<Decision, ApiError> {
-        caller.check(Some((Right::Write, subject)))?;
         subject::check(subject, false)?;
         let new = self.candidate(subject, draft);
         let is_it = |version: &&Arc<Version>| {
@@ -228,6 +227,8 @@ impl State {
         if let Some(version) = known {
             return Ok(Decision::nothing(answer(version)));
         }
+        // Up to here, this is a lookup, which anyone may do. Protobuf serializers register each import at every start.
+        caller.check(Some((Right::Write, subject)))?;
         let next = self
             .last_number(subject)
             .checked_add(1)

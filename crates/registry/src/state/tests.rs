@@ -370,6 +370,31 @@ fn the_owner_of_a_topic_reaches_no_other_subject() {
     }
 }
 
+#[test]
+fn registering_an_existing_version_needs_no_permission() {
+    let mut bench = Bench::default();
+    let reader = Caller::trusted("User:ann", "").limited(|_, _| false);
+    // A permission check would log a denial.
+    let unchecked = Caller::trusted("User:ann", "").limited(|_, _| panic!("checked a permission"));
+    bench.add("common.proto", avro("x"));
+    bench.add("deleted", avro("x"));
+    bench.ask("DELETE /subjects/deleted");
+    let written = bench.log.len();
+    assert_eq!(bench.call_as(&unchecked, "POST /subjects/common.proto/versions", &avro("x")).unwrap()["id"], 1);
+    for (subject, body) in [
+        ("common.proto", avro("x y?")),
+        ("common.proto", with(avro("x"), json!({ "metadata": { "properties": { "owner": "ann" } } }))),
+        ("common.proto", with(avro("x"), json!({ "version": 2 }))),
+        ("common.proto", json!({ "schema": "{" })),
+        ("other", avro("x")),
+        ("deleted", avro("x")),
+    ] {
+        let error = bench.call_as(&reader, &format!("POST /subjects/{subject}/versions"), &body).unwrap_err();
+        assert_eq!(error.code, Code::FORBIDDEN, "{subject}: {body}");
+    }
+    assert_eq!(bench.log.len(), written);
+}
+
 /// The successor of `avro("x")` that has one more field.
 fn with_field(name: &str, kind: Value, default: Value) -> Value {
     let fields = json!([{ "name": "x", "type": "int" }, { "name": name, "type": kind, "default": default }]);

@@ -39,6 +39,7 @@ fn a_node_with_logins_serves_only_its_users() {
     let (ann, bob, null) = (login("ann", "sesame"), login("bob", "b:b"), &Value::Null);
     let register = "POST /subjects/orders-value/versions";
     site.until(|| (web.send(register, &ann, &avro("a")) == (200, r#"{"id":1}"#.to_owned())).then_some(()));
+    assert_eq!(web.send(register, &bob, &avro("a")), (200, r#"{"id":1}"#.to_owned()), "it changes nothing");
     for (line, headers, status, words) in [
         ("GET /schemas/ids/1", "", 401, "milena.web.anonymous=schemas allows"),
         (register, "", 401, "milena.web.anonymous=schemas,schema-changes allows"),
@@ -56,7 +57,7 @@ fn a_node_with_logins_serves_only_its_users() {
         ("GET /metrics", "", 401, "Log in as a cluster user"),
         ("GET /", "Accept: application/json\r\n", 200, "{}"),
     ] {
-        let body = if line.starts_with("POST") { avro("a") } else { null.clone() };
+        let body = if line.starts_with("POST") { avro("b") } else { null.clone() };
         let answer = web.send(line, headers, &body);
         assert!(answer.0 == status && answer.1.contains(words), "{line} {headers}: {answer:?}");
     }
