@@ -34,7 +34,7 @@ pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotoni
     let (to, meter) = (cx.to, |of| cx.meter(node, of, now));
     // Nothing could tell a producer with acks=0 why it waits, and its bytes are limited anyway.
     let timed = meter(QuotaType::Request).filter(|_| !matches!(answer, Answer::None));
-    let mut until = timed.as_ref().map_or(now, |meter| meter.waits_until());
+    let mut until = timed.as_ref().map_or(now, |meter| meter.throttle(node.quotas.window(), now));
     if to.api.key == ApiKey::PRODUCE
         && let Some(meter) = meter(QuotaType::Produce)
     {

@@ -173,9 +173,12 @@ impl Meter {
         (wait, is_news)
     }
 
-    /// Until when the last of its clients has to wait.
-    pub(crate) fn waits_until(&self) -> Monotonic {
-        self.state.lock().debt.1
+    /// Until when a client that has just sent a request must wait, for at most `window`. The time that the request
+    /// takes is only known after its response, so each request pays for those before it.
+    pub(crate) fn throttle(&self, window: Duration, now: Monotonic) -> Monotonic {
+        let state = &mut *self.state.lock();
+        state.bucket.fill(state.limit, self.burst, now);
+        now + state.bucket.wait(state.limit).min(window)
     }
 
     /// `None` if it was neither used nor in debt.
