@@ -219,7 +219,11 @@ impl Quotas {
         let current = |usage: Usage| Some(Usage { limit: quotas.get(&usage.entity, usage.key.of.key())?, ..usage });
         let mut all = meters.iter().filter_map(|meter| current(meter.usage(now)?)).collect::<Vec<_>>();
         let share = |usage: &Usage| usage.rate / usage.limit;
-        all.sort_by(|one, other| other.waiting.total_cmp(&one.waiting).then(share(other).total_cmp(&share(one))));
+        all.sort_by(|one, other| {
+            let by_waits =
+                other.waiting.total_cmp(&one.waiting).then(other.is_throttled_now.cmp(&one.is_throttled_now));
+            by_waits.then(share(other).total_cmp(&share(one)))
+        });
         all
     }
 }

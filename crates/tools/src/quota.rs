@@ -91,6 +91,8 @@ pub struct Usage {
     pub rate: f64,
     /// The share of the time in which they had to wait.
     pub waiting: f64,
+    /// Whether they had to wait in the last few seconds. `None` if the broker does not report that.
+    pub is_throttled_now: Option<bool>,
 }
 
 impl Usage {
@@ -99,7 +101,8 @@ impl Usage {
         let entity =
             |parts: &[QuotaEntityPart]| Entity::new(parts.iter().map(|part| (&part.entity_type, part.name.as_ref())));
         let quota = Quota { entity: entity(&usage.entity), of: QuotaType::from_key(&usage.key)?, limit: usage.limit };
-        Some(Self { broker, client: entity(&usage.client), quota, rate: usage.rate, waiting: usage.throttled })
+        let QuotaUsage { rate, throttled: waiting, is_throttled_now, .. } = *usage;
+        Some(Self { broker, client: entity(&usage.client), quota, rate, waiting, is_throttled_now })
     }
 
     /// Such as `62 %`.

@@ -11,6 +11,9 @@ use crate::pace::Bucket;
 /// What is shown covers the running period, and the one before.
 const PERIOD_MS: u64 = 30_000;
 
+/// For how long after a wait a client counts as being throttled.
+const RECENT_MS: u64 = 5000;
+
 /// How often the log says that a client waits.
 const LOGGED_EVERY_MS: u64 = 60_000;
 
@@ -37,6 +40,8 @@ pub struct Usage {
     pub rate: f64,
     /// The share of the time in which its clients had to wait.
     pub waiting: f64,
+    /// Whether they had to wait in the last few seconds.
+    pub is_throttled_now: bool,
     /// The average of their waits; zero without any.
     pub wait: Duration,
 }
@@ -189,7 +194,9 @@ impl Meter {
         let earlier = if state.before.is_some() { Duration::from_millis(PERIOD_MS) } else { Duration::ZERO };
         let seconds = (now.since(state.began) + earlier).as_secs_f64().max(1.0);
         let (used, in_debt) = (running.used + before.used, running.in_debt + before.in_debt);
+        let is_throttled_now = running.waits + before.waits > 0 && now < state.debt.1.plus_ms(RECENT_MS);
         (used > 0.0 || !in_debt.is_zero()).then(|| Usage {
+            is_throttled_now,
             key: self.key.clone(),
             entity: state.entity.clone(),
             limit: state.limit,

@@ -245,6 +245,36 @@ fn time_in_handlers_is_paid_for_by_waits_of_at_most_a_second() {
     assert_eq!([wait_after(900), wait_after(150), wait_after(5000)], [0, 500, 1000]);
 }
 
+#[test]
+fn every_request_of_a_client_above_its_request_quota_is_delayed_as_reported() {
+    let mut node = with_topic();
+    set(&node, "user", "request_percentage", 0.001);
+    let waits = [(); 6].map(|()| {
+        let (answer, muted_until) = node.receive(&node.frame(12, &MetadataRequest::default()));
+        node.count_time(1);
+        let Answer::Now(response) = answer else { panic!("Metadata does not wait") };
+        let reported = crate::requests::decode_frame::<MetadataRequest<'_>>(12, response.bytes).throttle_time_ms;
+        let delay = muted_until.since(node.now().mono).as_millis() as u64;
+        node.pass_ms(delay);
+        (reported, delay)
+    });
+    assert_eq!(waits[1..], [(1000, 1000); 5]);
+}
+
+#[test]
+fn a_client_counts_as_throttled_from_its_first_wait_until_shortly_after_its_last() {
+    let node = with_topic();
+    set(&node, "user", PRODUCE, 1000.0);
+    let is_throttled = || node.node.quotas.usage(node.now().mono)[0].is_throttled_now;
+    write(&node, "a", 5000);
+    node.pass_ms(25_000);
+    assert!(!is_throttled());
+    write(&node, "a", 10_100);
+    assert!(is_throttled());
+    node.pass_ms(6000);
+    assert!(!is_throttled());
+}
+
 fn create(names: &[&'static str], num_partitions: i32) -> CreateTopicsRequest<'static> {
     let topic = |name: &&'static str| CreatableTopic {
         name: (*name).into(),

@@ -24,6 +24,8 @@ pub struct QuotaUsage {
     pub rate: f64,
     /// The fraction of the time for which they were throttled.
     pub throttled: f64,
+    /// Whether they were throttled in the last few seconds.
+    pub is_throttled_now: Option<bool>,
     /// Who they are, as far as the quota distinguishes them.
     pub client: Vec<QuotaEntityPart>,
     /// The entity for which the quota is configured.

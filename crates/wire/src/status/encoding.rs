@@ -60,7 +60,7 @@ structs! {
     ClientConnections {
         0: count, 1: principal, 2: host, 3: listener, 4: client_id, 5: software_name, 6: software_version,
     }
-    QuotaUsage { 0: key, 1: limit, 2: rate, 3: throttled, 4: client, 5: entity }
+    QuotaUsage { 0: key, 1: limit, 2: rate, 3: throttled, 4: client, 5: entity, 6: is_throttled_now }
     QuotaEntityPart { 0: entity_type, 1: name }
     ControllerEndpoint { 0: node_id, 1: listener, 2: host, 3: port }
 }

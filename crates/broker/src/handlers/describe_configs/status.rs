@@ -140,13 +140,15 @@ fn quota_usage(node: &Node, now: Monotonic) -> Bounded<QuotaUsage> {
         entity_type: entity_type.to_owned(),
         name: name.map(truncated),
     };
-    Bounded::first(ROWS_MAX, node.quotas.usage(now)).map(|Usage { key, entity, limit, rate, waiting, .. }| {
+    Bounded::first(ROWS_MAX, node.quotas.usage(now)).map(|usage| {
+        let Usage { key, entity, limit, rate, waiting, is_throttled_now, .. } = usage;
         let client = [(USER, key.user), (CLIENT_ID, key.client_id), (IP, key.address)];
         QuotaUsage {
             key: key.of.key().to_owned(),
             limit,
             rate,
             throttled: waiting,
+            is_throttled_now: Some(is_throttled_now),
             client: client.iter().filter_map(|(of, name)| Some(part(of, Some(name.as_deref()?)))).collect(),
             entity: entity.parts().map(|(of, name)| part(of, name)).collect(),
         }

@@ -8,7 +8,7 @@ use crate::{
     quota::{Quota, Usage},
 };
 
-/// A client that is throttled for a smaller share of the time has only sent a burst.
+/// A client that is no longer throttled, and was for a smaller share of the time, has only sent a burst.
 const THROTTLED_MIN: f64 = 0.05;
 
 /// How many clients get a note of their own.
@@ -23,7 +23,8 @@ pub enum QuotaProblem {
         /// Whether its current rate is far below the quota.
         is_after_burst: bool,
     },
-    MoreClients(usize),
+    /// The remaining clients, each on the broker that throttles it most.
+    MoreClients(Vec<Usage>),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -36,7 +37,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let usage = snapshot.statuses().each(|status| Some(&status.quota_usage.as_ref()?.items));
     let usage = usage.filter_map(|(id, usage)| Usage::from_status(id, usage));
     let mut clients = SortedMap::<_, Vec<Usage>>::new();
-    for usage in usage.filter(|usage| usage.waiting >= THROTTLED_MIN) {
+    for usage in usage.filter(|usage| usage.is_throttled_now == Some(true) || usage.waiting >= THROTTLED_MIN) {
         clients.entry((usage.client.clone(), usage.quota.of)).or_default().push(usage);
     }
     let mut clients = clients.into_values().collect::<Vec<_>>();
@@ -47,7 +48,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         let (is_after_burst, remedy) = (usage.rate < usage.quota.limit / 10.0, QuotaRemedy::Raise(usage.quota.clone()));
         (QuotaProblem::Throttled { usage, brokers, is_after_burst }, remedy)
     });
-    let more = clients.len().saturating_sub(NOTES_MAX);
-    let notes = notes.chain((more > 0).then_some((QuotaProblem::MoreClients(more), QuotaRemedy::ListAll)));
+    let more = clients.iter().skip(NOTES_MAX).map(|all| all[0].clone()).collect::<Vec<_>>();
+    let notes = notes.chain((!more.is_empty()).then_some((QuotaProblem::MoreClients(more), QuotaRemedy::ListAll)));
     notes.map(|(detail, remedy)| Problem::new(Severity::Note, Detail::Quota(detail), [Remedy::Quota(remedy)])).collect()
 }

@@ -10,6 +10,9 @@ use crate::{
     quota::{self, QuotaType, Usage},
 };
 
+/// How many clients the summary lists.
+const NAMED_MAX: usize = 100;
+
 pub(super) fn describe(problem: &QuotaProblem) -> (Sentence, Sentence) {
     match problem {
         QuotaProblem::Throttled { usage, brokers, is_after_burst } => {
@@ -24,13 +27,21 @@ pub(super) fn describe(problem: &QuotaProblem) -> (Sentence, Sentence) {
             let uses =
                 if *is_after_burst { say!["it exceeded its quota in an earlier burst"] } else { say![uses, rate] };
             let up_to = verb(brokers, "", "up to ");
+            let share =
+                if usage.waiting < 0.01 { "less than 1 %".to_owned() } else { up_to.to_owned() + &usage.waits() };
             (
-                say![name(&client.to_string()), waits, up_to, usage.waits(), " of the time on ", brokers],
+                say![name(&client.to_string()), waits, share, " of the time on ", brokers],
                 say![uses, ", and the ", quota.of.key(), " of ", name(&quota.entity.to_string()), " is ", limit],
             )
         }
-        QuotaProblem::MoreClients(count) => {
-            (say!["quotas are also throttling ", counted(*count, "more client")], say!["each has exceeded its quota"])
+        QuotaProblem::MoreClients(all) => {
+            let describe = |Usage { client, quota, .. }: &Usage| {
+                format!("{client} ({} is {})", quota.of.key(), quota::amount(quota.of, quota.limit))
+            };
+            let named = all.iter().take(NAMED_MAX).map(describe).collect::<Vec<_>>().join(", ");
+            let rest =
+                if all.len() > NAMED_MAX { format!(" and {} more", all.len() - NAMED_MAX) } else { String::new() };
+            (say!["quotas are also throttling ", counted(all.len(), "more client")], say![name(&named), rest])
         }
     }
 }

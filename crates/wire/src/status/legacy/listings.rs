@@ -69,7 +69,7 @@ pub(super) fn parse_endpoint(row: &[&str]) -> Option<ControllerEndpoint> {
 }
 
 pub(super) fn format_usage(usage: &QuotaUsage) -> String {
-    let QuotaUsage { key, limit, rate, throttled, client, entity } = usage;
+    let QuotaUsage { key, limit, rate, throttled, client, entity, .. } = usage;
     format!("{key}\t{limit}\t{rate}\t{throttled}\t{}\t{}", format_entity(client), format_entity(entity))
 }
 
@@ -80,6 +80,7 @@ pub(super) fn parse_usage(row: &[&str]) -> Option<QuotaUsage> {
         limit: limit.parse().ok()?,
         rate: rate.parse().ok()?,
         throttled: throttled.parse().ok()?,
+        is_throttled_now: None,
         client: parse_entity(row.get(4..7)?),
         entity: parse_entity(row.get(7..10)?),
     })
