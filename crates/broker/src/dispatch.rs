@@ -49,6 +49,7 @@ use crate::{
 };
 
 mod metering;
+mod node_claim;
 mod schemas_topic;
 mod startup;
 
@@ -68,8 +69,17 @@ pub fn receive(
     frame: &[u8],
     now: Now,
 ) -> Answer {
-    let answer = authenticator.and_then(|authenticator| authenticator.take(&node.logins, peer, frame, now));
-    answer.unwrap_or_else(|| dispatch(node, peer, frame, now))
+    let mut is_authenticated = true;
+    if let Some(authenticator) = authenticator {
+        if let Some(answer) = authenticator.take(&node.logins, peer, frame, now) {
+            return answer;
+        }
+        is_authenticated = authenticator.is_done();
+    }
+    match node_claim::check(node, peer, frame, is_authenticated, now) {
+        Ok(()) => dispatch(node, peer, frame, now),
+        Err(reason) => Answer::Close(reason),
+    }
 }
 
 /// Handles one request. `frame` comes without its size.

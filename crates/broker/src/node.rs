@@ -20,6 +20,7 @@ use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::status::StatusReport;
 use protocol::types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch};
 use replication::fetch_session::FetchSessions;
+use security::node_key::{NodeIdentity, NodeKey};
 use storage::{Disk, DiskError, LogDirError};
 
 use crate::{
@@ -208,6 +209,7 @@ pub struct Node {
     pub workers_changed: Notify,
     /// For workers that run by the clock only. It never wakes them; closing it stops them when the node stops.
     pub stopping: Notify,
+    key: NodeKey,
     pub(crate) start: Start,
     pub(crate) publisher: publisher::Publisher,
     /// How far this node has got with leaving its cluster.
@@ -222,13 +224,20 @@ impl fmt::Debug for Node {
 
 impl Node {
     /// Locks the log directories and opens the metadata log. [`Node::open`] does the rest.
-    pub(crate) fn assemble(config: ServerConfig, disk: Arc<dyn Disk>, seed: u64, now: Now) -> Result<Self, OpenError> {
+    pub(crate) fn assemble(
+        config: ServerConfig,
+        disk: Arc<dyn Disk>,
+        seed: u64,
+        key: Option<NodeKey>,
+        now: Now,
+    ) -> Result<Self, OpenError> {
         let (config, random) = (Arc::new(config), Arc::new(Random::from_seed(seed)));
         let (dirs, leftovers) = LogDirs::open(&disk, &config, &random)?;
         let outbox = Arc::new(Outbox::of(BrokerId(config.node_id)));
         let trace = |is_restored| dirs.trace_of_metadata(is_restored);
         let loaded = quorum::load(&dirs.metadata().log_dir, trace, &config, Arc::clone(&outbox), now)?;
-        let incarnation = random.uuid();
+        let key = key.unwrap_or_else(|| NodeKey(random.uuid().0));
+        let incarnation = key.incarnation_id();
         let runs_after_crash = dirs.all().any(|dir| dir.log_dir.clean_shutdown().is_none());
         last_stop::log(&dirs, loaded.has_run);
 
@@ -333,11 +342,18 @@ impl Node {
             errands: Arc::default(),
             workers_changed: Notify::default(),
             stopping: Notify::default(),
+            key,
             start: Start::default(),
             publisher,
             leaving: Mutex::default(),
             config,
         })
+    }
+
+    /// What this node presents to other nodes.
+    #[must_use]
+    pub fn identity(&self) -> NodeIdentity {
+        NodeIdentity { node_id: self.config.node_id, key: self.key.clone(), on_behalf_of: None }
     }
 
     /// The current metadata image.

@@ -8,7 +8,7 @@
 
 use std::{
     cell::{Cell, RefCell},
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     ops::RangeInclusive,
     sync::{Arc, OnceLock},
 };
@@ -16,8 +16,9 @@ use std::{
 use metadata::authorizer::{Operation, Resource};
 use protocol::{
     api::{Api, ApiKey},
-    types::{BrokerId, Monotonic, Str},
+    types::{BrokerId, Monotonic, Str, Uuid},
 };
+use security::node_key::NodeIdentity;
 
 use crate::{
     answer::{Addressed, Room},
@@ -38,6 +39,20 @@ pub use security::Principal;
 /// The client id of the schema registry in a node.
 pub const REGISTRY: &str = "milena-registry";
 
+/// Whether a connection comes from a node of the cluster.
+#[derive(Debug, Default)]
+pub(crate) enum Origin {
+    /// It has sent no request yet.
+    #[default]
+    Unknown,
+    Client,
+    /// It has presented the key of this incarnation, but has yet to authenticate, or to appear in the metadata.
+    Claimed(Box<(NodeIdentity, Uuid)>),
+    Node,
+    /// A node has opened it for an HTTP client, whose principal and address it now has.
+    Delegated,
+}
+
 /// The other end of a connection.
 #[derive(Debug)]
 pub struct Peer {
@@ -54,6 +69,7 @@ pub struct Peer {
     pub software: OnceLock<Arc<Named>>,
     /// Its place in the list of connections.
     pub(crate) connected: OnceLock<Arc<Connected>>,
+    pub(crate) origin: Origin,
     pub(crate) tenant: RefCell<Tenant>,
     /// Who it is for the metrics that it pushes.
     pub(crate) instance: RefCell<Option<Instance>>,
@@ -74,6 +90,7 @@ impl Peer {
             names: OnceLock::new(),
             software: OnceLock::new(),
             connected: OnceLock::new(),
+            origin: Origin::default(),
             tenant: RefCell::default(),
             instance: RefCell::default(),
             is_follower: Cell::default(),
@@ -92,8 +109,14 @@ impl Peer {
         (self.principal, self.names) = (Arc::new(principal), OnceLock::new());
         self.tenant.get_mut().log_in();
         if let Some(connected) = self.connected.get() {
-            connected.log_in(&self.principal);
+            connected.log_in(&self.principal, self.address.ip());
         }
+    }
+
+    /// From now on, ACLs, quotas and logs see this client instead of the node that opened the connection.
+    pub(crate) fn act_for(&mut self, principal: Principal, host: IpAddr) {
+        (self.address, self.host, self.origin) = (SocketAddr::new(host, 0), OnceLock::new(), Origin::Delegated);
+        self.log_in(principal);
     }
 
     /// Until when its last request [mutes](crate::pipeline::Pipeline::mute) the connection.
@@ -101,11 +124,16 @@ impl Peer {
         std::mem::take(&mut self.tenant.get_mut().muted_until)
     }
 
-    /// Milena's commands have a client id, and its nodes have none.
-    pub(crate) fn claims_to_be_node(&self, client_id: Option<&Str<'_>>) -> bool {
-        match client_id {
-            Some(id) => *id == REGISTRY,
-            None => self.software.get().is_some_and(|software| software.program().0 == "milena"),
+    /// Whether it has proved that it is a node, and acts for itself.
+    pub(crate) fn is_node(&self) -> bool {
+        matches!(self.origin, Origin::Node)
+    }
+
+    /// Whether it acts for an HTTP client, or will once it has authenticated.
+    pub(crate) fn is_delegated(&self) -> bool {
+        match &self.origin {
+            Origin::Claimed(claim) => claim.0.on_behalf_of.is_some(),
+            origin => matches!(origin, Origin::Delegated),
         }
     }
 
@@ -158,8 +186,8 @@ impl Context<'_> {
         self.rights.as_ref().is_none_or(|rights| rights.sees(operation, resource))
     }
 
-    /// Whether no quota counts for this request, because it begins a connection or comes from a node. Only the right
-    /// ClusterAction proves the latter: without ACLs, a client could also delete its quota.
+    /// Whether no quota counts for this request, because it begins a connection or comes from a node. As in
+    /// Kafka, the APIs between nodes are exempt for any principal with ClusterAction.
     #[must_use]
     pub fn is_free(&self) -> bool {
         let is_of_node = match self.to.api.key {
@@ -173,7 +201,7 @@ impl Context<'_> {
                 true
             }
             key if !is_served(key, false) => true,
-            _ => self.peer.claims_to_be_node(self.client_id.as_ref()),
+            _ => self.peer.is_node(),
         };
         is_of_node && self.sees(Operation::ClusterAction, Resource::CLUSTER)
     }

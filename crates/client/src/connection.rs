@@ -31,8 +31,9 @@ use protocol::{
     types::Str,
 };
 use security::{
-    Credentials, Mechanism,
+    Credentials, Mechanism, Principal,
     login::{Login, LoginError, Next},
+    node_key::NodeIdentity,
     sasl::{Failure, scram::nonce as nonce_of},
 };
 use tls::{Connector, Stream};
@@ -79,6 +80,8 @@ pub struct ConnectOptions {
     pub tls: Option<Connector>,
     /// How to log in, if the listener wants that.
     pub login: Option<Arc<Credentials>>,
+    /// Set if this client runs inside a node.
+    pub node: Option<NodeIdentity>,
     /// Where connections note the requests that change the cluster.
     pub last_change: LastChange,
     /// Called with the address of a broker and each wait that it names.
@@ -88,6 +91,12 @@ pub struct ConnectOptions {
 }
 
 impl ConnectOptions {
+    /// The HTTP client that a node's connections act for.
+    #[must_use]
+    pub fn on_behalf_of(&self) -> Option<&Principal> {
+        self.node.as_ref()?.on_behalf_of.as_ref().map(|(principal, _)| principal)
+    }
+
     /// A copy of [`Self::waited`].
     #[must_use]
     pub fn waits(&self) -> SortedMap<String, Duration> {
@@ -103,6 +112,7 @@ impl Default for ConnectOptions {
             request_timeout: Duration::from_secs(30),
             tls: None,
             login: None,
+            node: None,
             last_change: LastChange::default(),
             on_wait: |_, _| {},
             waited: Arc::default(),
@@ -572,6 +582,7 @@ async fn negotiate(stream: &mut Stream, address: &str, options: &ConnectOptions)
     let request = ApiVersionsRequest {
         client_software_name: SOFTWARE_NAME.into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        node_claim: options.node.as_ref().map(NodeIdentity::to_claim).unwrap_or_default(),
         ..ApiVersionsRequest::default()
     };
     let not_kafka = |response| ConnectError::NotKafka { address: address.to_owned(), response };
@@ -597,6 +608,10 @@ async fn negotiate(stream: &mut Stream, address: &str, options: &ConnectOptions)
         };
         if response.error_code.is_error() {
             return Err(ConnectError::Refusal { address: address.to_owned(), code: response.error_code });
+        }
+        // Otherwise, the requests would run with the node's permissions.
+        if options.on_behalf_of().is_some() && !response.is_delegated {
+            return Err(ConnectError::DelegationUnsupported { address: address.to_owned() });
         }
         return Ok(Versions::of(&response));
     }

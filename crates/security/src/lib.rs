@@ -7,6 +7,7 @@
 //! - [`sasl`]: the mechanisms, for both ends.
 //! - [`jwt`], [`oauth`], [`kerberos`]: which tokens and tickets count, and how to get them, by [`settings`].
 //! - [`delegation`]: the passwords of delegation tokens.
+//! - [`node_key`]: how a node proves that it belongs to the cluster.
 //! - [`login`]: the client's end, with Kafka's requests around the messages of the mechanism.
 //! - [`mapping`]: from the subject of a certificate to a principal.
 //! - [`pattern`]: regular expressions as Java writes them.
@@ -23,6 +24,7 @@ pub mod jwt;
 pub mod kerberos;
 pub mod login;
 pub mod mapping;
+pub mod node_key;
 pub mod oauth;
 pub mod pattern;
 pub mod principal;

@@ -140,8 +140,8 @@ pub fn seed() -> u64 {
 }
 
 /// A random secret from the system.
-fn secret() -> [u8; 32] {
-    let mut bytes = [0; 32];
+fn secret<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
     #[allow(clippy::disallowed_methods, reason = "passwords need true randomness")]
     getrandom::fill(&mut bytes).expect("the system has random numbers");
     bytes
@@ -381,7 +381,8 @@ impl Server {
         let http = http.map(|(socket, _)| tokio::net::TcpListener::from_std(socket)).transpose()?;
         let limits = limits(&config);
         let budget = config.network.queued_max_request_bytes.map_or(REQUEST_BYTES_DEFAULT, |bytes| bytes as usize);
-        let node = Arc::new(Node::open(config, in_front(Arc::clone(&disks.all)), seed(), clock.now())?);
+        let (disk, key) = (in_front(Arc::clone(&disks.all)), security::node_key::NodeKey(secret()));
+        let node = Arc::new(Node::open_with_key(config, disk, seed(), Some(key), clock.now())?);
         node.logins.set_secret(secret());
         node.logins.set_authorities(Arc::clone(&authorities) as _);
         let reconfiguration = Reconfiguration::begin(&node, &certificates);

@@ -97,7 +97,7 @@ pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Optio
     let client = (&*peer.principal.name, client_id.as_ref().map_or(&[][..], Str::as_bytes));
     let meter = node.quotas.meter(tenant, QuotaType::Produce, client, now);
     let is_node = |authorizer| Rights::new(authorizer, node.image(), peer, "Produce", now).is_node();
-    let is_free = peer.claims_to_be_node(client_id.as_ref()) && node.authorizer.as_ref().is_none_or(is_node);
+    let is_free = peer.is_node() && node.authorizer.as_ref().is_none_or(is_node);
     let tenant = peer.tenant.get_mut();
     let meter = meter.filter(|_| !is_free);
     let seconds = meter.as_ref().map_or(0.0, |meter| {

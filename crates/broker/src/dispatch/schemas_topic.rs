@@ -19,7 +19,7 @@ const TOPIC: &str = "_schemas";
 
 /// Records the outcome of a CreateTopics request, if a node's registry has sent it to this broker.
 pub(super) fn track_creation(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotonic) -> Answer {
-    // Anybody can claim the client id, but `is_free` also requires ClusterAction.
+    // Anybody can claim the client id, but only nodes are exempt from quotas.
     let is_registry = cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY) && cx.is_free();
     if !is_registry || cx.envelope.is_some() {
         return answer;

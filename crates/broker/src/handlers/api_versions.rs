@@ -80,6 +80,7 @@ pub fn handle(
         finalized_features_epoch: node.image().features.metadata_version.map_or(-1, |_| node.metadata_offset().0),
         finalized_features: node.finalized_features().into_iter().map(finalized).collect(),
         zk_migration_ready: false,
+        is_delegated: cx.peer.is_delegated(),
     }
     .into()
 }

@@ -64,9 +64,9 @@ pub struct Connected {
 
 impl Connected {
     /// Notes who the client is.
-    pub(crate) fn log_in(&self, principal: &Arc<Principal>) {
+    pub(crate) fn log_in(&self, principal: &Arc<Principal>, host: IpAddr) {
         if let Some(client) = self.among.0.lock().get_mut(&self.key) {
-            client.principal = Arc::clone(principal);
+            (client.principal, client.host) = (Arc::clone(principal), host);
         }
     }
 }

@@ -35,7 +35,21 @@ impl Node {
     /// # Errors
     /// A log directory is unusable. The message says what to do about it.
     pub fn open(config: ServerConfig, disk: Arc<dyn Disk>, seed: u64, now: Now) -> Result<Self, OpenError> {
-        let node = Self::assemble(config, disk, seed, now)?;
+        Self::open_with_key(config, disk, seed, None, now)
+    }
+
+    /// Like [`open`](Self::open). Without a `key`, the node derives a predictable one from `seed`.
+    ///
+    /// # Errors
+    /// A log directory is unusable.
+    pub fn open_with_key(
+        config: ServerConfig,
+        disk: Arc<dyn Disk>,
+        seed: u64,
+        key: Option<security::node_key::NodeKey>,
+        now: Now,
+    ) -> Result<Self, OpenError> {
+        let node = Self::assemble(config, disk, seed, key, now)?;
         if node.quorum.is_alone() {
             node.start_alone(now)?;
         }

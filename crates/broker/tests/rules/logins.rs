@@ -22,6 +22,8 @@ use security::{
 
 use crate::{node::TestNode, requests::decode_frame};
 
+mod node_claims;
+
 const SASL: (&str, &str) = ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT");
 const USERS: (&str, &str) = (
     "listener.name.plaintext.plain.sasl.jaas.config",

@@ -205,6 +205,15 @@ impl TestNode {
         self.peer = self.new_peer().with(Principal::user(user));
     }
 
+    /// Later requests arrive on a connection that has presented the node's key.
+    pub(crate) fn connect_as_node(&mut self) {
+        let mut request = crate::requests::software("milena", "1");
+        request.node_claim = self.node.identity().to_claim();
+        let frame = self.frame(4, &request);
+        self.reconnect();
+        _ = broker::dispatch::receive(&self.node, &mut self.peer, None, &frame[api::FRAME_SIZE_LEN..], self.now.get());
+    }
+
     /// Lets `self` be asked on a new connection.
     pub(crate) fn reconnect(&mut self) {
         self.peer = self.new_peer().with((*self.peer.principal).clone());

@@ -92,7 +92,8 @@ fn failures_to_create_the_remote_log_metadata_topic_are_reported() {
 
 #[test]
 fn only_the_registrys_own_failures_to_create_its_topic_are_reported() {
-    let node = TestNode::new();
+    let mut node = TestNode::new();
+    node.connect_as_node();
     let topic =
         CreatableTopic { name: "_schemas".into(), num_partitions: 1, replication_factor: 3, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false };

@@ -72,6 +72,11 @@ pub enum ConnectError {
         /// Its error.
         code: ErrorCode,
     },
+    /// The broker cannot apply an HTTP client's ACLs to a node's connection.
+    DelegationUnsupported {
+        /// `host:port`.
+        address: String,
+    },
 }
 
 /// How a peer that may not be a broker responded to the first request.
@@ -125,6 +130,7 @@ impl ConnectError {
             | Self::NotKafka { address, .. }
             | Self::Tls { address, .. }
             | Self::Login { address, .. }
+            | Self::DelegationUnsupported { address }
             | Self::Refusal { address, .. } => address,
         }
     }
@@ -147,6 +153,10 @@ impl fmt::Display for ConnectError {
             Self::Tls { address, error } => write!(f, "{address}: TLS handshake failed: {error}"),
             Self::Login { address, error } => write!(f, "{address}: {error}"),
             Self::Refusal { address, code } => write!(f, "{address} rejected the first request: {code}"),
+            Self::DelegationUnsupported { address } => write!(
+                f,
+                "{address} runs Apache Kafka or Milena 0.1, which serve HTTP users only with a SASL password or token"
+            ),
         }
     }
 }

@@ -341,7 +341,7 @@ impl Link {
             let stream = Transport::new(stream, self.pool.as_ref())?;
             let stream = Stream::begin(stream, connector.as_ref(), &host).await;
             let mut stream = stream.map_err(|error| Unconnected(NoResponse::NotLoggedIn, error))?;
-            let versions = ask_versions(&mut stream).await?;
+            let versions = ask_versions(&mut stream, &self.node).await?;
             if !matches!(self.destination, Destination::Broker { .. }) && !versions.are_of_controller() {
                 let error = io::Error::new(io::ErrorKind::Unsupported, "the address is not a controller listener");
                 return Err(Unconnected(NoResponse::NoController, error));
@@ -529,12 +529,13 @@ fn in_words(error: &io::Error) -> String {
     if is_closed(error) { "the other node closed the connection".to_owned() } else { error.to_string() }
 }
 
-async fn ask_versions(stream: &mut Stream) -> io::Result<Versions> {
+async fn ask_versions(stream: &mut Stream, node: &Node) -> io::Result<Versions> {
     let unreadable =
         || io::Error::new(io::ErrorKind::InvalidData, "the other node did not report its supported API versions");
     let request = ApiVersionsRequest {
         client_software_name: "milena".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        node_claim: node.identity().to_claim(),
         ..ApiVersionsRequest::default()
     };
     let frame = api::request_frame(&request, API_VERSIONS_VERSION, 0, None).map_err(|_| unreadable())?;

@@ -2,7 +2,7 @@
 //!
 //! Source: KIP-35, KIP-511, KIP-584.
 
-use crate::{ErrorCode, Message, types::Str};
+use crate::{ErrorCode, Message, codec::Bytes, types::Str};
 
 /// ApiVersions (key 18): the APIs and features that a node supports.
 #[derive(Clone, Debug, PartialEq, Message)]
@@ -20,6 +20,22 @@ pub struct ApiVersionsRequest<'a> {
     /// The node that the client expects; -1 if it expects none in particular (KIP-1242).
     #[field(versions = "5+", default = -1, ignorable)]
     pub node_id: i32,
+    /// Milena's own: set if the sender is a node of the cluster. Only the first request of a connection counts.
+    #[field(versions = "3+", tag = 20000, ignorable)]
+    pub node_claim: NodeClaim<'a>,
+}
+
+/// A node's proof of identity, and the HTTP client that the connection acts for.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct NodeClaim<'a> {
+    /// The sender's `node.id`.
+    pub node_id: i32,
+    /// The secret from which its incarnation ID is derived; empty if the sender is not a node.
+    pub key: Bytes<'a>,
+    /// The principal of the HTTP client, such as `User:ann`; empty if the node acts for itself.
+    pub client_principal: Str<'a>,
+    /// The IP address of the HTTP client.
+    pub client_host: Str<'a>,
 }
 
 /// The answer to [`ApiVersionsRequest`].
@@ -45,6 +61,9 @@ pub struct ApiVersionsResponse<'a> {
     /// Whether a migration from ZooKeeper can begin; never, since Kafka 4.0.
     #[field(versions = "3+", tag = 3, ignorable)]
     pub zk_migration_ready: bool,
+    /// Milena's own: confirms that the connection will act for the client in the [`NodeClaim`].
+    #[field(versions = "3+", tag = 20000, ignorable)]
+    pub is_delegated: bool,
 }
 
 /// One API and its versions.
