@@ -2,10 +2,12 @@
 
 use client::{
     ClusterOptions,
+    connection::ConnectOptions,
     escape::{self, for_shell, operands},
 };
 use metadata::{balance::drain, controller::create_topics::PARTITIONS_MAX, topic_name::CONSUMER_OFFSETS};
 use protocol::ErrorCode;
+use security::{Principal, credentials::Source};
 
 use super::{
     Caller, Origin,
@@ -158,22 +160,41 @@ fn connection(hint: &ConnectionHint, origin: &Origin) -> String {
 }
 
 pub(super) fn grant_acls(acls: &[RequiredAcl], is_by_regex: bool, options: &ClusterOptions) -> String {
-    let user = options.connect.login.as_ref().map(|login| login.user.as_str());
-    let principal = format!("User:{}", user.unwrap_or("NAME"));
+    let known = principal(&options.connect);
+    let principal = known.as_deref().unwrap_or("User:NAME");
     let program = format!("milena -b {} --command-config ADMIN_FILE", for_shell(&options.bootstrap.join(",")));
     let mut lines = vec!["An administrator with credentials in ADMIN_FILE can grant access:".to_owned()];
-    lines.extend(acls.iter().map(|acl| format!("  `{program} acl add {}`", acl_arguments(&principal, acl))));
+    lines.extend(acls.iter().map(|acl| format!("  `{program} acl add {}`", acl_arguments(principal, acl))));
     if is_by_regex {
         lines.push(
             "ACLs do not support regular expressions. Use --prefix to match all names with a common prefix.".to_owned(),
         );
     }
-    if user.is_none() {
-        lines.push("NAME comes from the client certificate. Without a certificate, it is ANONYMOUS.".to_owned());
-    }
+    lines.extend(known.err().map(str::to_owned));
     lines.push("If the user already has these permissions, look for a deny ACL, even on a single resource:".to_owned());
     lines.push(format!("  `{program} acl list`"));
     lines.join("\n")
+}
+
+/// The principal that brokers use for these connections. The error says how they derive it.
+fn principal(options: &ConnectOptions) -> Result<String, &'static str> {
+    if let Some(principal) = options.on_behalf_of() {
+        return Ok(principal.to_string());
+    }
+    let Some(login) = &options.login else {
+        return Err("NAME comes from the client certificate. Without a certificate, it is ANONYMOUS.");
+    };
+    match login.source {
+        Source::Password(_) => Ok(Principal::user(&login.user).to_string()),
+        Source::DelegationToken(_) => Err("NAME is unknown here. It is the owner of the delegation token."),
+        Source::Provider(_) => Err(
+            "NAME is unknown here. Brokers take it from the token's sub claim by default, and log it with each denial.",
+        ),
+        Source::Kerberos(_) => {
+            Err("NAME is unknown here. Brokers derive it with sasl.kerberos.principal.to.local.rules, and log it with \
+             each denial.")
+        }
+    }
 }
 
 fn acl_arguments(principal: &str, acl: &RequiredAcl) -> String {
