@@ -228,24 +228,42 @@ impl AclsImage {
     /// Whether `asker` may do something. `by_default`: `allow.everyone.if.no.acl.found`.
     #[must_use]
     pub fn decide(&self, asker: Asker<'_>, operation: Operation, resource: Resource<'_>, by_default: bool) -> Verdict {
+        self.decide_within("", asker, operation, resource).unwrap_or_else(|| {
+            match by_default && !self.is_about(resource) {
+                true => Verdict { is_allowed: true, rule: Rule::NoAcl },
+                false => Verdict { is_allowed: false, rule: Rule::Default },
+            }
+        })
+    }
+
+    /// Decides by only those ACLs whose resource name begins with `namespace`. `None` if none of them applies.
+    #[must_use]
+    pub fn decide_within(
+        &self,
+        namespace: &str,
+        asker: Asker<'_>,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Option<Verdict> {
+        let applies = |acl: &&Arc<Acl>| {
+            is_from(acl, asker.host)
+                && covers(acl, operation)
+                && acl.resource_name.as_bytes().starts_with(namespace.as_bytes())
+        };
         let (mut allowed, mut denied) = (None, None);
         for principal in [asker.principal, EVERYONE] {
             self.visit(principal, resource, &mut |acls| {
-                for acl in acls.values().filter(|acl| is_from(acl, asker.host) && covers(acl, operation)) {
+                for acl in acls.values().filter(applies) {
                     let found = if is_allow(acl) { &mut allowed } else { &mut denied };
                     found.get_or_insert_with(|| Arc::clone(acl));
                 }
                 denied.is_none()
             });
             if let Some(acl) = denied {
-                return Verdict { is_allowed: false, rule: Rule::Acl(acl) };
+                return Some(Verdict { is_allowed: false, rule: Rule::Acl(acl) });
             }
         }
-        match allowed {
-            Some(acl) => Verdict { is_allowed: true, rule: Rule::Acl(acl) },
-            None if by_default && !self.is_about(resource) => Verdict { is_allowed: true, rule: Rule::NoAcl },
-            None => Verdict { is_allowed: false, rule: Rule::Default },
-        }
+        allowed.map(|acl| Verdict { is_allowed: true, rule: Rule::Acl(acl) })
     }
 
     /// Whether `asker` may write to some topic. Idempotent producers need no other right.

@@ -13,7 +13,13 @@ pub enum Right {
     AlterConfigs,
 }
 
+/// ACLs for a subject are on the topic resource `_schemas:SUBJECT`, a name that no topic can have. Kafka's protocol
+/// and tools have no resource type for subjects.
+pub const SUBJECT_ACL_PREFIX: &str = "_schemas:";
+
 type May = dyn Fn(Right, &str) -> bool + Send + Sync;
+
+type SubjectAcls = dyn Fn(Right, &str) -> Option<bool> + Send + Sync;
 
 #[derive(Clone)]
 pub struct Caller {
@@ -21,6 +27,7 @@ pub struct Caller {
     pub principal: String,
     pub address: String,
     may: Option<Arc<May>>,
+    subject_acls: Option<Arc<SubjectAcls>>,
 }
 
 impl fmt::Debug for Caller {
@@ -32,7 +39,7 @@ impl fmt::Debug for Caller {
 impl Caller {
     /// Someone who may do all that the registry's own login may.
     pub fn trusted(principal: impl Into<String>, address: impl Into<String>) -> Self {
-        Self { principal: principal.into(), address: address.into(), may: None }
+        Self { principal: principal.into(), address: address.into(), may: None, subject_acls: None }
     }
 
     /// Limits it to the topics for which `may` agrees.
@@ -41,22 +48,38 @@ impl Caller {
         Self { may: Some(Arc::new(may)), ..self }
     }
 
+    /// Lets `decide` allow or deny a resource that begins with [`SUBJECT_ACL_PREFIX`]. If it returns `None`, the ACLs
+    /// on topics apply.
+    #[must_use]
+    pub fn with_subject_acls(self, decide: impl Fn(Right, &str) -> Option<bool> + Send + Sync + 'static) -> Self {
+        Self { subject_acls: Some(Arc::new(decide)), ..self }
+    }
+
     /// Checks a change of one subject, or of more than any topic's owner may change.
     pub(crate) fn check(&self, of: Option<(Right, &str)>) -> Result<(), ApiError> {
         let Some(may) = &self.may else { return Ok(()) };
-        let own = of.and_then(|(right, subject)| Some((right, subject::topic_of(subject)?)));
-        // A denial is logged, so a right that most users lack comes second.
-        if own.is_some_and(|(right, topic)| may(right, topic)) || may(Right::Write, TOPIC) {
+        let denied = |why: String| Err(Code::FORBIDDEN.because(format!("{} is not authorized: {why}", self.principal)));
+        // The settings of a context, or of the whole registry, affect other subjects.
+        let of = of.filter(|(_, subject)| !subject::split(subject).1.is_empty());
+        let mut alternatives = String::new();
+        if let Some((right, subject)) = of {
+            let resource = format!("{SUBJECT_ACL_PREFIX}{subject}");
+            let operation = if right == Right::Write { "WRITE" } else { "ALTER_CONFIGS" };
+            match self.subject_acls.as_ref().and_then(|decide| decide(right, &resource)) {
+                Some(true) => return Ok(()),
+                Some(false) => return denied(format!("an ACL denies {operation} on the topic '{resource}'")),
+                None => {}
+            }
+            alternatives = match subject::topic_of(subject) {
+                Some(topic) if may(right, topic) => return Ok(()),
+                Some(topic) => format!("{operation} on the topic '{topic}' or '{resource}', or "),
+                None => format!("{operation} on the topic '{resource}', or "),
+            };
+        }
+        // A denial is logged, so a permission that most users lack comes last.
+        if may(Right::Write, TOPIC) {
             return Ok(());
         }
-        let own = match own {
-            Some((Right::Write, topic)) => format!("WRITE on the topic '{topic}', or "),
-            Some((Right::AlterConfigs, topic)) => format!("ALTER_CONFIGS on the topic '{topic}', or "),
-            None => String::new(),
-        };
-        Err(Code::FORBIDDEN.because(format!(
-            "{} is not authorized: this operation requires {own}WRITE on the topic '{TOPIC}'",
-            self.principal
-        )))
+        denied(format!("this operation requires {alternatives}WRITE on the topic '{TOPIC}'"))
     }
 }

@@ -21,7 +21,7 @@ mod store;
 pub mod subject;
 
 pub use api::{CONTENT_TYPE, Call, REQUEST_BYTES_MAX, is_route};
-pub use caller::{Caller, Right};
+pub use caller::{Caller, Right, SUBJECT_ACL_PREFIX};
 pub use client::Client;
 pub use error::{ApiError, Code, Detail};
 pub use registry::{Connect, Options, Registry, Trouble};

@@ -173,7 +173,21 @@ impl Rights {
     /// Whether the client may do something. Logs a denial.
     #[must_use]
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        let verdict = self.decide(operation, resource);
+        self.log(&self.decide(operation, resource), operation, resource)
+    }
+
+    /// Like [`may`](Self::may), but by only those ACLs whose resource name begins with `namespace`, so that wildcards
+    /// and defaults neither allow nor deny. `None` if none of them applies.
+    #[must_use]
+    pub fn may_within(&self, namespace: &str, operation: Operation, resource: Resource<'_>) -> Option<bool> {
+        if self.authorizer.is_super_user(&self.names.principal) {
+            return Some(self.may(operation, resource));
+        }
+        let verdict = self.image.acls.decide_within(namespace, self.asker(), operation, resource)?;
+        Some(self.log(&verdict, operation, resource))
+    }
+
+    fn log(&self, verdict: &Verdict, operation: Operation, resource: Resource<'_>) -> bool {
         // Tools search for exactly these words.
         let line = |permission| {
             format!(
