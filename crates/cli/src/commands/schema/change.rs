@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Confluent's registry takes these, and Milena's does not.
-const FOREIGN_CONFIGS: [&str; 4] = ["validateFields", "validateRules", "validateNewSchemas", "aliasForDeks"];
+const FOREIGN_CONFIGS: [&str; 3] = ["validateFields", "validateRules", "aliasForDeks"];
 
 /// Whether it is not a registry of Milena.
 async fn is_foreign(client: &Client) -> bool {
