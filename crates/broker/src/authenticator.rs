@@ -44,6 +44,7 @@ use crate::{
 };
 
 mod configs;
+mod http;
 mod logins;
 mod tokens;
 

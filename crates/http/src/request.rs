@@ -1,6 +1,6 @@
 //! A request: its head, and the body that may follow.
 
-use std::{fmt, future::poll_fn, pin::Pin};
+use std::{fmt, future::poll_fn, net::IpAddr, pin::Pin};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use hyper::{
@@ -77,11 +77,15 @@ impl Request {
         all.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
     }
 
-    /// The last address in `X-Forwarded-For`, which the nearest proxy has added.
-    #[must_use]
-    pub fn forwarded_for(&self) -> Option<std::net::IpAddr> {
-        let line = self.headers.get_all("x-forwarded-for").into_iter().next_back()?;
-        line.to_str().ok()?.rsplit(',').next()?.trim().parse().ok()
+    /// The addresses in `X-Forwarded-For`, beginning with the one that the nearest proxy has added. They end before
+    /// the first entry that is not an address.
+    pub fn forwarded_for(&self) -> impl Iterator<Item = IpAddr> {
+        let lines = self.headers.get_all("x-forwarded-for").into_iter().rev();
+        lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')).map_while(|entry| {
+            // Azure's proxies add the port.
+            let host = str::from_utf8(entry).ok()?.trim();
+            host.parse().or_else(|_| without_port(host).trim_matches(['[', ']']).parse()).ok()
+        })
     }
 
     /// # Errors
@@ -213,7 +217,7 @@ fn decoded_bytes(text: &str, plus: u8) -> Vec<u8> {
 #[must_use]
 pub fn is_local_name(host: &str) -> bool {
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    bare.parse::<std::net::IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost")
+    bare.parse::<IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost")
 }
 
 #[cfg(test)]
@@ -232,6 +236,15 @@ mod tests {
             assert_eq!(decoded_segment(&encoded(text)).as_deref(), Some(text));
         }
         assert_eq!(decoded_segment("a+%+1").as_deref(), Some("a+%+1"));
+    }
+
+    #[test]
+    fn forwarded_addresses_are_read_from_the_nearest_proxy_backward() {
+        let head = hyper::Request::get("/").header("X-Forwarded-For", "10.0.0.9, unknown, [2001:db8::1]:80");
+        let head = head.header("X-Forwarded-For", "::1, 10.0.0.2:4711,10.0.0.3");
+        let request = Request::new(head.body(()).unwrap().into_parts().0);
+        let all = request.forwarded_for().map(|address| address.to_string()).collect::<Vec<_>>();
+        assert_eq!(all, ["10.0.0.3", "10.0.0.2", "::1", "2001:db8::1"]);
     }
 
     #[test]

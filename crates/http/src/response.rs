@@ -37,7 +37,8 @@ impl Status {
     pub fn of_error(number: u16) -> Self {
         let client = [Self::BadRequest, Self::Unauthorized, Self::Forbidden, Self::NotFound, Self::MethodNotAllowed];
         let others = [Self::Conflict, Self::ContentTooLarge, Self::UnprocessableContent, Self::ServiceUnavailable];
-        client.into_iter().chain(others).find(|status| *status as u16 == number).unwrap_or(Self::InternalServerError)
+        let mut all = client.into_iter().chain(others).chain([Self::TooManyRequests]);
+        all.find(|status| *status as u16 == number).unwrap_or(Self::InternalServerError)
     }
 }
 

@@ -122,6 +122,8 @@ pub(crate) async fn ask(address: &Address, login: Option<&str>, form: Option<Str
     let Reply { status, body, .. } = reply.map_err(|error| Failure::Unavailable(error.to_string()))?;
     let json = serde_json::from_slice::<Value>(&body);
     if (200..300).contains(&status) {
+        // A revocation has no result.
+        let json = if body.is_empty() { Ok(Value::Null) } else { json };
         return json.map_err(|_| Failure::Unavailable("the response is not JSON".to_owned()));
     }
     // The description may repeat what it was sent.

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use protocol::types::Timestamp;
+pub use protocol::types::Timestamp;
 use serde_json::{Map, Value};
 
 /// How long a session lasts at least, if the skew allows it. A client cannot log in twice within a second.
@@ -163,6 +163,39 @@ fn texts(value: Option<&Value>) -> impl Iterator<Item = &str> {
     all.iter().filter_map(Value::as_str)
 }
 
+impl Set<Vec<NameClaim>> {
+    /// The user name in a token.
+    ///
+    /// # Errors
+    /// It has none, or one that is unsafe as a principal.
+    pub fn user(&self, claims: &Claims) -> Result<String, String> {
+        let Set { value: names, by } = self;
+        let name = |NameClaim { path, prefix }: &NameClaim| {
+            let (first, inner) = path.split_first()?;
+            let name = match inner.iter().try_fold(claims.get(first)?, |value, name| value.get(name))? {
+                Value::String(name) => name.clone(),
+                Value::Number(number) => number.to_string(),
+                _ => return None,
+            };
+            (!name.trim_matches(' ').is_empty()).then(|| format!("{prefix}{name}"))
+        };
+        match names.iter().find_map(name) {
+            Some(name) if name.chars().any(char::is_control) => {
+                Err("the token's user name contains control characters".to_owned())
+            }
+            // Kafka would drop them, and Strimzi would not. Whoever can edit the claim must not become another user.
+            Some(name) if name.trim_matches(' ') != name => {
+                Err(format!("the token's user name \"{name}\" has leading or trailing spaces"))
+            }
+            Some(name) => Ok(name),
+            None => {
+                let paths = names.iter().map(|name| name.path.join(".")).collect::<Vec<_>>();
+                Err(format!("the token has no user name in the claim {}; see {by}", paths.join(" or ")))
+            }
+        }
+    }
+}
+
 impl Rules {
     /// The user, and when the session ends.
     ///
@@ -197,36 +230,9 @@ impl Rules {
         if let Some(scope) = needed.iter().find(|scope| !is_granted(scope)) {
             return Err(format!("the token lacks the scope {scope}, which {by} requires"));
         }
-        let user = self.user(claims)?;
+        let user = self.names.user(claims)?;
         let ends_at = self.end(claims, now.0).map_err(|reason| format!("the token for {user} {reason}"))?;
         Ok((user, ends_at))
-    }
-
-    fn user(&self, claims: &Claims) -> Result<String, String> {
-        let Set { value: names, by } = &self.names;
-        let name = |NameClaim { path, prefix }: &NameClaim| {
-            let (first, inner) = path.split_first()?;
-            let name = match inner.iter().try_fold(claims.get(first)?, |value, name| value.get(name))? {
-                Value::String(name) => name.clone(),
-                Value::Number(number) => number.to_string(),
-                _ => return None,
-            };
-            (!name.trim_matches(' ').is_empty()).then(|| format!("{prefix}{name}"))
-        };
-        match names.iter().find_map(name) {
-            Some(name) if name.chars().any(char::is_control) => {
-                Err("the token's user name contains control characters".to_owned())
-            }
-            // Kafka would drop them, and Strimzi would not. Whoever can edit the claim must not become another user.
-            Some(name) if name.trim_matches(' ') != name => {
-                Err(format!("the token's user name \"{name}\" has leading or trailing spaces"))
-            }
-            Some(name) => Ok(name),
-            None => {
-                let paths = names.iter().map(|name| name.path.join(".")).collect::<Vec<_>>();
-                Err(format!("the token has no user name in the claim {}; see {by}", paths.join(" or ")))
-            }
-        }
     }
 
     fn end(&self, claims: &Claims, now: i64) -> Result<Timestamp, String> {

@@ -142,6 +142,17 @@ pub enum Step {
     Refuse(Refusal),
 }
 
+/// Why a listener does not accept a bearer token. The reasons are for the log. The most specific error is the greatest.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TokenError {
+    /// The listener's keys did not sign it.
+    Untrusted(String),
+    /// The listener cannot tell now.
+    Unavailable(String),
+    /// Its keys signed the token, but the claims are not acceptable.
+    Rejected(String),
+}
+
 /// Why a login failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
@@ -236,6 +247,11 @@ impl Server {
             (None, mechanism, _) => Err(Refusal::hidden(format!("{mechanism} is not configured"))),
         };
         step.unwrap_or_else(Step::Refuse)
+    }
+
+    /// Takes a bare token, as in HTTP's `Authorization: Bearer`.
+    pub fn step_with_token(&mut self, token: &str, accounts: &dyn Accounts, now: Timestamp) -> Step {
+        self.step(&oauthbearer::message(token.as_bytes(), &[]), accounts, now)
     }
 
     /// Takes the reply to its last question.

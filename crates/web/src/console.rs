@@ -254,7 +254,9 @@ fn unknown(text: &str) -> Html {
 
 /// Says that a list has only what the user may see, where ACLs may apply.
 fn only_visible(state: &State, snapshot: &ClusterSnapshot) -> Option<Html> {
-    let may_hide = snapshot.is_restricted() || state.cluster_options().is_ok_and(|it| it.connect.login.is_some());
+    let may_hide = snapshot.is_restricted()
+        || state.has_user()
+        || state.cluster_options().is_ok_and(|it| it.connect.login.is_some());
     may_hide.then(|| html!("<p class=\"quiet\">Showing only resources visible to {}.</p>", state.who()))
 }
 

@@ -6,8 +6,9 @@
 //!
 //! - `listener`: accepts connections. `api` lets them reach the registry, and `pages` the console's thread.
 //! - `memory`: the one memory budget that all requests share.
-//! - `site`: finds out who asks, with `logins`, `guesses` and the cookies of `seal`.
-//! - `state`: the connections and the last snapshot of one login. `history` has the points of its charts.
+//! - `auth`: authenticates each request. `limit` keeps one user from crowding out the others.
+//! - `site`: routes the requests of the console and the records API.
+//! - `state`: the connections and the last snapshot of one user. `history` has the points of its charts.
 //! - `console`: a file for each page. [`html`] keeps text from becoming markup.
 //! - `console::forms`: shows the plans of [`tools::plan`], and applies them.
 //! - `rest`: records over HTTP.
@@ -19,16 +20,16 @@ use std::{io, net::TcpListener, sync::Arc};
 use client::ClusterOptions;
 use metadata::config::server::{Anonymous, Network};
 use registry::Registry;
-use security::{Mechanism, Secret};
+use security::Secret;
 use tokio::task::LocalSet;
 
 mod api;
+mod auth;
 mod console;
-mod guesses;
 mod history;
 pub mod html;
+mod limit;
 mod listener;
-mod logins;
 mod memory;
 mod metrics;
 mod pages;
@@ -38,7 +39,7 @@ mod search;
 mod site;
 mod state;
 
-pub use api::Users;
+pub use auth::{Authenticated, Authority, Node, SaslLogin, SingleSignOn, TokenCheck};
 pub use identity::openid::Client as OpenIdClient;
 
 /// What searches read in a second unless someone says otherwise: a fraction of what a disk gives.
@@ -50,23 +51,22 @@ pub type Certificates = dyn Fn() -> Option<tls::ServerConfigs> + Send + Sync;
 /// How to connect to the cluster now, or why that is not possible.
 pub type Connect = dyn Fn() -> Result<ClusterOptions, String> + Send + Sync;
 
-/// The same for a user with this mechanism.
-pub type ConnectBy = dyn Fn(Mechanism) -> Result<ClusterOptions, String> + Send + Sync;
-
 /// The settings of a console.
 #[derive(Clone)]
 pub struct Options {
     /// With the console's own login, if it has one or needs none.
     pub own: Option<Arc<Connect>>,
-    /// To the listener at which people log in, if they do.
-    pub people: Option<Arc<ConnectBy>>,
+    /// `None` if every request is anonymous.
+    pub authority: Option<Authority>,
+    /// Whether a TLS client certificate authenticates a request.
+    pub authenticates_certificates: bool,
     /// What tells its cookies from those of other clusters on this host.
     pub realm: String,
     /// What pages call the cluster, in place of its id.
     pub name: Option<String>,
     pub session_key: Option<Secret>,
-    /// The provider for single sign-on, with its name.
-    pub single_sign_on: Option<(String, identity::openid::Client)>,
+    /// Only a node's console supports it.
+    pub single_sign_on: Option<SingleSignOn>,
     pub is_readonly: bool,
     /// How the commands begin that pages suggest, such as `milena -b kafka:9092`.
     pub program: String,
@@ -80,10 +80,8 @@ pub struct Options {
     pub shows_records_locally: bool,
     /// Whether it belongs to a node with logins, ACLs or TLS.
     pub is_secured: bool,
-    /// Who may log in to the registry.
-    pub users: Option<Arc<dyn Users>>,
     pub tls: Option<Arc<Certificates>>,
-    /// Whose `X-Forwarded-Proto` is believed.
+    /// Whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.
     pub proxies: Vec<Network>,
     pub connections_max: usize,
     /// How many bytes of records all searches read in a second.

@@ -22,7 +22,7 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use crate::{Options, api::Api, memory, pages::Pages, rest};
+use crate::{Authority, Node, Options, api::Api, auth::Authenticator, memory, pages::Pages, rest};
 
 /// For so long, a connection without a request may be a client that is about to send it.
 const SILENT_MAX: Duration = Duration::from_secs(1);
@@ -55,8 +55,9 @@ struct Listener {
 /// A connection.
 pub(crate) struct Visitor {
     listener: Rc<Listener>,
-    pub(crate) address: SocketAddr,
-    pub(crate) has_tls: bool,
+    address: SocketAddr,
+    has_tls: bool,
+    certificate_subject: OnceCell<Arc<str>>,
     since: Instant,
     task: OnceCell<AbortHandle>,
     /// Its place among the idle ones.
@@ -86,6 +87,11 @@ impl Visitor {
             Some(None) => {}
             Some(Some(configs)) => {
                 if let Ok(Ok(stream)) = timeout(http::CLIENT_TIMEOUT, tls::accept(stream, configs)).await {
+                    if self.listener.options.authenticates_certificates
+                        && let Some([certificate, ..]) = stream.get_ref().1.peer_certificates()
+                    {
+                        _ = self.certificate_subject.set(tls::subject(certificate).unwrap_or_default().into());
+                    }
                     _ = http::converse(stream, answer).await;
                 }
             }
@@ -134,8 +140,9 @@ fn is_for_console(options: &Options, request: &Request) -> bool {
 /// The thread for the pages cannot start. A connection that fails only ends itself.
 pub(crate) async fn serve(socket: TcpListener, options: Options) -> io::Result<()> {
     let (places, budget) = (Arc::new(Semaphore::new(options.connections_max)), Budget::new(memory::LIMITS));
-    let (api, pages, (idle, last_number)) =
-        (Api::default(), Pages::start(&options, budget.clone())?, Default::default());
+    let auth = Arc::new(Authenticator::new(&options));
+    let pages = Pages::start(&options, Arc::clone(&auth), budget.clone())?;
+    let (api, (idle, last_number)) = (Api::new(auth), Default::default());
     let listener = Rc::new(Listener { options, api, pages, budget, idle, last_number });
     loop {
         let Ok((stream, address)) = socket.accept().await else {
@@ -155,8 +162,15 @@ pub(crate) async fn serve(socket: TcpListener, options: Options) -> io::Result<(
                 break Arc::clone(&places).acquire_owned().await;
             }
         };
-        let (has_tls, since, (task, number)) = (listener.options.tls.is_some(), Instant::now(), Default::default());
-        let visitor = Rc::new(Visitor { listener: Rc::clone(&listener), address, has_tls, since, task, number });
+        let visitor = Rc::new(Visitor {
+            listener: Rc::clone(&listener),
+            address,
+            has_tls: listener.options.tls.is_some(),
+            certificate_subject: OnceCell::new(),
+            since: Instant::now(),
+            task: OnceCell::new(),
+            number: Cell::default(),
+        });
         let own = Rc::clone(&visitor);
         let task = spawn_local(async move {
             own.serve(stream).await;
@@ -169,39 +183,54 @@ pub(crate) async fn serve(socket: TcpListener, options: Options) -> io::Result<(
 }
 
 impl Visitor {
-    fn is_proxy(&self) -> bool {
-        self.listener.options.proxies.iter().any(|proxy| proxy.contains(self.address.ip()))
-    }
-
-    /// Who has sent a request, and how.
+    /// Where a request comes from, and how it travels.
     pub(crate) fn peer(&self, request: &Request) -> Peer {
-        let own = self.address.ip().to_canonical();
+        let is_proxy = |address: IpAddr| self.listener.options.proxies.iter().any(|proxy| proxy.contains(address));
+        let direct = self.address.ip().to_canonical();
+        // Each trusted proxy vouches for the address before it. The client can have written any of the others.
+        let (mut client, mut forwarded) = (direct, request.forwarded_for());
+        while let Some(previous) = forwarded.next().filter(|_| is_proxy(client)) {
+            client = previous.to_canonical();
+        }
         let is_forwarded = request.header("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case("https"));
         Peer {
-            address: self.address,
-            client: request.forwarded_for().filter(|_| self.is_proxy()).unwrap_or(own).to_canonical(),
-            is_local: own.is_loopback(),
-            has_tls: self.has_tls || is_forwarded && (self.is_proxy() || own.is_loopback()),
+            client,
+            port: if client == direct { self.address.port() } else { 0 },
+            is_local: direct.is_loopback(),
+            has_tls: self.has_tls || is_forwarded && (is_proxy(direct) || direct.is_loopback()),
+            // A proxy's certificate says nothing about the users behind it.
+            certificate_subject: self.certificate_subject.get().filter(|_| !is_proxy(direct)).cloned(),
         }
     }
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Peer {
-    pub(crate) address: SocketAddr,
-    /// Behind a proxy of `milena.web.proxies`, the address that this names.
+    /// Behind the proxies in `milena.web.proxies`, the address that they report.
     pub(crate) client: IpAddr,
+    port: u16,
     pub(crate) is_local: bool,
     /// Also if a proxy has it.
     pub(crate) has_tls: bool,
+    /// Set only if the certificate authenticates the request.
+    pub(crate) certificate_subject: Option<Arc<str>>,
 }
 
-pub(crate) const NEEDS_TLS: &str = "Password authentication requires TLS. Set \
-    listener.name.web.ssl.keystore.location on the node, or list a TLS-terminating proxy in milena.web.proxies.";
-
 impl Peer {
-    pub(crate) fn may_send_secrets(self) -> bool {
+    pub(crate) fn address(&self) -> SocketAddr {
+        SocketAddr::new(self.client, self.port)
+    }
+
+    pub(crate) fn may_send_secrets(&self) -> bool {
         self.has_tls || self.is_local
+    }
+
+    /// Whether a page of this listener has sent the request. `None` without an `Origin` header, which browsers add to
+    /// every request that can change something.
+    pub(crate) fn is_same_origin(&self, request: &Request) -> Option<bool> {
+        let origin = request.header("origin")?;
+        let host = origin.strip_prefix("https://").or(origin.strip_prefix("http://").filter(|_| !self.has_tls));
+        Some(host.is_some() && host == request.header("host"))
     }
 }
 
@@ -209,7 +238,11 @@ impl Options {
     /// Whether anyone can open the console.
     #[must_use]
     pub fn has_pages(&self) -> bool {
-        self.anonymous.pages || self.people.is_some()
+        self.anonymous.pages || self.authority.is_some()
+    }
+
+    pub(crate) fn node(&self) -> Option<&Arc<dyn Node>> {
+        if let Some(Authority::Node(node)) = &self.authority { Some(node) } else { None }
     }
 
     /// Whether the console may be opened under a name. Another website may have given its own name our address, to use

@@ -5,12 +5,12 @@
 
 use budget::{Exceeded, Lease, Limits};
 use http::{Body, Bytes, Response, Status, Upload, UploadError};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::timeout,
-};
+use tokio::time::timeout;
 
-use crate::site::Refusal;
+use crate::{
+    limit::{Limit, Permit},
+    site::Refusal,
+};
 
 /// One request can decompress the largest batch that a broker accepts (256 MiB), and copy records out of it.
 pub(crate) const LIMITS: Limits = Limits { total: 512 << 20, request: 320 << 20, cache: 128 << 20, headroom: 64 << 20 };
@@ -28,11 +28,12 @@ pub(crate) fn rejection(error: Exceeded) -> Refusal {
 }
 
 /// Reads the rest of a request body. A large one waits for a permit, so that uploads leave memory to process them.
-pub(crate) async fn read_body<'a>(
+pub(crate) async fn read_body(
     mut upload: Upload,
     body: &mut Vec<u8>,
-    large_bodies: &'a Semaphore,
-) -> Result<Option<SemaphorePermit<'a>>, Refusal> {
+    large_bodies: &Limit,
+    owner: &str,
+) -> Result<Option<Permit>, Refusal> {
     const MAX: usize = registry::REQUEST_BYTES_MAX;
     let incomplete = || (Status::BadRequest, "The request body was not received.".to_owned());
     let read = async {
@@ -48,7 +49,7 @@ pub(crate) async fn read_body<'a>(
                 Err(UploadError::TooLarge) => {}
             }
             if permit.is_none() {
-                permit = large_bodies.acquire().await.ok();
+                permit = Some(large_bodies.acquire(owner).await);
             }
             budget::hold(limit).map_err(rejection)?;
             limit = MAX.min(2 * limit);

@@ -1,6 +1,6 @@
 //! Makes the pages on a thread of their own, so that no search delays a producer that asks for a schema.
 
-use std::{cell::Cell, io, rc::Rc};
+use std::{cell::Cell, io, rc::Rc, sync::Arc};
 
 use budget::{Account, Budget};
 use http::{Request, Response, Status, Upload, UploadError};
@@ -12,6 +12,7 @@ use tokio::{
 
 use crate::{
     Options,
+    auth::Authenticator,
     listener::Visitor,
     memory::SMALL_BYTES,
     site::{Asked, Site},
@@ -20,11 +21,11 @@ use crate::{
 pub(crate) struct Pages(mpsc::UnboundedSender<(Asked, Account, oneshot::Sender<Response>)>);
 
 impl Pages {
-    pub(crate) fn start(options: &Options, budget: Budget) -> io::Result<Self> {
+    pub(crate) fn start(options: &Options, auth: Arc<Authenticator>, budget: Budget) -> io::Result<Self> {
         let ((asked, mut requests), own) =
             (mpsc::unbounded_channel::<(_, Account, oneshot::Sender<_>)>(), options.clone());
         let serve = move || async move {
-            let site = Rc::new(Site::new(own, budget));
+            let site = Rc::new(Site::new(own, auth, budget));
             while let Some((asked, account, mut reply)) = requests.recv().await {
                 let must_finish = Rc::new(Cell::new(false));
                 let mut page = Box::pin(account.attach(Rc::clone(&site).answer(asked, Rc::clone(&must_finish))));

@@ -158,7 +158,7 @@ pub(crate) async fn answer(mut visit: Visit) -> Response {
     let parts = request.path.trim_end_matches('/').split('/').skip(2).map(http::decoded_segment);
     let parts = parts.map(Option::unwrap_or_default).collect::<Vec<_>>();
     let (parts, is_post) = (parts.iter().map(String::as_str).collect::<Vec<_>>(), request.method() == "POST");
-    let may_log_in = visit.state.login.is_none() && visit.site.options.people.is_some();
+    let may_log_in = !visit.state.has_user() && visit.site.options.authority.is_some();
     let closed = if may_log_in && !visit.site.options.is_readonly { Status::Unauthorized } else { Status::Forbidden };
     let answer = match (is_post, &parts[..]) {
         (true, _) if let Some(why) = visit.why_no_changes() => Err(Problem::new(closed, 1, why)),

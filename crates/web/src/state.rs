@@ -1,6 +1,7 @@
-//! What the pages of one login share.
+//! What the pages of one user share.
 
 use std::{
+    net::IpAddr,
     sync::{Arc, MutexGuard, OnceLock},
     time::{Duration, Instant},
 };
@@ -11,15 +12,10 @@ use client::{
 };
 use metadata::config::server::Anonymous;
 use protocol::{ErrorCode, sorted::SortedMap};
-use security::Credentials;
-use tokio::{
-    sync::{Mutex, Semaphore},
-    task::spawn_local,
-    time::timeout,
-};
+use tokio::{sync::Mutex, task::spawn_local, time::timeout};
 use tools::cluster::{self, ClusterReport};
 
-use crate::{Options, history::History, rest::Writers, search::Pace};
+use crate::{Authority, Options, auth::User, history::History, rest::Writers, search::Pace};
 
 /// For how long a snapshot is shown without asking the cluster.
 const FRESH: Duration = Duration::from_secs(5);
@@ -31,17 +27,11 @@ const STALE: Duration = Duration::from_secs(30);
 /// [`STALE`].
 const REST: u32 = 20;
 
-/// How many searches may run at once.
-const SEARCHES_MAX: usize = 4;
-
 /// How long a page waits for a cluster or a broker that does not answer.
-const CLUSTER_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long to wait for the answer to whether a snapshot still holds. Without one, the console takes another.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// After so long, a user logs in to the cluster again, so one who was removed is out.
-const LOGIN_LIFETIME: Duration = Duration::from_secs(10);
 
 /// How many sets of connections wait for the next reader, and for how long.
 const SPARE_MAX: usize = 4;
@@ -56,6 +46,10 @@ pub(crate) fn lock<T>(shared: &std::sync::Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().expect("nothing panics while it holds this lock")
 }
 
+pub(crate) fn address_of(ClusterNode { host, port, .. }: &ClusterNode) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
 /// A snapshot of the cluster, and what is wrong in it.
 #[derive(Debug)]
 pub(crate) struct CachedSnapshot {
@@ -68,16 +62,13 @@ pub(crate) struct CachedSnapshot {
 
 pub(crate) struct State {
     pub(crate) options: Arc<Options>,
-    /// All logins share these.
-    pub(crate) searches: Arc<Semaphore>,
+    /// All users share these.
     pub(crate) pace: Arc<Pace>,
     cluster_id: Arc<std::sync::Mutex<Option<String>>>,
-    /// `None` for the console's own.
-    pub(crate) login: Option<Arc<Credentials>>,
+    /// The user with their latest credentials, and their address. `None` for the console's own state.
+    client: Option<(std::sync::Mutex<Arc<User>>, IpAddr)>,
     /// Tells its user from all others. It is never shown.
     pub(crate) identity: String,
-    /// When the cluster has last accepted it.
-    accepted: Mutex<Option<Instant>>,
     /// The connections of the last snapshot.
     cluster: std::sync::Mutex<Option<Cluster>>,
     spare: std::sync::Mutex<Vec<(Cluster, Instant)>>,
@@ -91,54 +82,55 @@ pub(crate) struct State {
     own_registry: OnceLock<Option<registry::Registry>>,
 }
 
-type Shared = (Arc<Semaphore>, Arc<Pace>, Arc<std::sync::Mutex<Option<String>>>);
-
 impl State {
     /// That of the console itself.
     pub(crate) fn new(options: Arc<Options>) -> Self {
-        let (searches, pace) = (Semaphore::new(SEARCHES_MAX).into(), Pace::new(options.read_rate).into());
-        Self::with(options, (searches, pace, Arc::default()), None)
-    }
-
-    /// That of a user, whom the cluster has not seen yet.
-    pub(crate) fn of_user(&self, login: Credentials, identity: String) -> Self {
-        let shared = (Arc::clone(&self.searches), Arc::clone(&self.pace), Arc::clone(&self.cluster_id));
-        Self { identity, ..Self::with(Arc::clone(&self.options), shared, Some(login.into())) }
-    }
-
-    fn with(options: Arc<Options>, (searches, pace, cluster_id): Shared, login: Option<Arc<Credentials>>) -> Self {
-        let (accepted, cluster, spare, last, changed, taking, history, writers, own_registry) = Default::default();
         Self {
+            pace: Pace::new(options.read_rate).into(),
             options,
-            searches,
-            pace,
-            cluster_id,
-            login,
+            cluster_id: <_>::default(),
+            client: None,
             identity: String::new(),
-            accepted,
-            cluster,
-            spare,
-            last,
-            changed,
-            taking,
-            history,
-            writers,
-            own_registry,
+            cluster: <_>::default(),
+            spare: <_>::default(),
+            last: <_>::default(),
+            changed: <_>::default(),
+            taking: <_>::default(),
+            history: <_>::default(),
+            writers: <_>::default(),
+            own_registry: <_>::default(),
         }
     }
 
-    pub(crate) fn user(&self) -> Option<&str> {
-        self.login.as_ref().map(|login| &*login.user)
+    pub(crate) fn of_user(&self, user: &Arc<User>, address: IpAddr) -> Self {
+        Self {
+            pace: Arc::clone(&self.pace),
+            cluster_id: Arc::clone(&self.cluster_id),
+            client: Some((Arc::clone(user).into(), address)),
+            identity: user.id(),
+            ..Self::new(Arc::clone(&self.options))
+        }
+    }
+
+    /// New connections use these credentials, because an earlier token may have expired.
+    pub(crate) fn set_credentials(&self, user: &Arc<User>) {
+        if let Some((known, _)) = &self.client {
+            *lock(known) = Arc::clone(user);
+        }
+    }
+
+    pub(crate) fn has_user(&self) -> bool {
+        self.client.is_some()
     }
 
     /// What sentences call the user whose rights count.
     pub(crate) fn who(&self) -> &'static str {
-        if self.login.is_some() { "you" } else { "the console's user" }
+        if self.has_user() { "you" } else { "the console's user" }
     }
 
     /// What the console lets through to the cluster.
     pub(crate) fn open(&self) -> Anonymous {
-        if self.login.is_some() { Anonymous::ALL } else { self.options.anonymous }
+        if self.has_user() { Anonymous::ALL } else { self.options.anonymous }
     }
 
     /// The registry, if pages may show schemas.
@@ -167,16 +159,6 @@ impl State {
             *lock(&self.cluster_id) = Some(now.id);
         }
         lock(&self.cluster_id).clone()
-    }
-
-    /// Lets the cluster judge the login, unless it has just done so.
-    pub(crate) async fn log_in(&self) -> Result<(), AdminError> {
-        let mut accepted = self.accepted.lock().await;
-        if self.login.is_some() && accepted.is_none_or(|at| at.elapsed() > LOGIN_LIFETIME) {
-            self.reconnect().await?;
-            *accepted = Some(Instant::now());
-        }
-        Ok(())
     }
 
     pub(crate) fn snapshot_bytes(&self) -> usize {
@@ -226,8 +208,15 @@ impl State {
     /// How to connect. Any broker of the last snapshot can stand in for the bootstrap servers, and those that did not
     /// answer then come last.
     pub(crate) fn cluster_options(&self) -> Result<ClusterOptions, AdminError> {
-        let options = match (&self.login, &self.options.people, &self.options.own) {
-            (Some(login), Some(connect), _) => connect(login.mechanism),
+        let client = self.client.as_ref().map(|(user, address)| (Arc::clone(&lock(user)), *address));
+        let client = client.as_ref().map(|(user, address)| (&**user, *address));
+        let options = match (client, &self.options.authority, &self.options.own) {
+            (Some((User::OfNode(user), address)), Some(Authority::Node(node)), _) => node.connect(user, address),
+            (Some((User::OfCluster { credentials, .. }, _)), Some(Authority::Cluster(cluster)), _) => {
+                let mut options = ClusterOptions::clone(cluster);
+                options.connect.login = Some(Arc::clone(credentials));
+                Ok(options)
+            }
             (None, _, Some(connect)) => connect(),
             _ => Err("the console has no credentials".to_owned()),
         };
@@ -237,12 +226,10 @@ impl State {
         // Milena's brokers tell their own command line more than Kafka's protocol has fields for.
         "milena-cli".clone_into(&mut options.connect.client_id);
         (options.first_is, options.connect.last_change) = (None, <_>::default());
-        options.connect.login = self.login.clone().or(options.connect.login);
         let Some(last) = self.last() else { return Ok(options) };
         let (snapshot, mut silent) = (&last.report.snapshot, Vec::new());
         for node in &snapshot.cluster.nodes {
-            let host = if node.host.contains(':') { format!("[{}]", node.host) } else { node.host.clone() };
-            let address = format!("{host}:{}", node.port);
+            let address = address_of(node);
             if !snapshot.brokers.is_available(node.id) {
                 silent.push(address);
             } else if !options.bootstrap.contains(&address) {

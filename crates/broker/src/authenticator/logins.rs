@@ -62,7 +62,7 @@ type Read = (Arc<Resolved>, Arc<Validator>);
 
 /// What all logins of a node share.
 pub struct Logins {
-    config: Arc<ServerConfig>,
+    pub(super) config: Arc<ServerConfig>,
     /// The configs of logins and of TLS.
     pub configs: SecurityConfigs,
     /// Nonces are made from this secret and a count.
@@ -179,34 +179,6 @@ impl Logins {
 
     pub(super) fn accounts<'a>(&'a self, listener: &'a str, now: Now) -> impl Accounts + 'a {
         AccountsOf { logins: self, listener, image: self.configs.image(), now: now.wall }
-    }
-
-    /// The first listener for clients that takes this mechanism, or another one with passwords in place of it.
-    /// Otherwise the first with logins.
-    #[must_use]
-    pub fn listener_for(&self, mechanism: Mechanism) -> Option<&str> {
-        let all = || self.config.listeners.iter().filter(|it| it.protocol.has_logins()).map(|it| &*it.name);
-        let fits = |own: &Mechanism| *own == mechanism || own.has_passwords() && mechanism.has_passwords();
-        all().find(|name| self.enabled(name).iter().any(fits)).or_else(|| all().next())
-    }
-
-    /// Whether a user could log in with a password, by any mechanism of the first listener that takes passwords. Counts
-    /// and logs a failure.
-    #[must_use]
-    pub fn check_password(&self, peer: &Peer, (user, password): (&str, &str), now: Now) -> bool {
-        let listener = self.listener_for(Mechanism::Plain);
-        let Some(listener) = listener.filter(|name| self.enabled(name).iter().any(|it| it.has_passwords())) else {
-            self.failed(peer, "password", "no listener on this node has PLAIN or SCRAM enabled", now);
-            return false;
-        };
-        let accounts = self.accounts(listener, now);
-        let is_right = |mechanism| security::sasl::is_password(mechanism, user, password, &accounts);
-        let is_right = self.enabled(listener).into_iter().any(is_right);
-        if !is_right {
-            let name = if security::secret::is_like_a_name(user) { user } else { "a user" };
-            self.failed(peer, "password", &format!("invalid username or password for {name}"), now);
-        }
-        is_right
     }
 
     /// Who this node is at another one; `None` if that wants no login.

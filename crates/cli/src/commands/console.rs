@@ -22,7 +22,7 @@ use server::{
 };
 use storage::{Disk as _, OsDisk};
 
-use super::node::schemas;
+use super::node::{connector::Connector, http_users::HttpUsers};
 use crate::context::{Context, Shared};
 
 /// The default port of a console.
@@ -97,8 +97,7 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
         if command.anonymous.is_some_and(|open| open != Anonymous::default()) {
             bail!(crate::failure::Usage("--anonymous requires credentials in the --command-config file".to_owned()));
         }
-        let cluster = context.options().clone();
-        (options.own, options.people) = (None, Some(Arc::new(move |_| Ok(cluster.clone())) as _));
+        (options.own, options.authority) = (None, Some(web::Authority::Cluster(context.options().clone().into())));
         (options.anonymous, options.anonymous_setting) =
             (Anonymous::default(), "If the console has its own credentials, --anonymous ");
     }
@@ -126,7 +125,8 @@ fn options(cluster: &ClusterOptions, address: SocketAddr, registry: Registry) ->
     let own = cluster.clone();
     web::Options {
         own: Some(Arc::new(move || Ok(own.clone()))),
-        people: None,
+        authority: None,
+        authenticates_certificates: false,
         realm: address.port().to_string(),
         name: None,
         session_key: None,
@@ -139,7 +139,6 @@ fn options(cluster: &ClusterOptions, address: SocketAddr, registry: Registry) ->
         anonymous_setting: "--anonymous ",
         shows_records_locally: false,
         is_secured: false,
-        users: None,
         tls: None,
         proxies: Vec::new(),
         read_rate: web::READ_RATE,
@@ -149,10 +148,12 @@ fn options(cluster: &ClusterOptions, address: SocketAddr, registry: Registry) ->
 
 /// Lets a console use the logins of the node that it runs in.
 fn secure(options: &mut web::Options, server: &Server, only_address: Option<String>) {
-    let (own, users) = (schemas::connections(server, only_address), schemas::users(server));
-    let people = Arc::clone(&own);
-    options.people = users.is_some().then(|| Arc::new(move |mechanism| people(Some(mechanism))) as _);
-    (options.own, options.users, options.is_secured) = (Some(Arc::new(move || own(None)) as _), users, true);
+    let (connector, config) = (Connector::new(server, only_address), &server.node().config);
+    let has_users = config.listeners.iter().any(|listener| listener.protocol.has_logins())
+        || config.web.as_ref().is_some_and(|web| web.oidc.is_some() || web.authenticates_certificates);
+    let users = HttpUsers { connector: connector.clone(), clock: server.clock() };
+    options.authority = has_users.then(|| web::Authority::Node(Arc::new(users)));
+    (options.own, options.is_secured) = (Some(Arc::new(move || connector.as_node()) as _), true);
     options.realm.clone_from(&server.node().cluster_id);
     options.program += " --command-config FILE";
 }
@@ -258,22 +259,23 @@ impl OfNode {
     pub(super) fn serve(self, server: &Server, registry: &Registry) -> Result<()> {
         let asked = server.listeners().iter().find(|listener| listener.name == self.asks);
         let asked = asked.map(|listener| listener.address.to_string()).unwrap_or_default();
-        let WebConfig {
-            hosts, read_rate, anonymous, proxies, is_secured, name, is_readonly, session_key, oidc, ..
-        } = self.config;
+        let WebConfig { hosts, read_rate, anonymous, proxies, name, is_readonly, session_key, oidc, .. } = self.config;
         let mut options = options(&ClusterOptions::bootstrap(&asked)?, self.address, registry.clone());
         options.hosts.extend(hosts);
-        if is_secured {
+        if self.config.is_secured {
             secure(&mut options, server, None);
         }
-        let single_sign_on = oidc.map(|Oidc { issuer, client_id: id, client_secret: secret, scope, name }| {
-            (name, web::OpenIdClient { issuer, id, secret, scope, jvm: server.node().config.jvm.clone() })
-        });
+        let single_sign_on =
+            oidc.map(|Oidc { issuer, client_id: id, client_secret: secret, scope, name, principal_claim }| {
+                let client = web::OpenIdClient { issuer, id, secret, scope, jvm: server.node().config.jvm.clone() };
+                web::SingleSignOn { name, client, principal_claim }
+            });
         let options = web::Options {
             name,
             is_readonly,
             session_key,
             single_sign_on,
+            authenticates_certificates: self.config.authenticates_certificates,
             anonymous: anonymous.unwrap_or(options.anonymous),
             anonymous_setting: "milena.web.anonymous=",
             tls: server.node().config.has_https(WEB).then(|| certificates(server, WEB)),

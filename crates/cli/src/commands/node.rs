@@ -12,6 +12,8 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
+pub(super) mod connector;
+pub(super) mod http_users;
 mod levels;
 mod lines;
 pub(super) mod schemas;

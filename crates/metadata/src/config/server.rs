@@ -312,7 +312,9 @@ impl ServerConfig {
         let listeners = rules::listeners(layers, roles)?;
         let log_dirs = rules::log_dirs(layers)?;
         let web = WebConfig::read(layers, &listeners)?;
-        let ssl_principals = rules::ssl_principals(layers, listeners.broker.iter().chain(&listeners.controller))?;
+        let names = listeners.broker.iter().chain(&listeners.controller).map(|listener| &*listener.name);
+        let web_name = web.as_ref().is_some_and(|web| web.authenticates_certificates).then_some(WEB);
+        let ssl_principals = rules::ssl_principals(layers, names.chain(web_name))?;
         Ok(Self {
             file: layers.file.clone(),
             references: FileReferences::default(),

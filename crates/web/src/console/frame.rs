@@ -38,7 +38,7 @@ impl Around {
 
     /// `may_ask` is whether the cluster may be asked for its id.
     pub(super) async fn of(visit: &Visit, may_ask: bool) -> Self {
-        let Visit { site, state, .. } = visit;
+        let Visit { site, state, identity, .. } = visit;
         let cluster = match &site.options.name {
             Some(name) => name.clone(),
             None => state
@@ -47,9 +47,12 @@ impl Around {
                 .map_or_else(|| "Unknown cluster".to_owned(), |id| format!("Cluster {id}")),
         };
         let log_out = html!("<form method=\"post\" action=\"/console/logout\"><button>Log out</button></form>");
-        let user = match state.user() {
-            Some(name) => html!("<bdi>{}</bdi>{}", name, if visit.has_session { log_out } else { Html::default() }),
-            None if site.options.people.is_some() => html!("<a href=\"/console/login\">Log in</a>"),
+        let user = match &identity.user {
+            Some(user) => {
+                let name = user.principal().map_or_else(|| "Unknown principal".into(), |principal| principal.name);
+                html!("<bdi>{}</bdi>{}", &*name, if identity.has_session { log_out } else { Html::default() })
+            }
+            None if site.options.authority.is_some() => html!("<a href=\"/console/login\">Log in</a>"),
             None => Html::default(),
         };
         Self { cluster, user: Some(user), who: state.who(), status: forms::status(visit) }

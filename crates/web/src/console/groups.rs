@@ -111,7 +111,7 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
         ("Last commit", report.last_commit.map(time).unwrap_or_default()),
         ("Members", count(Some(described.members.len() as i64))),
     ]));
-    let own = Some(&*visit.site.own).filter(|own| of.login.is_some() && shows_no_more(own, snapshot, id));
+    let own = Some(&*visit.site.own).filter(|own| of.has_user() && shows_no_more(own, snapshot, id));
     let watchers = own.into_iter().chain([&**of]).collect::<Vec<_>>();
     main.push(charts::unread(&watchers, id, known.and_then(|known| snapshot.lag(known, |_| true))));
     match error {

@@ -1,23 +1,22 @@
 //! Logging in and out, by a password or at the identity provider.
 
-use std::{
-    cell::RefCell,
-    time::{Duration, Instant},
-};
-
 use client::instant::now;
-use http::{Response, Status};
-use identity::openid::{Client, Endpoints};
+use http::{Request, Response, Status};
+use identity::openid::Attempt;
 use security::{jwt, sasl::Failure};
 use serde_json::json;
 
 use super::{Around, FIELDS_MAX, Page, alert, html_page, redirect, whole};
 use crate::{
+    auth::{
+        AuthError,
+        sessions::{Session, cookie},
+        sso::Sso,
+    },
     html,
     html::{Html, link},
-    listener::NEEDS_TLS,
-    logins::{LoginFailure, Proof},
-    site::{Refusal, Visit, sessions::cookie},
+    listener::Peer,
+    site::{Refusal, Site},
 };
 
 const LOGIN: &str = "/console/login";
@@ -28,53 +27,8 @@ const FROM_PROVIDER: &str = "/console/sso/callback";
 /// How long a person may take at the provider.
 const ATTEMPT_SECONDS: i64 = 600;
 
-/// For how long the provider is not asked again, whatever strangers send.
-const ENDPOINTS_KEPT: Duration = Duration::from_secs(600);
-const FAILURE_KEPT: Duration = Duration::from_secs(2);
-
-/// The last answer of the identity provider about itself.
-#[derive(Default)]
-pub(crate) struct Provider {
-    asking: tokio::sync::Mutex<()>,
-    last: RefCell<Option<(Instant, Result<Endpoints, Failure>)>>,
-}
-
-impl Provider {
-    async fn endpoints(&self, client: &Client) -> Result<Endpoints, Failure> {
-        let _turn = self.asking.lock().await;
-        let last = self.last.borrow().clone();
-        match last {
-            Some((at, last)) if at.elapsed() < if last.is_ok() { ENDPOINTS_KEPT } else { FAILURE_KEPT } => last,
-            _ => {
-                let found = client.discover().await;
-                *self.last.borrow_mut() = Some((Instant::now(), found.clone()));
-                found
-            }
-        }
-    }
-}
-
 pub(crate) fn is_route(path: &str) -> bool {
     [LOGIN, LOGOUT, TO_PROVIDER, FROM_PROVIDER].contains(&path)
-}
-
-pub(crate) fn refusal(failure: &LoginFailure) -> Refusal {
-    let (status, text) = match failure {
-        LoginFailure::Wrong => (Status::Unauthorized, "Invalid username, password or token."),
-        LoginFailure::TooMany => (Status::TooManyRequests, crate::guesses::TOO_MANY),
-        LoginFailure::Mechanism => (
-            Status::Unauthorized,
-            "The listener does not support these credentials. Passwords require SCRAM or PLAIN, and tokens \
-             require OAUTHBEARER.",
-        ),
-        LoginFailure::Cluster(error) => {
-            return (
-                Status::ServiceUnavailable,
-                format!("The cluster is unreachable: {}.", tools::error::message(error)),
-            );
-        }
-    };
-    (status, text.to_owned())
 }
 
 /// The page after a login is always one of ours.
@@ -85,115 +39,154 @@ fn own_page(next: &str) -> &str {
     if is_own && is_plain && !path.contains('%') && !is_route(path) { next } else { "/console" }
 }
 
-pub(crate) async fn answer(visit: &Visit) -> Response {
-    let Visit { site, request, peer, body, .. } = visit;
+struct Login<'a> {
+    site: &'a Site,
+    request: &'a Request,
+    peer: &'a Peer,
+}
+
+pub(crate) async fn answer(site: &Site, request: &Request, peer: &Peer, body: &[u8]) -> Response {
+    let login = Login { site, request, peer };
     let fields = http::fields(&String::from_utf8_lossy(body)).take(FIELDS_MAX).collect::<Vec<_>>();
     let field = |name: &str| fields.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value);
-    let (mut next, user) = (own_page(request.get("next")).to_owned(), field("user").trim());
-    let provider = site.options.single_sign_on.as_ref().map(|(_, client)| client);
-    let answer = match (request.method() == "POST", &*request.path, provider) {
-        (true, LOGOUT, _) => {
-            site.sessions.end(&site.seal, request);
-            let mut response = redirect(LOGIN);
-            response.headers.extend(site.sessions.removal(request));
-            Ok(response)
-        }
-        _ if !peer.may_send_secrets() => Err((Status::Forbidden, NEEDS_TLS.to_owned())),
-        (true, LOGIN, _) => {
-            let proof = Proof::Password { user: user.to_owned(), password: field("password").to_owned() };
-            match site.logins.attempt(user, field("password"), peer.client).await {
-                Ok(_) => begin(visit, &proof, &next),
-                Err(LoginFailure::Wrong) => Err((Status::Unauthorized, "Invalid username or password.".to_owned())),
-                Err(failure) => Err(refusal(&failure)),
-            }
-        }
-        (false, TO_PROVIDER, Some(client)) => to_provider(visit, client, &next).await,
-        (false, FROM_PROVIDER, Some(client)) => from_provider(visit, client, &mut next).await,
+    let (mut next, user, password) =
+        (own_page(request.get("next")).to_owned(), field("user").trim(), field("password"));
+    let mut retry_after = None;
+    let mut failed = |error: AuthError| {
+        retry_after = error.retry_after();
+        (error.status(), error.to_string())
+    };
+    let result = match (request.method() == "POST", &*request.path, site.auth.sso.as_deref()) {
+        (true, LOGOUT, _) => Ok(login.log_out().await),
+        _ if !peer.may_send_secrets() => Err(failed(AuthError::NeedsTls)),
+        (true, LOGIN, _) => site.auth.log_in(user, password, peer).await.map_err(failed).and_then(|_| {
+            login.begin(&Session::Password { user: user.to_owned(), password: password.to_owned() }, &next)
+        }),
+        (false, TO_PROVIDER, Some(sso)) => login.go_to_provider(sso, &next).await,
+        // The provider also returns here after a logout, so that operators register only one URL.
+        (false, FROM_PROVIDER, Some(_)) if request.query.is_empty() => Ok(redirect(LOGIN)),
+        (false, FROM_PROVIDER, Some(sso)) => login.return_from_provider(sso, &mut next).await,
         _ => Err((Status::Ok, String::new())),
     };
-    answer.unwrap_or_else(|(status, why)| {
+    let mut response = result.unwrap_or_else(|refusal| login.page(refusal, user, &next));
+    response.headers.extend(retry_after);
+    response
+}
+
+impl Login<'_> {
+    fn page(&self, (status, why): Refusal, user: &str, next: &str) -> Response {
         let mut main = html!("<div class=\"narrow\"><h1>Log in</h1>");
         main.extend((!why.is_empty()).then(|| alert(html!("<p>{}</p>", why))));
-        main.extend(peer.may_send_secrets().then(|| form(visit, user, &next)));
+        main.extend(self.peer.may_send_secrets().then(|| self.form(user, next)));
         main.push(html!("</div>"));
-        html_page(status, whole(&Around::of_stranger(site), "", &Page::still("Log in", main)))
-    })
-}
-
-fn form(visit: &Visit, user: &str, next: &str) -> Html {
-    // A form may not lead to another website, not even by a redirect.
-    let provider = visit.site.options.single_sign_on.as_ref().map(|(name, _)| {
-        let to = link(TO_PROVIDER, &[("next", next)]);
-        html!("<p><a class=\"button\" role=\"button\" href=\"{}\">Log in with {}</a></p>", to, name)
-    });
-    html!(
-        "{}<form class=\"fields\" method=\"post\" action=\"{}\">\
-         <div><label for=\"user\">Username</label>\
-         <input id=\"user\" name=\"user\" value=\"{}\" autocomplete=\"username\" autocapitalize=\"none\" required></div>\
-         <div><label for=\"password\">Password</label>\
-         <input id=\"password\" name=\"password\" type=\"password\" autocomplete=\"current-password\" required></div>\
-         <p><button class=\"main\">Log in</button></p></form>\
-         <p class=\"quiet\">Use your SASL username and password for this cluster.</p>",
-        provider.unwrap_or_default(),
-        link(LOGIN, &[("next", next)]),
-        user
-    )
-}
-
-fn begin(Visit { site, request, peer, .. }: &Visit, proof: &Proof, next: &str) -> Result<Response, Refusal> {
-    let too_large = || {
-        (Status::BadRequest, "The credentials are too large for a cookie. The maximum token size is 8 KiB.".to_owned())
-    };
-    let mut response = redirect(next);
-    response.headers.extend(site.sessions.begin(&site.seal, proof, *peer).ok_or_else(too_large)?);
-    site.sessions.end(&site.seal, request);
-    Ok(response)
-}
-
-/// Where the provider sends a browser back to. It has a list of the addresses that it may use.
-fn way_back(Visit { request, peer, .. }: &Visit) -> String {
-    let scheme = if peer.has_tls { "https" } else { "http" };
-    format!("{scheme}://{}{FROM_PROVIDER}", request.header("host").unwrap_or_default())
-}
-
-fn of_provider(failure: Failure) -> Refusal {
-    (Status::ServiceUnavailable, format!("Login through the identity provider failed: {failure}."))
-}
-
-async fn to_provider(visit: &Visit, client: &Client, next: &str) -> Result<Response, Refusal> {
-    let Visit { site, peer, .. } = visit;
-    let endpoints = site.provider.endpoints(client).await.map_err(of_provider)?;
-    let [state, verifier] = [(); 2].map(|()| jwt::encode(&identity::random::<32>()));
-    let next = if next.len() < 2000 { next } else { "/console" };
-    let attempt = site.seal.close(TO_PROVIDER, json!([state, verifier, next]), now().0 + ATTEMPT_SECONDS * 1000);
-    let mut response = redirect(&client.login_url(&endpoints, &way_back(visit), &state, &verifier));
-    response.headers.push(cookie(&site.sessions.name_of_attempt(), &attempt, ATTEMPT_SECONDS, peer.has_tls));
-    Ok(response)
-}
-
-async fn from_provider(visit: &Visit, client: &Client, next: &mut String) -> Result<Response, Refusal> {
-    let (Visit { site, request, .. }, name) = (visit, visit.site.sessions.name_of_attempt());
-    let attempt = request.cookie(&name).and_then(|text| site.seal.open(TO_PROVIDER, text)).map(|it| it.value);
-    let Some(attempt) = attempt.filter(|attempt| attempt[0] == request.get("state")) else {
-        return Err((Status::BadRequest, "This login attempt expired or was started in another browser.".to_owned()));
-    };
-    attempt[2].as_str().unwrap_or("/console").clone_into(next);
-    if request.get("code").is_empty() {
-        let error = jwt::shown(&request.get("error").into());
-        return Err((Status::Unauthorized, format!("The identity provider rejected the login with {error}.")));
+        html_page(status, whole(&Around::of_stranger(self.site), "", &Page::still("Log in", main)))
     }
-    let (endpoints, verifier) = (site.provider.endpoints(client).await.map_err(of_provider)?, attempt[1].as_str());
-    let token = client.redeem(&endpoints, &way_back(visit), request.get("code"), verifier.unwrap_or_default()).await;
-    let proof = Proof::Token(token.map_err(of_provider)?.reveal().to_owned());
-    site.logins.state(&proof).await.map_err(|failure| match failure {
-        LoginFailure::Wrong => {
-            (Status::Unauthorized, "The cluster rejected the provider's token. Check the broker log.".to_owned())
+
+    fn form(&self, user: &str, next: &str) -> Html {
+        // A form may not lead to another website, not even by a redirect.
+        let provider = self.site.auth.sso.as_ref().map(|sso| {
+            let to = link(TO_PROVIDER, &[("next", next)]);
+            html!("<p><a class=\"button\" role=\"button\" href=\"{}\">Log in with {}</a></p>", to, sso.name)
+        });
+        if self.site.options.node().is_some_and(|node| !node.accepts_passwords()) {
+            return provider.unwrap_or_else(|| {
+                html!("<p>This cluster has no passwords. Use a client certificate, or a proxy that sends a token.</p>")
+            });
         }
-        failure => refusal(&failure),
-    })?;
-    let mut response = begin(visit, &proof, next)?;
-    response.headers.push(cookie(&name, "", 0, false));
-    Ok(response)
+        html!(
+            "{}<form class=\"fields\" method=\"post\" action=\"{}\">\
+             <div><label for=\"user\">Username</label>\
+             <input id=\"user\" name=\"user\" value=\"{}\" autocomplete=\"username\" autocapitalize=\"none\" required>\
+             </div><div><label for=\"password\">Password</label>\
+             <input id=\"password\" name=\"password\" type=\"password\" autocomplete=\"current-password\" required></div>\
+             <p><button class=\"main\">Log in</button></p></form>\
+             <p class=\"quiet\">Use your SASL username and password for this cluster.</p>",
+            provider.unwrap_or_default(),
+            link(LOGIN, &[("next", next)]),
+            user
+        )
+    }
+
+    fn begin(&self, session: &Session, next: &str) -> Result<Response, Refusal> {
+        let too_large =
+            || (Status::BadRequest, "The password or refresh token exceeds the cookie limit of 8 KiB.".to_owned());
+        let (sessions, mut response) = (&self.site.auth.sessions, redirect(next));
+        response.headers.extend(sessions.cookies(session, self.peer).ok_or_else(too_large)?);
+        sessions.end(self.request);
+        Ok(response)
+    }
+
+    async fn log_out(&self) -> Response {
+        let auth = &self.site.auth;
+        let at_provider = match (auth.sessions.end(self.request), &auth.sso) {
+            (Some(Session::Sso(session)), Some(sso)) => sso.end(session, &self.redirect_uri()).await,
+            _ => Ok(None),
+        };
+        let mut response = match at_provider {
+            Ok(None) => redirect(LOGIN),
+            // The content security policy forbids redirecting a form to another website, but not a refresh.
+            Ok(Some(url)) => {
+                let main =
+                    html!("<h1>Logging out</h1><p><a href=\"{}\">Continue to the identity provider</a></p>", url);
+                let page = whole(&Around::of_stranger(self.site), "", &Page::still("Logging out", main));
+                Response { headers: vec![("refresh", format!("0; url={url}"))], ..html_page(Status::Ok, page) }
+            }
+            Err(failure) => {
+                let why = format!("You are logged out of the console, but not of the identity provider: {failure}.");
+                self.page((Status::ServiceUnavailable, why), "", "/console")
+            }
+        };
+        response.headers.extend(auth.sessions.removal(self.request));
+        response
+    }
+
+    /// Where the provider sends a browser back to. It accepts only the URLs that are registered with it.
+    fn redirect_uri(&self) -> String {
+        let scheme = if self.peer.has_tls { "https" } else { "http" };
+        format!("{scheme}://{}{FROM_PROVIDER}", self.request.header("host").unwrap_or_default())
+    }
+
+    fn failed(&self, failure: Failure) -> Refusal {
+        if let Some(node) = self.site.options.node() {
+            node.log_failure(self.peer.address(), &format!("single sign-on failed: {failure}"));
+        }
+        let status = if let Failure::Refused(_) = failure { Status::Unauthorized } else { Status::ServiceUnavailable };
+        (status, format!("Login through the identity provider failed: {failure}."))
+    }
+
+    async fn go_to_provider(&self, sso: &Sso, next: &str) -> Result<Response, Refusal> {
+        let (auth, attempt) = (&self.site.auth, Attempt::random());
+        let url = sso.provider.login_url(&self.redirect_uri(), &attempt).await.map_err(|it| self.failed(it))?;
+        let next = if next.len() < 2000 { next } else { "/console" };
+        let value = json!([attempt.state, attempt.verifier, next, attempt.nonce]);
+        let sealed = auth.seal.close(TO_PROVIDER, value, now().0 + ATTEMPT_SECONDS * 1000);
+        let mut response = redirect(&url);
+        response.headers.push(cookie(&auth.sessions.name_of_attempt(), &sealed, ATTEMPT_SECONDS, self.peer.has_tls));
+        Ok(response)
+    }
+
+    async fn return_from_provider(&self, sso: &Sso, next: &mut String) -> Result<Response, Refusal> {
+        let (Self { site, request, .. }, name) = (self, self.site.auth.sessions.name_of_attempt());
+        let opened = request.cookie(&name).and_then(|text| site.auth.seal.open(TO_PROVIDER, text));
+        let fields = opened.and_then(|opened| serde_json::from_value::<[String; 4]>(opened.value).ok());
+        let Some([state, verifier, page, nonce]) = fields.filter(|[state, ..]| state == request.get("state")) else {
+            return Err((
+                Status::BadRequest,
+                "This login attempt expired or was started in another browser.".to_owned(),
+            ));
+        };
+        *next = page;
+        if request.get("code").is_empty() {
+            let error = jwt::shown(&request.get("error").into());
+            return Err((Status::Unauthorized, format!("The identity provider rejected the login with {error}.")));
+        }
+        let (attempt, redirect_uri) = (Attempt { state, verifier, nonce }, self.redirect_uri());
+        let session =
+            async { sso.begin(sso.provider.redeem(&redirect_uri, request.get("code"), &attempt).await?).await };
+        let mut response = self.begin(&Session::Sso(session.await.map_err(|it| self.failed(it))?), next)?;
+        response.headers.push(cookie(&name, "", 0, false));
+        Ok(response)
+    }
 }
 
 #[cfg(test)]

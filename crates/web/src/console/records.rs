@@ -10,17 +10,14 @@ use client::{
 };
 use http::{Body, Bytes, Request, Response, Status};
 use protocol::types::{Timestamp, TopicPartition};
-use tokio::{
-    sync::{OwnedSemaphorePermit, mpsc},
-    task::spawn_local,
-    time::timeout,
-};
+use tokio::{sync::mpsc, task::spawn_local, time::timeout};
 use tools::{human, schemas::Counts, topic::TopicDescription};
 
 use super::{Around, HTML, action, alert, frame::frame, heading, html_page, time};
 use crate::{
     html,
     html::{Html, link},
+    limit::Permit,
     memory::part,
     search::{self, Event, FOUND_MAX, Gaps, Outcome, Place, Query, Window},
     site::Visit,
@@ -60,7 +57,7 @@ const SUGGESTED_MAX: usize = 500;
 /// How many of the records that a search finds are unfolded.
 const OPEN_MAX: usize = 10;
 
-const BUSY: &str = "Four searches are already running. Stop one, or try again in a moment.";
+const BUSY: &str = "You have too many searches running. Stop one, or try again in a moment.";
 
 /// A page that grows says something now and then, or a proxy gives up on it.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
@@ -86,18 +83,23 @@ pub(super) async fn answer(visit: &Visit) -> Response {
             };
         }
     };
-    let Ok(place) = Arc::clone(&state.searches).try_acquire_owned() else {
+    let Some(place) = visit.site.searches.try_acquire(&visit.identity.owner()) else {
         return whole(html!("{}<p>{}</p>", form, BUSY));
     };
     let (page, parts) = mpsc::channel(16);
     let (state, request) = (Arc::clone(state), request.clone());
-    let session = visit.has_session.then(|| std::rc::Rc::clone(&visit.site));
+    let (auth, peer) = (Arc::clone(&visit.site.auth), visit.peer.clone());
     spawn_local(Account::current().attach(async move {
         let before = format!("{}{}", frame.before, form.into_text());
         if page.send(part(before)).await.is_ok() {
             let logged_out = async {
-                while session.as_ref().is_none_or(|site| site.sessions.proof(&site.seal, &request).is_some()) {
+                loop {
                     tokio::time::sleep(SIGN_OF_LIFE).await;
+                    match auth.identify(&request, &peer).await {
+                        Ok(identity) if identity.user.is_none() && state.has_user() => break,
+                        Err(error) if error.is_rejection() => break,
+                        _ => {}
+                    }
                 }
             };
             let filled = tokio::select! {
@@ -248,7 +250,7 @@ async fn fill(
     request: &Request,
     fields: Fields,
     page: &mpsc::Sender<Bytes>,
-    _place: OwnedSemaphorePermit,
+    _place: Permit,
 ) -> Result<Html, AdminError> {
     let plan = Plan::new(state, request, fields).await?;
     let Plan { cluster, query, may_lack_topics, .. } = &plan;
@@ -267,7 +269,7 @@ async fn fill(
     }
     if !request.trimmed("follow").is_empty() {
         say(gaps::of(&Gaps::of(query), request)).await;
-        return follow(state, cluster, query, page).await;
+        return follow(cluster, query, page).await;
     }
     if !plan.is_search {
         let alive = async {
@@ -355,12 +357,7 @@ fn conclusion(plan: &Plan, request: &Request, outcome: &Outcome) -> Html {
 }
 
 /// Sends new records until the page is closed.
-async fn follow(
-    state: &State,
-    cluster: &client::Cluster,
-    query: &Query,
-    page: &mpsc::Sender<Bytes>,
-) -> Result<Html, AdminError> {
+async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<Bytes>) -> Result<Html, AdminError> {
     let options = ConsumerOptions {
         isolation: query.isolation,
         max_bytes: search::FETCH_BYTES,
@@ -383,8 +380,6 @@ async fn follow(
         if page.send(part(text)).await.is_err() {
             return Ok(Html::default());
         }
-        // Its connections would outlast the user.
-        state.log_in().await?;
         let records = match consumer.poll(SIGN_OF_LIFE).await {
             Ok(records) => records,
             Err(ConsumeError::Memory { error: Exceeded::Busy, .. }) => {

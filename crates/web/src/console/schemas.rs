@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::Request;
-use registry::{ApiError, Call, Caller, Client, Code, client::Stored, subject};
+use registry::{ApiError, Call, Client, Code, client::Stored, subject};
 use schema::Format;
 use serde_json::Value;
 use tools::{
@@ -192,13 +192,13 @@ pub(super) fn why_no_changes(visit: &Visit) -> Option<String> {
     match options.is_readonly {
         true => visit.why_no_changes(),
         false => (!visit.open.schema_changes)
-            .then(|| format!("Schemas cannot be changed here. {}", visit.how_to_open(needed))),
+            .then(|| format!("Schemas cannot be changed here. {}", options.how_to_open(needed))),
     }
 }
 
 /// Registers a schema unless the subject has it, and returns its id.
 pub(crate) async fn register(visit: &Visit, subject: &str, schema: &Value) -> Result<i32, ApiError> {
-    let Visit { state, peer, .. } = visit;
+    let Visit { state, identity, .. } = visit;
     if let Some(client) = state.registry()
         && let Ok(known) = client.call("POST", (&["subjects", subject], &[]), Some(schema)).await
     {
@@ -207,14 +207,10 @@ pub(crate) async fn register(visit: &Visit, subject: &str, schema: &Value) -> Re
     if let Some(why) = why_no_changes(visit) {
         return Err(Code::FORBIDDEN.because(why));
     }
-    let caller = match (&state.login, &state.options.users) {
-        (None, _) => Caller::trusted("User:ANONYMOUS", peer.client.to_string()),
-        (Some(login), Some(users)) if login.mechanism.has_passwords() => users.caller(&login.user, peer.address),
-        // Only the brokers know who this is, so they decide by the rights on `_schemas`.
-        (Some(_), _) => {
-            let own = state.own_registry().ok_or_else(|| Code::UNREACHABLE.because("The node shut down."))?;
-            return Ok(Stored(own.call("POST", (&["subjects", subject, "versions"], &[]), Some(schema)).await?).id());
-        }
+    let Some(caller) = state.options.caller(identity) else {
+        // The user writes to `_schemas` directly, so the brokers decide.
+        let own = state.own_registry().ok_or_else(|| Code::UNREACHABLE.because("The console has no credentials."))?;
+        return Ok(Stored(own.call("POST", (&["subjects", subject, "versions"], &[]), Some(schema)).await?).id());
     };
     let (path, body) = (format!("/subjects/{}/versions", http::encoded(subject)), schema.to_string().into_bytes());
     let call = Call { method: "POST".to_owned(), path, query: Vec::new(), body, takes_new_fields: false };

@@ -47,7 +47,7 @@ fn a_node_with_logins_serves_only_its_users() {
         ("GET /subjects", &login("ann", "wrong-password"), 401, "Invalid username or password"),
         ("GET /subjects", &login("eve", "sesame"), 401, "Invalid username or password"),
         ("GET /subjects", &login("", ""), 401, "Invalid username or password"),
-        ("GET /subjects", "Authorization: Bearer abc\r\n", 401, "Basic"),
+        ("GET /subjects", "Authorization: Bearer abc\r\n", 401, "Invalid token"),
         ("GET /schemas/ids/1", &bob, 200, "record"),
         (register, &bob, 403, "User:bob is not authorized: this operation requires WRITE on the topic 'orders'"),
         ("POST /subjects/other-value/versions", &ann, 403, "WRITE on the topic 'other'"),

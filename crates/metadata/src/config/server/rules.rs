@@ -646,17 +646,15 @@ fn inter_broker_name(layers: BrokerLayers<'_>) -> Result<String, ServerConfigErr
 /// How the subject of a client's certificate becomes a principal, by listener.
 pub(super) fn ssl_principals<'l>(
     layers: BrokerLayers<'_>,
-    listeners: impl Iterator<Item = &'l Listener>,
+    listeners: impl Iterator<Item = &'l str>,
 ) -> Result<SortedMap<String, mapping::Rules>, ServerConfigError> {
     let name = "ssl.principal.mapping.rules";
     let of_all = layers.string(name).unwrap_or_default();
     let rules = listeners.map(|listener| {
-        let text = layers.listener_text(&listener.name, None, name).unwrap_or(&of_all);
+        let text = layers.listener_text(listener, None, name).unwrap_or(&of_all);
         let rules = mapping::Rules::parse(text);
-        Ok((
-            listener.name.clone(),
-            rules.map_err(|error| rule(&[name], format!("{name} for listener {}: {error}", listener.name)))?,
-        ))
+        let rules = rules.map_err(|error| rule(&[name], format!("{name} for listener {listener}: {error}")))?;
+        Ok((listener.to_owned(), rules))
     });
     rules.collect()
 }

@@ -5,7 +5,7 @@ use std::{fmt, net::IpAddr, str::FromStr};
 use security::{Secret, oauth::Endpoint, settings::Jvm};
 
 use super::{
-    ServerConfigError, rule,
+    ServerConfigError, WEB, rule,
     rules::{self, Listeners},
 };
 use crate::config::{BrokerLayers, value::Address};
@@ -29,6 +29,10 @@ pub struct WebConfig {
     pub is_readonly: bool,
     pub session_key: Option<Secret>,
     pub oidc: Option<Oidc>,
+    /// From `milena.web.sasl.listeners`, in upper case. Empty for the default choice.
+    pub sasl_listeners: Vec<String>,
+    /// From `milena.web.certificate.authentication`.
+    pub authenticates_certificates: bool,
 }
 
 /// The settings `milena.web.oidc.*`.
@@ -38,6 +42,8 @@ pub struct Oidc {
     pub client_id: String,
     pub client_secret: Option<Secret>,
     pub scope: String,
+    /// The ID token's claim that contains the user name, if the operator has chosen one.
+    pub principal_claim: Option<String>,
     /// What the button calls the provider.
     pub name: String,
 }
@@ -129,8 +135,11 @@ impl WebConfig {
         if listeners.broker.is_empty() {
             return Err(rule(&["milena.web.listener"], "milena.web.listener requires the broker role"));
         }
+        let (oidc, authenticates_certificates) = (Oidc::read(layers)?, authenticates_certificates(layers)?);
         // Whether a listener asks for certificates can change while the node runs, so any with TLS counts.
         let is_secured = layers.string("authorizer.class.name").is_some_and(|class| !class.is_empty())
+            || oidc.is_some()
+            || authenticates_certificates
             || listeners.broker.iter().any(|own| own.protocol.has_logins() || own.protocol.has_tls());
         let refused = |why: &str| rule(&["milena.web.anonymous"], format!("milena.web.anonymous: {why}"));
         let anonymous = layers.string("milena.web.anonymous").filter(|text| !text.trim().is_empty());
@@ -143,13 +152,6 @@ impl WebConfig {
                     "milena.web.session.key requires at least {SESSION_KEY_MIN} characters; generate one with `openssl \
                      rand -hex 32`"
                 ),
-            ));
-        }
-        let oidc = Oidc::read(layers)?;
-        if oidc.is_some() && !listeners.broker.iter().any(|own| own.protocol.has_logins()) {
-            return Err(rule(
-                &["milena.web.oidc.issuer"],
-                "milena.web.oidc.issuer requires a listener with SASL and OAUTHBEARER",
             ));
         }
         let proxies = layers.list("milena.web.proxies").unwrap_or_default();
@@ -167,8 +169,40 @@ impl WebConfig {
             is_readonly: text(layers, "milena.web.readonly").is_some_and(|it| it.eq_ignore_ascii_case("true")),
             session_key: session_key.map(Secret::from),
             oidc,
+            sasl_listeners: sasl_listeners(layers, listeners)?,
+            authenticates_certificates,
         }))
     }
+}
+
+fn sasl_listeners(layers: BrokerLayers<'_>, listeners: &Listeners) -> Result<Vec<String>, ServerConfigError> {
+    const NAME: &str = "milena.web.sasl.listeners";
+    let check = |name: &String| {
+        let found =
+            listeners.broker.iter().find(|own| own.name.eq_ignore_ascii_case(name) && own.protocol.has_logins());
+        let invalid = || rule(&[NAME], format!("{NAME}: {name} is not a broker listener with SASL"));
+        found.map(|listener| listener.name.clone()).ok_or_else(invalid)
+    };
+    layers.list(NAME).unwrap_or_default().iter().map(check).collect()
+}
+
+fn authenticates_certificates(layers: BrokerLayers<'_>) -> Result<bool, ServerConfigError> {
+    const NAME: &str = "milena.web.certificate.authentication";
+    if !text(layers, NAME).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        return Ok(false);
+    }
+    let own = |name: &str| layers.listener_text(WEB, None, name).map(str::trim);
+    let has_tls = own("ssl.keystore.location").or(own("ssl.keystore.key")).is_some();
+    if has_tls && own("ssl.client.auth").is_some_and(|mode| !mode.is_empty() && !mode.eq_ignore_ascii_case("none")) {
+        return Ok(true);
+    }
+    Err(rule(
+        &[NAME],
+        format!(
+            "{NAME} requires listener.name.web.ssl.keystore.location, and listener.name.web.ssl.client.auth set to \
+             requested or required"
+        ),
+    ))
 }
 
 fn text<'a>(layers: BrokerLayers<'a>, name: &str) -> Option<&'a str> {
@@ -198,6 +232,7 @@ impl Oidc {
             client_id,
             client_secret: text(layers, "milena.web.oidc.client.secret").map(Secret::from),
             scope: text(layers, "milena.web.oidc.scope").unwrap_or("openid").to_owned(),
+            principal_claim: text(layers, "milena.web.oidc.principal.claim").map(str::to_owned),
             name: text(layers, "milena.web.oidc.name").map_or(host, str::to_owned),
         }))
     }

@@ -50,6 +50,9 @@ configs! { pub(super) static BROKER, Milena:
          `schemas` and `schema-changes`. These requests use the node's own credentials. If empty, defaults to `none` \
          on a node with authentication, ACLs or TLS; otherwise to everything except `changes` on loopback and \
          `pages,schemas` on other addresses.";
+    "milena.web.certificate.authentication", Boolean, "false", Any, ReadOnly, Works,
+        "Whether a TLS client certificate authenticates HTTP requests, with the principal from \
+         `ssl.principal.mapping.rules`. Requires `listener.name.web.ssl.client.auth`.";
     "milena.web.hosts", List, "", Any, ReadOnly, Works,
         "Additional host names that browsers can use to reach the console. IP addresses, `localhost` and the machine's \
          host name are always allowed.";
@@ -63,19 +66,24 @@ configs! { pub(super) static BROKER, Milena:
     "milena.web.oidc.client.secret", Password, none, Any, ReadOnly, Works,
         "The console's OpenID client secret; empty for a public client.";
     "milena.web.oidc.issuer", String, "", Any, ReadOnly, Works,
-        "URL of the OpenID provider that users log in to the console with. The console authenticates to the cluster \
-         with each user's access token, using OAUTHBEARER.";
+        "URL of the OpenID Connect provider that users log in to the console with.";
     "milena.web.oidc.name", String, "", Any, ReadOnly, Works,
         "OpenID provider name shown on the login page. Defaults to the provider's host name.";
+    "milena.web.oidc.principal.claim", String, "", Any, ReadOnly, Works,
+        "ID token claim that contains the user name, such as `email`. If empty, users get the same principal as on \
+         the OAUTHBEARER listener, or without one, the `sub` claim.";
     "milena.web.oidc.scope", String, "openid", Any, ReadOnly, Works,
-        "Space-separated scopes that the console requests from the OpenID provider.";
+        "Space-separated scopes that the console requests from the OpenID provider, in addition to `openid`.";
     "milena.web.proxies", List, "", Any, ReadOnly, Works,
-        "Proxy addresses or networks, such as `10.0.0.0/8`, whose `X-Forwarded-Proto: https` header is trusted. From \
-         any other non-loopback address, `milena.web.listener` accepts passwords only over TLS.";
+        "Proxy addresses or networks, such as `10.0.0.0/8`, whose `X-Forwarded-For` and `X-Forwarded-Proto` headers \
+         are trusted. From any other non-loopback address, `milena.web.listener` accepts passwords only over TLS.";
     "milena.web.read.rate", Long, "67108864", AtLeast(1), ReadOnly, Works,
         "Maximum bytes per second read by all record searches in this console combined.";
     "milena.web.readonly", Boolean, "false", Any, ReadOnly, Works,
         "Whether the console is read-only: forms and producing over HTTP are disabled, regardless of ACLs.";
+    "milena.web.sasl.listeners", List, "", Any, ReadOnly, Works,
+        "Listeners whose passwords and tokens authenticate HTTP requests. If empty, all SASL listeners for clients, \
+         and the inter-broker listener if it is the first to support the kind of credential.";
     "milena.web.session.key", Password, none, Any, ReadOnly, Works,
         "A secret of at least 32 characters that encrypts the console's cookies. Nodes with the same secret share \
          sessions. If empty, a random secret is generated at each startup.";

@@ -3,7 +3,7 @@
 //! The console stores no plans. The page carries the input, the plan's fingerprint and its pinned values under a seal.
 //! "Apply" plans again from these, so all guards run again, and proceeds only if the fingerprint is the same.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use client::{Admin, Cluster, ClusterOptions, admin::AdminError, instant::now};
 use http::Status;
@@ -52,8 +52,8 @@ pub(super) async fn connect(visit: &Visit) -> Result<Admin, FormError> {
     if let Some((admin, _)) = visit.connection.get() {
         return Ok(admin.clone());
     }
-    let permit = Arc::clone(&visit.site.changes).try_acquire_owned();
-    let permit = permit.map_err(|_| "too many changes are in progress; try again in a moment".to_owned())?;
+    let permit = visit.site.changes.try_acquire(&visit.identity.owner());
+    let permit = permit.ok_or_else(|| "too many changes are in progress; try again in a moment".to_owned())?;
     let admin = Admin::new(Cluster::connect(cluster_options(&visit.state)?).await?);
     Ok(visit.connection.get_or_init(|| (admin, permit)).0.clone())
 }
@@ -69,7 +69,7 @@ pub(super) async fn handle(visit: &Visit, kind: Kind, form: &Form, closed: Optio
     let (mut input, approved) = match sent.get("plan") {
         "" => (Some(sent), None),
         sealed => {
-            let plan = visit.site.seal.open(&purpose(visit, &address(visit)), sealed).map(|plan| plan.value);
+            let plan = visit.site.auth.seal.open(&purpose(visit, &address(visit)), sealed).map(|plan| plan.value);
             plan.map(|plan| (Input::of_plan(&plan[0], plan[2].clone()), plan[1].clone())).unzip()
         }
     };
@@ -135,7 +135,7 @@ fn plan_page(visit: &Visit, form: &Form, input: &Input, proposal: &Proposal<'_>)
          <button class=\"main\">Apply</button><a href=\"{}\">Cancel</a></form>",
         proposal.render(&visit.site.options.program),
         address(visit),
-        visit.site.seal.close(&purpose(visit, &address(visit)), plan, now().0 + PLAN_MS),
+        visit.site.auth.seal.close(&purpose(visit, &address(visit)), plan, now().0 + PLAN_MS),
         form.back
     )
 }
@@ -150,14 +150,14 @@ async fn apply(visit: &Visit, form: &Form, work: Apply<'_>) -> Result<Reply, For
     if details.len() > STATUS_BYTES_MAX {
         details = format!("…{}", &details[details.ceil_char_boundary(details.len() - STATUS_BYTES_MAX)..]);
     }
-    let done = visit.site.seal.close(&purpose(visit, "status"), json!([status, details]), now().0 + STATUS_MS);
+    let done = visit.site.auth.seal.close(&purpose(visit, "status"), json!([status, details]), now().0 + STATUS_MS);
     let to = then.as_ref().unwrap_or(&form.back);
     Ok(Reply::Redirect(format!("{to}{}done={done}", if to.contains('?') { '&' } else { '?' })))
 }
 
 /// What the form before this page has done.
 pub(crate) fn status(visit: &Visit) -> Html {
-    let Some(done) = visit.site.seal.open(&purpose(visit, "status"), visit.request.get("done")) else {
+    let Some(done) = visit.site.auth.seal.open(&purpose(visit, "status"), visit.request.get("done")) else {
         return Html::default();
     };
     let [sentence, output] = [0, 1].map(|at| done.value[at].as_str().unwrap_or_default());

@@ -44,7 +44,9 @@ pub(in crate::console) async fn answer(visit: &Visit) -> (Status, Value) {
         Ok(fields) => fields,
         Err(why) => return refused(Status::BadRequest, &why),
     };
-    let Ok(_place) = state.searches.try_acquire() else { return refused(Status::ServiceUnavailable, BUSY) };
+    let Some(_place) = visit.site.searches.try_acquire(&visit.identity.owner()) else {
+        return refused(Status::ServiceUnavailable, BUSY);
+    };
     let Ok(found) = timeout(SEARCH_TIMEOUT, find(state, request, fields)).await else {
         return refused(
             Status::ServiceUnavailable,
