@@ -181,6 +181,10 @@ pub fn identity(cx: &mut Context) -> Result<()> {
     cx.record_all(judges::identity::judge(&cx.milena, &cx.kerberos, &cx.home))
 }
 
+pub fn http_auth(cx: &mut Context) -> Result<()> {
+    cx.record_all(judges::http_auth::run(&cx.milena, &cx.home))
+}
+
 pub fn sql(cx: &mut Context) -> Result<()> {
     cx.record_all(judges::sql::judge(&cx.milena, &cx.lake, &cx.home))
 }

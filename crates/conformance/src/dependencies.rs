@@ -54,6 +54,12 @@ pub const KDC: Dependency = Dependency::new(
 );
 pub const OIDC_PROVIDER: Dependency =
     Dependency::new("identity-node", Source::Npm("oidc-provider@9.16.1 typescript@7.0.2 @biomejs/biome@2.6.9"));
+pub const HTTP_PYTHON: Dependency = Dependency::new(
+    "http-python",
+    Source::Pip("confluent-kafka[avro]==2.16.1 httpx==0.29.0 pyjwt==2.15.1 cryptography==51.0.1 ruff==0.17.8"),
+);
+pub const KEYCLOAK: Dependency =
+    Dependency::new("keycloak", Source::Maven("org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz"));
 
 /// `grpcio-tools` provides `protoc`.
 pub const REGISTRY_PYTHON: Dependency = Dependency::new(

@@ -8,6 +8,7 @@ pub mod coordinators;
 pub mod directories;
 pub mod disks;
 pub mod dump_log;
+pub mod http_auth;
 pub mod identity;
 pub mod kill_9;
 pub mod logins;
