@@ -20,6 +20,7 @@ pub mod consumer;
 pub mod error_detail;
 pub mod escape;
 pub mod group;
+pub mod http_login;
 pub mod instant;
 pub mod partitioner;
 pub mod producer;

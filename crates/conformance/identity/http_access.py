@@ -11,7 +11,7 @@ from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 from http_cluster import CLIENT_HOST, NODE_HOST, PROXY_HOST, Cluster, expect, expect_status
 from http_provider import Grant, Provider
-from servers import Wrong, attempt, expect_in, until
+from servers import Wrong, attempt, expect_in, run, until
 
 ALL = {"read", "write", "describe", "configure", "create"}
 
@@ -212,7 +212,11 @@ def confluent_client(cluster: Cluster, provider: Provider) -> str:
     schema = Schema(new_schema(), "AVRO")
     number = SchemaRegistryClient(config).register_schema("t-key", schema)
     expect(json.loads(SchemaRegistryClient(config).get_schema(number).schema_str), json.loads(schema.schema_str))
-    return "registers and reads"
+    registry = ["--registry", cluster.nodes[0].url]
+    for listener in ["PASSWORD", "TOKEN", "CERTIFICATE"]:
+        options = cluster.kafka_client(listener, "writer", config["bearer.auth.token"])
+        expect_in("t-key", run(cluster.milena, "schema", "list", *registry, *options))
+    return "registers and reads, as does the CLI"
 
 
 def limits(cluster: Cluster, _: Provider) -> str:

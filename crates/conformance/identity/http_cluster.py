@@ -165,6 +165,9 @@ class Cluster:
         else:
             text = f"ssl.keystore.type=PEM\nssl.keystore.location={self.certificate(user)}\n"
             text += f"ssl.truststore.type=PEM\nssl.truststore.location={self.home}/ca.crt"
+        if listener != "CERTIFICATE":
+            text += "\nschema.registry.ssl.truststore.type=PEM"
+            text += f"\nschema.registry.ssl.truststore.location={self.home}/ca.crt"
         file = self.write(f"{user}-{listener}", LISTENERS[listener], text)
         return ["-b", f"localhost:{self.nodes[0].relays[listener]}", "--command-config", file, "--timeout", "2m"]
 

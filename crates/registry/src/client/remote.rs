@@ -217,7 +217,10 @@ impl Remote {
         let url = &self.urls[index];
         let own = url.login.as_ref().or(self.login.as_ref()).map(|login| basic(login.reveal()));
         let of_cluster = self.cluster_login.as_ref().filter(|_| self.asked_by.get() == Some(index) && url.is_private());
-        let login = own.or_else(|| of_cluster.and_then(|it| Some(basic(&format!("{}:{}", it.user, it.password()?)))));
+        let login = match (own, of_cluster) {
+            (None, Some(credentials)) => authorization(credentials).await?,
+            (own, _) => own,
+        };
         let host = format!("{}:{}", url.host, url.port);
         let mut headers = vec![("host", &*host), ("accept", CONTENT_TYPE), ("content-type", CONTENT_TYPE)];
         headers.push(("confluent-accept-unknown-properties", "true"));
@@ -276,8 +279,11 @@ impl Remote {
             (Ok(answer), _) if reply.status == 200 => Ok(answer),
             (Ok(answer), Some(code)) => {
                 let is_withheld = reply.challenge == REALM && self.cluster_login.is_some() && !url.is_private();
-                let more =
-                    if is_withheld { " The cluster password is sent only over HTTPS or to this machine." } else { "" };
+                let more = if is_withheld {
+                    " The cluster credentials are sent only over HTTPS or to this machine."
+                } else {
+                    ""
+                };
                 let message = self.advice(answer["message"].as_str().unwrap_or("The registry did not give a reason."));
                 Err(ApiError::from_response(Code(code), format!("{message}{more}")))
             }
@@ -289,6 +295,17 @@ impl Remote {
             }
         }
     }
+}
+
+/// The `Authorization` header for the cluster's credentials. Kerberos and delegation tokens have none.
+async fn authorization(credentials: &Credentials) -> Result<Option<String>, ApiError> {
+    if let Some(password) = credentials.password() {
+        return Ok(Some(basic(&format!("{}:{password}", credentials.user))));
+    }
+    let token = client::http_login::bearer_token(credentials).await;
+    let token =
+        token.map_err(|why| Code::UNREACHABLE.because(format!("Cannot get a token for the registry: {why}.")))?;
+    Ok(token.map(|token| format!("Bearer {}", token.reveal())))
 }
 
 #[cfg(test)]
