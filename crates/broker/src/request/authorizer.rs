@@ -176,15 +176,18 @@ impl Rights {
         self.log(&self.decide(operation, resource), operation, resource)
     }
 
-    /// Like [`may`](Self::may), but by only those ACLs whose resource name begins with `namespace`, so that wildcards
-    /// and defaults neither allow nor deny. `None` if none of them applies.
+    /// Like [`may`](Self::may), but only an ACL whose resource name begins with `namespace` decides. `None` if there is
+    /// none, or if a broader deny ACL cancels it.
     #[must_use]
     pub fn may_within(&self, namespace: &str, operation: Operation, resource: Resource<'_>) -> Option<bool> {
         if self.authorizer.is_super_user(&self.names.principal) {
             return Some(self.may(operation, resource));
         }
         let verdict = self.image.acls.decide_within(namespace, self.asker(), operation, resource)?;
-        Some(self.log(&verdict, operation, resource))
+        match verdict.is_allowed {
+            true => self.may(operation, resource).then_some(true),
+            false => Some(self.log(&verdict, operation, resource)),
+        }
     }
 
     fn log(&self, verdict: &Verdict, operation: Operation, resource: Resource<'_>) -> bool {
