@@ -48,7 +48,7 @@ impl Api {
             }
         };
         if response.status == Status::Unauthorized {
-            headers.push(("www-authenticate", REALM.to_owned()));
+            headers.insert(0, ("www-authenticate", REALM.to_owned()));
         }
         Response { keeps_connection: true, headers, ..response }
     }
@@ -68,7 +68,7 @@ impl Api {
             return Err(cross_site());
         }
         let mut failed = |error: AuthError| {
-            headers.extend(error.retry_after());
+            headers.extend(error.header());
             let code = if error.status() == Status::Forbidden { Code::FORBIDDEN } else { Code(error.status() as u32) };
             code.because(error.to_string())
         };

@@ -153,13 +153,15 @@ impl AuthError {
         self.status() == Status::Unauthorized
     }
 
-    pub(crate) fn retry_after(&self) -> Option<Header> {
-        let seconds = match self {
-            Self::TooManyAttempts => "60",
-            Self::TooManyRequests | Self::ProviderUnavailable => "1",
+    /// The header that tells a client what to do next.
+    pub(crate) fn header(&self) -> Option<Header> {
+        let (name, value) = match self {
+            Self::InvalidToken => ("www-authenticate", r#"Bearer realm="Milena", error="invalid_token""#),
+            Self::TooManyAttempts => ("retry-after", "60"),
+            Self::TooManyRequests | Self::ProviderUnavailable => ("retry-after", "1"),
             _ => return None,
         };
-        Some(("retry-after", seconds.to_owned()))
+        Some((name, value.to_owned()))
     }
 }
 
@@ -248,11 +250,13 @@ impl Authenticator {
     /// Verifies a password that may be a guess.
     pub(crate) async fn log_in(&self, user: &str, password: &str, peer: &Peer) -> Result<Arc<User>, AuthError> {
         let credential = Credential::Password { user, password };
-        let verify = self.verify(credential, peer);
-        if self.cache.was_accepted(&self.cache.key(credential, peer.client)) {
-            return verify.await;
+        let was_accepted = self.cache.was_accepted(&self.cache.key(credential, peer.client));
+        let (from, verify) = (machine(peer.client), self.verify(credential, peer));
+        let result = self.guesses.check(from, (user, password), was_accepted, verify).await;
+        if let (Err(AuthError::TooManyAttempts), Some(Verifier::Node(node))) = (&result, &self.verifier) {
+            node.log_failure(peer.address(), "too many wrong passwords");
         }
-        self.guesses.check(machine(peer.client), user, password, verify).await
+        result
     }
 
     async fn verify(&self, credential: Credential<'_>, peer: &Peer) -> Result<Arc<User>, AuthError> {

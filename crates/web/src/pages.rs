@@ -55,9 +55,13 @@ impl Pages {
             Ok(Err(UploadError::TooLarge)) => Some(upload),
             _ => return Response::text(Status::BadRequest, "The request body was not received.\n"),
         };
-        visitor.work();
-        let (peer, (reply, page)) = (visitor.peer(&request), oneshot::channel());
-        _ = self.0.send((Asked { request, peer, body, rest }, Account::current(), reply));
+        let (peer, (reply, page), (admitted, admission)) =
+            (visitor.peer(&request), oneshot::channel(), oneshot::channel());
+        _ = self.0.send((Asked { request, peer, body, rest, admitted }, Account::current(), reply));
+        // Until then a new connection can replace this one, so that failing logins cannot occupy the listener.
+        if admission.await.is_ok() {
+            visitor.work();
+        }
         page.await.unwrap_or_else(|_| {
             Response::text(Status::InternalServerError, "An internal error occurred while rendering the page.\n")
         })

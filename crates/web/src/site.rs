@@ -11,7 +11,7 @@ use budget::{Account, Budget};
 use client::Admin;
 use http::{Request, Response, Status, Upload};
 use metadata::config::server::Anonymous;
-use tokio::{task::spawn_local, time::sleep};
+use tokio::{sync::oneshot, task::spawn_local, time::sleep};
 
 use crate::{
     Options,
@@ -53,6 +53,8 @@ pub(crate) struct Asked {
     /// The beginning of its body, and the rest if there is more.
     pub(crate) body: Vec<u8>,
     pub(crate) rest: Option<Upload>,
+    /// Notified once the request is authenticated and within its sender's limit.
+    pub(crate) admitted: oneshot::Sender<()>,
 }
 
 /// What all users share.
@@ -155,7 +157,7 @@ impl Site {
         let response = self.admit(asked, must_finish, &mut headers).await;
         let mut response = response.unwrap_or_else(|(status, text)| refuse(status, &text));
         if response.status == Status::Unauthorized && !response.kind.starts_with("text/html") {
-            headers.push(("www-authenticate", "Basic realm=\"Milena\", charset=\"UTF-8\"".to_owned()));
+            headers.insert(0, ("www-authenticate", registry::client::REALM.to_owned()));
         }
         response.headers.extend(headers);
         response
@@ -164,7 +166,7 @@ impl Site {
     /// Adds the headers that the response needs to `headers`.
     async fn admit(
         self: Rc<Self>,
-        Asked { request, peer, mut body, rest }: Asked,
+        Asked { request, peer, mut body, rest, admitted }: Asked,
         must_finish: Rc<Cell<bool>>,
         headers: &mut Vec<Header>,
     ) -> Result<Response, Refusal> {
@@ -187,12 +189,13 @@ impl Site {
         }
         let identified = self.auth.identify(&request, &peer).await;
         let (_permit, identity) = match identified.and_then(|it| Ok((self.auth.admit(&it)?, it))) {
-            Ok(admitted) => admitted,
+            Ok(accepted) => accepted,
             Err(error) => {
-                headers.extend(error.retry_after());
+                headers.extend(error.header());
                 return self.reject(&request, Some(error));
             }
         };
+        _ = admitted.send(());
         headers.extend(identity.cookies.clone());
         let (state, open) = match (&identity.user, self.options.anonymous) {
             (Some(user), _) => (self.states.get(&self.own, user, identity.address), Anonymous::ALL),

@@ -2,6 +2,9 @@
 //!
 //! An address may try a few wrong passwords per user name and minute. Its attempts also take turns, and a wrong one
 //! ends its turn late, which limits how many user names it can try.
+//!
+//! A password that has worked from the address keeps working. While its user is blocked it waits for a turn like the
+//! guesses, because an immediate response would tell a guesser that it is right.
 
 use std::{
     hash::{BuildHasher as _, RandomState},
@@ -29,18 +32,28 @@ const REPEAT_WINDOW: Duration = Duration::from_secs(1);
 /// How many different attempts of an address may wait for their turn.
 const WAITING_MAX: usize = 100;
 
+/// More than the turns of one window. Only clients that disconnect early can reach it.
+const TRIED_MAX: usize = 1000;
+
 const ADDRESSES_MAX: usize = 10_000;
 
 /// The hashes of a user name and a password.
 type Attempt = (u64, u64);
 
+#[derive(Clone, Copy)]
+struct Tried {
+    at: Instant,
+    /// An attempt counts from its arrival, so that concurrent guesses cannot outrun the limit.
+    is_pending: bool,
+}
+
 #[derive(Default)]
 struct Address {
     /// Holds the time at which the next attempt may start.
     turn: tokio::sync::Mutex<Option<Instant>>,
-    wrong: Mutex<SortedMap<Attempt, Instant>>,
-    /// Each waiting request holds a reference.
-    waiting: Mutex<SortedMap<Attempt, Arc<()>>>,
+    tried: Mutex<SortedMap<Attempt, Tried>>,
+    /// Requests that share a verdict share an entry. It is free once only this list refers to it.
+    waiting: Mutex<Vec<Arc<Option<Attempt>>>>,
 }
 
 #[derive(Default)]
@@ -50,43 +63,68 @@ pub(super) struct Guesses {
 }
 
 impl Address {
-    fn screen(&self, attempt: Attempt) -> Result<(), AuthError> {
-        let mut wrong = lock(&self.wrong);
-        wrong.retain(|_, at| at.elapsed() < WINDOW);
-        if wrong.get(&attempt).is_some_and(|at| at.elapsed() < REPEAT_WINDOW) {
-            return Err(AuthError::InvalidPassword);
-        }
-        let of_user = wrong.keys().filter(|(user, _)| *user == attempt.0).count();
-        if of_user >= WRONG_MAX { Err(AuthError::TooManyAttempts) } else { Ok(()) }
+    fn was_wrong_since(&self, attempt: Attempt, arrived: Instant) -> bool {
+        lock(&self.tried).get(&attempt).is_some_and(|it| !it.is_pending && it.at + REPEAT_WINDOW > arrived)
     }
 
-    fn enqueue(&self, attempt: Attempt) -> Result<Arc<()>, AuthError> {
+    /// Counts a guess, unless its user is blocked. Returns whether the user is.
+    fn count(&self, attempt: Attempt, is_guess: bool) -> bool {
+        let mut tried = lock(&self.tried);
+        tried.retain(|_, it| it.at.elapsed() < WINDOW);
+        let others = tried.keys().filter(|other| other.0 == attempt.0 && **other != attempt).count();
+        let is_blocked = others >= WRONG_MAX || tried.len() >= TRIED_MAX;
+        if is_guess && !is_blocked {
+            tried.entry(attempt).or_insert(Tried { at: Instant::now(), is_pending: true });
+        }
+        is_blocked
+    }
+
+    /// Requests for the same `attempt` take one place. With `None`, a request takes its own.
+    fn enqueue(&self, attempt: Option<Attempt>) -> Result<Arc<Option<Attempt>>, AuthError> {
         let mut waiting = lock(&self.waiting);
-        waiting.retain(|_, requests| Arc::strong_count(requests) > 1);
-        if waiting.len() >= WAITING_MAX && !waiting.contains_key(&attempt) {
+        waiting.retain(|place| Arc::strong_count(place) > 1);
+        if let Some(place) = waiting.iter().find(|place| attempt.is_some() && ***place == attempt) {
+            return Ok(Arc::clone(place));
+        }
+        if waiting.len() >= WAITING_MAX {
             return Err(AuthError::TooManyAttempts);
         }
-        Ok(Arc::clone(waiting.entry(attempt).or_default()))
+        let place = Arc::new(attempt);
+        waiting.push(Arc::clone(&place));
+        Ok(place)
     }
 
     async fn check<T>(
         &self,
         attempt: Attempt,
+        was_accepted: bool,
         verify: impl Future<Output = Result<T, AuthError>>,
     ) -> Result<T, AuthError> {
-        self.screen(attempt)?;
-        let _place = self.enqueue(attempt)?;
+        let (arrived, is_blocked) = (Instant::now(), self.count(attempt, !was_accepted));
+        if was_accepted && !is_blocked {
+            return verify.await;
+        }
+        if self.was_wrong_since(attempt, arrived) {
+            return Err(AuthError::InvalidPassword);
+        }
+        let _place = self.enqueue((!is_blocked).then_some(attempt))?;
         let mut next_turn = self.turn.lock().await;
-        self.screen(attempt)?;
+        if self.was_wrong_since(attempt, arrived) {
+            return Err(AuthError::InvalidPassword);
+        }
         if let Some(at) = *next_turn {
             sleep_until(at).await;
         }
         // The delay also applies if the client disconnects before the result.
         *next_turn = Some(Instant::now() + FAILURE_DELAY);
+        if is_blocked && !was_accepted {
+            return Err(AuthError::TooManyAttempts);
+        }
         let result = verify.await;
         if matches!(result, Err(AuthError::InvalidPassword)) {
-            lock(&self.wrong).insert(attempt, Instant::now());
+            lock(&self.tried).insert(attempt, Tried { at: Instant::now(), is_pending: false });
         } else {
+            lock(&self.tried).remove(&attempt);
             *next_turn = None;
         }
         result
@@ -94,16 +132,17 @@ impl Address {
 }
 
 impl Guesses {
-    /// Runs `verify`, unless the address has sent too many wrong passwords for this user.
+    /// Runs `verify`, unless the address has sent too many wrong passwords for this user. `was_accepted` is whether
+    /// the password has worked from this address before.
     pub(super) async fn check<T>(
         &self,
         from: IpAddr,
-        user: &str,
-        password: &str,
+        (user, password): (&str, &str),
+        was_accepted: bool,
         verify: impl Future<Output = Result<T, AuthError>>,
     ) -> Result<T, AuthError> {
         let attempt = (self.hasher.hash_one(user), self.hasher.hash_one(password));
-        let result = self.of(from).check(attempt, verify).await;
+        let result = self.of(from).check(attempt, was_accepted, verify).await;
         if result.is_err() {
             sleep(FAILURE_DELAY).await;
         }
@@ -113,7 +152,7 @@ impl Guesses {
     fn of(&self, from: IpAddr) -> Arc<Address> {
         let mut all = lock(&self.addresses);
         if all.len() >= ADDRESSES_MAX && !all.contains_key(&from) {
-            let is_recent = |address: &Address| lock(&address.wrong).values().any(|at| at.elapsed() < WINDOW);
+            let is_recent = |address: &Address| lock(&address.tried).values().any(|it| it.at.elapsed() < WINDOW);
             all.retain(|_, address| Arc::strong_count(address) > 1 || is_recent(address));
             while all.len() >= ADDRESSES_MAX {
                 all.pop_first();
@@ -128,8 +167,9 @@ mod tests {
     use super::*;
 
     async fn log_in(guesses: &Guesses, from: &str, user: &str, password: &str) -> u16 {
-        let verify = async { if password == "right" { Ok(()) } else { Err(AuthError::InvalidPassword) } };
-        let result = guesses.check(from.parse().unwrap(), user, password, verify).await;
+        let verify =
+            async { if matches!(password, "right" | "known") { Ok(()) } else { Err(AuthError::InvalidPassword) } };
+        let result = guesses.check(from.parse().unwrap(), (user, password), password == "known", verify).await;
         result.map_or_else(|error| error.status() as u16, |()| 200)
     }
 
@@ -148,15 +188,35 @@ mod tests {
         assert_eq!(log_in(&guesses, "10.0.0.1", "ann", "right").await, 200);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn concurrent_attempts_under_many_names_take_turns() {
-        let (guesses, began, mut tasks) = (Arc::new(Guesses::default()), Instant::now(), tokio::task::JoinSet::new());
-        for number in 0..50 {
+    /// Sends all attempts at once from one address. Returns each status, and how long it took.
+    async fn at_once(attempts: impl Iterator<Item = (String, String)>) -> Vec<(u16, Duration)> {
+        let (guesses, began) = (Arc::new(Guesses::default()), Instant::now());
+        let start = |(user, password): (String, String)| {
             let guesses = Arc::clone(&guesses);
-            tasks.spawn(async move { log_in(&guesses, "10.0.0.1", &number.to_string(), "wrong").await });
+            tokio::spawn(async move { (log_in(&guesses, "10.0.0.1", &user, &password).await, began.elapsed()) })
+        };
+        let mut results = Vec::new();
+        for task in attempts.map(start).collect::<Vec<_>>() {
+            results.push(task.await.unwrap());
         }
-        assert_eq!(tasks.join_all().await, [401; 50]);
-        assert!(began.elapsed() >= 50 * FAILURE_DELAY, "{:?}", began.elapsed());
-        assert_eq!(log_in(&guesses, "10.0.0.1", "ann", "right").await, 200);
+        results
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn different_attempts_take_turns_and_repeated_ones_share_a_turn() {
+        let mut attempts = (0..1000).map(|at| ((at % 50).to_string(), "wrong".to_owned())).collect::<Vec<_>>();
+        attempts.extend(["known", "right"].map(|password| ("ann".to_owned(), password.to_owned())));
+        let results = at_once(attempts.into_iter()).await;
+        assert!(results[..1000].iter().all(|(status, _)| *status == 401));
+        assert_eq!(results[1000..], [(200, Duration::ZERO), (200, 50 * FAILURE_DELAY)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_password_that_has_worked_is_no_shortcut_for_a_guesser() {
+        for (position, expected) in [(30, (200, 30 * FAILURE_DELAY)), (500, (429, FAILURE_DELAY))] {
+            let guess =
+                |at: usize| ("ann".to_owned(), if at == position { "known".to_owned() } else { at.to_string() });
+            assert_eq!(at_once((0..1000).map(guess)).await[position], expected);
+        }
     }
 }

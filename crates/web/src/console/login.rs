@@ -51,9 +51,9 @@ pub(crate) async fn answer(site: &Site, request: &Request, peer: &Peer, body: &[
     let field = |name: &str| fields.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value);
     let (mut next, user, password) =
         (own_page(request.get("next")).to_owned(), field("user").trim(), field("password"));
-    let mut retry_after = None;
+    let mut header = None;
     let mut failed = |error: AuthError| {
-        retry_after = error.retry_after();
+        header = error.header();
         (error.status(), error.to_string())
     };
     let result = match (request.method() == "POST", &*request.path, site.auth.sso.as_deref()) {
@@ -69,7 +69,7 @@ pub(crate) async fn answer(site: &Site, request: &Request, peer: &Peer, body: &[
         _ => Err((Status::Ok, String::new())),
     };
     let mut response = result.unwrap_or_else(|refusal| login.page(refusal, user, &next));
-    response.headers.extend(retry_after);
+    response.headers.extend(header);
     response
 }
 
