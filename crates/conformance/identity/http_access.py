@@ -5,6 +5,7 @@ import itertools
 import json
 import re
 from collections.abc import Callable
+from pathlib import Path
 
 import httpx
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
@@ -177,10 +178,12 @@ def subject_acls(cluster: Cluster, _: Provider) -> str:
         "User:wildcard all topic *",
         "User:wildcard all topic _schemas --deny",
         "User:legacy write topic _schemas",
+        "User:not-here write topic _schemas:com.acme. --prefix",
+        f"User:not-here all topic * --deny --from {CLIENT_HOST}",
     ]:
         cluster.admin(f"acl add {acl}")
     cluster.settle()
-    clients = {user: cluster.http(certificate=user) for user in ["team", "wildcard", "legacy", "nobody"]}
+    clients = {user: cluster.http(certificate=user) for user in ["team", "wildcard", "legacy", "nobody", "not-here"]}
     for user, subject, status in [
         ("team", "com.acme.Order", 200),
         ("team", "com.acme.Line", 200),
@@ -188,6 +191,7 @@ def subject_acls(cluster: Cluster, _: Provider) -> str:
         ("team", "com.other.Order", 403),
         ("team", ":.eu:com.acme.Order", 403),
         ("wildcard", "com.acme.Order", 403),
+        ("not-here", "com.acme.Order", 403),
         ("wildcard", "any-value", 200),
         ("legacy", "com.acme.Frozen", 200),
     ]:
@@ -237,3 +241,17 @@ def limits(cluster: Cluster, _: Provider) -> str:
         expect_status(search(reader), 503)
         expect_status(search(cluster.with_password("owner", source=source)), 200)
     return "wrong passwords and live tails affect only their user"
+
+
+def beside_kafka(milena: str, home: Path, provider: Provider, class_path: str) -> str:
+    """Apache Kafka cannot act on a node's behalf, so the node must not send it requests with its own permissions."""
+    cluster = Cluster(milena, home / "beside-kafka", provider.url, f"{provider.url}/jwks_uri", class_path)
+    prepare(cluster)
+    for user in ["owner", "reader", "not-here"]:
+        clients = clients_of(cluster, provider, user, provider.access_token(Grant(user)))
+        for method in ["certificate", "password", "token", "single sign-on"]:
+            status = clients[method][1].post("/topics/t", content=user).status_code
+            expect(status, 403 if user != "owner" else 503 if method == "certificate" else 200, f"{user} by {method}")
+    expect(re.findall("owner|reader|not-here", cluster.admin("consume t")), ["owner"] * 3)
+    cluster.stop()
+    return "users log in with their own credentials, and deny ACLs hold"

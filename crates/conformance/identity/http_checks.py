@@ -1,4 +1,7 @@
-"""Runs the cases for authentication over HTTP. Arguments: milena, an empty directory, Keycloak's download, [CASE...]"""
+"""Runs the cases for authentication over HTTP.
+
+Arguments: milena, an empty directory, Keycloak's download, Apache Kafka's class path, and optionally some cases.
+"""
 
 import signal
 import sys
@@ -15,7 +18,7 @@ from servers import STARTED
 
 
 def main() -> None:
-    milena, folder, download, *only = sys.argv[1:]
+    milena, folder, download, class_path, *only = sys.argv[1:]
     home, provider = Path(folder), Provider()
     try:
         cluster = Cluster(milena, home / "cluster", provider.url, f"{provider.url}/jwks_uri")
@@ -29,6 +32,7 @@ def main() -> None:
             "provider token shapes": partial(http_sso.token_shapes, cluster, provider),
             "invalid ID tokens": partial(http_sso.invalid_tokens, cluster, provider),
             "refresh and logout": partial(http_sso.refresh_and_logout, cluster, provider),
+            "beside Apache Kafka": partial(http_access.beside_kafka, milena, home, provider, class_path),
             "Keycloak": partial(http_sso.keycloak, milena, home, Path(download)),
         }
         for name, case in cases.items():

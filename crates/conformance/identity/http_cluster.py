@@ -14,6 +14,7 @@ from servers import CLUSTER_ID, KAFKA, LIMIT, Server, Wrong, attempt, free_port,
 NODE_HOST, CLIENT_HOST, PROXY_HOST = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 
 ADMIN = f'{KAFKA}.plain.PlainLoginModule required username="admin" password="of-admin"'
+VALIDATOR = f"{KAFKA}.oauthbearer.OAuthBearerValidatorCallbackHandler"
 LISTENERS = {"PASSWORD": "SASL_PLAINTEXT", "TOKEN": "SASL_PLAINTEXT", "CERTIFICATE": "SSL"}
 
 
@@ -54,7 +55,7 @@ def relay_from_client_host(target: int) -> int:
 
 
 class Node(Server):
-    def __init__(self, cluster: "Cluster", number: int, more: list[str]) -> None:
+    def __init__(self, cluster: "Cluster", number: int, more: list[str], kafka: list[str]) -> None:
         home = cluster.home
         super().__init__(home / f"node-{number}.log")
         ports = {name: free_port() for name in LISTENERS}
@@ -81,6 +82,7 @@ class Node(Server):
             f"listener.name.password.scram-sha-512.sasl.jaas.config={KAFKA}.scram.ScramLoginModule required;",
             "listener.name.token.sasl.enabled.mechanisms=OAUTHBEARER",
             f"listener.name.token.oauthbearer.sasl.jaas.config={oauth_module('')}",
+            f"listener.name.token.oauthbearer.sasl.server.callback.handler.class={VALIDATOR}",
             "sasl.oauthbearer.expected.audience=kafka",
             f"ssl.keystore.type=PEM\nssl.keystore.location={cluster.certificate('localhost')}",
             f"ssl.truststore.type=PEM\nssl.truststore.location={home}/ca.crt",
@@ -98,25 +100,28 @@ class Node(Server):
         file = home / f"node-{number}.properties"
         file.write_text("\n".join(lines + more))
         run(cluster.milena, "format", "--config", file, "--cluster-id", CLUSTER_ID)
-        self.launch(cluster.milena, "server", "--config", file)
+        self.launch(*(kafka or [cluster.milena, "server", "--config"]), file)
 
 
 class Cluster:
-    """Tokens and single sign-on come from `issuer`."""
+    """Tokens and single sign-on come from `issuer`. With a `class_path`, the second node is Apache Kafka."""
 
-    def __init__(self, milena: str, home: Path, issuer: str, jwks: str) -> None:
+    def __init__(self, milena: str, home: Path, issuer: str, jwks: str, class_path: str = "") -> None:
         home.mkdir()
         self.milena, self.home, self.controller = milena, home, free_port()
         self.key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc"]
         files = ["-keyout", home / "ca.key", "-out", home / "ca.crt", "-addext", "keyUsage=keyCertSign"]
         run("openssl", "req", "-x509", *self.key, "-subj", "/CN=ca", *files)
         oauth = [f"sasl.oauthbearer.jwks.endpoint.url={jwks}", f"sasl.oauthbearer.expected.issuer={issuer}"]
-        self.nodes = [Node(self, number, [*oauth, f"milena.web.oidc.issuer={issuer}"]) for number in [1, 2]]
+        oauth.append(f"milena.web.oidc.issuer={issuer}")
+        java = ["java", "-XX:TieredStopAtLevel=1", f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={jwks}"]
+        kafka = [*java, "-Xmx512m", "-cp", class_path, "kafka.Kafka"] if class_path else []
+        self.nodes = [Node(self, 1, oauth, []), Node(self, 2, oauth, kafka)]
         for node in self.nodes:
             node.wait()
         self.admin_file = self.write("admin", "SASL_PLAINTEXT", f"sasl.mechanism=PLAIN\nsasl.jaas.config={ADMIN};")
         until("both brokers are up", lambda: self.try_admin("topic create up --replica-assignment 1:2")[0])
-        for node in self.nodes:
+        for node in self.nodes[: 1 if kafka else 2]:
             node.logs("serving the console")
 
     def certificate(self, name: str) -> Path:

@@ -47,6 +47,7 @@ def invalid_tokens(cluster: Cluster, provider: Provider) -> str:
         ({"id_claims": {"iss": "http://localhost:1"}}, "issuer"),
         ({"id_claims": {"aud": "another-client"}}, "audience"),
         ({"id_claims": {"aud": ["console", "another-client"], "azp": "another-client"}}, "azp"),
+        ({"id_claims": {"aud": ["console", "another-client"]}}, "azp"),
         ({"id_claims": {"nonce": "of-another-login"}}, "nonce"),
         ({"id_claims": {"nonce": None}}, "nonce"),
         ({"id_claims": {"iat": hour_ago - 1, "exp": hour_ago}}, "expired"),

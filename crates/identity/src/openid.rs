@@ -156,22 +156,26 @@ impl Provider {
             ("redirect_uri", redirect_uri),
             ("code_verifier", &attempt.verifier),
         ];
-        let tokens = self.tokens(&fields).await?;
+        let tokens = self.tokens(&fields, &mut None).await?;
         tokens.id.iter().try_for_each(|id| id.expect("nonce", &attempt.nonce))?;
         Ok(tokens)
     }
 
-    /// Renews the tokens of the user whose first ID token had this `subject`.
-    pub async fn refresh(&self, refresh_token: &Secret, subject: Option<&str>) -> Result<Tokens, Failure> {
-        let tokens = self.tokens(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token.reveal())]).await?;
+    /// Renews the tokens of the user whose first ID token had this `subject`. A new refresh token replaces the old one
+    /// even if the rest cannot be validated now, because the old one may be used up.
+    pub async fn refresh(&self, refresh_token: &mut Option<Secret>, subject: Option<&str>) -> Result<Tokens, Failure> {
+        let old = refresh_token.clone().ok_or_else(|| Failure::Refused("there is no refresh token".to_owned()))?;
+        let tokens =
+            self.tokens(&[("grant_type", "refresh_token"), ("refresh_token", old.reveal())], refresh_token).await?;
         tokens.id.iter().zip(subject).try_for_each(|(id, subject)| id.expect("sub", subject))?;
         Ok(tokens)
     }
 
-    async fn tokens(&self, fields: &[(&str, &str)]) -> Result<Tokens, Failure> {
+    async fn tokens(&self, fields: &[(&str, &str)], refresh: &mut Option<Secret>) -> Result<Tokens, Failure> {
         let metadata = self.metadata().await?;
         let response = self.client.post(&metadata.token_endpoint, fields).await?;
         let token = |name: &str| response[name].as_str().filter(|token| !token.is_empty()).map(Secret::from);
+        *refresh = token("refresh_token").or(refresh.take());
         let id = match token("id_token") {
             Some(text) => Some(IdToken::validate(text, &self.client, &metadata).await?),
             None => None,
@@ -184,7 +188,7 @@ impl Provider {
         let seconds = response["expires_in"].as_i64().or_else(|| response["expires_in"].as_str()?.parse().ok());
         let access_expiry = seconds.filter(|it| *it > 0).map(|it| now_ms().saturating_add(it.saturating_mul(1000)));
         let expires_at_ms = id.iter().map(|id| id.expires_at_ms).chain(access_expiry).min();
-        Ok(Tokens { id, access, refresh: token("refresh_token"), expires_at_ms })
+        Ok(Tokens { id, access, refresh: refresh.clone(), expires_at_ms })
     }
 
     /// Invalidates a refresh token, if the provider supports that.

@@ -266,6 +266,13 @@ impl AclsImage {
         allowed.map(|acl| Verdict { is_allowed: true, rule: Rule::Acl(acl) })
     }
 
+    /// Whether a deny ACL for `asker` names its host.
+    #[must_use]
+    pub fn denies_host(&self, asker: Asker<'_>) -> bool {
+        let mut all = [asker.principal, EVERYONE].into_iter().flat_map(|principal| self.all_of_principal(principal));
+        all.any(|acl| !is_allow(acl) && acl.host == *asker.host)
+    }
+
     /// Whether `asker` may write to some topic. Idempotent producers need no other right.
     ///
     /// Source: Kafka `Authorizer.authorizeByResourceType`.

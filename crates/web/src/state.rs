@@ -9,6 +9,8 @@ use std::{
 use client::{
     Admin, Cluster, ClusterOptions,
     admin::{AdminError, ClusterNode, Refusal},
+    cluster::ClusterError,
+    connection::ConnectError,
 };
 use metadata::config::server::Anonymous;
 use protocol::{ErrorCode, sorted::SortedMap};
@@ -33,6 +35,9 @@ pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long to wait for the answer to whether a snapshot still holds. Without one, the console takes another.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How soon the node tries its own credentials again after they were rejected.
+const NODE_RETRY: Duration = Duration::from_secs(60);
+
 /// How many sets of connections wait for the next reader, and for how long.
 const SPARE_MAX: usize = 4;
 const SPARE_LIFETIME: Duration = Duration::from_secs(30);
@@ -50,6 +55,12 @@ pub(crate) fn address_of(ClusterNode { host, port, .. }: &ClusterNode) -> String
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
+fn is_login_rejected(error: &ClusterError) -> bool {
+    let is_rejection =
+        |it: &ConnectError| matches!(it, ConnectError::Login { .. } | ConnectError::Tls { .. }) && !it.is_retriable();
+    matches!(error, ClusterError::Unreachable { tried } if tried.first().is_some_and(is_rejection))
+}
+
 /// A snapshot of the cluster, and what is wrong in it.
 #[derive(Debug)]
 pub(crate) struct CachedSnapshot {
@@ -65,6 +76,8 @@ pub(crate) struct State {
     /// All users share these.
     pub(crate) pace: Arc<Pace>,
     cluster_id: Arc<std::sync::Mutex<Option<String>>>,
+    /// When the inter-broker listener last rejected the node's own credentials.
+    node_rejected: Arc<std::sync::Mutex<Option<Instant>>>,
     /// The user with their latest credentials, and their address. `None` for the console's own state.
     client: Option<(std::sync::Mutex<Arc<User>>, IpAddr)>,
     /// Tells its user from all others. It is never shown.
@@ -89,6 +102,7 @@ impl State {
             pace: Pace::new(options.read_rate).into(),
             options,
             cluster_id: <_>::default(),
+            node_rejected: <_>::default(),
             client: None,
             identity: String::new(),
             cluster: <_>::default(),
@@ -106,6 +120,7 @@ impl State {
         Self {
             pace: Arc::clone(&self.pace),
             cluster_id: Arc::clone(&self.cluster_id),
+            node_rejected: Arc::clone(&self.node_rejected),
             client: Some((Arc::clone(user).into(), address)),
             identity: user.id(),
             ..Self::new(Arc::clone(&self.options))
@@ -198,9 +213,9 @@ impl State {
     /// Replaces the shared connections. Old ones go on working after a certificate has expired or a password has
     /// changed, and would hide that no client can connect any more.
     async fn reconnect(&self) -> Result<Admin, AdminError> {
-        let mut options = self.cluster_options()?;
-        options.connect.request_timeout = options.connect.request_timeout.min(CLUSTER_TIMEOUT);
-        let cluster = Cluster::connect(options).await;
+        let shorten =
+            |it: &mut ClusterOptions| it.connect.request_timeout = it.connect.request_timeout.min(CLUSTER_TIMEOUT);
+        let cluster = self.connect_with(shorten).await;
         *lock(&self.cluster) = cluster.as_ref().ok().cloned();
         Ok(Admin::new(cluster?))
     }
@@ -208,10 +223,26 @@ impl State {
     /// How to connect. Any broker of the last snapshot can stand in for the bootstrap servers, and those that did not
     /// answer then come last.
     pub(crate) fn cluster_options(&self) -> Result<ClusterOptions, AdminError> {
+        self.options_for(false)
+    }
+
+    /// Whether the listener at which the user authenticates has TLS.
+    pub(crate) fn uses_tls(&self) -> Result<bool, AdminError> {
+        Ok(self.options_for(true)?.connect.tls.is_some())
+    }
+
+    fn options_for(&self, prefers_sasl: bool) -> Result<ClusterOptions, AdminError> {
         let client = self.client.as_ref().map(|(user, address)| (Arc::clone(&lock(user)), *address));
         let client = client.as_ref().map(|(user, address)| (&**user, *address));
         let options = match (client, &self.options.authority, &self.options.own) {
-            (Some((User::OfNode(user), address)), Some(Authority::Node(node)), _) => node.connect(user, address),
+            (Some((User::OfNode(user), address)), Some(Authority::Node(node)), _) => {
+                let delegated = node.connect(user, address);
+                let is_rejected = lock(&self.node_rejected).is_some_and(|at| at.elapsed() < NODE_RETRY);
+                match prefers_sasl || is_rejected || delegated.is_err() || !node.can_delegate() {
+                    true => node.connect_with_sasl(user, address).unwrap_or(delegated),
+                    false => delegated,
+                }
+            }
             (Some((User::OfCluster { credentials, .. }, _)), Some(Authority::Cluster(cluster)), _) => {
                 let mut options = ClusterOptions::clone(cluster);
                 options.connect.login = Some(Arc::clone(credentials));
@@ -243,7 +274,26 @@ impl State {
     /// New connections, for work that can take long. A broker answers the requests of a connection one after the other,
     /// so a snapshot would have to wait for it.
     pub(crate) async fn connect(&self) -> Result<Cluster, AdminError> {
-        Ok(Cluster::connect(self.cluster_options()?).await?)
+        self.connect_with(|_| {}).await
+    }
+
+    pub(crate) async fn connect_with(&self, adjust: impl Fn(&mut ClusterOptions)) -> Result<Cluster, AdminError> {
+        let options = || self.cluster_options().map(|mut options| (adjust(&mut options), options).1);
+        let first = options()?;
+        let is_delegated = first.connect.on_behalf_of().is_some();
+        let error = match Cluster::connect(first).await {
+            Err(error) if is_delegated && is_login_rejected(&error) => error,
+            result => return Ok(result?),
+        };
+        // A single node runs even if it cannot authenticate to itself, but its users still can.
+        if lock(&self.node_rejected).replace(Instant::now()).is_none_or(|at| at.elapsed() >= NODE_RETRY) {
+            tracing::warn!(
+                %error,
+                "this node cannot authenticate to its inter-broker listener, so the console connects with its users' \
+                 credentials, and ACLs see the node's address"
+            );
+        }
+        Ok(Cluster::connect(options()?).await?)
     }
 
     /// The same, but the next reader can have them. If it fails or is dropped, they may be busy, and so they close.

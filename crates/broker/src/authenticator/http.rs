@@ -61,13 +61,25 @@ impl Logins {
         if all.iter().any(requires_signature) {
             all.retain(requires_signature);
         }
+        // Between brokers, unsigned tokens rely on a private network, which the web listener is not part of.
+        let is_chosen = self.config.web.as_ref().is_some_and(|web| !web.sasl_listeners.is_empty());
+        if self.config.listeners.len() > 1 && !is_chosen {
+            all.retain(|listener| {
+                **listener != *self.config.inter_broker_listener_name || requires_signature(listener)
+            });
+        }
         all
     }
 
-    /// The claims in which a listener looks for the user name.
+    /// The claims in which the listener for this issuer's tokens looks for the user name.
     #[must_use]
-    pub fn name_claims(&self, listener: &Arc<str>) -> Option<Set<Vec<NameClaim>>> {
-        self.validation(listener, |validation| validation.rules.names.clone())
+    pub fn name_claims(&self, issuer: &str) -> Option<Set<Vec<NameClaim>>> {
+        let is_expected = |expected: &Set<String>| expected.value.trim_end_matches('/') == issuer.trim_end_matches('/');
+        self.token_listeners().iter().find_map(|listener| {
+            self.validation(listener, |it| {
+                it.rules.issuer.as_ref().is_some_and(is_expected).then(|| it.rules.names.clone())
+            })?
+        })
     }
 
     fn validation<R>(&self, listener: &Arc<str>, read: impl FnOnce(&security::oauth::Validation) -> R) -> Option<R> {

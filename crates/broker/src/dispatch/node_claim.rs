@@ -15,6 +15,7 @@ use security::node_key::NodeIdentity;
 use crate::{
     authenticator::FAILED,
     node::Node,
+    outbox::{Destination, Purpose},
     request::{Origin, Peer, Rights},
 };
 
@@ -51,7 +52,7 @@ pub(super) fn check(
         (true, _) if !is_authenticated => {}
         (true, None) => peer.origin = Origin::Node,
         (true, Some(_)) if peer.is_controller => return reject(peer, "controllers serve no HTTP clients"),
-        (true, Some(_)) if !may_delegate(node, peer, now) => {
+        (true, Some(_)) if !may_delegate(node, peer, *incarnation_id, now) => {
             return reject(peer, &format!("{} lacks ClusterAction on the cluster", peer.principal));
         }
         (true, Some((principal, host))) => peer.act_for(principal, host),
@@ -74,11 +75,19 @@ fn is_registered(node: &Node, id: i32, incarnation_id: Uuid) -> bool {
         || cluster.controllers.get(&id).is_some_and(|controller| controller.incarnation_id == incarnation_id)
 }
 
-/// Without TLS, an eavesdropper can learn a key, so the principal must be a node's too. A node that is the whole
-/// cluster sends its key nowhere, and may have no ACLs of its own.
-fn may_delegate(node: &Node, peer: &Peer, now: Now) -> bool {
+/// Without TLS, an eavesdropper can learn a key, so the principal must be a node's too.
+fn may_delegate(node: &Node, peer: &Peer, incarnation_id: Uuid, now: Now) -> bool {
     let Some(authorizer) = &node.authorizer else { return true };
-    let image = node.image();
-    let is_alone = node.quorum.is_alone() && image.cluster.brokers.keys().all(|id| *id == node.broker_id);
-    is_alone || Rights::new(authorizer, image, peer, "ApiVersions", now.mono).is_node()
+    Rights::new(authorizer, node.image(), peer, "ApiVersions", now.mono).is_node()
+        || incarnation_id == node.broker.membership.incarnation() && is_own_principal(node, peer)
+}
+
+/// A node needs no ACLs on itself: a single node may have none, and those of others may name only remote hosts.
+fn is_own_principal(node: &Node, peer: &Peer) -> bool {
+    let credentials = node.logins.credentials(Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) });
+    let own_user = credentials.ok().flatten().and_then(|credentials| node.logins.own_user(&credentials));
+    // The configs do not show the principal of a certificate or a token, so the connection must look local instead.
+    let is_local = || peer.address.ip().to_canonical().is_loopback() || node.image().cluster.brokers.len() == 1;
+    *peer.listener == *node.config.inter_broker_listener_name
+        && own_user.map_or_else(is_local, |user| *peer.principal.name == *user)
 }

@@ -6,14 +6,14 @@ use anyhow::{Context, Result};
 
 use super::{Verdicts, verdicts};
 use crate::{
-    dependencies::{HTTP_PYTHON, KEYCLOAK, OPENSSL},
+    dependencies::{HTTP_PYTHON, KAFKA, KEYCLOAK, OPENSSL},
     node::port_range,
     process,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
-const CASES: [&str; 9] = [
+const CASES: [&str; 10] = [
     "decisions match the Kafka port",
     "logs, quotas and advice",
     "subject ACLs",
@@ -22,6 +22,7 @@ const CASES: [&str; 9] = [
     "provider token shapes",
     "invalid ID tokens",
     "refresh and logout",
+    "beside Apache Kafka",
     "Keycloak",
 ];
 
@@ -36,6 +37,7 @@ pub fn run(milena: &Path, home: &Path) -> Result<Verdicts> {
     process::run(&mut ruff, "", TIMEOUT)?.success().context("ruff")?;
     fs::create_dir_all(home)?;
     let mut script = Command::new(python);
-    script.arg("-B").arg(sources.join("http_checks.py")).args([milena, home, &keycloak]).env("PORTS", port_range(100)?);
+    script.arg("-B").arg(sources.join("http_checks.py")).args([milena, home, &keycloak]);
+    script.arg(KAFKA.kafka()?.class_path()).env("PORTS", port_range(100)?);
     verdicts(&process::run(&mut script, "", TIMEOUT)?, &CASES, &home.join("output.txt"))
 }

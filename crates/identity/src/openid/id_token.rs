@@ -49,7 +49,8 @@ impl IdToken {
         };
         let (subject, expires_at) = rules.check(&claims, jwt::Timestamp(now_ms())).map_err(invalid)?;
         let token = Self { text, claims, subject, expires_at_ms: expires_at.0 };
-        if token.claims.contains_key("azp") {
+        let has_other_audiences = token.claims["aud"].as_array().is_some_and(|all| all.len() > 1);
+        if has_other_audiences || token.claims.contains_key("azp") {
             token.expect("azp", &client.id)?;
         }
         Ok(token)

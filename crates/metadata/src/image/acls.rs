@@ -130,8 +130,11 @@ impl AclsImage {
 
     /// The ACLs of a principal for one kind of resource.
     pub(crate) fn of_principal(&self, principal: &str, kind: ResourceKind) -> impl Iterator<Item = &Arc<Acl>> {
-        let acls = self.by_principal.get(principal).into_iter().flat_map(ByResource::values);
-        acls.flat_map(ById::values).filter(move |acl| acl.resource_type == kind.code())
+        self.all_of_principal(principal).filter(move |acl| acl.resource_type == kind.code())
+    }
+
+    pub(crate) fn all_of_principal(&self, principal: &str) -> impl Iterator<Item = &Arc<Acl>> {
+        self.by_principal.get(principal).into_iter().flat_map(ByResource::values).flat_map(ById::values)
     }
 
     /// The ACL with this id.

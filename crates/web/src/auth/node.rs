@@ -49,14 +49,21 @@ pub trait Node: Send + Sync {
     /// Counts and logs a failed authentication.
     fn log_failure(&self, from: SocketAddr, reason: &str);
 
-    /// The claims in which the first OAUTHBEARER listener looks for the user name.
-    fn name_claims(&self) -> Option<Set<Vec<NameClaim>>>;
+    /// The claims in which the listener for this issuer's tokens looks for the user name.
+    fn name_claims(&self, issuer: &str) -> Option<Set<Vec<NameClaim>>>;
+
+    /// Whether all running brokers let the node act for a user.
+    fn can_delegate(&self) -> bool;
 
     /// How to connect so that brokers apply the ACLs and quotas of this user at this address.
     ///
     /// # Errors
     /// Why the node cannot connect now.
     fn connect(&self, user: &Authenticated, from: IpAddr) -> Result<ClusterOptions, String>;
+
+    /// How to connect with the user's own credentials, so that brokers see the node's address. `None` if the user has
+    /// none, or would escape a deny ACL that way.
+    fn connect_with_sasl(&self, user: &Authenticated, from: IpAddr) -> Option<Result<ClusterOptions, String>>;
 
     /// What the principal may change in the schema registry from this address.
     fn caller(&self, principal: &Principal, from: IpAddr) -> Caller;

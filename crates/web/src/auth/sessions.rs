@@ -91,9 +91,15 @@ impl Sessions {
             Session::Password { user, password } => seal(json!([user, password])),
             Session::AccessToken(token) => seal(json!(token)),
             // The ID token only saves a confirmation at logout, and lists of groups can make it very large.
-            Session::Sso(session) => Some(seal(session.to_json(true)))
-                .filter(|text| text.len() <= PART_LEN)
-                .unwrap_or_else(|| seal(session.to_json(false))),
+            Session::Sso(session) => {
+                let within = |session: &SsoSession, parts| {
+                    Some(seal(session.to_json())).filter(|it| it.len() <= PART_LEN * parts)
+                };
+                let smaller = session.without_id_token();
+                within(session, 1)
+                    .or_else(|| within(&smaller, PARTS_MAX))
+                    .unwrap_or_else(|| seal(smaller.without_access_token().to_json()))
+            }
         };
         let mut parts = text.as_bytes().chunks(PART_LEN).map(String::from_utf8_lossy);
         let set = |name: String| match parts.next() {

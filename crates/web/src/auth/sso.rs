@@ -46,6 +46,8 @@ pub(crate) struct SsoSession {
     subject: Option<String>,
     refresh_token: Option<Secret>,
     id_token: Option<Secret>,
+    /// Only while some brokers have to authenticate the user themselves.
+    access_token: Option<Secret>,
     /// How often it was refreshed. Nodes that share a session compare this, because their clocks may differ.
     generation: u64,
     refresh_at_ms: i64,
@@ -54,14 +56,23 @@ pub(crate) struct SsoSession {
 }
 
 impl SsoSession {
-    pub(super) fn to_json(&self, with_id_token: bool) -> Value {
+    pub(super) fn without_id_token(&self) -> Self {
+        Self { id_token: None, ..self.clone() }
+    }
+
+    pub(super) fn without_access_token(self) -> Self {
+        Self { access_token: None, ..self }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
         json!({
             "id": jwt::encode(&self.id.1),
             "issuer": self.issuer,
             "user": self.user,
             "subject": self.subject,
             "refresh_token": self.refresh_token.as_ref().map(Secret::reveal),
-            "id_token": self.id_token.as_ref().filter(|_| with_id_token).map(Secret::reveal),
+            "id_token": self.id_token.as_ref().map(Secret::reveal),
+            "access_token": self.access_token.as_ref().map(Secret::reveal),
             "generation": self.generation,
             "refresh_at": self.refresh_at_ms,
             "expires_at": self.expires_at_ms,
@@ -77,6 +88,7 @@ impl SsoSession {
             subject: text("subject"),
             refresh_token: text("refresh_token").map(Secret::from),
             id_token: text("id_token").map(Secret::from),
+            access_token: text("access_token").map(Secret::from),
             generation: json["generation"].as_u64()?,
             refresh_at_ms: json["refresh_at"].as_i64()?,
             expires_at_ms: json["expires_at"].as_i64()?,
@@ -125,13 +137,14 @@ impl Sso {
             subject: tokens.id.as_ref().map(|id| id.subject.clone()),
             refresh_token: None,
             id_token: None,
+            access_token: None,
             generation: 0,
             refresh_at_ms: 0,
             expires_at_ms: 0,
         };
         let shared = self.active(&session);
         let mut active = shared.lock().await;
-        active.update(tokens, Some(user));
+        active.update(tokens, Some(user), self.node.can_delegate());
         Ok(active.session.clone())
     }
 
@@ -160,7 +173,7 @@ impl Sso {
         let claim = |name: &str| vec![NameClaim { path: vec![name.to_owned()], prefix: String::new() }];
         let value = match &self.principal_claim {
             Some(name) => claim(name),
-            None => self.node.name_claims().map_or_else(|| claim("sub"), |names| names.value),
+            None => self.node.name_claims(&self.issuer).map_or_else(|| claim("sub"), |names| names.value),
         };
         let name = Set { value, by: CLAIM_CONFIG }.user(claims)?;
         // Some providers let users enter any address.
@@ -204,6 +217,9 @@ impl Sso {
             });
             active = refresh.await.expect("a refresh does not panic");
         }
+        if let (None, Some(token)) = (&active.sasl, &active.session.access_token) {
+            active.sasl = self.node.check_token(token.reveal()).await.ok().and_then(|user| user.sasl);
+        }
         let Active { session, sasl, has_ended, .. } = &*active;
         if *has_ended {
             return Err(AuthError::SessionEnded);
@@ -216,13 +232,11 @@ impl Sso {
     }
 
     async fn refresh(&self, active: &mut Active) {
-        let Some(refresh_token) = active.session.refresh_token.clone() else { return active.has_ended = true };
         let result = async {
-            let tokens = self.provider.refresh(&refresh_token, active.session.subject.as_deref()).await?;
-            // The old token may be used up, even if the user cannot be determined now.
-            active.session.refresh_token = tokens.refresh.clone().or(Some(refresh_token.clone()));
+            let SsoSession { refresh_token, subject, .. } = &mut active.session;
+            let tokens = self.provider.refresh(refresh_token, subject.as_deref()).await?;
             let user = self.user(&tokens).await?;
-            active.update(tokens, user);
+            active.update(tokens, user, self.node.can_delegate());
             Ok(())
         };
         match result.await {
@@ -256,11 +270,11 @@ impl Sso {
 }
 
 impl Active {
-    fn update(&mut self, tokens: Tokens, user: Option<Authenticated>) {
+    fn update(&mut self, tokens: Tokens, user: Option<Authenticated>, can_delegate: bool) {
         let (session, now_ms) = (&mut self.session, now().0);
         let expiries = tokens.expires_at_ms.into_iter().chain(user.iter().filter_map(|it| Some(it.expires_at?.0)));
         session.expires_at_ms = expiries.min().unwrap_or(now_ms + REFRESH_MAX_MS);
-        session.refresh_token = tokens.refresh.or(session.refresh_token.take());
+        session.refresh_token = tokens.refresh;
         session.id_token = tokens.id.map(|id| id.text).or(session.id_token.take());
         session.refresh_at_ms = match session.refresh_token {
             Some(_) => now_ms + ((session.expires_at_ms - now_ms) / 5 * 4).min(REFRESH_MAX_MS),
@@ -268,6 +282,7 @@ impl Active {
         };
         session.generation += 1;
         self.sasl = user.as_ref().and_then(|user| user.sasl.clone());
+        session.access_token = tokens.access.filter(|_| self.sasl.is_some() && !can_delegate);
         if let Some(user) = user {
             session.user = user.principal.name.into();
         }

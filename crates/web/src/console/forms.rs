@@ -33,7 +33,7 @@ pub(crate) use error::{FormError, Rejection, refusal};
 use fields::{Field, Input};
 use proposal::{Done, Preview, Proposal};
 pub(crate) use submit::status;
-use submit::{Reply, cluster_options, connect};
+use submit::{Reply, connect};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {

@@ -49,7 +49,7 @@ const CHECKS: &[Check] = &[
     check("repair", Slots(1), checks::repair).needs(&[MILENA]).uses(&[KAFKA, PYTHON_CLIENTS]),
     check("identity", Slots(2), checks::identity).needs(&[MILENA, KERBEROS])
         .uses(&[KAFKA, KDC, KCAT, OPENSSL, PYTHON_CLIENTS, OIDC_PROVIDER]),
-    check("http-auth", Slots(1), checks::http_auth).needs(&[MILENA]).uses(&[OPENSSL, HTTP_PYTHON, KEYCLOAK]),
+    check("http-auth", Slots(1), checks::http_auth).needs(&[MILENA]).uses(&[KAFKA, OPENSSL, HTTP_PYTHON, KEYCLOAK]),
     check("client-matrix", Slots(2), checks::clients).needs(&[MILENA]).groups(&[BASELINE, DUMP_LOG])
         .uses(&[KAFKA, KCAT, KAFKA_GO, KAFKAJS, PYTHON_CLIENTS]),
     check("unit", Slots(1), rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),

@@ -12,7 +12,7 @@ use broker::{
 };
 use client::ClusterOptions;
 use metadata::{
-    authorizer::{Operation, Resource},
+    authorizer::{self, Asker, Operation, Resource},
     config::server::WEB,
 };
 use registry::{Caller, Right, SUBJECT_ACL_PREFIX};
@@ -102,27 +102,31 @@ impl web::Node for HttpUsers {
 
     fn log_failure(&self, from: SocketAddr, reason: &str) {
         if let Ok(node) = self.connector.node() {
-            node.logins.failed(&peer(from), "token", reason, self.clock.now());
+            node.logins.failed(&peer(from), "http", reason, self.clock.now());
         }
     }
 
-    fn name_claims(&self) -> Option<Set<Vec<NameClaim>>> {
-        let node = self.connector.node().ok()?;
-        node.logins.name_claims(node.logins.token_listeners().first()?)
+    fn name_claims(&self, issuer: &str) -> Option<Set<Vec<NameClaim>>> {
+        self.connector.node().ok()?.logins.name_claims(issuer)
+    }
+
+    fn can_delegate(&self) -> bool {
+        self.connector.node().is_ok_and(|node| {
+            node.image().cluster.brokers.values().all(|it| it.fenced || NodeKey::is_behind(it.incarnation_id))
+        })
     }
 
     fn connect(&self, user: &Authenticated, from: IpAddr) -> Result<ClusterOptions, String> {
-        let node = self.connector.node()?;
-        let can_delegate =
-            node.image().cluster.brokers.values().all(|it| it.fenced || NodeKey::is_behind(it.incarnation_id));
-        // During an upgrade or a migration, the other brokers must authenticate the user themselves.
-        if let Some(SaslLogin { listener, credentials }) = user.sasl.as_ref().filter(|_| !can_delegate) {
-            return self.connector.to_listener(listener, Some(Arc::clone(credentials)));
-        }
-        let mut options = self.connector.as_node()?;
-        options.connect.node =
-            Some(NodeIdentity { on_behalf_of: Some((user.principal.clone(), from)), ..node.identity() });
+        let (mut options, on_behalf_of) = (self.connector.as_node()?, Some((user.principal.clone(), from)));
+        options.connect.node = Some(NodeIdentity { on_behalf_of, ..self.connector.node()?.identity() });
         Ok(options)
+    }
+
+    fn connect_with_sasl(&self, user: &Authenticated, from: IpAddr) -> Option<Result<ClusterOptions, String>> {
+        let SaslLogin { listener, credentials } = user.sasl.as_ref()?;
+        let asker = Asker { principal: &user.principal.to_string(), host: &authorizer::host(from) };
+        let is_denied = self.connector.node().ok()?.image().acls.denies_host(asker);
+        (!is_denied).then(|| self.connector.to_listener(listener, Some(Arc::clone(credentials))))
     }
 
     fn caller(&self, principal: &Principal, from: IpAddr) -> Caller {

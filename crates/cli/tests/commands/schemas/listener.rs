@@ -80,6 +80,35 @@ fn a_node_with_logins_serves_only_its_users() {
 }
 
 #[test]
+fn a_single_node_that_cannot_authenticate_to_itself_still_serves_its_users() {
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"ghost\" password=\"x\";";
+    let (site, web) = secured(&format!(
+        "inter.broker.listener.name=USERS\nsasl.mechanism.inter.broker.protocol=SCRAM-SHA-256\n\
+         listener.name.users.scram-sha-256.sasl.jaas.config={module}"
+    ));
+    site.until(|| (web.send("GET /console/topics", &login("bob", "b:b"), &Value::Null).0 == 200).then_some(()));
+    assert!(site.log(1).contains("cannot authenticate to its inter-broker listener"), "{}", site.log(1));
+}
+
+#[test]
+fn unsigned_tokens_of_the_inter_broker_listener_count_only_if_it_is_chosen() {
+    let encode = |json: Value| security::jwt::encode(json.to_string().as_bytes());
+    let token =
+        [json!({ "alg": "none" }), json!({ "sub": "ANONYMOUS", "exp": 4_000_000_000_u32 })].map(encode).join(".");
+    let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+                  unsecuredLoginStringClaim_sub=\"ANONYMOUS\";";
+    for (chosen, status) in [("", 401), ("users", 200)] {
+        let (site, web) = secured(&format!(
+            "inter.broker.listener.name=USERS\nsasl.mechanism.inter.broker.protocol=OAUTHBEARER\n\
+             sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nlistener.name.users.oauthbearer.sasl.jaas.config={module}\n\
+             milena.web.sasl.listeners={chosen}"
+        ));
+        let request = || web.send("GET /subjects", &format!("Authorization: Bearer {token}.\r\n"), &Value::Null).0;
+        assert_eq!(site.until(|| Some(request()).filter(|status| *status < 500)), status, "{chosen}");
+    }
+}
+
+#[test]
 fn the_operator_opens_what_needs_no_login() {
     let (_site, web) = secured("milena.web.anonymous=schemas");
     assert_eq!(web.send("POST /subjects/a/versions", "", &avro("a")).0, 401);

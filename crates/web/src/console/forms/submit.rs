@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use client::{Admin, Cluster, ClusterOptions, admin::AdminError, instant::now};
+use client::{Admin, ClusterOptions, instant::now};
 use http::Status;
 use serde_json::{Value, json};
 
@@ -21,7 +21,6 @@ use crate::{
     html,
     html::{Html, Lines},
     site::Visit,
-    state::State,
 };
 
 /// How long a plan can be applied, and how long a page says what was done.
@@ -40,13 +39,6 @@ pub(super) enum Reply {
     Redirect(String),
 }
 
-/// How to connect for a change. Brokers authorize and audit it as the logged-in user's.
-pub(super) fn cluster_options(state: &State) -> Result<ClusterOptions, AdminError> {
-    let mut options = state.cluster_options()?;
-    (options.retry_for, options.connect.request_timeout) = (TIMEOUT, TIMEOUT);
-    Ok(options)
-}
-
 /// Connections for this request alone: they have no cached metadata, and a slow change delays no page.
 pub(super) async fn connect(visit: &Visit) -> Result<Admin, FormError> {
     if let Some((admin, _)) = visit.connection.get() {
@@ -54,7 +46,8 @@ pub(super) async fn connect(visit: &Visit) -> Result<Admin, FormError> {
     }
     let permit = visit.site.changes.try_acquire(&visit.identity.owner());
     let permit = permit.ok_or_else(|| "too many changes are in progress; try again in a moment".to_owned())?;
-    let admin = Admin::new(Cluster::connect(cluster_options(&visit.state)?).await?);
+    let extend = |it: &mut ClusterOptions| (it.retry_for, it.connect.request_timeout) = (TIMEOUT, TIMEOUT);
+    let admin = Admin::new(visit.state.connect_with(extend).await?);
     Ok(visit.connection.get_or_init(|| (admin, permit)).0.clone())
 }
 

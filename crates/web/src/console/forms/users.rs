@@ -3,7 +3,7 @@
 use tools::user::{self, RemoveUser, SetPassword};
 
 use super::{
-    CommandLine, Done, Form, FormError, Proposal, cluster_options, connect,
+    CommandLine, Done, Form, FormError, Proposal, connect,
     fields::{Control, Field, Input},
     wrong,
 };
@@ -45,7 +45,7 @@ pub(super) async fn add<'a>(visit: &'a Visit, input: &Input) -> Result<Proposal<
     if name.trim().is_empty() || password.is_empty() || password.contains(['\r', '\n']) {
         return wrong("a name and a single-line password are required");
     }
-    let (admin, uses_tls) = (connect(visit).await?, cluster_options(&visit.state)?.connect.tls.is_some());
+    let (admin, uses_tls) = (connect(visit).await?, visit.state.uses_tls()?);
     let plan = SetPassword::new(&admin, &name, password.into(), None, user::DEFAULT_ITERATIONS).await?;
     Ok(Proposal::new(admin, plan, move |outcome| {
         let details = outcome.lines(uses_tls).into_iter().chain(whitespace_warning(&name)).collect();
