@@ -1,6 +1,6 @@
 //! Decimals between their text and the bytes of Avro and Protobuf: big-endian two's complement, and a scale.
 
-use crate::plain::write_digits;
+use crate::number::write_digits;
 
 /// The digits of a decimal, and its scale. The work grows with their square, so decoders check [`fits`] first.
 pub(crate) const DIGITS_MAX: usize = 1000;

@@ -8,6 +8,7 @@ use crate::{Invalid, Map, Scalar};
 
 mod events;
 mod lexer;
+mod scan;
 
 /// A level of an Avro schema takes three or four of JSON.
 const DEPTH_MAX: usize = 512;
@@ -222,8 +223,19 @@ pub fn escaped_len(bytes: &[u8]) -> usize {
 /// Appends a string with its quotes. It escapes what Jackson does, so that a schema has the text that other registries
 /// store.
 pub fn write_text(text: &str, out: &mut String) {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
     out.push('"');
+    write_unquoted(text, out);
+    out.push('"');
+}
+
+/// The same without the quotes.
+#[inline(always)]
+pub(crate) fn write_unquoted(text: &str, out: &mut String) {
+    if scan::is_plain(text.as_bytes()) { out.push_str(text) } else { write_escaped(text, out) }
+}
+
+fn write_escaped(text: &str, out: &mut String) {
+    const HEX: &[u8; 16] = b"0123456789ABCDEF";
     let mut rest = text;
     while let Some(at) = rest.bytes().position(|byte| byte < 0x20 || byte == b'"' || byte == b'\\') {
         out.push_str(&rest[..at]);
@@ -242,7 +254,6 @@ pub fn write_text(text: &str, out: &mut String) {
         rest = &rest[at + 1..];
     }
     out.push_str(rest);
-    out.push('"');
 }
 
 #[cfg(test)]

@@ -10,10 +10,25 @@ use base64::{
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig, general_purpose::STANDARD},
 };
 
-use crate::{DECODED_BYTES_MAX, Full, Nested, Scalar, Sink, decimal, json, time};
+use crate::{DECODED_BYTES_MAX, Full, Nested, Scalar, Sink, decimal, json, number, time};
 
 /// Memory is reserved in steps of this size, so most records need no reservation.
-const STEP_BYTES: usize = 64 << 10;
+pub(crate) const STEP_BYTES: usize = 64 << 10;
+
+/// The output that precedes the value of a field: `,"name":`. A schema prepares it once for all records.
+#[derive(Debug)]
+pub struct JsonKey(Box<str>);
+
+impl JsonKey {
+    pub(crate) fn new(name: &str) -> Self {
+        let mut text = String::from(",");
+        json::write_text(name, &mut text);
+        text.push(':');
+        // A failure surfaces in the enclosing `budget::measure`.
+        _ = budget::charge(size_of::<Self>() + text.capacity());
+        Self(text.into())
+    }
+}
 
 /// Appends a value to a text, on one line.
 #[derive(Debug)]
@@ -22,7 +37,7 @@ pub struct PlainJson<'a> {
     /// The length that `out` may reach.
     end: usize,
     needs_comma: bool,
-    /// The length that `out` may reach before `lease` has to grow.
+    /// The length that `out` may reach before `lease` has to grow. It is at most `end`, so one check covers both.
     reserved: usize,
     lease: budget::Lease,
 }
@@ -39,47 +54,86 @@ impl<'a> PlainJson<'a> {
     }
 
     /// Reserves memory for the output so far, and for `next`, which escapes can make six times as long.
-    #[inline]
+    #[inline(always)]
     fn reserve(&mut self, next: &[u8]) -> Result<(), Full> {
-        if self.out.len() + 6 * next.len() > self.reserved && budget::is_metered() {
-            self.reserved = self.out.len() + json::escaped_len(next) + STEP_BYTES;
-            self.lease.grow_to(2 * self.reserved).map_err(|_| Full)?;
+        if self.out.len() + 6 * next.len() > self.reserved { self.grow(next) } else { Ok(()) }
+    }
+
+    #[cold]
+    fn grow(&mut self, next: &[u8]) -> Result<(), Full> {
+        if self.out.len() > self.end {
+            return Err(Full);
+        }
+        if budget::is_metered() {
+            let reserved = self.out.len() + json::escaped_len(next) + STEP_BYTES;
+            self.lease.grow_to(2 * reserved).map_err(|_| Full)?;
+            self.reserved = reserved.min(self.end);
         }
         Ok(())
     }
 
+    #[inline(always)]
     fn separate(&mut self) {
         if self.needs_comma {
             self.out.push(',');
         }
     }
 
+    #[inline(always)]
+    fn open_string(&mut self) {
+        if self.needs_comma { self.out.push_str(",\"") } else { self.out.push('"') }
+    }
+
+    #[inline(always)]
     fn check(&mut self, needs_comma: bool) -> Result<(), Full> {
         self.needs_comma = needs_comma;
-        if self.out.len() > self.end { Err(Full) } else { self.reserve(&[]) }
+        self.reserve(&[])
+    }
+
+    fn text(&mut self, text: &str) -> Result<(), Full> {
+        self.reserve(text.as_bytes())?;
+        self.open_string();
+        json::write_unquoted(text, self.out);
+        self.out.push('"');
+        self.check(true)
+    }
+
+    fn long(&mut self, number: i64) -> Result<(), Full> {
+        self.separate();
+        number::write_integer(number, self.out);
+        self.check(true)
+    }
+
+    fn other(&mut self, value: Scalar<'_>) -> Result<(), Full> {
+        match value {
+            Scalar::Number(text) => self.reserve(text.as_bytes())?,
+            Scalar::Bytes(bytes) => self.reserve(bytes)?,
+            _ => {}
+        }
+        if value.is_quoted() {
+            self.open_string();
+            value.write(self.out);
+            self.out.push('"');
+        } else {
+            self.separate();
+            value.write(self.out);
+        }
+        self.check(true)
     }
 }
 
 impl Sink for PlainJson<'_> {
+    /// A decoder usually knows the variant, so inlining removes the match.
+    #[inline(always)]
     fn scalar(&mut self, value: Scalar<'_>) -> Result<(), Full> {
         match value {
-            Scalar::Text(text) | Scalar::Number(text) => self.reserve(text.as_bytes())?,
-            Scalar::Bytes(bytes) => self.reserve(bytes)?,
-            _ => {}
+            Scalar::Text(text) => self.text(text),
+            Scalar::Long(number) => self.long(number),
+            _ => self.other(value),
         }
-        self.separate();
-        match value {
-            Scalar::Text(text) => json::write_text(text, self.out),
-            _ if value.is_quoted() => {
-                self.out.push('"');
-                value.write(self.out);
-                self.out.push('"');
-            }
-            _ => value.write(self.out),
-        }
-        self.check(true)
     }
 
+    #[inline]
     fn begin(&mut self, nested: Nested) -> Result<(), Full> {
         self.separate();
         self.out.push(if nested == Nested::List { '[' } else { '{' });
@@ -88,12 +142,20 @@ impl Sink for PlainJson<'_> {
 
     fn field(&mut self, name: &str) -> Result<bool, Full> {
         self.reserve(name.as_bytes())?;
-        self.separate();
-        json::write_text(name, self.out);
-        self.out.push(':');
+        self.open_string();
+        json::write_unquoted(name, self.out);
+        self.out.push_str("\":");
         self.check(false).map(|()| true)
     }
 
+    #[inline(always)]
+    fn declared_field(&mut self, name: &str, JsonKey(key): &JsonKey) -> Result<bool, Full> {
+        self.reserve(name.as_bytes())?;
+        self.out.push_str(if self.needs_comma { key } else { &key[1..] });
+        self.check(false).map(|()| true)
+    }
+
+    #[inline]
     fn end(&mut self, nested: Nested) -> Result<(), Full> {
         self.out.push(if nested == Nested::List { ']' } else { '}' });
         self.check(true)
@@ -131,16 +193,11 @@ impl Scalar<'_> {
         match *self {
             Self::Null => out.push_str("null"),
             Self::Bool(value) => out.push_str(if value { "true" } else { "false" }),
-            Self::Long(number) => {
-                if number < 0 {
-                    out.push('-');
-                }
-                write_digits(number.unsigned_abs(), 1, out);
-            }
-            Self::UnsignedLong(number) => write_digits(number, 1, out),
+            Self::Long(number) => number::write_integer(number, out),
+            Self::UnsignedLong(number) => number::write_integer(number, out),
             Self::Float(number) if number.is_finite() => _ = write!(out, "{number:?}"),
             Self::Float(number) => Self::Double(number.into()).write(out),
-            Self::Double(number) if number.is_finite() => _ = write!(out, "{number:?}"),
+            Self::Double(number) if number.is_finite() => number::write_double(number, out),
             Self::Double(number) if number.is_nan() => out.push_str("NaN"),
             Self::Double(number) => out.push_str(if number > 0.0 { "Infinity" } else { "-Infinity" }),
             Self::Number(text) | Self::Text(text) => out.push_str(text),
@@ -151,17 +208,6 @@ impl Scalar<'_> {
             Self::Timestamp { seconds, nanos, is_local } => time::write_timestamp(seconds, nanos, is_local, out),
         }
     }
-}
-
-/// Appends a number with at least `width` digits, which is at most 20. `write!` takes several times as long.
-pub(crate) fn write_digits(mut number: u64, width: usize, out: &mut String) {
-    let (mut digits, mut start) = ([b'0'; 20], 20);
-    while number > 0 {
-        start -= 1;
-        digits[start] += (number % 10) as u8;
-        number /= 10;
-    }
-    out.extend(digits[start.min(20 - width)..].iter().copied().map(char::from));
 }
 
 /// Reads base64 of either alphabet, with or without padding.
@@ -203,6 +249,22 @@ mod tests {
         assert_eq!(plain(Scalar::Float(f32::NEG_INFINITY)), r#""-Infinity""#);
         assert_eq!(plain(Scalar::Bytes(&[255, 0])), r#""/wA=""#);
         assert_eq!(plain(Scalar::Text("a\"\u{1b}é")), r#""a\"\u001Bé""#);
+    }
+
+    #[test]
+    fn a_prepared_key_prints_like_its_name() {
+        let print = |field: fn(&mut PlainJson<'_>, &str) -> Result<bool, Full>| {
+            let mut out = String::new();
+            let mut sink = PlainJson::new(&mut out);
+            for name in ["a", "", "é\"\n"] {
+                assert_eq!((field(&mut sink, name), sink.scalar(Scalar::Null)), (Ok(true), Ok(())));
+            }
+            out
+        };
+        assert_eq!(
+            print(|sink, name| sink.declared_field(name, &JsonKey::new(name))),
+            print(|sink, name| sink.field(name))
+        );
     }
 
     #[test]

@@ -134,7 +134,12 @@ impl Schema {
         self.at(message).ok().map(shape::of)
     }
 
-    pub(crate) fn decode(&self, message: &[u32], bytes: &[u8], sink: &mut dyn Sink) -> Result<(), Undecodable> {
+    pub(crate) fn decode<S: Sink + ?Sized>(
+        &self,
+        message: &[u32],
+        bytes: &[u8],
+        sink: &mut S,
+    ) -> Result<(), Undecodable> {
         decode::record(self.at(message)?, bytes, sink)
     }
 

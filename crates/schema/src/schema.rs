@@ -289,7 +289,13 @@ impl Schema {
     /// As [`Self::decode`].
     pub fn decode_to_json(&self, message: &[u32], bytes: &[u8], out: &mut String) -> Result<(), Undecodable> {
         let length = out.len();
-        self.decode(message, bytes, &mut PlainJson::new(out)).inspect_err(|_| out.truncate(length))
+        // The decoders are compiled a second time for this sink, which saves a dynamic call for each event.
+        let decoded = match &self.0 {
+            Parsed::Avro(schema) => schema.decode(bytes, &mut PlainJson::new(out)),
+            Parsed::Json(_) => self.decode(message, bytes, &mut PlainJson::new(out)),
+            Parsed::Protobuf(schema) => schema.decode(message, bytes, &mut PlainJson::new(out)),
+        };
+        decoded.inspect_err(|_| out.truncate(length))
     }
 
     /// Appends the record for plain JSON, or nothing. Protobuf also takes its own JSON.

@@ -1,5 +1,7 @@
 //! A decoded record as events, so that nobody has to build a tree of it.
 
+use crate::JsonKey;
+
 /// A value without parts.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Scalar<'a> {
@@ -52,6 +54,10 @@ pub trait Sink {
     fn begin(&mut self, nested: Nested) -> Result<(), Full>;
     /// Returns whether the sink wants the value. If not, it gets no events for it.
     fn field(&mut self, name: &str) -> Result<bool, Full>;
+    /// Like `field`, for a field that the schema declares. `key` is its name, already escaped.
+    fn declared_field(&mut self, name: &str, _key: &JsonKey) -> Result<bool, Full> {
+        self.field(name)
+    }
     fn end(&mut self, nested: Nested) -> Result<(), Full>;
 }
 

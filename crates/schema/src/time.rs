@@ -1,6 +1,6 @@
 //! Dates and times in the text of RFC 3339. Years outside 0 to 9999 have a sign, as in ISO 8601.
 
-use crate::plain::write_digits;
+use crate::number::write_digits;
 
 const DAY_SECONDS: i64 = 86_400;
 const SECOND_NANOS: u64 = 1_000_000_000;

@@ -12,7 +12,7 @@ const VALUES_FREE: usize = 1 << 20;
 const VALUES_PER_BYTE: usize = 64;
 
 impl Schema {
-    pub(crate) fn decode(&self, bytes: &[u8], sink: &mut dyn Sink) -> Result<(), Undecodable> {
+    pub(crate) fn decode<S: Sink + ?Sized>(&self, bytes: &[u8], sink: &mut S) -> Result<(), Undecodable> {
         let values_left = bytes.len().saturating_mul(VALUES_PER_BYTE).saturating_add(VALUES_FREE);
         let mut decoder = Decoder { input: Input(bytes), sink, values_left, text: String::new() };
         let decoded = decoder.value(self.root(), 0).and_then(|()| match decoder.input.0 {
@@ -72,8 +72,24 @@ const TOO_SHORT: &str = "the record ends before the value does";
 pub(super) struct Input<'a>(pub(super) &'a [u8]);
 
 impl<'a> Input<'a> {
-    #[inline]
+    #[inline(always)]
     pub(super) fn long(&mut self) -> Result<i64, Fault> {
+        let bits = match self.0 {
+            [byte @ ..0x80, rest @ ..] => {
+                self.0 = rest;
+                u64::from(*byte)
+            }
+            _ => self.varint()?,
+        };
+        Ok((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed())
+    }
+
+    #[inline(always)]
+    fn int(&mut self) -> Result<i64, Fault> {
+        Ok(i32::try_from(self.long()?).map_err(|_| "an int has more than 32 bits")?.into())
+    }
+
+    fn varint(&mut self) -> Result<u64, Fault> {
         let mut bits = 0;
         for (index, byte) in self.0.iter().enumerate() {
             if index == 9 && *byte > 1 {
@@ -82,7 +98,7 @@ impl<'a> Input<'a> {
             bits |= u64::from(byte & 0x7f) << (7 * index);
             if *byte < 0x80 {
                 self.0 = &self.0[index + 1..];
-                return Ok((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
+                return Ok(bits);
             }
         }
         Err(TOO_SHORT.into())
@@ -98,13 +114,13 @@ impl<'a> Input<'a> {
         Ok(self.take(N)?.try_into().map_err(|_| TOO_SHORT)?)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn bytes(&mut self) -> Result<&'a [u8], Fault> {
         let length = usize::try_from(self.long()?).map_err(|_| "a length is negative")?;
         self.take(length)
     }
 
-    #[inline]
+    #[inline(always)]
     fn text(&mut self) -> Result<&'a str, Fault> {
         Ok(str::from_utf8(self.bytes()?).map_err(|_| "a string is not UTF-8")?)
     }
@@ -115,7 +131,7 @@ impl<'a> Input<'a> {
         Ok(usize::try_from(self.long()?).unwrap_or(usize::MAX))
     }
 
-    #[inline]
+    #[inline(always)]
     fn branch<'s>(&mut self, ty: Ty<'s>, union: &Union) -> Result<(usize, Ty<'s>), Fault> {
         let index = self.index()?;
         let (_, id) = union.branches.get_index(index).ok_or("the union has no such branch")?;
@@ -147,7 +163,7 @@ impl<'a> Input<'a> {
                 [byte @ (0 | 1)] => Scalar::Bool(byte == 1),
                 _ => return Err("a boolean is neither 0 nor 1".into()),
             },
-            Kind::Int => of_number(i32::try_from(self.long()?).map_err(|_| "an int has more than 32 bits")?.into()),
+            Kind::Int => of_number(self.int()?),
             Kind::Long => of_number(self.long()?),
             Kind::Float => Scalar::Float(f32::from_le_bytes(self.array()?)),
             Kind::Double => Scalar::Double(f64::from_le_bytes(self.array()?)),
@@ -173,26 +189,48 @@ impl<'a> Input<'a> {
     }
 }
 
-struct Decoder<'a> {
+struct Decoder<'a, S: ?Sized> {
     input: Input<'a>,
-    sink: &'a mut dyn Sink,
+    sink: &'a mut S,
     values_left: usize,
     text: String,
 }
 
-impl Decoder<'_> {
+impl<S: Sink + ?Sized> Decoder<'_, S> {
+    /// The most common types are inlined into the loop over a record's fields, because a call costs more than they do.
+    #[inline(always)]
     fn value(&mut self, ty: Ty<'_>, depth: usize) -> Result<(), Fault> {
         self.count()?;
-        let (choice, ty) = match ty.kind() {
-            Kind::Union(union) => self.input.branch(ty, union).map(|(index, branch)| (Some((union, index)), branch))?,
-            _ => (None, ty),
+        let ty = match ty.kind() {
+            Kind::Union(union) if union.wraps => return self.wrappable(ty, union, depth),
+            Kind::Union(union) => self.input.branch(ty, union)?.1,
+            _ => ty,
         };
+        let scalar = match (ty.kind(), &ty.logical) {
+            (Kind::String, _) => Scalar::Text(self.input.text()?),
+            (Kind::Long, None) => Scalar::Long(self.input.long()?),
+            (Kind::Int, None) => Scalar::Long(self.input.int()?),
+            (Kind::Record(_) | Kind::Array(_) | Kind::Map(_), _) => return self.parts(ty, depth),
+            _ => return self.other(ty, depth),
+        };
+        Ok(self.sink.scalar(scalar)?)
+    }
+
+    #[inline(never)]
+    fn other(&mut self, ty: Ty<'_>, depth: usize) -> Result<(), Fault> {
+        match self.input.scalar(ty, &mut self.text)? {
+            Some(scalar) => Ok(self.sink.scalar(scalar)?),
+            None => self.parts(ty, depth),
+        }
+    }
+
+    /// A value of a union that has several branches besides null.
+    #[inline(never)]
+    fn wrappable(&mut self, ty: Ty<'_>, union: &Union, depth: usize) -> Result<(), Fault> {
+        let (index, ty) = self.input.branch(ty, union)?;
         let scalar = self.input.scalar(ty, &mut self.text)?;
-        let is_wrapped = choice.is_some_and(|(union, index)| {
-            union.wraps
-                && (union.owner(scalar.as_ref().map_or_else(|| Sort::usual(&ty), Sort::of_scalar)) != Some(index)
-                    || self.input.lone_key(ty).is_some_and(|key| union.branches.contains_key(key)))
-        });
+        let is_wrapped = union.owner(scalar.as_ref().map_or_else(|| Sort::usual(&ty), Sort::of_scalar)) != Some(index)
+            || self.input.lone_key(ty).is_some_and(|key| union.branches.contains_key(key));
         if !is_wrapped {
             return if let Some(scalar) = scalar { Ok(self.sink.scalar(scalar)?) } else { self.parts(ty, depth) };
         }
@@ -216,26 +254,26 @@ impl Decoder<'_> {
         };
         self.sink.begin(nested)?;
         match ty.kind() {
-            Kind::Record(record) => {
-                for (name, field) in &record.fields {
-                    self.member(name, ty.part(field.ty), depth)?;
-                }
-            }
+            Kind::Record(record) => record.fields.iter().try_for_each(|(name, field)| {
+                let is_wanted = self.sink.declared_field(name, &field.key)?;
+                self.member(name, is_wanted, ty.part(field.ty), depth)
+            })?,
             Kind::Array(items) => self.blocks(|this, index| {
                 this.value(ty.part(*items), depth).map_err(|fault| fault.within(|unfit| unfit.in_item(index)))
             })?,
             Kind::Map(values) => self.blocks(|this, _| {
                 let key = this.input.text()?;
-                this.member(key, ty.part(*values), depth)
+                let is_wanted = this.sink.field(key)?;
+                this.member(key, is_wanted, ty.part(*values), depth)
             })?,
             _ => {}
         }
         Ok(self.sink.end(nested)?)
     }
 
-    #[inline]
-    fn member(&mut self, name: &str, ty: Ty<'_>, depth: usize) -> Result<(), Fault> {
-        let read = if self.sink.field(name)? { self.value(ty, depth) } else { self.skip(ty, depth) };
+    #[inline(always)]
+    fn member(&mut self, name: &str, is_wanted: bool, ty: Ty<'_>, depth: usize) -> Result<(), Fault> {
+        let read = if is_wanted { self.value(ty, depth) } else { self.skip(ty, depth) };
         read.map_err(|fault| fault.within(|unfit| unfit.in_field(name)))
     }
 

@@ -249,14 +249,14 @@ impl<'a> Parser<'a> {
             let written = self.member(node, "name", "field")?;
             let name = self.text_of(written, "a name")?;
             let ty = self.any(self.member(node, "type", "field")?, namespace, depth)?;
-            if fields.insert(name.to_owned(), self.field(node, ty)?).is_some() {
+            if fields.insert(name.to_owned(), self.field(node, name, ty)?).is_some() {
                 return Err(self.invalid(written, format!("the record has {} twice. Rename one", excerpt(name))));
             }
         }
         Ok(fields)
     }
 
-    fn field(&self, node: &Node, ty: Id) -> Result<Field, Invalid> {
+    fn field(&self, node: &Node, name: &str, ty: Id) -> Result<Field, Invalid> {
         let order = match node.get("order").map(|order| (order, order.text().map(str::to_ascii_lowercase))) {
             None => None,
             Some((order, word)) => match word.as_deref() {
@@ -275,7 +275,15 @@ impl<'a> Parser<'a> {
             default.value = Json::Number(format!("{number:?}"));
         }
         let (doc, aliases) = (optional_text(node, "doc"), self.aliases(node)?);
-        Ok(Field { ty, doc, default, order, aliases, attributes: attributes(node, &FIELD_KEYS) })
+        Ok(Field {
+            ty,
+            key: crate::JsonKey::new(name),
+            doc,
+            default,
+            order,
+            aliases,
+            attributes: attributes(node, &FIELD_KEYS),
+        })
     }
 
     /// The specification allows any string here, so that a schema can get rid of an invalid name.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{Schema, logical::Logical, union::Union};
-use crate::{Map, Set, json::Node};
+use crate::{JsonKey, Map, Set, json::Node};
 
 /// A place in the types of a schema.
 pub(super) type Id = usize;
@@ -68,6 +68,7 @@ pub(super) struct Record {
 
 pub(super) struct Field {
     pub(super) ty: Id,
+    pub(super) key: JsonKey,
     pub(super) doc: Option<String>,
     /// It need not be a value of the type.
     pub(super) default: Option<Node>,

@@ -2,7 +2,10 @@
 //!
 //! A query runs this for each record, so it only finds out whether a text is JSON. If not, the [`Lexer`] says why.
 
-use super::lexer::{Lexer, Token};
+use super::{
+    lexer::{Lexer, Token},
+    scan::{number_end, plain_end},
+};
 use crate::{Full, Invalid, Nested, Scalar, Sink, Undecodable, VALUE_DEPTH_MAX};
 
 enum Stop {
@@ -68,7 +71,10 @@ fn value<S: Sink + ?Sized, const WANTED: bool>(
         b'n' => word("null", Scalar::Null)?,
         b't' => word("true", Scalar::Bool(true))?,
         b'f' => word("false", Scalar::Bool(false))?,
-        _ => number(text.as_bytes(), at).map(|end| (end, Scalar::Number(if WANTED { &text[at..end] } else { "" })))?,
+        _ => {
+            let end = number_end(text.as_bytes(), at).ok_or(Stop::Malformed)?;
+            (end, Scalar::Number(if WANTED { &text[at..end] } else { "" }))
+        }
     };
     if WANTED {
         sink.scalar(scalar)?;
@@ -146,42 +152,6 @@ fn string<T>(text: &str, quote: usize, pass: impl FnOnce(&str) -> Result<T, Full
         (&*unescaped.0, unescaped.1)
     };
     Ok((end, pass(string)?))
-}
-
-/// The first quote, backslash or control character from `at` on. It looks at eight bytes at a time.
-#[inline]
-fn plain_end(bytes: &[u8], mut at: usize) -> usize {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    // Marks the first byte below `limit`, and perhaps later ones.
-    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
-    while let Some(word) = bytes.get(at..).and_then(|rest| rest.first_chunk()).copied().map(u64::from_le_bytes) {
-        let found = below(word, 0x20) | below(word ^ (ONES * 0x22), 1) | below(word ^ (ONES * 0x5c), 1);
-        if found != 0 {
-            return at + found.trailing_zeros() as usize / 8;
-        }
-        at += 8;
-    }
-    at + bytes.iter().skip(at).take_while(|byte| !matches!(byte, b'"' | b'\\' | ..0x20)).count()
-}
-
-#[inline]
-fn number(bytes: &[u8], at: usize) -> Result<usize, Stop> {
-    let digits = |start: usize| {
-        let mut end = start;
-        while bytes.get(end).is_some_and(u8::is_ascii_digit) {
-            end += 1;
-        }
-        if end > start { Ok(end) } else { Err(Stop::Malformed) }
-    };
-    let at = at + usize::from(bytes.get(at) == Some(&b'-'));
-    let mut end = if bytes.get(at) == Some(&b'0') { at + 1 } else { digits(at)? };
-    if bytes.get(end) == Some(&b'.') {
-        end = digits(end + 1)?;
-    }
-    if matches!(bytes.get(end), Some(b'e' | b'E')) {
-        end = digits(end + 1 + usize::from(matches!(bytes.get(end + 1), Some(b'+' | b'-'))))?;
-    }
-    Ok(end)
 }
 
 #[cold]

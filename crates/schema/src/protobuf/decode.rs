@@ -37,8 +37,8 @@ impl<'a> Item<'a> {
     }
 }
 
-struct Decoder<'a, 's> {
-    sink: &'s mut dyn Sink,
+struct Decoder<'a, 's, S: ?Sized> {
+    sink: &'s mut S,
     items: Vec<Item<'a>>,
     /// The keys of a map, each with the index of its item.
     keys: Vec<(Value<'a>, usize)>,
@@ -48,8 +48,9 @@ struct Decoder<'a, 's> {
     lease: budget::Lease,
 }
 
-pub(super) fn record(message: MessageIn<'_>, bytes: &[u8], sink: &mut dyn Sink) -> Decoded {
-    let mut items = Vec::with_capacity(32);
+pub(super) fn record(message: MessageIn<'_>, bytes: &[u8], sink: &mut (impl Sink + ?Sized)) -> Decoded {
+    // Allocators cache blocks of up to 1 KiB per thread.
+    let mut items = Vec::with_capacity(16);
     items.push(Item::whole(Value { bits: 0, bytes }));
     Decoder {
         sink,
@@ -69,7 +70,7 @@ fn malformed(message: MessageIn<'_>, field: Option<&Field>, fault: Fault) -> Und
     Undecodable::Malformed(format!("{}{field}: {fault}", message.name.local()))
 }
 
-impl<'a> Decoder<'a, '_> {
+impl<'a, S: Sink + ?Sized> Decoder<'a, '_, S> {
     /// Pushes the fields of the message in these items, sorted by slot. Several items merge, as if they were one.
     fn split(&mut self, message: MessageIn<'_>, parts: Range<usize>) -> Decoded<Range<usize>> {
         let start = self.items.len();
@@ -102,7 +103,9 @@ impl<'a> Decoder<'a, '_> {
     /// Takes the items of a slot from the front of `items`.
     fn take(&self, items: &mut Range<usize>, slot: usize) -> Range<usize> {
         let start = items.start;
-        items.start += self.items[items.clone()].iter().take_while(|item| item.slot as usize == slot).count();
+        while items.start < items.end && self.items[items.start].slot as usize == slot {
+            items.start += 1;
+        }
         start..items.start
     }
 
@@ -113,7 +116,7 @@ impl<'a> Decoder<'a, '_> {
     }
 
     fn last(&self, items: Range<usize>) -> Value<'a> {
-        self.items[items].last().map(|item| item.value).unwrap_or_default()
+        if items.is_empty() { Value::default() } else { self.items[items.end - 1].value }
     }
 
     fn begin(&mut self, nested: Nested) -> Decoded {
@@ -174,7 +177,7 @@ impl<'a> Decoder<'a, '_> {
             if own.is_empty() && field.has_presence && message.holds_null(field) {
                 continue;
             }
-            match self.sink.field(&field.name)? {
+            match self.sink.declared_field(&field.name, &field.key)? {
                 true if own.is_empty() && field.has_presence => self.sink.scalar(Scalar::Null)?,
                 true => self.field(message, field, own)?,
                 false => {}
@@ -184,6 +187,7 @@ impl<'a> Decoder<'a, '_> {
     }
 
     /// Without items, the field has its default.
+    #[inline(always)]
     fn field(&mut self, message: MessageIn<'_>, field: &Field, items: Range<usize>) -> Decoded {
         match message.target(field) {
             Target::Map(entry) => self.map(entry, items),
@@ -193,7 +197,20 @@ impl<'a> Decoder<'a, '_> {
         }
     }
 
+    /// The most common types are inlined into the loop over a message's fields, because a call costs more than they do.
+    #[inline(always)]
     fn scalar(&mut self, message: MessageIn<'_>, field: &Field, value: Value<'_>) -> Decoded {
+        let scalar = match field.kind {
+            Type::String => value.scalar(Type::String),
+            Type::Int64 => value.scalar(Type::Int64),
+            Type::Int32 => value.scalar(Type::Int32),
+            _ => return self.other_scalar(message, field, value),
+        };
+        Ok(self.sink.scalar(scalar.map_err(|fault| malformed(message, Some(field), fault))?)?)
+    }
+
+    #[inline(never)]
+    fn other_scalar(&mut self, message: MessageIn<'_>, field: &Field, value: Value<'_>) -> Decoded {
         let scalar = value.scalar(field.kind).map_err(|fault| malformed(message, Some(field), fault))?;
         Ok(self.sink.scalar(match message.target(field) {
             Target::Enum(symbols) if symbols.is_null => Scalar::Null,
@@ -204,6 +221,7 @@ impl<'a> Decoder<'a, '_> {
         })?)
     }
 
+    #[inline(never)]
     fn list(&mut self, message: MessageIn<'_>, field: &Field, items: Range<usize>) -> Decoded {
         self.begin(Nested::List)?;
         for at in items {
@@ -222,6 +240,7 @@ impl<'a> Decoder<'a, '_> {
         self.end(Nested::List)
     }
 
+    #[inline(never)]
     fn map(&mut self, entry: MessageIn<'_>, items: Range<usize>) -> Decoded {
         if items.len() > 1 {
             self.mark_replaced(entry, items.clone())?;

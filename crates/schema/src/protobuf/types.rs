@@ -9,7 +9,7 @@ use super::{
     link::Imports,
     wire::Wire,
 };
-use crate::{Map, Set};
+use crate::{JsonKey, Map, Set};
 
 /// By their full names.
 pub(super) struct Types {
@@ -58,6 +58,7 @@ pub(super) struct Oneof {
 
 pub(super) struct Field {
     pub(super) name: String,
+    pub(super) key: JsonKey,
     pub(super) number: u32,
     pub(super) label: Label,
     pub(super) kind: Type,
@@ -135,7 +136,7 @@ impl<'a> MessageIn<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn target(self, field: &Field) -> Target<'a> {
         let Some((import, index)) = field.target else { return Target::Scalar };
         let file = import.map_or(self.file, |import| &self.file.imports.visible[import]);
@@ -234,6 +235,7 @@ impl Field {
         let is_repeated = label == Label::Repeated;
         Self {
             name: declared.name.clone(),
+            key: JsonKey::new(&declared.name),
             number: declared.number as u32,
             label,
             kind,

@@ -44,7 +44,7 @@ pub(super) struct Value<'a> {
 
 impl<'a> Value<'a> {
     /// Enums are numbers here, and messages are bytes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn scalar(self, kind: Type) -> Result<Scalar<'a>, Fault> {
         let unzigzag = |bits: u64| (bits >> 1) as i64 ^ -((bits & 1) as i64);
         let (bits, low) = (self.bits, self.bits as u32);
@@ -64,8 +64,13 @@ impl<'a> Value<'a> {
     }
 }
 
-#[inline]
+/// Most tags and lengths take one byte.
+#[inline(always)]
 fn read_varint(input: &mut &[u8]) -> Result<u64, Fault> {
+    if let [byte @ ..0x80, rest @ ..] = *input {
+        *input = rest;
+        return Ok(u64::from(*byte));
+    }
     let mut bits = 0;
     for (at, byte) in input.iter().take(10).enumerate() {
         bits |= u64::from(byte & 0x7f) << (7 * at);
@@ -77,7 +82,7 @@ fn read_varint(input: &mut &[u8]) -> Result<u64, Fault> {
     Err(if input.len() < 10 { SHORT } else { "a number has more than ten bytes" })
 }
 
-#[inline]
+#[inline(always)]
 fn read_tag(input: &mut &[u8]) -> Result<(u32, Wire), Fault> {
     const WIRES: [Wire; 6] = [Wire::Varint, Wire::Fixed64, Wire::Sized, Wire::Group, Wire::GroupEnd, Wire::Fixed32];
     let tag = u32::try_from(read_varint(input)?).ok().filter(|tag| *tag >= 8).ok_or("a field has an invalid number")?;
@@ -85,7 +90,7 @@ fn read_tag(input: &mut &[u8]) -> Result<(u32, Wire), Fault> {
 }
 
 /// Reads a value that is not a group.
-#[inline]
+#[inline(always)]
 pub(super) fn read_value<'a>(wire: Wire, input: &mut &'a [u8]) -> Result<Value<'a>, Fault> {
     fn chunk<const N: usize>(input: &mut &[u8]) -> Result<[u8; N], Fault> {
         input.split_off(..N).and_then(|bytes| bytes.try_into().ok()).ok_or(SHORT)
@@ -103,10 +108,17 @@ pub(super) fn read_value<'a>(wire: Wire, input: &mut &'a [u8]) -> Result<Value<'
     Ok(Value { bits, bytes: &[] })
 }
 
-#[inline]
+#[inline(always)]
 pub(super) fn read_field<'a>(input: &mut &'a [u8]) -> Result<(u32, Wire, Value<'a>), Fault> {
     let (number, wire) = read_tag(input)?;
-    Ok((number, wire, if wire == Wire::Group { read_group(number, input)? } else { read_value(wire, input)? }))
+    if wire != Wire::Group {
+        return Ok((number, wire, read_value(wire, input)?));
+    }
+    // With a copy, `input` can stay in registers.
+    let mut rest = *input;
+    let value = read_group(number, &mut rest)?;
+    *input = rest;
+    Ok((number, wire, value))
 }
 
 /// A group has no length, so its end can be found only by reading all that is in it.
