@@ -2,12 +2,14 @@
 
 use std::{borrow::Cow, fmt};
 
-pub use self::events::decode;
 use self::lexer::{Lexer, Token};
+pub use self::{events::decode, reader::Reader};
 use crate::{Invalid, Map, Scalar};
 
+pub(crate) mod compact;
 mod events;
 mod lexer;
+mod reader;
 mod scan;
 
 /// A level of an Avro schema takes three or four of JSON.

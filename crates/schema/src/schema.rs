@@ -292,6 +292,12 @@ impl Schema {
         // The decoders are compiled a second time for this sink, which saves a dynamic call for each event.
         let decoded = match &self.0 {
             Parsed::Avro(schema) => schema.decode(bytes, &mut PlainJson::new(out)),
+            // Output of this size needs no reservation.
+            Parsed::Json(_)
+                if bytes.len() <= crate::plain::STEP_BYTES && crate::json::compact::append_all(bytes, out) =>
+            {
+                Ok(())
+            }
             Parsed::Json(_) => self.decode(message, bytes, &mut PlainJson::new(out)),
             Parsed::Protobuf(schema) => schema.decode(message, bytes, &mut PlainJson::new(out)),
         };

@@ -15,8 +15,8 @@ pub(super) enum Token<'a> {
 }
 
 pub(super) struct Lexer<'a> {
-    text: &'a str,
-    at: usize,
+    pub(super) text: &'a str,
+    pub(super) at: usize,
     has_comments: bool,
 }
 
@@ -81,6 +81,12 @@ impl<'a> Lexer<'a> {
         };
         self.at += length;
         Ok((at, token))
+    }
+
+    /// Consumes this bracket or brace, if the next value starts with it.
+    pub(super) fn open(&mut self, opening: u8) -> bool {
+        self.skip_spaces();
+        self.take(opening)
     }
 
     /// Whether the array goes on.
