@@ -10,7 +10,7 @@ use budget::Exceeded;
 use client::{consumer::ConsumedRecord, producer::NewRecord};
 use protocol::sorted::SortedMap;
 use schema::{
-    Dialect, Format, Schema, Sink, Unfit,
+    Dialect, Format, Schema, Sink, Undecodable, Unfit,
     framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER},
 };
 
@@ -140,6 +140,8 @@ struct Failure {
 pub struct Decoder {
     client: Option<Client>,
     known: SortedMap<Name, Result<Rc<Known>, Failure>>,
+    /// The last schema of a key and of a value. The next record usually has the same.
+    last: [Option<(Name, Rc<Known>)>; 2],
     indexes: Vec<u32>,
     /// Covers the responses in `known`. The parsed schemas have leases of their own.
     lease: budget::Lease,
@@ -150,7 +152,14 @@ impl Decoder {
     /// Without a registry, it knows no schema.
     #[must_use]
     pub fn new(client: Option<Client>) -> Self {
-        Self { client, known: SortedMap::new(), indexes: Vec::new(), lease: <_>::default(), parsed_bytes: 0 }
+        Self {
+            client,
+            known: SortedMap::new(),
+            last: [None, None],
+            indexes: Vec::new(),
+            lease: <_>::default(),
+            parsed_bytes: 0,
+        }
     }
 
     /// Gets the schemas that these records name.
@@ -162,7 +171,7 @@ impl Decoder {
         let is_large = self.known.len() > Part::BOTH.len() && self.lease.bytes() + self.parsed_bytes > SCHEMA_BYTES_MAX;
         if self.known.len() > IDS_MAX || is_large {
             self.known.clear();
-            (self.lease, self.parsed_bytes) = Default::default();
+            (self.last, self.lease, self.parsed_bytes) = Default::default();
         }
         let mut failure = None::<ApiError>;
         for part in Part::BOTH {
@@ -212,16 +221,33 @@ impl Decoder {
 
     /// Passes a key or value to a sink, after [`Self::prepare`]. `None` if it names no schema.
     pub fn decode(&mut self, record: &ConsumedRecord, part: Part, sink: &mut dyn Sink) -> Option<Decoded> {
+        self.decode_with(record, part, |schema, message, bytes| schema.decode(message, bytes, sink))
+    }
+
+    /// Appends it as plain JSON, or nothing.
+    pub fn to_json(&mut self, record: &ConsumedRecord, part: Part, out: &mut String) -> Option<Decoded> {
+        let length = out.len();
+        let decoded =
+            self.decode_with(record, part, |schema, message, bytes| schema.decode_to_json(message, bytes, out))?;
+        if decoded.result.is_err() {
+            out.truncate(length);
+        }
+        Some(decoded)
+    }
+
+    fn decode_with(
+        &mut self,
+        record: &ConsumedRecord,
+        part: Part,
+        decode: impl FnOnce(&Schema, &[u32], &[u8]) -> Result<(), Undecodable>,
+    ) -> Option<Decoded> {
         let framed @ Framed { id, .. } = Framed::of(record, part)?;
-        let known = match self.known.get(&(id, part, Arc::clone(&record.topic))) {
-            Some(Ok(known)) => Rc::clone(known),
-            unknown => {
-                let why = unknown.and_then(|it| it.as_ref().err()).map(|it| it.why.clone());
-                return Some(Decoded { id, result: Err(why.unwrap_or_else(|| "its schema was not fetched".into())) });
-            }
+        let known = match self.schema(id, part, &record.topic) {
+            Ok(known) => known,
+            Err(why) => return Some(Decoded { id, result: Err(why) }),
         };
         let bytes = framed.payload(known.schema.format(), &mut self.indexes);
-        let (decoded, failure) = budget::watch(|| bytes.map(|bytes| known.schema.decode(&self.indexes, bytes, sink)));
+        let (decoded, failure) = budget::watch(|| bytes.map(|bytes| decode(&known.schema, &self.indexes, bytes)));
         let result = match decoded {
             _ if let Some(error) = failure => Err(error.to_string()),
             Some(Ok(())) => Ok(known),
@@ -231,14 +257,20 @@ impl Decoder {
         Some(Decoded { id, result })
     }
 
-    /// Appends it as plain JSON, or nothing.
-    pub fn to_json(&mut self, record: &ConsumedRecord, part: Part, out: &mut String) -> Option<Decoded> {
-        let length = out.len();
-        let decoded = self.decode(record, part, &mut schema::PlainJson::new(out))?;
-        if decoded.result.is_err() {
-            out.truncate(length);
+    /// A prepared schema, or why it is not available.
+    #[inline]
+    fn schema(&mut self, id: SchemaId, part: Part, topic: &Arc<str>) -> Result<Rc<Known>, String> {
+        if let Some(((last_id, _, last_topic), known)) = &self.last[part as usize]
+            && *last_id == id
+            && Arc::ptr_eq(last_topic, topic)
+        {
+            return Ok(Rc::clone(known));
         }
-        Some(decoded)
+        let name = (id, part, Arc::clone(topic));
+        let known = self.known.get(&name).ok_or("its schema was not fetched")?;
+        let known = known.as_ref().map_err(|failure| failure.why.clone())?;
+        self.last[part as usize] = Some((name, Rc::clone(known)));
+        Ok(Rc::clone(known))
     }
 }
 

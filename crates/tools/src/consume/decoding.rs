@@ -29,7 +29,7 @@ impl Decoding {
             text.shrink_to(1 << 20);
             *decoded = self.decoder.to_json(record, part, text);
             // JSON allows DEL and the C1 controls in strings, and terminals obey them.
-            if text.bytes().fold(false, |has, byte| has | (byte == 0x7f) | (byte == 0xc2)) {
+            if !text.is_empty() && memchr::memchr2(0x7f, 0xc2, text.as_bytes()).is_some() {
                 *text = client::escape::controls(text).into_owned();
             }
             let Some(Decoded { result: Err(why), .. }) = decoded else { continue };
@@ -52,10 +52,11 @@ impl Decoding {
 
     /// Key and value: decoded, or else as they are.
     pub(super) fn parts<'a>(&'a self, record: &'a ConsumedRecord) -> [Option<&'a [u8]>; 2] {
-        Part::BOTH.map(|part| match &self.parts[part as usize] {
+        let bytes = |part: Part| match &self.parts[part as usize] {
             (text, Some(Decoded { result: Ok(_), .. })) => Some(text.as_bytes()),
             _ => part.of(record),
-        })
+        };
+        [bytes(Part::Key), bytes(Part::Value)]
     }
 
     /// The same, but a key that is a string has no quotes, as people type it.
