@@ -5,7 +5,7 @@
 //! leaves the group at the end.
 
 use std::{
-    io::{self, IsTerminal},
+    io::{self, BufWriter, IsTerminal},
     pin::{Pin, pin},
     time::{Duration, Instant},
 };
@@ -38,6 +38,8 @@ use crate::{
 const TIME_IS_UP: u8 = 4;
 /// How often a member commits what it has printed.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// Half of a Linux pipe: few system calls, while the reader can still drain one write during the next.
+const OUTPUT_BUFFER_BYTES: usize = 32 << 10;
 
 /// Consume records from topics and print them
 #[derive(Debug, Args)]
@@ -376,7 +378,8 @@ impl Run<'_> {
     /// Returns the first records, which it has printed or filtered out.
     async fn print<'r>(&mut self, records: &'r [ConsumedRecord]) -> Result<&'r [ConsumedRecord]> {
         self.printer.prepare(records).await?;
-        let handled = self.printer.print(records, self.out.raw()).map_err(of_output)?;
+        let mut out = BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, self.out.raw());
+        let handled = self.printer.print(records, &mut out).map_err(of_output)?;
         self.printer.take_warnings().iter().for_each(|warning| note!("warning: {warning}"));
         Ok(handled)
     }
