@@ -15,11 +15,8 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, Uuid},
 };
-use schema::json::{Json, Node};
 
-use crate::base64;
-
-const RECORDS_MAX: usize = 50_000;
+pub mod rest_proxy;
 
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -160,40 +157,6 @@ fn add_offsets(fates: &mut [Fate], batches: Vec<(i32, i32, Option<Offset>)>) {
     }
 }
 
-/// The `records` of a request to Confluent's REST Proxy. Keys and values are Base64, or else JSON that is kept as text.
-///
-/// # Errors
-/// Which record is wrong, and why.
-pub fn records_of_rest_proxy(request: &Node, is_binary: bool) -> Result<Vec<Placed>, String> {
-    let all = request.get("records").and_then(Node::items).filter(|all| !all.is_empty());
-    if all.is_some_and(|all| all.len() > RECORDS_MAX) {
-        return Err(format!("a request may have at most {RECORDS_MAX} records"));
-    }
-    let placed = |(at, record): (usize, &Node)| {
-        let wrong = |why: &str| format!("records[{at}] {why}");
-        let names = record.members().ok_or_else(|| wrong("is not an object"))?.iter().map(|(name, _)| &**name);
-        if names.clone().any(|name| !["key", "value", "partition"].contains(&name)) {
-            return Err(wrong("may only have key, value and partition"));
-        }
-        let part = |name| record.get(name).filter(|part| !matches!(part.value, Json::Null));
-        let bytes = |part: &Node| match is_binary {
-            true => {
-                part.text().and_then(base64::decode).ok_or_else(|| wrong("has a key or value that is not valid Base64"))
-            }
-            false => {
-                let mut text = String::new();
-                part.write(false, &mut text);
-                Ok(text.into_bytes())
-            }
-        };
-        let number =
-            |part: &Node| part.number().and_then(|it| it.parse().ok()).ok_or_else(|| wrong("has no valid partition"));
-        let (key, value) = (part("key").map(bytes).transpose()?, part("value").map(bytes).transpose()?);
-        Ok((part("partition").map(number).transpose()?, NewRecord { key, value, ..NewRecord::default() }))
-    };
-    all.ok_or("the request requires a list of records")?.iter().enumerate().map(placed).collect()
-}
-
 /// At most how many values a JSON text has. Each takes about a hundred bytes once it is parsed.
 #[must_use]
 pub fn values_in(json: &[u8]) -> usize {
@@ -207,24 +170,6 @@ pub fn values_in(json: &[u8]) -> usize {
         }
     }
     count
-}
-
-/// The list `offsets` of its answer. `why` is the error of the records that have failed.
-#[must_use]
-pub fn offsets_of_rest_proxy(fates: &[Fate], why: &str) -> String {
-    let [failed, unknown] = [(1, why.to_owned()), (2, format!("the record may or may not have been written: {why}"))]
-        .map(|(code, why)| {
-            serde_json::json!({ "partition": null, "offset": null, "error_code": code, "error": why }).to_string()
-        });
-    let items = fates.iter().map(|fate| match fate {
-        Fate::Written { partition, offset } => {
-            let offset = offset.map_or_else(|| "null".to_owned(), |offset| offset.0.to_string());
-            format!(r#"{{"partition":{partition},"offset":{offset},"error_code":null,"error":null}}"#)
-        }
-        Fate::NotWritten => failed.clone(),
-        Fate::Unknown => unknown.clone(),
-    });
-    format!("[{}]", items.collect::<Vec<_>>().join(","))
 }
 
 #[cfg(test)]

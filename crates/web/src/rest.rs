@@ -19,7 +19,7 @@ use tools::{
     consume::Printer,
     error::ErrorKind,
     schemas::SchemaError,
-    writer::{Fate, Placed, offsets_of_rest_proxy, records_of_rest_proxy, values_in},
+    writer::{Fate, Placed, rest_proxy, values_in},
 };
 
 use crate::{console::schemas::register, memory, site::Visit, state::State};
@@ -319,21 +319,20 @@ async fn post_many(
     check_size(body)?;
     let malformed = |why: String| Problem::new(Status::BadRequest, 0, format!("The body is not valid JSON: {why}"));
     let text = str::from_utf8(body).map_err(|error| malformed(error.to_string()))?;
-    let (request, mut tree) = budget::measure(|| Node::parse(text))?;
-    // The records copy their text out of the tree.
-    tree.grow(2 * text.len())?;
+    let copies = budget::reserve(2 * text.len())?;
+    let (request, parsed) = budget::measure(|| rest_proxy::ProduceRequest::parse(text, is_binary))?;
     let request = request.map_err(|error| malformed(error.to_string()))?;
-    let mut records = records_of_rest_proxy(&request, is_binary).map_err(Problem::invalid)?;
+    let mut records = request.records.map_err(Problem::invalid)?;
     let (mut encoders, mut ids) = (Vec::new(), [None, None]);
     for (part, kind) in Part::BOTH.into_iter().zip([kind, kind]).filter_map(|(part, kind)| Some((part, kind?))) {
         let has = |(_, record): &Placed| if part == Part::Key { record.key.is_some() } else { record.value.is_some() };
         if records.iter().any(has) {
-            let (id, encoder) = named_schema(visit, topic, &request, part, kind).await?;
+            let (id, encoder) = named_schema(visit, topic, &request.schemas, part, kind).await?;
             ids[part as usize] = Some(id);
             encoders.push(encoder);
         }
     }
-    drop((request, tree));
+    drop((request.schemas, parsed, copies));
     for (at, (own, record)) in records.iter_mut().enumerate() {
         *own = partition.or(*own);
         encode(&encoders, record).map_err(|it| Problem { message: format!("records[{at}]: {}", it.message), ..it })?;
@@ -343,9 +342,7 @@ async fn post_many(
     if let Some(problem) = problem.as_ref().filter(|_| fates.iter().all(|fate| *fate == Fate::NotWritten)) {
         return Err(problem.clone());
     }
-    let offsets = offsets_of_rest_proxy(&fates, &problem.map(|problem| problem.message).unwrap_or_default());
-    let [key, value] = ids.map(|id| json!(id));
-    let text = format!("{{\"offsets\":{offsets},\"key_schema_id\":{key},\"value_schema_id\":{value}}}\n");
+    let text = rest_proxy::response(&fates, &problem.map(|problem| problem.message).unwrap_or_default(), ids);
     Ok(Response::new(Status::Ok, "application/vnd.kafka.v2+json", text))
 }
 
