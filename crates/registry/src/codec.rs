@@ -102,7 +102,7 @@ impl<'a> Framed<'a> {
 }
 
 /// The schema of a record.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Known {
     pub stored: Stored,
     pub schema: Schema,
@@ -160,6 +160,24 @@ impl Decoder {
             lease: <_>::default(),
             parsed_bytes: 0,
         }
+    }
+
+    /// Makes a decoder on another thread, with copies of the prepared schemas. `None` if they are too many to copy.
+    #[must_use]
+    pub fn fork(&self) -> Option<impl FnOnce() -> Self + Send + use<>> {
+        const SCHEMAS_MAX: usize = 64;
+        const TEXT_BYTES_MAX: usize = 1 << 20;
+        let prepared = || self.known.iter().filter_map(|(name, known)| Some((name, &**known.as_ref().ok()?)));
+        if self.known.len() > SCHEMAS_MAX
+            || prepared().map(|(_, it)| it.stored.text().len()).sum::<usize>() > TEXT_BYTES_MAX
+        {
+            return None;
+        }
+        let copies = prepared().map(|(name, known)| (name.clone(), known.clone())).collect::<Vec<_>>();
+        Some(move || Self {
+            known: copies.into_iter().map(|(name, known)| (name, Ok(Rc::new(known)))).collect(),
+            ..Self::new(None)
+        })
     }
 
     /// Gets the schemas that these records name.

@@ -1,6 +1,10 @@
 //! Prints the records that are wanted, and counts them.
 
-use std::io::{self, Write};
+use std::{
+    io::{self, Write},
+    sync::LazyLock,
+    thread,
+};
 
 use client::{
     consumer::{ConsumedRecord, Filter},
@@ -13,6 +17,23 @@ use super::{
     format::{self, Format},
 };
 use crate::schemas::{Decoder, SchemaError};
+
+/// Decoding takes longer than fetching and writing together, so up to this many threads share a large poll.
+static THREADS: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from).min(4));
+
+/// Fewer records are not worth starting a thread.
+const SHARE_MIN: usize = 500;
+
+/// How much output a thread buffers. Decoding can multiply the size of a record.
+const BUFFER_MAX: usize = 8 << 20;
+
+/// The output for the first records of a share.
+#[derive(Default)]
+struct Rendered {
+    bytes: Vec<u8>,
+    handled: usize,
+    printed: u64,
+}
 
 #[derive(Debug)]
 pub struct Printer {
@@ -77,12 +98,69 @@ impl Printer {
         records: &'a [ConsumedRecord],
         out: &mut dyn Write,
     ) -> io::Result<&'a [ConsumedRecord]> {
-        let mut handled = 0;
+        let handled = self.print_with(*THREADS, records, out)?;
+        out.flush()?;
+        Ok(&records[..handled])
+    }
+
+    /// Returns how many records it has printed or filtered out.
+    fn print_with(&mut self, threads: usize, records: &[ConsumedRecord], out: &mut dyn Write) -> io::Result<usize> {
+        let takes_all = self.max.is_none_or(|max| max - self.printed >= records.len() as u64);
+        let threads = threads.min(records.len() / SHARE_MIN);
+        // A memory budget does not extend to other threads.
+        if threads < 2 || self.decoding.is_none() || !takes_all || budget::is_metered() {
+            return self.print_each(records, out);
+        }
+        thread::scope(|scope| {
+            let start = |(index, share)| {
+                let decoder = self.decoding.as_ref().filter(|_| index > 0).and_then(|it| it.decoder.fork());
+                let (format, filter) = (self.format.clone(), self.filter.clone());
+                let render = decoder.map(|decoder| {
+                    move || {
+                        Self { decoding: Some(Decoding::new(decoder())), ..Self::new(format, filter, None) }
+                            .render(share)
+                    }
+                });
+                (
+                    share,
+                    render
+                        .and_then(|render| thread::Builder::new().stack_size(8 << 20).spawn_scoped(scope, render).ok()),
+                )
+            };
+            let shares = records.chunks(records.len().div_ceil(threads)).enumerate().map(start).collect::<Vec<_>>();
+            for (share, thread) in shares {
+                let rendered = thread.map(|it| it.join().expect("decoding does not panic")).unwrap_or_default();
+                out.write_all(&rendered.bytes)?;
+                self.printed += rendered.printed;
+                self.print_each(&share[rendered.handled..], out)?;
+            }
+            Ok(records.len())
+        })
+    }
+
+    /// Stops before a record that cannot be decoded, so that the main thread reports those in order.
+    fn render(mut self, records: &[ConsumedRecord]) -> Rendered {
+        let mut rendered = Rendered::default();
         for record in records {
-            if self.is_done() {
+            let length = rendered.bytes.len();
+            let result = self.print_each(std::slice::from_ref(record), &mut rendered.bytes);
+            if result.is_err() || self.decoding.as_ref().is_some_and(|it| !it.warnings.is_empty()) {
+                rendered.bytes.truncate(length);
                 break;
             }
-            handled += 1;
+            (rendered.handled, rendered.printed) = (rendered.handled + 1, self.printed);
+            if rendered.bytes.len() > BUFFER_MAX {
+                break;
+            }
+        }
+        rendered
+    }
+
+    fn print_each(&mut self, records: &[ConsumedRecord], out: &mut dyn Write) -> io::Result<usize> {
+        for (handled, record) in records.iter().enumerate() {
+            if self.is_done() {
+                return Ok(handled);
+            }
             if self.takes(record) {
                 let decoding = self.decoding.as_ref();
                 self.printed += 1;
@@ -100,8 +178,7 @@ impl Printer {
                 }
             }
         }
-        out.flush()?;
-        Ok(&records[..handled])
+        Ok(records.len())
     }
 }
 

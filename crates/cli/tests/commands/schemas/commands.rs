@@ -520,3 +520,24 @@ fn a_reset_that_is_refused_leaves_the_lock_and_the_level() {
         assert_eq!([&web.get("/mode/a")["mode"], &web.get("/config/a")["compatibilityLevel"]], ["READONLY", "FULL"]);
     }
 }
+
+#[test]
+fn large_polls_are_decoded_in_order_around_undecodable_records() {
+    let (site, [web]) = cluster::<1>("");
+    let id = web.add(&site, "t-value", &json!({ "schemaType": "JSON", "schema": "{}" }))["id"].clone();
+    assert_eq!(id, 1);
+    site.create("t", "");
+    let is_broken = |offset: &usize| [100, 2500, 3999].contains(offset);
+    let payload = |offset: usize| if is_broken(&offset) { "{".to_owned() } else { format!("[{offset}]") };
+    let input = (0..4000).map(|offset| format!("\0\0\0\0\x01{}\n", payload(offset))).collect::<String>();
+    assert!(site.run("produce t", &input).status.success());
+
+    let output = site.run("consume t --decode", "");
+    let frame = |offset| if is_broken(&offset) { "\0\0\0\0\x01" } else { "" };
+    let expected = (0..4000).map(|offset| format!("{}{}\n", frame(offset), payload(offset))).collect::<String>();
+    assert!(output.stdout == expected.as_bytes(), "{}", String::from_utf8_lossy(&output.stdout));
+    let warnings = String::from_utf8(output.stderr).unwrap();
+    let offsets = warnings.split("at offset ").skip(1).map(|rest| rest.split(' ').next().unwrap()).collect::<Vec<_>>();
+    assert_eq!(offsets, ["100", "2500", "3999"], "{warnings}");
+    assert_eq!(site.ok("consume t --decode --max-records 3000").lines().count(), 3000);
+}
