@@ -4,7 +4,8 @@
 //! ends its turn late, which limits how many user names it can try.
 //!
 //! A password that has worked from the address keeps working. While its user is blocked it waits for a turn like the
-//! guesses, because an immediate response would tell a guesser that it is right.
+//! guesses, because an immediate response would tell a guesser that it is right. Each blocked user has a separate
+//! queue, which delays nobody else.
 
 use std::{
     hash::{BuildHasher as _, RandomState},
@@ -29,11 +30,11 @@ const FAILURE_DELAY: Duration = Duration::from_millis(100);
 /// For this long, a repeated wrong password is rejected without a turn, so that a misconfigured client delays nobody.
 const REPEAT_WINDOW: Duration = Duration::from_secs(1);
 
-/// How many different attempts of an address may wait for their turn.
-const WAITING_MAX: usize = 100;
+/// How many attempts for a blocked user may wait for their turn.
+const BLOCKED_WAITING_MAX: usize = 100;
 
-/// More than the turns of one window. Only clients that disconnect early can reach it.
-const TRIED_MAX: usize = 1000;
+/// More than all connections and the turns of one window. Only clients that disconnect early can reach it.
+const TRIED_MAX: usize = 2000;
 
 const ADDRESSES_MAX: usize = 10_000;
 
@@ -47,13 +48,15 @@ struct Tried {
     is_pending: bool,
 }
 
+/// Holds the time at which the next attempt may start.
+type Queue = Arc<tokio::sync::Mutex<Option<Instant>>>;
+
 #[derive(Default)]
 struct Address {
-    /// Holds the time at which the next attempt may start.
-    turn: tokio::sync::Mutex<Option<Instant>>,
+    queue: Queue,
     tried: Mutex<SortedMap<Attempt, Tried>>,
-    /// Requests that share a verdict share an entry. It is free once only this list refers to it.
-    waiting: Mutex<Vec<Arc<Option<Attempt>>>>,
+    /// By the hash of the user name. Each waiting request holds a reference.
+    blocked_queues: Mutex<SortedMap<u64, Queue>>,
 }
 
 #[derive(Default)]
@@ -79,19 +82,12 @@ impl Address {
         is_blocked
     }
 
-    /// Requests for the same `attempt` take one place. With `None`, a request takes its own.
-    fn enqueue(&self, attempt: Option<Attempt>) -> Result<Arc<Option<Attempt>>, AuthError> {
-        let mut waiting = lock(&self.waiting);
-        waiting.retain(|place| Arc::strong_count(place) > 1);
-        if let Some(place) = waiting.iter().find(|place| attempt.is_some() && ***place == attempt) {
-            return Ok(Arc::clone(place));
-        }
-        if waiting.len() >= WAITING_MAX {
-            return Err(AuthError::TooManyAttempts);
-        }
-        let place = Arc::new(attempt);
-        waiting.push(Arc::clone(&place));
-        Ok(place)
+    fn blocked_queue(&self, user: u64) -> Result<Queue, AuthError> {
+        let mut queues = lock(&self.blocked_queues);
+        let is_delayed = |queue: &Queue| queue.try_lock().is_ok_and(|next| next.is_some_and(|at| at > Instant::now()));
+        queues.retain(|_, queue| Arc::strong_count(queue) > 1 || is_delayed(queue));
+        let queue = queues.entry(user).or_default();
+        (Arc::strong_count(queue) <= BLOCKED_WAITING_MAX).then(|| Arc::clone(queue)).ok_or(AuthError::TooManyAttempts)
     }
 
     async fn check<T>(
@@ -107,8 +103,8 @@ impl Address {
         if self.was_wrong_since(attempt, arrived) {
             return Err(AuthError::InvalidPassword);
         }
-        let _place = self.enqueue((!is_blocked).then_some(attempt))?;
-        let mut next_turn = self.turn.lock().await;
+        let queue = if is_blocked { self.blocked_queue(attempt.0)? } else { Arc::clone(&self.queue) };
+        let mut next_turn = queue.lock().await;
         if self.was_wrong_since(attempt, arrived) {
             return Err(AuthError::InvalidPassword);
         }
@@ -212,8 +208,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn any_number_of_correct_logins_pass_beside_a_flood_of_guesses_for_one_user() {
+        let guesses = (0..500).map(|at| ("ann".to_owned(), at.to_string()));
+        let results = at_once(guesses.chain((0..1000).map(|at| (at.to_string(), "right".to_owned())))).await;
+        assert_eq!(results[500..], [(200, 10 * FAILURE_DELAY); 1000]);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_password_that_has_worked_is_no_shortcut_for_a_guesser() {
-        for (position, expected) in [(30, (200, 30 * FAILURE_DELAY)), (500, (429, FAILURE_DELAY))] {
+        for (position, expected) in [(30, (200, 20 * FAILURE_DELAY)), (500, (429, FAILURE_DELAY))] {
             let guess =
                 |at: usize| ("ann".to_owned(), if at == position { "known".to_owned() } else { at.to_string() });
             assert_eq!(at_once((0..1000).map(guess)).await[position], expected);
