@@ -77,11 +77,11 @@ impl Request {
         all.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
     }
 
-    /// The addresses in `X-Forwarded-For`, beginning with the one that the nearest proxy has added. They end before
-    /// the first entry that is not an address.
-    pub fn forwarded_for(&self) -> impl Iterator<Item = IpAddr> {
+    /// The addresses in `X-Forwarded-For`, beginning with the one that the nearest proxy has added. An entry that
+    /// is not an address, such as `unknown`, is `None`.
+    pub fn forwarded_for(&self) -> impl Iterator<Item = Option<IpAddr>> {
         let lines = self.headers.get_all("x-forwarded-for").into_iter().rev();
-        lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')).map_while(|entry| {
+        lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')).map(|entry| {
             // Azure's proxies add the port.
             let host = str::from_utf8(entry).ok()?.trim();
             host.parse().or_else(|_| without_port(host).trim_matches(['[', ']']).parse()).ok()
@@ -243,8 +243,8 @@ mod tests {
         let head = hyper::Request::get("/").header("X-Forwarded-For", "10.0.0.9, unknown, [2001:db8::1]:80");
         let head = head.header("X-Forwarded-For", "::1, 10.0.0.2:4711,10.0.0.3");
         let request = Request::new(head.body(()).unwrap().into_parts().0);
-        let all = request.forwarded_for().map(|address| address.to_string()).collect::<Vec<_>>();
-        assert_eq!(all, ["10.0.0.3", "10.0.0.2", "::1", "2001:db8::1"]);
+        let all = request.forwarded_for().map(|it| it.map_or("?".to_owned(), |it| it.to_string())).collect::<Vec<_>>();
+        assert_eq!(all, ["10.0.0.3", "10.0.0.2", "::1", "2001:db8::1", "?", "10.0.0.9"]);
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use std::{
     cell::{Cell, OnceCell, RefCell},
     io,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     rc::Rc,
     sync::Arc,
     time::Duration,
@@ -190,6 +190,11 @@ impl Visitor {
         // Each trusted proxy vouches for the address before it. The client can have written any of the others.
         let (mut client, mut forwarded) = (direct, request.forwarded_for());
         while let Some(previous) = forwarded.next().filter(|_| is_proxy(client)) {
+            // A client whose address is hidden must not get the permissions of the proxy's address.
+            let Some(previous) = previous else {
+                client = Ipv4Addr::UNSPECIFIED.into();
+                break;
+            };
             client = previous.to_canonical();
         }
         let is_forwarded = request.header("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case("https"));
