@@ -130,6 +130,8 @@ def decisions(cluster: Cluster, provider: Provider) -> str:
                 if is_allowed(response) != on_kafka_port[listener]:
                     differences.append(f"{user} by {method}: {response.url.path} {response.status_code}")
     expect(differences, [])
+    hidden = cluster.with_password("elsewhere", source=PROXY_HOST, headers={"x-forwarded-for": "unknown"})
+    expect_status(hidden.get("/topics/t/records"), 403)
     strangers = [
         cluster.http(),
         cluster.http(auth=("owner", "wrong")),
@@ -177,6 +179,7 @@ def subject_acls(cluster: Cluster, _: Provider) -> str:
         "User:team alter-configs topic _schemas:com.acme.Order",
         "User:wildcard all topic *",
         "User:wildcard all topic _schemas --deny",
+        "User:wildcard write topic _schemas:frozen-value --deny",
         "User:legacy write topic _schemas",
         "User:not-here write topic _schemas:com.acme. --prefix",
         f"User:not-here all topic * --deny --from {CLIENT_HOST}",
@@ -193,6 +196,8 @@ def subject_acls(cluster: Cluster, _: Provider) -> str:
         ("wildcard", "com.acme.Order", 403),
         ("not-here", "com.acme.Order", 403),
         ("wildcard", "any-value", 200),
+        ("wildcard", ":.eu:any-value", 200),
+        ("wildcard", ":.eu:frozen-value", 403),
         ("legacy", "com.acme.Frozen", 200),
     ]:
         expect(register(clients[user], subject).status_code, status, f"{user} registers {subject}")

@@ -65,7 +65,14 @@ impl Caller {
         if let Some((right, subject)) = of {
             let resource = format!("{SUBJECT_ACL_PREFIX}{subject}");
             let operation = if right == Right::Write { "WRITE" } else { "ALTER_CONFIGS" };
-            match self.subject_acls.as_ref().and_then(|decide| decide(right, &resource)) {
+            let decide = |resource: &str| self.subject_acls.as_ref().and_then(|decide| decide(right, resource));
+            // A grant on a topic covers all contexts, so a deny ACL without a context has to as well.
+            let unqualified = format!("{SUBJECT_ACL_PREFIX}{}", subject::split(subject).1);
+            let is_denied_everywhere = unqualified != resource && decide(&unqualified) == Some(false);
+            match decide(&resource) {
+                _ if is_denied_everywhere => {
+                    return denied(format!("an ACL denies {operation} on the topic '{unqualified}'"));
+                }
                 Some(true) => return Ok(()),
                 Some(false) => return denied(format!("an ACL denies {operation} on the topic '{resource}'")),
                 None => {}
