@@ -164,7 +164,8 @@ def keycloak(milena: str, home: Path, download: Path) -> str:
 
     expect(begin().status_code, 302, "Keycloak's own session logs the user in")
     logout = expect_status(browser.post("/console/logout"), 200).headers["refresh"].split("url=", 1)[1]
-    expect(browser.get(expect_status(visit(logout), 302).headers["location"]).headers["location"], "/console/login")
+    back = expect_status(visit(logout), 302).headers["location"]
+    expect_in("You are logged out", browser.get(back, follow_redirects=True).text)
     expect(user_of(browser), None)
     expect_in('type="password"', expect_status(begin(), 200).text)
     cluster.stop()

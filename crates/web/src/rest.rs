@@ -118,6 +118,10 @@ impl From<ProduceError> for Problem {
         let error = tools::Error::from(error);
         match Status::of_error(error.http_status()) {
             Status::UnprocessableContent => Self::invalid(error.to_string()),
+            // Without it on any topic, brokers reject the producer before it names one.
+            Status::Forbidden => {
+                Self::new(Status::Forbidden, 1, format!("{error}; producing requires WRITE on the topic"))
+            }
             status => Self::new(status, 1, error.to_string()),
         }
     }
@@ -184,7 +188,7 @@ pub(crate) fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<Opt
     (!text.is_empty()).then(parse).transpose()
 }
 
-async fn get(Visit { state, request, .. }: &Visit, topic: &str) -> Result<Response, Problem> {
+async fn get(Visit { state, request, arrived, .. }: &Visit, topic: &str) -> Result<Response, Problem> {
     check_names(request, &["partition", "offset", "limit", "wait", "decode"])?;
     let limit = number("limit", request.trimmed("limit"))?.unwrap_or(LIMIT);
     let wait = Some(request.trimmed("wait")).filter(|it| !it.is_empty()).unwrap_or("0");
@@ -198,6 +202,8 @@ async fn get(Visit { state, request, .. }: &Visit, topic: &str) -> Result<Respon
     let (partition, start) =
         (number("partition", request.trimmed("partition"))?, Start::parse(request.trimmed("offset")));
     let (start, isolation) = (start.map_err(Problem::invalid)?, Isolation::ReadCommitted);
+    // The request may have waited behind the user's other reads.
+    let wait = wait.saturating_sub(arrived.elapsed());
     let reading = Reading { topic, partition, start, limit, wait, isolation };
     let mut printer = Printer::new(None, <_>::default(), None);
     if request.has("decode") && request.trimmed("decode") != "false" {
@@ -261,7 +267,11 @@ pub(crate) async fn write_one(visit: &Visit, topic: &str, record: Placed) -> Res
         _ => Err(Problem::new(
             Status::ServiceUnavailable,
             2,
-            format!("the record may or may not have been written: {}", problem().message),
+            format!(
+                "the record may or may not have been written: {}; a broker may be down, or a quota may be delaying \
+                 this user",
+                problem().message
+            ),
         )),
     }
 }

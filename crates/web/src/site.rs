@@ -32,7 +32,7 @@ use states::States;
 
 /// How many pages are made at once, and how many requests read or write records. Others wait.
 const PAGES_MAX: (usize, usize) = (32, 64);
-const RECORDS_MAX: (usize, usize) = (256, 1024);
+const RECORDS_MAX: (usize, usize) = (256, 512);
 
 /// How many changes are planned or applied at once. Each has its own connections. Others are rejected.
 const CHANGES_MAX: (usize, usize) = (16, 32);
@@ -85,6 +85,7 @@ pub(crate) struct Visit {
     pub(crate) peer: Peer,
     pub(crate) body: Vec<u8>,
     pub(crate) identity: Identity,
+    pub(crate) arrived: Instant,
     /// What the console lets through.
     pub(crate) open: Anonymous,
     /// The connections of a submitted form, and its permit from [`Site::changes`].
@@ -171,7 +172,7 @@ impl Site {
         headers: &mut Vec<Header>,
     ) -> Result<Response, Refusal> {
         let is_of_records = request.path.starts_with("/topics/");
-        let is_change = request.only_reads().is_err();
+        let (arrived, is_change) = (Instant::now(), request.only_reads().is_err());
         if is_change && request.method() != "POST" {
             return Err((Status::MethodNotAllowed, "Only GET and POST are supported.".to_owned()));
         }
@@ -206,7 +207,8 @@ impl Site {
             }
         };
         let (site, owner, connection) = (Rc::clone(&self), identity.owner(), OnceCell::new());
-        let mut visit = Visit { site, state, request, peer, body: Vec::new(), identity, open, connection, must_finish };
+        let mut visit =
+            Visit { site, state, request, peer, body: Vec::new(), identity, arrived, open, connection, must_finish };
         if !visit.state.has_user() && !self.options.is_own_name(&visit.request.host) {
             let text = "Open the console at this machine's IP address or at localhost.\nTo allow another hostname, use \
                         `milena console --allow-host NAME`, or milena.web.hosts on a node.";
@@ -251,21 +253,30 @@ impl Site {
 
     /// The response to a request that is not authenticated. Browsers go to the login page.
     fn reject(&self, request: &Request, error: Option<AuthError>) -> Result<Response, Refusal> {
-        let is_browser = request.accept.contains("text/html") && !request.path.starts_with("/topics/");
+        let is_of_records = request.path.starts_with("/topics/");
+        let is_browser = request.accept.contains("text/html") && !is_of_records;
         let refusal = match error {
             Some(AuthError::Cluster(error)) if is_browser => {
                 return Ok(console::failed(&console::Around::of_stranger(self), "", error.into()));
             }
             Some(error) => (error.status(), error.to_string()),
             None => {
-                (Status::Unauthorized, self.options.how_to_open(Anonymous { pages: true, ..self.options.anonymous }))
+                let (mut needed, is_change) = (self.options.anonymous, request.only_reads().is_err());
+                needed.pages = true;
+                needed.changes |= is_change;
+                needed.records |= is_of_records && !is_change;
+                (Status::Unauthorized, self.options.how_to_open(needed))
             }
         };
-        if !is_browser || refusal.0 != Status::Unauthorized {
+        if !is_browser {
             return Err(refusal);
         }
         let query = request.query.iter().map(|(name, value)| (&**name, &**value)).collect::<Vec<_>>();
-        let mut response = console::redirect(&link("/console/login", &[("next", &link(&request.path, &query))]));
+        let next = link(&request.path, &query);
+        if refusal.0 != Status::Unauthorized {
+            return Ok(login::retry_page(self, refusal, &next));
+        }
+        let mut response = login::redirect_to_login(&next, self.auth.sessions.is_in(request));
         response.headers.extend(self.auth.sessions.removal(request));
         Ok(response)
     }

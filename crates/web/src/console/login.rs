@@ -20,6 +20,7 @@ use crate::{
 };
 
 const LOGIN: &str = "/console/login";
+const LOGGED_OUT: &str = "/console/login?after=logout";
 const LOGOUT: &str = "/console/logout";
 const TO_PROVIDER: &str = "/console/sso";
 const FROM_PROVIDER: &str = "/console/sso/callback";
@@ -37,6 +38,25 @@ fn own_page(next: &str) -> &str {
     let is_plain = next.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\') && !next.contains("/.");
     let path = next.split('?').next().unwrap_or_default();
     if is_own && is_plain && !path.contains('%') && !is_route(path) { next } else { "/console" }
+}
+
+/// Sends a browser to the login page, and from there to `next`.
+pub(crate) fn redirect_to_login(next: &str, had_session: bool) -> Response {
+    let query = [("next", next), ("after", "expiry")];
+    redirect(&link(LOGIN, &query[..if had_session { 2 } else { 1 }]))
+}
+
+/// For a browser whose credentials cannot be verified now.
+pub(crate) fn retry_page(site: &Site, (status, why): Refusal, next: &str) -> Response {
+    let (title, why) = ("Cannot verify your login", alert(html!("<p>{}</p>", why)));
+    let main = html!(
+        "<h1>{}</h1>{}<p><a href=\"{}\">Try again</a> · <a href=\"{}\">Log in</a></p>",
+        title,
+        why,
+        own_page(next),
+        LOGIN
+    );
+    html_page(status, whole(&Around::of_stranger(site), "", &Page::still(title, main)))
 }
 
 struct Login<'a> {
@@ -64,7 +84,7 @@ pub(crate) async fn answer(site: &Site, request: &Request, peer: &Peer, body: &[
         }),
         (false, TO_PROVIDER, Some(sso)) => login.go_to_provider(sso, &next).await,
         // The provider also returns here after a logout, so that operators register only one URL.
-        (false, FROM_PROVIDER, Some(_)) if request.query.is_empty() => Ok(redirect(LOGIN)),
+        (false, FROM_PROVIDER, Some(_)) if request.query.is_empty() => Ok(redirect(LOGGED_OUT)),
         (false, FROM_PROVIDER, Some(sso)) => login.return_from_provider(sso, &mut next).await,
         _ => Err((Status::Ok, String::new())),
     };
@@ -76,6 +96,11 @@ pub(crate) async fn answer(site: &Site, request: &Request, peer: &Peer, body: &[
 impl Login<'_> {
     fn page(&self, (status, why): Refusal, user: &str, next: &str) -> Response {
         let mut main = html!("<div class=\"narrow\"><h1>Log in</h1>");
+        main.extend(match self.request.get("after") {
+            "logout" => Some(html!("<p role=\"status\">You are logged out.</p>")),
+            "expiry" => Some(html!("<p role=\"status\">Your session has ended. Log in again to continue.</p>")),
+            _ => None,
+        });
         main.extend((!why.is_empty()).then(|| alert(html!("<p>{}</p>", why))));
         main.extend(self.peer.may_send_secrets().then(|| self.form(user, next)));
         main.push(html!("</div>"));
@@ -123,7 +148,7 @@ impl Login<'_> {
             _ => Ok(None),
         };
         let mut response = match at_provider {
-            Ok(None) => redirect(LOGIN),
+            Ok(None) => redirect(LOGGED_OUT),
             // The content security policy forbids redirecting a form to another website, but not a refresh.
             Ok(Some(url)) => {
                 let main =
