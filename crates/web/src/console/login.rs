@@ -20,7 +20,6 @@ use crate::{
 };
 
 const LOGIN: &str = "/console/login";
-const LOGGED_OUT: &str = "/console/login?after=logout";
 const LOGOUT: &str = "/console/logout";
 const TO_PROVIDER: &str = "/console/sso";
 const FROM_PROVIDER: &str = "/console/sso/callback";
@@ -44,6 +43,10 @@ fn own_page(next: &str) -> &str {
 pub(crate) fn redirect_to_login(next: &str, had_session: bool) -> Response {
     let query = [("next", next), ("after", "expiry")];
     redirect(&link(LOGIN, &query[..if had_session { 2 } else { 1 }]))
+}
+
+fn after_logout() -> Response {
+    redirect(&link(LOGIN, &[("after", "logout")]))
 }
 
 /// For a browser whose credentials cannot be verified now.
@@ -84,7 +87,7 @@ pub(crate) async fn answer(site: &Site, request: &Request, peer: &Peer, body: &[
         }),
         (false, TO_PROVIDER, Some(sso)) => login.go_to_provider(sso, &next).await,
         // The provider also returns here after a logout, so that operators register only one URL.
-        (false, FROM_PROVIDER, Some(_)) if request.query.is_empty() => Ok(redirect(LOGGED_OUT)),
+        (false, FROM_PROVIDER, Some(_)) if request.query.is_empty() => Ok(after_logout()),
         (false, FROM_PROVIDER, Some(sso)) => login.return_from_provider(sso, &mut next).await,
         _ => Err((Status::Ok, String::new())),
     };
@@ -148,7 +151,7 @@ impl Login<'_> {
             _ => Ok(None),
         };
         let mut response = match at_provider {
-            Ok(None) => redirect(LOGGED_OUT),
+            Ok(None) => after_logout(),
             // The content security policy forbids redirecting a form to another website, but not a refresh.
             Ok(Some(url)) => {
                 let main =
