@@ -4,7 +4,7 @@ use std::{ops::ControlFlow, time::Duration};
 
 use client::{
     Cluster,
-    admin::OffsetSpec,
+    admin::{AdminError, ListedOffset, OffsetSpec, Refusal, list_offsets},
     consumer::{ConsumeError, ConsumedRecord, Consumer, ConsumerOptions, Isolation},
     instant,
 };
@@ -51,6 +51,24 @@ pub(crate) struct Reading<'a> {
     pub(crate) isolation: Isolation,
 }
 
+/// Fails if any leader rejects the request, because skipping that partition would look like an empty one.
+async fn offsets_at(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+    isolation: Isolation,
+) -> Result<offsets::PartitionOffsets, Problem> {
+    let places = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
+    let listed = list_offsets(cluster, &places, isolation).await.map_err(AdminError::from)?;
+    let offset = |(partition, result): (TopicPartition, Result<ListedOffset, _>)| match result {
+        Ok(listed) => Ok((partition, listed.offset)),
+        Err(code) => {
+            Err(AdminError::from(Refusal { code, message: format!("cannot list the offsets of {partition}") }).into())
+        }
+    };
+    listed.into_iter().map(offset).collect()
+}
+
 impl Reading<'_> {
     /// Passes the records to `take`, one poll at a time, until that breaks.
     pub(crate) async fn read(
@@ -65,7 +83,7 @@ impl Reading<'_> {
         if let (Some(index), []) = (partition, &wanted[..]) {
             return Err(Problem::no_partition(topic, index));
         }
-        let at = async |spec| offsets::at(cluster, &wanted, spec, isolation).await.map_err(Problem::from);
+        let at = async |spec| offsets_at(cluster, &wanted, spec, isolation).await;
         let (ends, mut starts) = (at(OffsetSpec::Latest).await?, offsets::PartitionOffsets::new());
         let found = match self.start {
             Start::At(spec) => at(spec).await?,
