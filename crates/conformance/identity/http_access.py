@@ -132,6 +132,11 @@ def decisions(cluster: Cluster, provider: Provider) -> str:
     expect(differences, [])
     hidden = cluster.with_password("elsewhere", source=PROXY_HOST, headers={"x-forwarded-for": "unknown"})
     expect_status(hidden.get("/topics/t/records"), 403)
+    revoked = cluster.http(certificate="revoked")
+    for permission, status in [("", 200), ("--deny", 403)]:
+        cluster.admin(f"acl add User:revoked all topic t {permission}")
+        cluster.settle()
+        expect_status(revoked.get("/topics/t/records"), status)
     strangers = [
         cluster.http(),
         cluster.http(auth=("owner", "wrong")),
@@ -257,6 +262,11 @@ def beside_kafka(milena: str, home: Path, provider: Provider, class_path: str) -
         for method in ["certificate", "password", "token", "single sign-on"]:
             status = clients[method][1].post("/topics/t", content=user).status_code
             expect(status, 403 if user != "owner" else 503 if method == "certificate" else 200, f"{user} by {method}")
-    expect(re.findall("owner|reader|not-here", cluster.admin("consume t")), ["owner"] * 3)
+    expect_status(cluster.with_password("elsewhere").post("/topics/t", content="elsewhere"), 403)
+    # Brokers cannot see the client's address on the connections that `owner` has open.
+    cluster.admin(f"acl add User:owner all topic t --deny --from {CLIENT_HOST}")
+    cluster.settle()
+    expect_status(cluster.with_password("owner").post("/topics/t", content="owner"), 403)
+    expect(re.findall("owner|reader|not-here|elsewhere", cluster.admin("consume t")), ["owner"] * 3)
     cluster.stop()
-    return "users log in with their own credentials, and deny ACLs hold"
+    return "users log in with their own credentials, and host ACLs hold"

@@ -266,11 +266,16 @@ impl AclsImage {
         allowed.map(|acl| Verdict { is_allowed: true, rule: Rule::Acl(acl) })
     }
 
-    /// Whether a deny ACL for `asker` names its host.
+    /// Whether the principal could gain a permission by connecting from another host than that of `asker`.
     #[must_use]
-    pub fn denies_host(&self, asker: Asker<'_>) -> bool {
-        let mut all = [asker.principal, EVERYONE].into_iter().flat_map(|principal| self.all_of_principal(principal));
-        all.any(|acl| !is_allow(acl) && acl.host == *asker.host)
+    pub fn restricts_host(&self, asker: Asker<'_>) -> bool {
+        fn grant(acl: &Acl) -> (i8, i8, &[u8], i8) {
+            (acl.resource_type, acl.pattern_type, acl.resource_name.as_bytes(), acl.operation)
+        }
+        let all = || [asker.principal, EVERYONE].into_iter().flat_map(|principal| self.all_of_principal(principal));
+        let granted_here = all().filter(|acl| is_allow(acl) && is_from(acl, asker.host)).map(|acl| grant(acl));
+        let granted_here = granted_here.collect::<protocol::sorted::SortedSet<_>>();
+        all().any(|acl| if is_allow(acl) { !granted_here.contains(&grant(acl)) } else { acl.host == *asker.host })
     }
 
     /// Whether `asker` may write to some topic. Idempotent producers need no other right.

@@ -14,6 +14,7 @@ use client::{
 };
 use metadata::config::server::Anonymous;
 use protocol::{ErrorCode, sorted::SortedMap};
+use security::Principal;
 use tokio::{sync::Mutex, task::spawn_local, time::timeout};
 use tools::cluster::{self, ClusterReport};
 
@@ -134,6 +135,14 @@ impl State {
         }
     }
 
+    /// Whether this node has connections with users' own credentials, which this user at this address must not share.
+    /// Brokers do not see the address on those, so they would miss a new ACL for it.
+    pub(crate) fn must_delegate(&self, principal: &Principal, address: IpAddr) -> bool {
+        self.options.node().is_some_and(|node| {
+            (lock(&self.node_rejected).is_some() || !node.can_delegate()) && node.restricts_host(principal, address)
+        })
+    }
+
     pub(crate) fn has_user(&self) -> bool {
         self.client.is_some()
     }
@@ -238,9 +247,13 @@ impl State {
             (Some((User::OfNode(user), address)), Some(Authority::Node(node)), _) => {
                 let delegated = node.connect(user, address);
                 let is_rejected = lock(&self.node_rejected).is_some_and(|at| at.elapsed() < NODE_RETRY);
-                match prefers_sasl || is_rejected || delegated.is_err() || !node.can_delegate() {
-                    true => node.connect_with_sasl(user, address).unwrap_or(delegated),
-                    false => delegated,
+                if delegated.is_err() {
+                    *lock(&self.node_rejected) = Some(Instant::now());
+                }
+                let needs_sasl = prefers_sasl || is_rejected || delegated.is_err() || !node.can_delegate();
+                match user.sasl.as_ref().filter(|_| needs_sasl && !node.restricts_host(&user.principal, address)) {
+                    Some(login) => node.connect_with_sasl(login),
+                    None => delegated,
                 }
             }
             (Some((User::OfCluster { credentials, .. }, _)), Some(Authority::Cluster(cluster)), _) => {

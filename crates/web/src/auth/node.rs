@@ -61,9 +61,14 @@ pub trait Node: Send + Sync {
     /// Why the node cannot connect now.
     fn connect(&self, user: &Authenticated, from: IpAddr) -> Result<ClusterOptions, String>;
 
-    /// How to connect with the user's own credentials, so that brokers see the node's address. `None` if the user has
-    /// none, or would escape a deny ACL that way.
-    fn connect_with_sasl(&self, user: &Authenticated, from: IpAddr) -> Option<Result<ClusterOptions, String>>;
+    /// How to connect with a user's own credentials. Brokers then see the node's address.
+    ///
+    /// # Errors
+    /// Why the node cannot connect now.
+    fn connect_with_sasl(&self, login: &SaslLogin) -> Result<ClusterOptions, String>;
+
+    /// Whether the principal could have more permissions at the node's address than at this one.
+    fn restricts_host(&self, principal: &Principal, from: IpAddr) -> bool;
 
     /// What the principal may change in the schema registry from this address.
     fn caller(&self, principal: &Principal, from: IpAddr) -> Caller;

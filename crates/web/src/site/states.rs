@@ -17,7 +17,12 @@ const UNUSED_MAX: Duration = Duration::from_secs(3600);
 const SNAPSHOT_BYTES_MAX: usize = 128 << 20;
 
 /// Requests share a state only if the brokers would treat them alike. ACLs name hosts, so the address is part of that.
-type Key = (Vec<u8>, IpAddr);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    user: Vec<u8>,
+    address: IpAddr,
+    must_delegate: bool,
+}
 
 /// Each state, and the time of its last use.
 #[derive(Default)]
@@ -26,8 +31,11 @@ pub(crate) struct States(RefCell<SortedMap<Key, (Arc<State>, Instant)>>);
 impl States {
     pub(crate) fn get(&self, own: &State, user: &Arc<User>, address: IpAddr) -> Arc<State> {
         let key = match &**user {
-            User::OfNode(_) => (user.id().into_bytes(), address),
-            User::OfCluster { fingerprint, .. } => (fingerprint.clone(), address),
+            User::OfNode(of_node) => {
+                let must_delegate = own.must_delegate(&of_node.principal, address);
+                Key { user: user.id().into_bytes(), address, must_delegate }
+            }
+            User::OfCluster { fingerprint, .. } => Key { user: fingerprint.clone(), address, must_delegate: false },
         };
         let mut all = self.0.borrow_mut();
         all.retain(|_, (_, used)| used.elapsed() < UNUSED_MAX);

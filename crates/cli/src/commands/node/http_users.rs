@@ -122,11 +122,13 @@ impl web::Node for HttpUsers {
         Ok(options)
     }
 
-    fn connect_with_sasl(&self, user: &Authenticated, from: IpAddr) -> Option<Result<ClusterOptions, String>> {
-        let SaslLogin { listener, credentials } = user.sasl.as_ref()?;
-        let asker = Asker { principal: &user.principal.to_string(), host: &authorizer::host(from) };
-        let is_denied = self.connector.node().ok()?.image().acls.denies_host(asker);
-        (!is_denied).then(|| self.connector.to_listener(listener, Some(Arc::clone(credentials))))
+    fn connect_with_sasl(&self, SaslLogin { listener, credentials }: &SaslLogin) -> Result<ClusterOptions, String> {
+        self.connector.to_listener(listener, Some(Arc::clone(credentials)))
+    }
+
+    fn restricts_host(&self, principal: &Principal, from: IpAddr) -> bool {
+        let asker = Asker { principal: &principal.to_string(), host: &authorizer::host(from) };
+        self.connector.node().map_or(true, |node| node.authorizer.is_some() && node.image().acls.restricts_host(asker))
     }
 
     fn caller(&self, principal: &Principal, from: IpAddr) -> Caller {
