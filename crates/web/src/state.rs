@@ -2,7 +2,10 @@
 
 use std::{
     net::IpAddr,
-    sync::{Arc, MutexGuard, OnceLock},
+    sync::{
+        Arc, MutexGuard, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -79,6 +82,8 @@ pub(crate) struct State {
     cluster_id: Arc<std::sync::Mutex<Option<String>>>,
     /// When the inter-broker listener last rejected the node's own credentials.
     node_rejected: Arc<std::sync::Mutex<Option<Instant>>>,
+    /// Never reset, because such connections stay open after their cause is gone.
+    has_used_sasl: Arc<AtomicBool>,
     /// The user with their latest credentials, and their address. `None` for the console's own state.
     client: Option<(std::sync::Mutex<Arc<User>>, IpAddr)>,
     /// Tells its user from all others. It is never shown.
@@ -104,6 +109,7 @@ impl State {
             options,
             cluster_id: <_>::default(),
             node_rejected: <_>::default(),
+            has_used_sasl: <_>::default(),
             client: None,
             identity: String::new(),
             cluster: <_>::default(),
@@ -122,6 +128,7 @@ impl State {
             pace: Arc::clone(&self.pace),
             cluster_id: Arc::clone(&self.cluster_id),
             node_rejected: Arc::clone(&self.node_rejected),
+            has_used_sasl: Arc::clone(&self.has_used_sasl),
             client: Some((Arc::clone(user).into(), address)),
             identity: user.id(),
             ..Self::new(Arc::clone(&self.options))
@@ -135,12 +142,11 @@ impl State {
         }
     }
 
-    /// Whether this node has connections with users' own credentials, which this user at this address must not share.
+    /// Whether this node may have connections with users' own credentials, which this user at this address must not share.
     /// Brokers do not see the address on those, so they would miss a new ACL for it.
     pub(crate) fn must_delegate(&self, principal: &Principal, address: IpAddr) -> bool {
-        self.options.node().is_some_and(|node| {
-            (lock(&self.node_rejected).is_some() || !node.can_delegate()) && node.restricts_host(principal, address)
-        })
+        self.has_used_sasl.load(Ordering::Relaxed)
+            && self.options.node().is_some_and(|node| node.restricts_host(principal, address))
     }
 
     pub(crate) fn has_user(&self) -> bool {
@@ -252,7 +258,10 @@ impl State {
                 }
                 let needs_sasl = prefers_sasl || is_rejected || delegated.is_err() || !node.can_delegate();
                 match user.sasl.as_ref().filter(|_| needs_sasl && !node.restricts_host(&user.principal, address)) {
-                    Some(login) => node.connect_with_sasl(login),
+                    Some(login) => {
+                        self.has_used_sasl.store(true, Ordering::Relaxed);
+                        node.connect_with_sasl(login)
+                    }
                     None => delegated,
                 }
             }
