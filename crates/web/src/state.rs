@@ -142,7 +142,7 @@ impl State {
         }
     }
 
-    /// Whether this node may have connections with users' own credentials, which this user at this address must not share.
+    /// Whether the node may have connections with this user's own credentials that this address must no longer use.
     /// Brokers do not see the address on those, so they would miss a new ACL for it.
     pub(crate) fn must_delegate(&self, principal: &Principal, address: IpAddr) -> bool {
         self.has_used_sasl.load(Ordering::Relaxed)
