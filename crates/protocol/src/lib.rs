@@ -5,6 +5,7 @@
 //! - [`otlp`]: the metrics that clients push.
 //! - [`bugs`]: known bugs of other systems, which tests switch on.
 //! - [`sorted`]: maps and sets that compile quickly.
+//! - [`visits`]: counts the work of an operation, for tests.
 //! - Everything else is in the crate [`wire`], and is available here under the same names.
 //!
 //! Pure: no IO, no clock, no randomness. Memory is only allocated for bytes that have actually arrived, whatever size a
@@ -15,5 +16,6 @@ pub mod hash;
 pub mod otlp;
 pub mod records;
 pub mod sorted;
+pub mod visits;
 
 pub use wire::*;

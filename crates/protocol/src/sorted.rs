@@ -146,6 +146,7 @@ impl<K, V> SortedMap<K, V> {
 
     /// Removes all entries for which `keep` is false.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
+        crate::visits::add(self.len);
         for chunk in &mut self.chunks {
             chunk.retain_mut(|(key, value)| keep(key, value));
         }

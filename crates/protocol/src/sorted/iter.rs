@@ -81,6 +81,7 @@ macro_rules! walk {
             type Item = (&'a K, &'a $($mutable)? V);
 
             fn next(&mut self) -> Option<Self::Item> {
+                crate::visits::add(1);
                 loop {
                     if let Some((key, value)) = self.front.next() {
                         return Some((key, value));
@@ -101,6 +102,7 @@ macro_rules! walk {
 
         impl<K, V> DoubleEndedIterator for $name<'_, K, V> {
             fn next_back(&mut self) -> Option<Self::Item> {
+                crate::visits::add(1);
                 loop {
                     if let Some((key, value)) = self.back.next_back() {
                         return Some((key, value));
