@@ -16,7 +16,6 @@
 use std::{
     cell::OnceCell,
     fmt, io,
-    num::NonZero,
     sync::{Arc, atomic::AtomicUsize},
     time::Duration,
 };
@@ -25,7 +24,7 @@ use broker::{
     node::{CloseError, Node, OpenError},
     random::Random,
 };
-use metadata::config::ServerConfig;
+use metadata::config::{ServerConfig, server::Machine};
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp, Uuid};
 use rustix::time::{ClockId, clock_gettime};
@@ -49,6 +48,7 @@ use crate::{
     },
 };
 
+mod machine;
 mod open_files;
 mod preflight;
 mod reconfiguration;
@@ -73,10 +73,6 @@ const DOWNLOADS_MAX: usize = 32;
 /// Threads for connections to other nodes, and as many for those to the controller.
 const NODE_THREADS: usize = 2;
 
-/// The fewest threads for clients, and for followers. With more than there are cores, a few can wait for a disk without
-/// being replaced.
-const POOL_THREADS_MIN: usize = 4;
-
 /// How long a stop waits for each kind of threads. One that is stuck on a disk may never end.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -85,9 +81,6 @@ const LOOKED_AT_EVERY: Duration = Duration::from_millis(5);
 
 /// How often to log that the node still waits for its cluster.
 const STILL_WAITING: Duration = Duration::from_secs(10);
-
-/// The memory for all incoming requests, unless `queued.max.request.bytes` is set.
-const REQUEST_BYTES_DEFAULT: usize = 512 * 1024 * 1024;
 
 /// The memory for what clients send before their login.
 const UNAUTHENTICATED_BYTES: usize = 32 * 1024 * 1024;
@@ -261,7 +254,7 @@ impl Drop for Pools {
 }
 
 impl Runtimes {
-    fn new(clock: Clock) -> io::Result<Self> {
+    fn new(clock: Clock, machine: Machine) -> io::Result<Self> {
         let runtime = |name, threads, blocking_max| {
             Builder::new_multi_thread()
                 .worker_threads(threads)
@@ -275,7 +268,7 @@ impl Runtimes {
         let nodes = runtime("nodes", NODE_THREADS, COLD_READS_MAX + metrics::SCRAPES_MAX)?;
         let downloads =
             Builder::new_current_thread().thread_name("downloads").max_blocking_threads(DOWNLOADS_MAX).build()?;
-        let threads = std::thread::available_parallelism().map_or(1, NonZero::get).max(POOL_THREADS_MIN);
+        let threads = machine.client_threads();
         let clients = Pool::start("clients", threads, clock, listeners.handle().clone())?;
         let controllers = Pool::start("controllers", NODE_THREADS, clock, nodes.handle().clone())
             .inspect_err(|_| clients.stop(Duration::ZERO))?;
@@ -358,13 +351,14 @@ impl Server {
         in_front: impl FnOnce(Arc<dyn Disk>) -> Arc<dyn Disk>,
     ) -> Result<Self, StartError> {
         let clock = Clock::start();
+        config.machine = machine::detect();
         let certificates = Arc::new(Certificates::read(&config)?);
         if config.remote_storage.is_some() {
-            config.remote_cache_bytes = stores::cache_bytes(config.remote_cache_bytes);
+            config.remote_cache_bytes = stores::cache_bytes(&config);
         }
         let disks = Disks::new(&config)?;
         let connection_limits = open_files::raise(&config)?;
-        let runtimes = Runtimes::new(clock)?;
+        let runtimes = Runtimes::new(clock, config.machine)?;
         let authorities = Arc::new(Authorities::start(&config, &runtimes.nodes).map_err(StartError::Kerberos)?);
         let entered = runtimes.nodes.enter();
         let bound = bind_all(&mut config)?;
@@ -380,7 +374,7 @@ impl Server {
         let http_address = http.as_ref().map(|(_, address)| *address);
         let http = http.map(|(socket, _)| tokio::net::TcpListener::from_std(socket)).transpose()?;
         let limits = limits(&config);
-        let budget = config.network.queued_max_request_bytes.map_or(REQUEST_BYTES_DEFAULT, |bytes| bytes as usize);
+        let budget = config.network.queued_max_request_bytes.unwrap_or_else(|| config.machine.request_bytes()) as usize;
         let (disk, key) = (in_front(Arc::clone(&disks.all)), security::node_key::NodeKey(secret()));
         let node = Arc::new(Node::open_with_key(config, disk, seed(), Some(key), clock.now())?);
         node.logins.set_secret(secret());

@@ -19,6 +19,7 @@ use std::{fmt, sync::Arc};
 use protocol::sorted::{SortedMap, SortedSet};
 use security::{jaas::JaasFile, mapping, secret, ssl::TrustStore};
 
+mod budgets;
 mod dev;
 mod doubts;
 mod error;
@@ -43,6 +44,7 @@ use super::value::{self, Address, Voter};
 pub(super) use rules::check_dynamic;
 pub use rules::{AIVEN_PLUGIN, RemoteLayout, cordoned_log_dirs, remote_storage};
 
+pub use budgets::Machine;
 pub use dev::{Dev, DevNode};
 pub use error::{ServerConfigError, rule};
 pub use listeners::{Listener, SecurityProtocol};
@@ -119,6 +121,8 @@ pub struct ServerConfig {
     pub remote_endpoint: Option<String>,
     /// `milena.remote.cache.bytes`
     pub remote_cache_bytes: u64,
+    /// The cores and memory to size the node for. The driver sets this before it opens the node.
+    pub machine: Machine,
     /// From `milena.http.listener`; `None` when empty.
     pub http_listener: Option<Address>,
     /// The console and the schema registry of this node; `None` without `milena.web.listener`.
@@ -349,6 +353,7 @@ impl ServerConfig {
             remote_region: rules::of_s3(layers, "region"),
             remote_endpoint: rules::of_s3(layers, "endpoint.url"),
             remote_cache_bytes: layers.long("milena.remote.cache.bytes").unsigned_abs(),
+            machine: Machine::default(),
             http_listener: rules::http_listener(layers, "milena.http.listener")?,
             web,
             unstable_feature_versions: layers.boolean("unstable.feature.versions.enable"),

@@ -112,12 +112,8 @@ impl Disks {
 
 /// The size of the cache: as configured, but at most a quarter of the memory of the machine or the container. Earlier
 /// releases kept the cache on a disk, so a config may ask for far more memory than there is.
-pub(super) fn cache_bytes(configured: u64) -> u64 {
-    // Control groups of version 2 and 1. Without a limit, they say `max` or a huge number.
-    const LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    let machine = rustix::system::sysinfo();
-    let limits = LIMITS.iter().filter_map(|file| std::fs::read_to_string(file).ok()?.trim().parse().ok());
-    let most = limits.fold(machine.totalram.saturating_mul(machine.mem_unit.into()), u64::min) / 4;
+pub(super) fn cache_bytes(config: &ServerConfig) -> u64 {
+    let (configured, most) = (config.remote_cache_bytes, config.machine.remote_cache_bytes_max());
     if most < configured {
         tracing::warn!("milena.remote.cache.bytes is more than a quarter of the memory; using {most} bytes");
     }
