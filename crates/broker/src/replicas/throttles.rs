@@ -27,7 +27,13 @@ struct Throttle(Mutex<Bucket>);
 impl Throttle {
     /// Notes that `bytes` were copied, and returns until when to pause.
     fn copied(&self, bytes: u64, per_second: i64, now: Monotonic) -> Option<Monotonic> {
-        let (bucket, per_second) = (&mut *self.0.lock(), per_second.max(1) as f64);
+        let bucket = &mut *self.0.lock();
+        if per_second == i64::MAX {
+            // There is no limit. Even the smallest debt would cause a pause of one millisecond.
+            *bucket = Bucket::default();
+            return None;
+        }
+        let per_second = per_second.max(1) as f64;
         bucket.fill(per_second, 0.0, now);
         bucket.take(bytes as f64);
         let rest = bucket.wait(per_second);
@@ -93,6 +99,7 @@ mod tests {
         let seconds = now.since(begin).as_secs_f64();
         assert!((seconds - bytes as f64 / 10_000.0).abs() < 1.0, "{bytes} bytes in {seconds} s");
         assert!(throttle.copied(1_000_000, 10, now).is_some());
-        assert_eq!(throttle.copied(0, i64::MAX, now.plus_ms(1)), None);
+        assert_eq!(throttle.copied(0, i64::MAX - 1, now.plus_ms(1)), None);
+        assert_eq!(throttle.copied(1_000_000, i64::MAX, now.plus_ms(1)), None);
     }
 }
