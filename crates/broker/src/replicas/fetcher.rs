@@ -13,9 +13,9 @@
 //!   many new files;
 //! - those that get [megabytes in a second](traffic): their writes are large, and wait when the disk is behind.
 //!
-//! Any worker may take any link that has something to do, but one worker is kept for links of neither of the last two
-//! kinds. No worker waits for a link that another one has. If one is stuck in a partition, the others are
-//! [rescued](rescue).
+//! Any worker may take any link that has something to do. The [schedule] limits how many workers the last two kinds
+//! occupy, so that one is always left for the others. No worker waits for a link that another one has. If one is stuck
+//! in a partition, the others are [rescued](rescue).
 //!
 //! A driver whose thread may wait for a disk can [deliver](Fetchers::deliver) a response and [write](step_once) it
 //! there. That saves two switches between threads for each fetch, and the records are still in the CPU's cache.
@@ -42,17 +42,19 @@ use crate::{
     notify::{NAP, Notify},
     outbox::Outbox,
     pace::Step,
-    published::Published,
 };
 
 mod link;
 mod messages;
+mod pauses;
 mod rescue;
+mod schedule;
 mod settings;
 mod traffic;
 
 use link::{Link, News};
 use rescue::{Progress, Watched};
+use schedule::Schedule;
 pub use settings::Settings;
 
 /// A partition by the id of its topic.
@@ -100,17 +102,6 @@ enum Load {
     Heavy,
 }
 
-impl Load {
-    /// How many workers may have such links at a time.
-    fn workers_max(self, per_leader: usize) -> usize {
-        match self {
-            Self::Light => usize::MAX,
-            Self::Copies => per_leader,
-            Self::Heavy => per_leader + 1,
-        }
-    }
-}
-
 /// A link, and the news for the worker that takes it next.
 #[derive(Debug)]
 struct Slot {
@@ -118,8 +109,9 @@ struct Slot {
     link: Option<Box<Link>>,
     waker: Waker,
     news: News,
-    /// Whether there is something to do before `due`.
+    /// Whether there is something to do. If so, and no worker has the link, it is queued in the schedule.
     is_woken: bool,
+    /// Its timer in the schedule.
     due: Option<Monotonic>,
     fetches: u64,
     watched: Watched,
@@ -134,31 +126,46 @@ struct Links {
     stuck: Vec<(Key, Arc<Progress>)>,
     /// How many calls of [`Fetchers::deliver`] are running.
     deliveries: usize,
+    schedule: Schedule,
+    /// The settings, and the end of the metadata that they come from. Cached, because a lookup takes longer than
+    /// reading a response.
+    settings: Option<(Offset, Settings)>,
 }
 
 impl Links {
-    /// The links that a worker may take, once they have something to do.
-    fn free(&self, per_leader: usize) -> impl Iterator<Item = (&LinkId, &Slot)> {
-        let mut taken = [0; 3];
-        self.slots.iter().filter(|(_, slot)| slot.link.is_none()).for_each(|(id, _)| taken[id.load() as usize] += 1);
-        let has_worker = move |load: Load| taken[load as usize] < load.workers_max(per_leader);
-        self.slots.iter().filter(move |(id, slot)| slot.link.is_some() && has_worker(id.load()))
+    /// Marks a link as having work. Returns whether it now needs a worker: one that has the link finds the mark itself.
+    fn wake(&mut self, id: LinkId) -> bool {
+        let Some(slot) = self.slots.get_mut(&id) else { return false };
+        let needs_worker = !std::mem::replace(&mut slot.is_woken, true) && slot.link.is_some();
+        if needs_worker {
+            self.schedule.enqueue(id);
+        }
+        needs_worker
+    }
+
+    fn settings(&mut self, replicas: &Replicas) -> Settings {
+        // Read the offset before the image, which is then at least as new.
+        let end = replicas.published.offset();
+        match self.settings {
+            Some((from, settings)) if from == end => settings,
+            _ => self.settings.insert((end, Settings::of(replicas))).1,
+        }
     }
 }
 
-impl Slot {
-    fn is_ready(&self, now: Monotonic) -> bool {
-        self.is_woken || self.due.is_some_and(|due| due <= now)
-    }
+/// A link that a worker has taken, with what its step needs.
+struct Taken {
+    id: LinkId,
+    link: Box<Link>,
+    news: News,
+    waker: Waker,
+    settings: Settings,
 }
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub struct Fetchers {
     links: Arc<Mutex<Links>>,
-    /// The settings, and the end of the metadata that they come from. Cached, because a lookup takes longer than
-    /// reading a response.
-    settings: Mutex<Option<(Offset, Settings)>>,
     /// Notified when a link has something to do.
     pub notify: Arc<Notify>,
     /// The bytes of record batches that came from leaders.
@@ -178,10 +185,7 @@ impl Wake for Knock {
     fn wake(self: Arc<Self>) {
         let Some(links) = self.links.upgrade() else { return };
         let mut links = links.lock();
-        if let Some(slot) = links.slots.get_mut(&self.id) {
-            slot.is_woken = true;
-        }
-        let needs_worker = links.deliveries == 0;
+        let needs_worker = links.wake(self.id) && links.deliveries == 0;
         drop(links);
         if needs_worker {
             self.notify.notify_one();
@@ -222,13 +226,9 @@ impl Fetchers {
             None => links.of.remove(&key),
         };
         let known = known.map(|(id, _)| id);
-        if let Some(old) = known.filter(|known| Some(*known) != wanted) {
-            self.tell(links, old, key, None);
-        }
-        if let Some(id) = wanted {
-            self.tell(links, id, key, Some(partition));
-        }
-        if known.is_some() || wanted.is_some() {
+        let old = known.filter(|known| Some(*known) != wanted);
+        let old_needs_worker = old.is_some_and(|old| self.tell(links, old, key, None));
+        if wanted.is_some_and(|id| self.tell(links, id, key, Some(partition))) || old_needs_worker {
             self.notify.notify_one();
         }
     }
@@ -247,9 +247,10 @@ impl Fetchers {
         let key = (partition.topic_id(), partition.index());
         let mut links = self.links.lock();
         let Some(id) = links.of.get(&key).map(|(id, _)| *id).filter(is_concerned) else { return };
-        self.tell(&mut links, id, key, Some(partition));
-        drop(links);
-        self.notify.notify_one();
+        if self.tell(&mut links, id, key, Some(partition)) {
+            drop(links);
+            self.notify.notify_one();
+        }
     }
 
     /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call [`step_once`] next,
@@ -266,17 +267,9 @@ impl Fetchers {
         self.links.lock().slots.iter().map(|(id, slot)| ((id.leader, id.index), slot.fetches)).collect()
     }
 
-    fn settings(&self, published: &Published) -> Settings {
-        // Read the offset before the image, which is then at least as new.
-        let end = published.offset();
-        let mut known = self.settings.lock();
-        match *known {
-            Some((from, settings)) if from == end => settings,
-            _ => known.insert((end, Settings::of(published))).1,
-        }
-    }
-
-    fn tell(&self, links: &mut Links, id: LinkId, key: Key, partition: Option<&Arc<Partition>>) {
+    /// Gives a link news about a partition. Returns whether the caller has to wake a worker.
+    #[must_use]
+    fn tell(&self, links: &mut Links, id: LinkId, key: Key, partition: Option<&Arc<Partition>>) -> bool {
         let partition = partition.filter(|_| !links.is_stuck(key));
         let slot = links.slots.entry(id).or_insert_with(|| Slot {
             link: Some(Box::new(Link::new(id.leader, id.index))),
@@ -292,39 +285,46 @@ impl Fetchers {
             fetches: 0,
         });
         slot.news.insert(key, partition.cloned());
-        slot.is_woken = true;
+        links.wake(id)
     }
 
     /// Takes a link that has something to do. If there is none, returns when to look again.
-    fn take(&self, per_leader: usize, now: Monotonic) -> Result<(LinkId, Box<Link>, News, Waker), Step> {
-        let mut links = self.links.lock();
-        let ready = || links.free(per_leader).filter(|(_, slot)| slot.is_ready(now)).map(|(id, _)| *id);
-        let Some(id) = ready().min_by_key(|id| id.load() != Load::Light) else {
+    fn take(&self, replicas: &Replicas, now: Monotonic) -> Result<Taken, Step> {
+        let links = &mut *self.links.lock();
+        let settings = links.settings(replicas);
+        while let Some(id) = links.schedule.pop_expired(now) {
+            links.slots.get_mut(&id).expect("only links have timers").due = None;
+            links.wake(id);
+        }
+        let Some(id) = links.schedule.start_next(settings.writers) else {
             // A worker that has a link looks again afterwards.
-            let due = links.free(per_leader).filter_map(|(_, slot)| slot.due).min();
-            return Err(due.map_or(Step::Wait, Step::Rest));
+            return Err(links.schedule.next_timer().map_or(Step::Wait, Step::Rest));
         };
-        if ready().count() > 1 {
-            // Wake another worker for it.
+        if links.schedule.can_start(settings.writers) {
             self.notify.notify_one();
         }
-        let slot = links.slots.get_mut(&id).expect("it was found there");
+        let slot = links.slots.get_mut(&id).expect("only links are queued");
         slot.is_woken = false;
-        let link = slot.link.take().expect("it is ready");
+        let link = slot.link.take().expect("a queued link has no worker");
         slot.watched = Watched::of(&link.progress);
-        Ok((id, link, std::mem::take(&mut slot.news), slot.waker.clone()))
+        Ok(Taken { id, link, news: std::mem::take(&mut slot.news), waker: slot.waker.clone(), settings })
     }
 
-    fn put_back(&self, id: LinkId, link: Box<Link>, due: Option<Monotonic>) {
-        let mut links = self.links.lock();
+    fn put_back(&self, links: &mut Links, id: LinkId, link: Box<Link>, due: Option<Monotonic>) {
         if link.progress.is_replaced() {
-            return self.take_back(&mut links, &link.progress);
+            return self.take_back(links, &link.progress);
         }
+        links.schedule.finish(id);
         let Some(slot) = links.slots.get_mut(&id) else { return };
         if link.is_idle() && slot.news.is_empty() {
+            links.schedule.move_timer(id, slot.due, None);
             links.slots.remove(&id);
-        } else {
-            (slot.fetches, slot.link, slot.due) = (link.fetches, Some(link), due);
+            return;
+        }
+        links.schedule.move_timer(id, slot.due, due);
+        (slot.fetches, slot.link, slot.due) = (link.fetches, Some(link), due);
+        if slot.is_woken {
+            links.schedule.enqueue(id);
         }
     }
 }
@@ -332,13 +332,11 @@ impl Fetchers {
 /// How many workers to run. A node without other brokers has no leader to follow.
 #[must_use]
 pub fn workers(replicas: &Replicas) -> usize {
-    let image = replicas.published.image();
-    if image.cluster.brokers.len() < 2 {
+    if replicas.published.image().cluster.brokers.len() < 2 {
         return 0;
     }
-    let per_leader = replicas.published.layers(&image).int("num.replica.fetchers");
-    let others = [Load::Copies, Load::Heavy].map(|load| load.workers_max(usize::try_from(per_leader).unwrap_or(1)));
-    1 + others.iter().sum::<usize>() + replicas.fetchers.links.lock().stuck.len()
+    let mut links = replicas.fetchers.links.lock();
+    schedule::workers(links.settings(replicas).writers) + links.stuck.len()
 }
 
 /// Does the next step for one of the links.
@@ -346,24 +344,22 @@ pub fn workers(replicas: &Replicas) -> usize {
 /// # Arguments
 /// - `broker_epoch`: the epoch of this node's registration, by which leaders tell it from its earlier incarnations.
 pub fn step(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) -> Step {
-    let fetchers = &replicas.fetchers;
-    let settings = fetchers.settings(&replicas.published);
-    let (id, mut link, news, waker) = match fetchers.take(settings.per_leader, now.mono) {
-        Ok(taken) => taken,
-        Err(step) => return step,
-    };
-    let due = link.step(news, &link::Around { replicas, outbox, broker_epoch, settings, waker: &waker, now });
-    fetchers.put_back(id, link, due);
-    Step::Again
+    run_link(replicas, outbox, broker_epoch, now).map_or_else(|step| step, |_| Step::Again)
 }
 
 /// Does one [`step`] on a thread that is no worker, and leaves the rest to the workers.
 pub fn step_once(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) {
-    step(replicas, outbox, broker_epoch, now);
-    let fetchers = &replicas.fetchers;
-    let per_leader = fetchers.settings(&replicas.published).per_leader;
-    // Workers that sleep know nothing of this step, but they look by themselves after a nap.
-    if fetchers.links.lock().free(per_leader).any(|(_, slot)| slot.is_ready(now.mono + NAP)) {
-        fetchers.notify.notify_one();
+    if run_link(replicas, outbox, broker_epoch, now) == Ok(true) {
+        replicas.fetchers.notify.notify_one();
     }
+}
+
+/// Steps one link, and returns whether that leaves work that sleeping workers would find too late.
+fn run_link(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) -> Result<bool, Step> {
+    let fetchers = &replicas.fetchers;
+    let Taken { id, mut link, news, waker, settings } = fetchers.take(replicas, now.mono)?;
+    let due = link.step(news, &link::Around { replicas, outbox, broker_epoch, settings, waker: &waker, now });
+    let links = &mut *fetchers.links.lock();
+    fetchers.put_back(links, id, link, due);
+    Ok(links.schedule.can_start(settings.writers) || due.is_some_and(|due| due <= now.mono + NAP))
 }

@@ -122,15 +122,22 @@ impl FetchSession {
             self.epoch = 0;
             return false;
         }
-        let mut named = named.into_iter().collect::<SortedMap<_, _>>();
-        let is_full = self.epoch == 0;
-        if named.keys().any(|key| !self.wanted.contains_key(key)) || is_full && named.len() < self.wanted.len() {
+        // Only a full response has to list every partition.
+        let mut listed = (self.epoch == 0).then(SortedSet::new);
+        let (mut last, mut is_expected) = (None, true);
+        for (key, has_records) in named {
+            is_expected &= self.wanted.contains_key(&key);
+            last = last.max(has_records.then_some(key));
+            if let Some(listed) = &mut listed {
+                listed.insert(key);
+            }
+        }
+        if !is_expected || listed.is_some_and(|listed| listed.len() < self.wanted.len()) {
             // Something is missing or unexpected, so the two halves do not agree on the session.
             self.lost();
             return false;
         }
-        named.retain(|_, has_records| *has_records);
-        self.last = named.last_key_value().map(|(key, _)| *key).or(self.last);
+        self.last = last.or(self.last);
         // Without an id, there is no session, or it was closed.
         (self.id, self.epoch) = if id == 0 { (0, 0) } else { (id, next_epoch(self.epoch)) };
         true

@@ -35,6 +35,7 @@ use storage::AppendError;
 use super::{
     Key, Settings,
     messages::{self, Offsets},
+    pauses::Pauses,
     rescue::Progress,
     traffic::Traffic,
 };
@@ -114,7 +115,7 @@ pub(super) struct Link {
     /// When to ask for those syncs again.
     sync_again: Monotonic,
     /// Partitions that pause until then, after an error or because of a throttle.
-    resting: SortedMap<Key, Monotonic>,
+    resting: Pauses,
     /// How many times in a row the leader and this node have disagreed about who leads.
     disagreed: SortedMap<Key, u32>,
     /// Why partitions cannot go on. Each reason is logged once.
@@ -149,7 +150,7 @@ impl Link {
             waits_since: None,
             overdue: SortedSet::new(),
             sync_again: Monotonic::default(),
-            resting: SortedMap::new(),
+            resting: Pauses::default(),
             disagreed: SortedMap::new(),
             stuck: SortedMap::new(),
             lost: SortedMap::new(),
@@ -186,7 +187,7 @@ impl Link {
                     self.traffic.remove(&key);
                 }
             }
-            self.resting.remove(&key);
+            self.resting.remove(key);
             self.disagreed.remove(&key);
             self.changed.insert(key);
         }
@@ -215,16 +216,12 @@ impl Link {
     /// none.
     fn ask_next(&mut self, around: &Around<'_>) -> Result<(), Option<Monotonic>> {
         let now = around.now.mono;
-        if bugs::on("one-failure-stops-the-fetcher") && !self.resting.is_empty() {
+        if bugs::on("one-failure-stops-the-fetcher") && self.resting.next_end().is_some() {
             return Err(None);
         }
-        self.resting.retain(|key, until| {
-            let is_over = *until <= now;
-            if is_over {
-                self.changed.insert(*key);
-            }
-            !is_over
-        });
+        while let Some(key) = self.resting.pop_ended(now) {
+            self.changed.insert(key);
+        }
         if self.sync_again <= now {
             self.changed.append(&mut self.syncing);
             self.sync_again = now.plus_ms(SYNC_AGAIN_MS);
@@ -272,7 +269,7 @@ impl Link {
             self.asked = Some((Request::Fetch, asked));
             self.fetches += 1;
         } else {
-            return Err(self.resting.values().min().copied());
+            return Err(self.resting.next_end());
         }
         Ok(())
     }
@@ -280,7 +277,7 @@ impl Link {
     /// Asks a partition where it continues.
     fn look_at(&mut self, key: Key, around: &Around<'_>) {
         let (is_syncing, is_overdue) = (self.syncing.remove(&key), self.overdue.remove(&key));
-        let Some(partition) = self.partitions.get(&key).filter(|_| !self.resting.contains_key(&key)) else {
+        let Some(partition) = self.partitions.get(&key).filter(|_| !self.resting.contains(key)) else {
             self.lost.remove(&key);
             self.moved.remove(&key);
             return self.session.leave(key);

@@ -105,6 +105,8 @@ impl Fetchers {
             let own = links.of.iter().filter(|(key, (its, _))| its == id && is_free(key));
             slot.news = own.map(|(key, (_, partition))| (*key, Some(Arc::clone(partition)))).collect();
             (slot.link, slot.is_woken) = (Some(Box::new(Link::new(id.leader, id.index))), true);
+            links.schedule.finish(*id);
+            links.schedule.enqueue(*id);
             self.notify.notify_one();
         }
         links.stuck.len() > before
@@ -114,8 +116,9 @@ impl Fetchers {
     pub(super) fn take_back(&self, links: &mut Links, progress: &Arc<Progress>) {
         let Some(at) = links.stuck.iter().position(|(_, known)| Arc::ptr_eq(known, progress)) else { return };
         let (key, _) = links.stuck.swap_remove(at);
-        if let Some((id, partition)) = links.of.get(&key).cloned() {
-            self.tell(links, id, key, Some(&partition));
+        if let Some((id, partition)) = links.of.get(&key).cloned()
+            && self.tell(links, id, key, Some(&partition))
+        {
             self.notify.notify_one();
         }
     }

@@ -2,7 +2,7 @@
 
 use protocol::types::Monotonic;
 
-use crate::published::Published;
+use crate::replicas::Replicas;
 
 /// The first pause after a disagreement about who leads. Each further pause is twice as long, up to
 /// `replica.fetch.backoff.ms`.
@@ -13,6 +13,8 @@ const FIRST_PAUSE_MS: u64 = 10;
 pub struct Settings {
     /// How many links of each kind there may be to a leader: `num.replica.fetchers`.
     pub per_leader: usize,
+    /// How many responses for reassignments may be written at once, and about as many for busy replicas.
+    pub writers: usize,
     /// The maximum size of one partition in a response: `replica.fetch.max.bytes`.
     pub partition_bytes: i32,
     /// The maximum size of a response: `replica.fetch.response.max.bytes`.
@@ -32,12 +34,15 @@ pub struct Settings {
 impl Settings {
     /// The current settings.
     #[must_use]
-    pub fn of(published: &Published) -> Self {
-        let image = published.image();
-        let layers = published.layers(&image);
+    pub fn of(replicas: &Replicas) -> Self {
+        let image = replicas.published.image();
+        let layers = replicas.published.layers(&image);
         let ms = |name: &str| u64::try_from(layers.int(name)).unwrap_or(0);
+        let per_leader = replicas.fetchers_per_leader(&image).max(1);
+        let leaders = image.cluster.brokers.len().saturating_sub(1).max(1);
         Self {
-            per_leader: usize::try_from(layers.int("num.replica.fetchers")).unwrap_or(1).max(1),
+            per_leader,
+            writers: per_leader * leaders.min(replicas.config.machine.follower_writers()),
             partition_bytes: layers.int("replica.fetch.max.bytes"),
             answer_bytes: layers.int("replica.fetch.response.max.bytes"),
             min_bytes: layers.int("replica.fetch.min.bytes"),
