@@ -19,7 +19,6 @@ use parking_lot::Mutex;
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::status::StatusReport;
 use protocol::types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch};
-use replication::fetch_session::FetchSessions;
 use security::node_key::{NodeIdentity, NodeKey};
 use storage::{Disk, DiskError, LogDirError};
 
@@ -56,21 +55,21 @@ use crate::{
     replicas::{
         Replicas,
         log_dirs::LogDirs,
-        partition::{FetchWaiter, Follows, Partition},
+        partition::{Follows, Partition},
     },
     request::{Authorizer, Outdated, Principal},
     shares::Shares,
     telemetry::Telemetry,
 };
 
-mod calls;
 mod last_stop;
 mod progress;
 mod publisher;
+mod sessions;
 mod waiting;
 
-use calls::Calls;
 pub(crate) use progress::{Leaving, Start};
+pub use sessions::SessionCache;
 
 /// Limits that request handlers need at hand.
 #[derive(Clone, Copy, Debug)]
@@ -166,9 +165,7 @@ pub struct Node {
     /// The source of random numbers, seeded by the driver.
     pub random: Arc<Random>,
     /// Incremental fetch sessions.
-    pub sessions: Arc<Mutex<FetchSessions<Arc<FetchWaiter>>>>,
-    /// Whether followers may have to ask for other partitions.
-    pub(crate) calls: Calls,
+    pub sessions: Arc<SessionCache>,
     /// The current metadata image, and the settings that follow from it.
     pub published: Arc<Published>,
     /// The partitions that this node hosts.
@@ -320,9 +317,12 @@ impl Node {
             network_status: Mutex::default(),
             authorizer: Authorizer::of_file(&config.file),
             logins: Logins::new(Arc::clone(&config), Arc::clone(&published), on_disk),
+            sessions: Arc::new(SessionCache::new(
+                config.network.fetch_session_cache_slots as usize,
+                config.machine.cores,
+                Arc::clone(&random),
+            )),
             random,
-            sessions: Arc::new(Mutex::new(FetchSessions::new(config.network.fetch_session_cache_slots as usize))),
-            calls: Calls::default(),
             published,
             replicas,
             quorum,

@@ -23,6 +23,7 @@ use storage::{Checkpoint, DeletedDir, RetiredSegments};
 use crate::{failures::FailureTracker, notify::Notify, published::Published, random::Random};
 
 mod assigned;
+mod calls;
 pub mod checks;
 pub mod cleaner;
 pub mod clock;
@@ -31,6 +32,7 @@ pub mod dir_assignments;
 pub mod fetcher;
 mod giving_way;
 pub(crate) mod leader_starts;
+mod led;
 pub mod log_dirs;
 pub mod log_starts;
 mod lost_ends;
@@ -48,6 +50,7 @@ pub mod topics;
 pub mod trash;
 
 use self::{
+    calls::Calls,
     checks::Checks,
     cleaner::Cleaner,
     clock::RetentionClock,
@@ -55,6 +58,7 @@ use self::{
     dir_assignments::DirAssignments,
     fetcher::Fetchers,
     giving_way::GivingWay,
+    led::Led,
     log_dirs::{DataDir, LogDirs},
     log_starts::LogStarts,
     lost_ends::LostEnds,
@@ -90,6 +94,9 @@ pub struct Replicas {
     pub log_starts: LogStarts,
     /// Fetch from the leaders of partitions.
     pub fetchers: Fetchers,
+    /// Followers that have yet to fetch partitions that this node has begun to lead.
+    pub(crate) calls: Calls,
+    led: Led,
     /// Replication throttles.
     throttles: Throttles,
     /// Compacts logs.
@@ -155,6 +162,8 @@ impl Replicas {
             full_journals: Notify::default(),
             log_starts: LogStarts::default(),
             fetchers: Fetchers::default(),
+            calls: Calls::default(),
+            led: Led::default(),
             throttles: Throttles::default(),
             cleaner: Cleaner::default(),
             mover: Mover::default(),

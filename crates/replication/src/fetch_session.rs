@@ -14,6 +14,8 @@
 //!
 //! A session identifies topics either by id (from Fetch 13 on) or by name, never both.
 //!
+//! A broker splits its sessions into shards. [`FetchSessions`] is one shard, and the driver enforces the total limit.
+//!
 //! Source: Kafka `FetchSession`, `FetchSessionCacheShard`.
 
 use std::{
@@ -119,7 +121,7 @@ pub type Slot = u32;
 pub enum Fetch {
     /// With all partitions, without a session.
     Sessionless(Vec<FetchPartition>),
-    /// With all partitions. [`FetchSessions::open`] creates the session once the response is known.
+    /// With all partitions. [`Session::new`] creates the session once the response is known.
     Full(Vec<FetchPartition>),
     /// Only with changes, which [`FetchSessions::update`] selects.
     Incremental {
@@ -171,8 +173,9 @@ struct Cached {
     told: Option<Told>,
 }
 
+/// One session. Its watcher belongs to the driver, and learns about changes to its partitions.
 #[derive(Debug)]
-struct Session<W> {
+pub struct Session<W> {
     watcher: W,
     by_id: bool,
     is_follower: bool,
@@ -191,6 +194,37 @@ struct Session<W> {
 }
 
 impl<W> Session<W> {
+    /// The session for a full fetch whose response contained `answered`.
+    ///
+    /// The watcher does not watch these partitions yet, so the next request reads all of them.
+    pub fn new(
+        watcher: W,
+        by_id: bool,
+        is_follower: bool,
+        answered: impl IntoIterator<Item = (FetchPartition, Told)>,
+        now: Monotonic,
+    ) -> Self {
+        let mut session = Self {
+            watcher,
+            by_id,
+            is_follower,
+            epoch: 1,
+            slots: IndexMap::default(),
+            partitions: Vec::new(),
+            free: Vec::new(),
+            due: SortedSet::new(),
+            first: 0,
+            last_used: now,
+        };
+        for (wanted, told) in answered {
+            session.want(wanted);
+            if let Some(Some(cached)) = session.partitions.last_mut() {
+                cached.told = Some(told);
+            }
+        }
+        session
+    }
+
     fn want(&mut self, wanted: FetchPartition) {
         let key = (wanted.topic.clone(), wanted.partition);
         let slot = match self.slots.get(&key) {
@@ -223,13 +257,46 @@ impl<W> Session<W> {
     }
 }
 
-/// The fetch sessions of a broker. Each session has a watcher of the driver, which learns about changes to its
-/// partitions.
+/// Session IDs, least recently used first.
+#[derive(Debug, Default)]
+struct UsageOrder {
+    consumers: SortedSet<(Monotonic, i32)>,
+    followers: SortedSet<(Monotonic, i32)>,
+}
+
+impl UsageOrder {
+    fn of<W>(&mut self, session: &Session<W>) -> &mut SortedSet<(Monotonic, i32)> {
+        if session.is_follower { &mut self.followers } else { &mut self.consumers }
+    }
+}
+
+/// One shard of a broker's fetch sessions.
 #[derive(Debug)]
 pub struct FetchSessions<W> {
     sessions: SortedMap<i32, Session<W>>,
-    slots: usize,
+    usage: UsageOrder,
     evictions: u64,
+}
+
+impl<W> Default for FetchSessions<W> {
+    fn default() -> Self {
+        Self { sessions: SortedMap::new(), usage: UsageOrder::default(), evictions: 0 }
+    }
+}
+
+impl SessionRequest {
+    /// Whether the request continues its session. Any other request closes the session that it names.
+    #[must_use]
+    pub fn is_incremental(self) -> bool {
+        self.epoch != 0 && self.epoch != -1
+    }
+
+    /// How to respond to a request that is not [incremental](Self::is_incremental).
+    #[must_use]
+    pub fn full(self, partitions: Vec<FetchPartition>) -> Fetch {
+        let partitions = last_of_each(partitions);
+        if self.epoch == 0 { Fetch::Full(partitions) } else { Fetch::Sessionless(partitions) }
+    }
 }
 
 /// 1, 2, …, and 1 again after the largest number.
@@ -238,19 +305,13 @@ pub(crate) fn next_epoch(epoch: i32) -> i32 {
 }
 
 impl<W> FetchSessions<W> {
-    /// `slots` is the maximum number of sessions, `max.incremental.fetch.session.cache.slots`.
-    #[must_use]
-    pub fn new(slots: usize) -> Self {
-        Self { sessions: SortedMap::new(), slots, evictions: 0 }
-    }
-
     /// The number of sessions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
 
-    /// How many sessions had to make room for others.
+    /// How many sessions were evicted for new ones.
     #[must_use]
     pub fn evictions(&self) -> u64 {
         self.evictions
@@ -268,22 +329,21 @@ impl<W> FetchSessions<W> {
         self.sessions.get(&id).map(|session| &session.watcher)
     }
 
-    /// The watchers of all followers' sessions.
-    pub fn of_followers(&self) -> impl Iterator<Item = &W> {
-        self.sessions.values().filter(|session| session.is_follower).map(|session| &session.watcher)
-    }
-
-    /// Records that partitions of a session have changed. Returns what the session wants from them.
-    pub fn note(&mut self, id: i32, news: &[Slot]) -> Vec<(Slot, FetchPartition)> {
-        let Some(session) = self.sessions.get_mut(&id) else { return Vec::new() };
-        let mut noted = Vec::new();
+    /// Records that partitions of a session have changed.
+    pub fn mark_due(&mut self, id: i32, news: &[Slot]) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
         for &slot in news {
-            if let Some(wanted) = session.wanted(slot).cloned() {
+            if session.wanted(slot).is_some() {
                 session.due.insert(slot);
-                noted.push((slot, wanted));
             }
         }
-        noted
+    }
+
+    /// Like [`mark_due`](Self::mark_due), and returns what the session wants from these partitions.
+    pub fn note(&mut self, id: i32, news: &[Slot]) -> Vec<(Slot, FetchPartition)> {
+        self.mark_due(id, news);
+        let session = self.sessions.get(&id);
+        news.iter().filter_map(|&slot| Some((slot, session?.wanted(slot)?.clone()))).collect()
     }
 
     /// Determines the partitions to fetch. `partitions` and `forgotten` come from the request.
@@ -297,10 +357,9 @@ impl<W> FetchSessions<W> {
         forgotten: impl IntoIterator<Item = (TopicKey, i32)>,
         now: Monotonic,
     ) -> Result<Fetch, SessionError> {
-        if request.epoch == 0 || request.epoch == -1 {
-            self.sessions.remove(&request.id);
-            let partitions = last_of_each(partitions);
-            return Ok(if request.epoch == 0 { Fetch::Full(partitions) } else { Fetch::Sessionless(partitions) });
+        if !request.is_incremental() {
+            self.remove(request.id);
+            return Ok(request.full(partitions));
         }
         let session = self.sessions.get_mut(&request.id).ok_or(SessionError::NotFound)?;
         if session.epoch != request.epoch {
@@ -310,7 +369,12 @@ impl<W> FetchSessions<W> {
             return Err(SessionError::TopicId { id: request.id });
         }
         session.epoch = next_epoch(session.epoch);
-        session.last_used = now;
+        if session.last_used < now {
+            // Insert first, because a set frees its memory when it becomes empty.
+            let usage = self.usage.of(session);
+            usage.insert((now, request.id));
+            usage.remove(&(std::mem::replace(&mut session.last_used, now), request.id));
+        }
         partitions.into_iter().for_each(|wanted| session.want(wanted));
         forgotten.into_iter().for_each(|key| session.forget(&key));
         let wanted = |&slot: &Slot| session.wanted(slot).map(|wanted| (slot, wanted.clone()));
@@ -321,57 +385,41 @@ impl<W> FetchSessions<W> {
         })
     }
 
-    /// Creates a session for a full fetch that was answered with `answered`. `candidate` is its id, a positive random
-    /// number. Returns the id, or 0 if there is no space; the client then sends full requests again.
-    ///
-    /// The watcher does not watch its partitions yet, so the next request looks at all of them.
-    ///
-    /// Followers fetch all the time, and many partitions. So a follower's session may replace a consumer's.
-    pub fn open(
-        &mut self,
-        candidate: i32,
-        watcher: W,
-        by_id: bool,
-        is_follower: bool,
-        answered: impl IntoIterator<Item = (FetchPartition, Told)>,
-        now: Monotonic,
-    ) -> i32 {
-        if candidate <= 0 || self.sessions.contains_key(&candidate) || !self.make_room(is_follower, now) {
-            return 0;
+    /// Adds a session. Returns `false` if its ID is in use.
+    pub fn insert(&mut self, id: i32, session: Session<W>) -> bool {
+        if self.sessions.contains_key(&id) {
+            return false;
         }
-        let mut session = Session {
-            watcher,
-            by_id,
-            is_follower,
-            epoch: 1,
-            slots: IndexMap::default(),
-            partitions: Vec::new(),
-            free: Vec::new(),
-            due: SortedSet::new(),
-            first: 0,
-            last_used: now,
-        };
-        for (wanted, told) in answered {
-            session.want(wanted);
-            if let Some(Some(cached)) = session.partitions.last_mut() {
-                cached.told = Some(told);
-            }
-        }
-        self.sessions.insert(candidate, session);
-        candidate
+        self.usage.of(&session).insert((session.last_used, id));
+        self.sessions.insert(id, session);
+        true
     }
 
-    fn make_room(&mut self, is_follower: bool, now: Monotonic) -> bool {
-        if self.sessions.len() < self.slots {
-            return true;
+    fn remove(&mut self, id: i32) {
+        if let Some(session) = self.sessions.remove(&id) {
+            self.usage.of(&session).remove(&(session.last_used, id));
         }
-        let can_go =
-            |session: &Session<W>| is_follower && !session.is_follower || now.since(session.last_used) >= EVICTION_AGE;
-        let replaced = self.sessions.iter().filter(|(_, session)| can_go(session));
-        let oldest = replaced.min_by_key(|(_, session)| session.last_used).map(|(&id, _)| id);
-        let has_room = oldest.is_some_and(|id| self.sessions.remove(&id).is_some());
-        self.evictions += u64::from(has_room);
-        has_room
+    }
+
+    /// Evicts the least recently used session that a new one may replace, and returns whether there was one.
+    ///
+    /// Any session may replace an idle one. Followers fetch many partitions all the time, so their sessions may also
+    /// replace those of active consumers.
+    pub fn evict(&mut self, for_follower: bool, now: Monotonic) -> bool {
+        let consumer = self.usage.consumers.first().filter(|(used, _)| for_follower || is_idle(*used, now));
+        let follower = self.usage.followers.first().filter(|(used, _)| is_idle(*used, now));
+        let Some(&(_, id)) = consumer.into_iter().chain(follower).min() else { return false };
+        self.remove(id);
+        self.evictions += 1;
+        true
+    }
+
+    /// Removes the idle sessions of followers. A follower that restarts or changes leaders abandons its session, which
+    /// may list most partitions of this broker.
+    pub fn remove_idle_followers(&mut self, now: Monotonic) {
+        while let Some(&(_, id)) = self.usage.followers.first().filter(|(used, _)| is_idle(*used, now)) {
+            self.remove(id);
+        }
     }
 
     /// Remembers what an incremental response will contain, and returns for each partition whether it has to be in the
@@ -402,6 +450,10 @@ impl<W> FetchSessions<W> {
         })
         .collect()
     }
+}
+
+fn is_idle(last_used: Monotonic, now: Monotonic) -> bool {
+    now.since(last_used) >= EVICTION_AGE
 }
 
 /// If a partition occurs twice, its last entry counts, at the position of the first one.

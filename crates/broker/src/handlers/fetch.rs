@@ -36,7 +36,7 @@ use protocol::{
     types::{Now, Uuid},
 };
 use replication::{
-    fetch_session::{Fetch, FetchPartition, SessionError, SessionRequest, TopicKey},
+    fetch_session::{Fetch, FetchPartition, SessionRequest, TopicKey},
     isr::{Fetched, NO_BROKER_EPOCH},
 };
 
@@ -69,24 +69,14 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
         topic.partitions.iter().map(move |partition| (key.clone(), *partition))
     });
     let owner = cx.rights.as_ref().map(Rights::owner);
-    let (fetch, waiter) = {
-        let mut sessions = node.sessions.lock();
-        let waiter = sessions.watcher(session.id).cloned();
-        if let Some(waiter) = &waiter {
-            sessions.note(session.id, &waiter.take_news());
-        }
-        let is_of_another =
-            waiter.as_ref().zip(owner.as_ref()).is_some_and(|(waiter, owner)| !waiter.belongs_to(owner));
-        match is_of_another {
-            true => (Err(SessionError::NotFound), None),
-            false => (sessions.fetch(session, asked(&request, by_id), forgotten, now.mono), waiter),
-        }
-    };
+    let resolved = node.sessions.resolve(session, owner.as_deref(), asked(&request, by_id), forgotten, now.mono);
     let numbered = |partitions: Vec<FetchPartition>| (0..).zip(partitions).collect::<Vec<_>>();
-    let (kind, partitions, has_others, waiter) = match fetch {
-        Ok(Fetch::Sessionless(partitions)) => (Kind::Sessionless, numbered(partitions), false, None),
-        Ok(Fetch::Full(partitions)) => (Kind::Full(node.random.positive_i32()), numbered(partitions), false, None),
-        Ok(Fetch::Incremental { due, has_others }) => (Kind::Incremental(session.id), due, has_others, waiter),
+    let (kind, partitions, has_others, waiter) = match resolved {
+        Ok((Fetch::Sessionless(partitions), _)) => (Kind::Sessionless, numbered(partitions), false, None),
+        Ok((Fetch::Full(partitions), _)) => (Kind::Full, numbered(partitions), false, None),
+        Ok((Fetch::Incremental { due, has_others }, waiter)) => {
+            (Kind::Incremental(session.id), due, has_others, waiter)
+        }
         Err(refused) => {
             let message = FetchResponse {
                 error_code: refused.code(),
@@ -131,6 +121,9 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
     let listens = matches!(wait.kind, Kind::Incremental(_));
     let attempt = match follower {
         Some(replica) => {
+            if !listens {
+                node.replicas.calls.register(replica, &wait.waiter);
+            }
             let standing = standing(&node.image(), replica);
             if standing.is_some() {
                 node.replicas.checks.follower_fetches.record(replica, request.max_wait_ms, now.mono);
@@ -140,6 +133,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
                 let fetched = Fetched { replica, offset, log_start, broker_epoch, at: now.mono };
                 let (read, follows) = partition.read_for_follower(read, &fetched, standing)?;
                 node.follow(partition, follows);
+                node.replicas.calls.note_fetch(replica, partition.key(), wanted.current_leader_epoch, now.mono);
                 Ok(read)
             })
         }
@@ -148,13 +142,14 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
     if wait.is_in_debt || attempt.is_enough(&wait) || request.max_wait_ms <= 0 && !attempt.opens_copy {
         return wait.answer(&node.replicas, &node.sessions, &node.metrics, attempt, now).into();
     }
-    let deadline = match attempt.held_until {
-        Some(until) => until.min(wait.deadline),
-        None if attempt.opens_copy => now.mono.plus_ms(node.replicas.remote.wait_ms(&node.replicas)),
-        None if follower.is_some() => node.calls.deadline(wait.deadline, now.mono),
-        None => wait.deadline,
+    let deadline = match (attempt.held_until, follower) {
+        (Some(until), _) => until.min(wait.deadline),
+        _ if attempt.opens_copy => now.mono.plus_ms(node.replicas.remote.wait_ms(&node.replicas)),
+        (None, Some(follower)) => node.replicas.calls.deadline(follower, wait.deadline, now.mono),
+        (None, None) => wait.deadline,
     };
     Reply::later(Parked {
+        missing_bytes: listens.then(|| attempt.missing_bytes(&wait)),
         wait: Waiting { deadline, ..wait },
         replicas: Arc::clone(&node.replicas),
         sessions: Arc::clone(&node.sessions),

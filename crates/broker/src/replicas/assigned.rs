@@ -55,15 +55,11 @@ impl Replicas {
 
     /// Changes the roles of partitions that this node keeps, after a change of the metadata was published. This waits
     /// for no file, because producers may wait for it.
-    ///
-    /// # Returns
-    /// Whether followers have to ask this node for partitions that they may not ask for yet.
-    pub fn change_roles(&self, delta: &Delta, now: Now) -> bool {
+    pub fn change_roles(&self, delta: &Delta, now: Now) {
         let image = self.published.image();
         // First, so that new leaders use the new settings.
         self.reconfigure(&image, delta, now);
         let per_leader = self.fetchers_per_leader(&image);
-        let mut is_awaiting = false;
         for (id, changed) in &delta.partitions_changed {
             let (Some(topic), Some(known)) = (image.topics.by_id(*id), self.topics.by_id(*id)) else { continue };
             for index in changed {
@@ -71,27 +67,25 @@ impl Replicas {
                 let Some(term) = topic.partitions.get(index).and_then(|partition| self.term(&image, partition)) else {
                     continue;
                 };
-                is_awaiting |= term.is_leader && here.with_assigned(|before| term.calls_followers(before));
+                let before = here.with_assigned(Term::clone);
+                self.calls.note_term(here.key(), Some(&before), &term, now.mono);
                 let follows = here.change_term(term);
+                here.with_assigned(|after| self.led.update(here, Some(&before), Some(after)));
                 self.follow(here, follows);
                 self.fetchers.follow(here, per_leader);
             }
         }
-        if !delta.brokers_changed.is_empty() {
+        self.calls.end_waits();
+        for broker in &delta.brokers_changed {
             // A broker that is fenced or has registered again does not join an ISR, and leaders do not wait for it.
-            for partition in self.topics.partitions() {
-                let follows = partition.brokers_changed(&image);
-                self.follow(&partition, follows);
+            for partition in self.led.followed_by(*broker).iter().filter(|partition| partition.is_open()) {
+                self.follow(partition, partition.brokers_changed(&image));
             }
         }
-        is_awaiting
     }
 
     /// Takes up new partitions and deletes those that are gone, after a change of the metadata was published.
-    ///
-    /// # Returns
-    /// Whether followers have to ask this node for new partitions.
-    pub fn change_places(&self, delta: &Delta, now: Now) -> bool {
+    pub fn change_places(&self, delta: &Delta, now: Now) {
         let image = self.published.image();
         // First, because a new topic may have the name of a deleted one.
         for id in delta.topics_deleted.keys() {
@@ -104,14 +98,13 @@ impl Replicas {
             // The last topic is gone that needed a store.
             self.remote.activity.works(Cause::Copying);
         }
-        let mut is_awaiting = false;
         for (id, changed) in &delta.partitions_changed {
             if let Some(topic) = image.topics.by_id(*id) {
-                is_awaiting |= self.place_topic(&image, topic, &mut changed.iter().copied(), true, now);
+                self.place_topic(&image, topic, &mut changed.iter().copied(), true, now);
             }
         }
+        self.calls.end_waits();
         self.mover.metadata_changed();
-        is_awaiting
     }
 
     /// The term of a partition for this node; `None` if it holds no replica.
@@ -129,9 +122,6 @@ impl Replicas {
     ///
     /// # Arguments
     /// - `is_new`: whether none of the files of new partitions exist.
-    ///
-    /// # Returns
-    /// Whether followers have to ask this node for one of them.
     pub(super) fn place_topic(
         &self,
         image: &Image,
@@ -139,14 +129,14 @@ impl Replicas {
         changed: &mut dyn Iterator<Item = i32>,
         is_new: bool,
         now: Now,
-    ) -> bool {
+    ) {
         let known = self.topics.by_id(topic.id);
         if known.is_none() {
             self.start_schedule(image, topic, is_new, now.mono);
         }
         // Copy the table only if its entries change.
         let mut held = None;
-        let (mut gone, mut config, mut is_awaiting) = (Vec::new(), None, false);
+        let (mut gone, mut config) = (Vec::new(), None);
         let per_leader = self.fetchers_per_leader(image);
         for index in changed {
             let Some(partition) = topic.partitions.get(&index) else { continue };
@@ -168,9 +158,12 @@ impl Replicas {
             let held = held.get_or_insert_with(|| known.as_deref().map_or_else(Vec::new, Topic::table));
             held.resize(held.len().max(topic.partitions.len()), None);
             held[index as usize] = term.map(|term| {
-                is_awaiting |= term.is_leader && term.replicas.len() > 1;
+                if is_new {
+                    self.calls.note_term((topic.id, index), None, &term, now.mono);
+                }
                 let config = config.get_or_insert_with(|| self.partition_config(image, topic.id, &topic.name, now));
                 let partition = self.take_up(topic, index, term, config, is_new, now);
+                partition.with_assigned(|term| self.led.update(&partition, None, Some(term)));
                 self.fetchers.follow(&partition, per_leader);
                 partition
             });
@@ -184,7 +177,6 @@ impl Replicas {
         }
         // Requests do not find them any more.
         gone.iter().for_each(|partition| self.delete(partition, ErrorCode::NOT_LEADER_OR_FOLLOWER, now));
-        is_awaiting
     }
 
     fn take_up(
@@ -244,6 +236,7 @@ impl Replicas {
     pub(super) fn delete(&self, partition: &Arc<Partition>, code: ErrorCode, now: Now) {
         self.mover.forget(partition);
         self.fetchers.forget(partition);
+        partition.with_assigned(|term| self.led.update(partition, Some(term), None));
         let Some((deleted, follows)) = partition.delete(self.random.uuid(), code) else {
             return self.stalled.note_deletion(partition, code);
         };

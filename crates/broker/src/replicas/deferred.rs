@@ -83,6 +83,7 @@ impl Replicas {
                 }
             }
         }
+        self.calls.end_waits();
         is_any_gone
     }
 }

@@ -66,7 +66,6 @@ impl Node {
             }
         }
         if self.replicas.delete_late(now) {
-            self.call_followers(now.mono);
             self.begin_coordinating();
         }
         if self.replicas.fetchers.rescue(now.mono) {

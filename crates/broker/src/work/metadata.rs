@@ -155,12 +155,8 @@ impl Node {
     /// Applies a change of the metadata to everything on this node. The new image is published already.
     pub fn apply(&self, delta: &Delta, now: Now) {
         // Followers hear of it before this node turns to the files of other partitions.
-        if self.replicas.change_roles(delta, now) {
-            self.call_followers(now.mono);
-        }
-        if self.replicas.change_places(delta, now) {
-            self.call_followers(now.mono);
-        }
+        self.replicas.change_roles(delta, now);
+        self.replicas.change_places(delta, now);
         self.coordinators_apply(delta, now);
         self.note_places();
         if self.replicas.remote.missing_topic(&self.image()).is_some() {

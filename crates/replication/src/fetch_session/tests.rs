@@ -37,10 +37,10 @@ fn due(sessions: &mut FetchSessions<()>, epoch: i32, asked: Vec<FetchPartition>,
 }
 
 fn with_session(partitions: i32) -> FetchSessions<()> {
-    let mut sessions = FetchSessions::new(2);
+    let mut sessions = FetchSessions::default();
     let asked = (0..partitions).map(|p| wanted(p, 0)).collect::<Vec<_>>();
     assert_eq!(sessions.fetch(request(0, 0), asked.clone(), [], NOW), Ok(Fetch::Full(asked.clone())));
-    assert_eq!(sessions.open(9, (), false, false, asked.into_iter().map(|p| (p, told(5))), NOW), 9);
+    assert!(sessions.insert(9, Session::new((), false, false, asked.into_iter().map(|p| (p, told(5))), NOW)));
     sessions
 }
 
@@ -114,31 +114,9 @@ fn the_next_answer_begins_behind_the_last_one_with_records() {
 
 #[test]
 fn the_same_partition_twice_counts_as_it_was_named_last() {
-    let mut sessions = FetchSessions::<()>::new(1);
+    let mut sessions = FetchSessions::<()>::default();
     let asked = sessions.fetch(request(0, -1), vec![wanted(0, 1), wanted(1, 0), wanted(0, 9)], [], NOW);
     assert_eq!(asked, Ok(Fetch::Sessionless(vec![wanted(0, 9), wanted(1, 0)])));
-}
-
-#[test]
-fn without_room_there_is_no_session_until_one_has_been_idle_for_two_minutes() {
-    let mut sessions = with_session(1);
-    assert_eq!(sessions.open(10, (), false, false, [], NOW), 10);
-    assert_eq!(sessions.open(11, (), false, false, [], NOW), 0);
-    assert_eq!(sessions.open(11, (), false, false, [], NOW + EVICTION_AGE), 11);
-    assert_eq!(sessions.len(), 2);
-}
-
-#[test]
-fn consumers_that_have_all_sessions_make_room_for_followers() {
-    let mut sessions = with_session(1);
-    assert_eq!(sessions.open(10, (), false, false, [], NOW), 10);
-    assert_eq!(sessions.open(11, (), false, true, [], NOW), 11);
-    assert_eq!(sessions.open(12, (), false, true, [], NOW), 12);
-    assert_eq!((sessions.open(13, (), false, true, [], NOW), sessions.open(13, (), false, false, [], NOW)), (0, 0));
-    assert_eq!(
-        sessions.fetch(request(11, 1), Vec::new(), [], NOW),
-        Ok(Fetch::Incremental { due: Vec::new(), has_others: false })
-    );
 }
 
 #[test]

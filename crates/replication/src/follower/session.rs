@@ -154,7 +154,7 @@ mod tests {
     use protocol::types::LeaderEpoch;
 
     use super::*;
-    use crate::fetch_session::{Fetch, FetchPartition, FetchSessions, SessionRequest, Told, TopicKey};
+    use crate::fetch_session::{Fetch, FetchPartition, FetchSessions, Session, SessionRequest, Told, TopicKey};
 
     fn key(partition: i32) -> Key {
         (Uuid([1; 16]), partition)
@@ -248,7 +248,7 @@ mod tests {
     /// Both halves together: whatever changes, the leader knows what the follower wants.
     #[test]
     fn the_leader_knows_what_is_wanted() {
-        let (mut client, mut server) = (with(4), FetchSessions::new(1));
+        let (mut client, mut server) = (with(4), FetchSessions::default());
         let now = protocol::types::Monotonic(0);
         let convert = |(key, wanted): (Key, Wanted)| FetchPartition {
             topic: TopicKey::Id(key.0),
@@ -284,8 +284,9 @@ mod tests {
             let known = server.fetch(request, data.partitions.into_iter().map(convert).collect(), forgotten, now);
             let (mut known, id) = match known.expect("the session is known") {
                 Fetch::Full(all) => {
-                    let id = server.open(round + 1, (), true, true, all.iter().map(|one| (one.clone(), told)), now);
-                    (all, id)
+                    let answered = all.iter().map(|one| (one.clone(), told));
+                    assert!(server.insert(round + 1, Session::new((), true, true, answered, now)));
+                    (all, round + 1)
                 }
                 Fetch::Incremental { due, has_others } => {
                     assert!(!has_others, "all are due");

@@ -35,8 +35,8 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], out: &mut Writer
     out.gauges("kafka_server_replicafetchermanager_maxlag", "Maximum lag of this broker's followers, in records")
         .series(&[("clientId", &"Replica")], most.unwrap_or(0));
 
-    let sessions = node.sessions.lock();
-    out.gauge("kafka_server_fetchsessioncache_numincrementalfetchsessions", "Fetch sessions", sessions.len());
+    let sessions = &node.sessions;
+    out.gauge("kafka_server_fetchsessioncache_numincrementalfetchsessions", "Fetch sessions", sessions.count());
     let help = "Fetch sessions evicted from the cache";
     out.counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions", help, sessions.evictions());
 }

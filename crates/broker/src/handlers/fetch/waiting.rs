@@ -8,7 +8,6 @@ use std::{
 };
 
 use metadata::authorizer::Operation;
-use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
     codec::Records,
@@ -19,13 +18,14 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
-use replication::fetch_session::{FetchPartition, FetchSessions, Slot, Told, TopicKey};
+use replication::fetch_session::{FetchPartition, Session, Slot, Told, TopicKey};
 use storage::{disk::FileRange, txn_index::AbortedTxn};
 
 use crate::{
     answer::{Broken, Wait, WithRanges},
     handlers::{find, leaders::Leaders},
     metrics::Metrics,
+    node::SessionCache,
     replicas::{
         Replicas,
         partition::{AtHole, FetchWaiter, Isolation, Partition, Read, ReadError, ReadRequest},
@@ -44,8 +44,8 @@ fn listed(aborted: &AbortedTxn) -> AbortedTransaction {
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     Sessionless,
-    /// With the id that a new session would get.
-    Full(i32),
+    /// Opens a session if the cache has a slot.
+    Full,
     /// With the id of the session.
     Incremental(i32),
 }
@@ -100,6 +100,10 @@ impl Attempt {
     pub(super) fn is_enough(&self, wait: &Waiting) -> bool {
         let is_hopeless = self.hopeful.is_empty() && !wait.has_others && !self.is_any_stalled();
         self.urgent || self.bytes >= wait.min_bytes || is_hopeless
+    }
+
+    pub(super) fn missing_bytes(&self, wait: &Waiting) -> i64 {
+        wait.min_bytes - self.bytes
     }
 
     fn is_any_stalled(&self) -> bool {
@@ -224,6 +228,7 @@ impl Waiting {
             held_until: None,
             opens_copy: false,
         };
+        protocol::visits::add(self.partitions.len());
         let mut left = i64::from(self.max_bytes);
         let (mut missing, mut room) = (Vec::new(), left);
         let rights = self.rights.as_ref().map(|rights| rights.renewed(replicas.published.image(), now));
@@ -330,14 +335,16 @@ impl Waiting {
     }
 
     /// Adds the session's partitions that have news.
-    fn look_at_news(&mut self, sessions: &Sessions) {
+    fn look_at_news(&mut self, sessions: &SessionCache) {
         let mut news = self.waiter.take_news();
         if let Kind::Incremental(id) = self.kind
             && !news.is_empty()
         {
             let known = self.partitions.iter().map(|(slot, _)| *slot).collect::<SortedSet<_>>();
             news.retain(|slot| !known.contains(slot));
-            self.partitions.extend(sessions.lock().note(id, &news));
+            if !news.is_empty() {
+                self.partitions.extend(sessions.with_shard(id, |shard| shard.note(id, &news)));
+            }
         }
     }
 
@@ -412,7 +419,7 @@ impl Waiting {
     pub(super) fn answer(
         &self,
         replicas: &Replicas,
-        sessions: &Sessions,
+        sessions: &SessionCache,
         metrics: &Metrics,
         attempt: Attempt,
         now: Now,
@@ -434,24 +441,23 @@ impl Waiting {
         }
         let (session_id, included) = match self.kind {
             Kind::Sessionless => (0, None),
-            Kind::Full(candidate) => {
+            Kind::Full => {
                 let told = outcomes.iter().map(Outcome::told);
                 let answered = self.partitions.iter().map(|(_, wanted)| wanted.clone()).zip(told);
                 let is_follower = self.follower.is_some();
-                let waiter = Arc::clone(&self.waiter);
-                (sessions.lock().open(candidate, waiter, self.by_id, is_follower, answered, now.mono), None)
+                let create = || Session::new(Arc::clone(&self.waiter), self.by_id, is_follower, answered, now.mono);
+                (sessions.open(is_follower, now.mono, create), None)
             }
             Kind::Incremental(id) => {
                 let told = self.partitions.iter().zip(&outcomes).map(|((slot, _), outcome)| (*slot, outcome.told()));
                 // A stalled partition counts as one with an error, so that the next request looks at it again.
-                let included = sessions.lock().update(id, told).into_iter().zip(&outcomes);
-                (id, Some(included.map(|(has_news, outcome)| has_news && !outcome.is_stalled).collect::<Vec<_>>()))
+                (id, Some(sessions.with_shard(id, |shard| shard.update(id, told))))
             }
         };
         let (mut responses, mut ranges) = (Vec::<FetchableTopicResponse<'static>>::new(), Vec::new());
         let (mut last_topic, mut leaders) = (None, None::<Leaders<'_>>);
         for (i, ((_, wanted), outcome)) in self.partitions.iter().zip(outcomes).enumerate() {
-            if included.as_ref().is_some_and(|included| !included[i]) {
+            if included.as_ref().is_some_and(|included| !included[i] || outcome.is_stalled) {
                 continue;
             }
             if last_topic != Some(&wanted.topic) {
@@ -519,14 +525,13 @@ impl Waiting {
     }
 }
 
-/// The fetch sessions of the node.
-type Sessions = Mutex<FetchSessions<Arc<FetchWaiter>>>;
-
 /// A fetch that waits, with all that its answer is made from.
 pub(super) struct Parked {
     pub wait: Waiting,
+    /// What the first attempt lacked, if it registered with the partitions. The wait can then start without a read.
+    pub missing_bytes: Option<i64>,
     pub replicas: Arc<Replicas>,
-    pub sessions: Arc<Sessions>,
+    pub sessions: Arc<SessionCache>,
     pub metrics: Arc<Metrics>,
 }
 
@@ -534,9 +539,13 @@ impl Wait for Parked {
     type Answer = Answer;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Answer, Broken>> {
-        let Self { wait, replicas, sessions, metrics } = self;
+        let Self { wait, missing_bytes, replicas, sessions, metrics } = self;
         let due = now.mono >= wait.deadline || wait.waiter.has_ended();
         if !due && wait.is_waiting && wait.waiter.is_waiting(waker) {
+            return Poll::Pending;
+        }
+        if missing_bytes.take().is_some_and(|bytes| !due && wait.waiter.wait_for(bytes, waker)) {
+            wait.is_waiting = true;
             return Poll::Pending;
         }
         loop {
@@ -551,7 +560,7 @@ impl Wait for Parked {
                 wait.deadline = seen.held_until.map_or(wait.deadline, |until| until.min(wait.deadline));
             }
             // If something has happened since that look, there is no wait, but another look.
-            wait.is_waiting = wait.waiter.wait_for(wait.min_bytes - seen.bytes, waker);
+            wait.is_waiting = wait.waiter.wait_for(seen.missing_bytes(wait), waker);
             if wait.is_waiting {
                 return Poll::Pending;
             }
