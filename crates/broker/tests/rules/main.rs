@@ -62,6 +62,7 @@ mod recurring_failures;
 mod released;
 mod repair;
 mod replication;
+mod replication_scale;
 mod restart;
 mod restores;
 mod retention;

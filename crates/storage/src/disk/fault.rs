@@ -204,6 +204,11 @@ impl FaultDisk {
         self.1.before_open(path_contains.to_owned(), Box::new(act));
     }
 
+    /// Like [`before_open`](Self::before_open), for the next write. The write is held until `act` returns.
+    pub fn before_write(&self, path_contains: &str, act: impl FnOnce() + Send + 'static) {
+        self.1.before_write(path_contains.to_owned(), Box::new(act));
+    }
+
     /// Allows `changes` more changes. Then the disk is full for the next `times` operations that need space; a write is
     /// partly done. This survives a death.
     pub fn fill_after(&self, changes: u64, times: u64) {
@@ -624,6 +629,7 @@ impl FaultFile {
 
 impl DiskFile for FaultFile {
     fn write_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> Result<()> {
+        self.disk.1.begin_write(&self.path);
         self.is_dirty.store(true, Ordering::Relaxed);
         let position = position as usize;
         let mut bytes = Vec::new();

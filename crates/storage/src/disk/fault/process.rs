@@ -23,9 +23,10 @@ struct State {
     max: Option<usize>,
     shortage: Option<Shortage>,
     interruption: Option<Interruption>,
+    write_interruption: Option<Interruption>,
 }
 
-/// What another thread does just before a file is opened.
+/// What another thread does just before a file is opened or written.
 struct Interruption {
     path_contains: String,
     act: Box<dyn FnOnce() + Send>,
@@ -64,6 +65,18 @@ impl Process {
 
     pub(super) fn before_open(&self, path_contains: String, act: Box<dyn FnOnce() + Send>) {
         self.state.lock().interruption = Some(Interruption { path_contains, act });
+    }
+
+    pub(super) fn before_write(&self, path_contains: String, act: Box<dyn FnOnce() + Send>) {
+        self.state.lock().write_interruption = Some(Interruption { path_contains, act });
+    }
+
+    pub(super) fn begin_write(&self, path: &Path) {
+        let is_due = |next: &mut Interruption| path.to_string_lossy().contains(&next.path_contains);
+        let interruption = self.state.lock().write_interruption.take_if(is_due);
+        if let Some(interruption) = interruption {
+            (interruption.act)();
+        }
     }
 
     /// The process has died. The next one has the same limit.
