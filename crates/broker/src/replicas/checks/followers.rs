@@ -8,7 +8,7 @@
 //!   partition, because incremental fetch sessions omit those.
 
 use metadata::config::BrokerLayers;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use protocol::{
     sorted::SortedMap,
     status::{Bounded, StalledFollower},
@@ -31,11 +31,15 @@ struct LastFetch {
 
 /// The last Fetch request of each registered broker. It is updated once per request, not per partition.
 #[derive(Debug, Default)]
-pub(crate) struct LastFetches(Mutex<SortedMap<BrokerId, LastFetch>>);
+pub(crate) struct LastFetches(RwLock<SortedMap<BrokerId, Mutex<LastFetch>>>);
 
 impl LastFetches {
     pub(crate) fn record(&self, follower: BrokerId, max_wait_ms: i32, now: Monotonic) {
-        self.0.lock().insert(follower, LastFetch { at: now, max_wait_ms: u64::try_from(max_wait_ms).unwrap_or(0) });
+        let fetch = LastFetch { at: now, max_wait_ms: u64::try_from(max_wait_ms).unwrap_or(0) };
+        let is_known = self.0.read().get(&follower).map(|last| *last.lock() = fetch).is_some();
+        if !is_known {
+            self.0.write().insert(follower, Mutex::new(fetch));
+        }
     }
 }
 
@@ -58,9 +62,9 @@ impl FollowerChecker {
         let grace_ms = GRACE_MS + config_ms(layers, "replica.fetch.backoff.ms");
         let default_wait_ms = config_ms(layers, "replica.fetch.wait.max.ms");
         let fetches = {
-            let mut fetches = replicas.checks.follower_fetches.0.lock();
+            let mut fetches = replicas.checks.follower_fetches.0.write();
             fetches.retain(|id, _| image.cluster.broker(*id).is_some());
-            fetches.clone()
+            fetches.iter_mut().map(|(id, last)| (*id, *last.get_mut())).collect::<SortedMap<_, _>>()
         };
         let (were_late, mut stalled) = (std::mem::take(&mut self.late), SortedMap::new());
         for partition in replicas.topics.partitions() {
