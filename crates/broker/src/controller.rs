@@ -418,7 +418,8 @@ impl QuorumController {
     {
         let refuse = |(error, message)| Reply::Now(Ok(request.refuse(error, message)));
         let mut stopwatch = Stopwatch::start();
-        let mut locked = self.active.lock();
+        // A decision can take seconds, and heartbeats need a thread in the meantime.
+        let mut locked = storage::blocking::during(|| self.active.lock());
         // Raft may have moved on before the worker `metadata` could tell this controller.
         let status = self.quorum.status();
         let Some(active) = locked.as_mut().filter(|active| status.is_active && status.epoch == active.epoch) else {

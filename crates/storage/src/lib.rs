@@ -2,6 +2,7 @@
 //! start on the other's.
 //!
 //! - [`disk`]: the disk as a trait, the real one, and one for tests that fails on purpose.
+//! - [`blocking`]: tells the driver which threads are waiting for a disk.
 //! - [`log_dir`]: a log directory, its owner, and its partitions (Kafka `LogManager`).
 //! - [`log`]: the log of one partition (Kafka `UnifiedLog`).
 //! - [`producer_state`], [`epochs`]: the producers and leader epochs of a log.
@@ -12,6 +13,7 @@
 //! argument, and nothing is random.
 
 mod active_index;
+pub mod blocking;
 mod cache;
 pub mod checkpoint;
 pub mod checksummed;

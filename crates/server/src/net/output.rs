@@ -24,7 +24,10 @@ use rustix::{
     io::{Errno, ReadWriteFlags, pread, preadv2, retry_on_intr},
     net::{SendAncillaryBuffer, SendFlags, sendmsg},
 };
-use storage::disk::{FileRange, read_exact};
+use storage::{
+    blocking,
+    disk::{FileRange, read_exact},
+};
 use tokio::{runtime::Handle, task::JoinHandle};
 
 use super::{
@@ -283,6 +286,7 @@ fn descriptor(range: &FileRange) -> io::Result<BorrowedFd<'_>> {
 
 /// Reads from the page cache without waiting for the disk. If the file system does not support that, it may wait.
 fn read_cached(file: BorrowedFd<'_>, into: &mut [u8], position: u64) -> rustix::io::Result<usize> {
+    let _call = blocking::announce();
     retry_on_intr(|| match preadv2(file, &mut [IoSliceMut::new(into)], position, ReadWriteFlags::NOWAIT) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => pread(file, &mut *into, position),
         read => read,
@@ -350,6 +354,7 @@ fn copied(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Res
 fn send_file(socket: &Socket, range: &FileRange, most: u64) -> io::Result<usize> {
     let file = descriptor(range)?;
     let (mut position, count) = (range.position, range.len.min(most) as usize);
+    let _call = blocking::announce();
     Ok(sendfile(socket, file, Some(&mut position), count)?)
 }
 

@@ -7,7 +7,7 @@
 //! - Every idle thread waits on the same epoll instance, and the kernel wakes one for each socket that is ready.
 //! - All tasks that can run are in one queue. A task that another one wakes runs next on the same thread, without a
 //!   system call. So a task that goes on working has to [share](Pool::share) the queue first.
-//! - If all threads are stuck, the [watchdog] starts another. They end again when they are no longer needed.
+//! - The [watchdog] replaces threads that are blocked on a disk. The extra threads end when they are no longer needed.
 //!
 //! Timers still come from tokio, which wakes tasks of any executor.
 //!
@@ -37,8 +37,8 @@ use rustix::{
         epoll::{self, Event, EventData, EventFlags},
         eventfd,
     },
-    thread::{Pid, gettid},
 };
+use storage::blocking::{self, ThreadId};
 use tokio::runtime::Handle;
 
 use crate::runtime::Clock;
@@ -49,6 +49,7 @@ mod tests;
 mod watchdog;
 
 pub use socket::Socket;
+pub(crate) use watchdog::register_thread;
 
 /// The token of the eventfd that wakes an idle thread. The tokens of sockets are their descriptors.
 const BELL: u64 = u64::MAX;
@@ -102,7 +103,7 @@ struct State {
     /// By the numbers of the threads.
     doing: Vec<Doing>,
     /// Their ids in the system, once they run.
-    ids: Vec<Option<Pid>>,
+    ids: Vec<Option<ThreadId>>,
     threads: usize,
     idle: usize,
     /// Threads end while there are more than this.
@@ -268,10 +269,11 @@ impl Pool {
     /// The life of a thread.
     fn work(&self, number: usize) {
         let _entered = self.runtime.enter();
+        let _registered = register_thread();
         POOL.set(std::ptr::from_ref(self).addr());
         let (mut one, mut many) = (Vec::with_capacity(1), Vec::with_capacity(EVENTS_MAX));
         let mut state = self.state.lock();
-        state.ids[number] = Some(gettid());
+        state.ids[number] = Some(blocking::current());
         while state.threads <= state.wanted && !state.is_stopping {
             let has_idle = state.idle > 0;
             if !has_idle && state.until_poll == 0 && !state.queue.is_empty() {

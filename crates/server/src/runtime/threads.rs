@@ -81,6 +81,7 @@ impl ThreadGroup {
 
 /// Runs a worker until its work is over, or the thread should end.
 fn run(node: &Node, clock: Clock, work: &Work, worker: &mut dyn Worker, leaves: &AtomicBool) {
+    let _registered = crate::net::pool::register_thread();
     let notify = (work.notify)(node);
     let goes_on = || !leaves.load(Ordering::Acquire);
     let mut pay = |pace: &Pace, bytes: u64, bytes_per_second: f64| {

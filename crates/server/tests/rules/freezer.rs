@@ -64,6 +64,7 @@ impl Freezer {
         let mut state = self.state.lock();
         if is_frozen(state.0) {
             state.1.push(std::thread::current().name().unwrap_or_default().to_owned());
+            let _call = storage::blocking::announce();
             self.thawed.wait_while(&mut state, |state| is_frozen(state.0));
         }
     }

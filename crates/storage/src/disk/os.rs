@@ -25,6 +25,7 @@ use super::{
     Permission, Result,
     shrink::{self, InUse},
 };
+use crate::blocking;
 
 /// With fewer free inodes, a file system counts as full.
 const INODES_KEPT: u64 = 256;
@@ -44,6 +45,7 @@ static LOCKED: Mutex<SortedSet<(u64, u64)>> = Mutex::new(SortedSet::new());
 static DESCRIPTORS: Descriptors = Descriptors::new();
 
 fn open_fd(path: &Path, flags: OFlags) -> Result<OwnedFd> {
+    let _call = blocking::announce();
     let open = || rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644));
     DESCRIPTORS.open(|| open().map_err(|error| not_opened(path, flags, error)), pause)
 }
@@ -120,30 +122,37 @@ impl Disk for OsDisk {
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {
+        let _call = blocking::announce();
         read_entries(dir, DESCRIPTORS.open(|| open_dir(dir), pause)?)
     }
 
     fn size(&self, path: &Path) -> Result<u64> {
+        let _call = blocking::announce();
         fs::metadata(path).map(|metadata| metadata.len()).map_err(|error| DiskError::new("stat", path, error))
     }
 
     fn create_dir(&self, dir: &Path) -> Result<()> {
+        let _call = blocking::announce();
         fs::create_dir(dir).map_err(|error| DiskError::new("create", dir, error))
     }
 
     fn remove_dir(&self, dir: &Path) -> Result<()> {
+        let _call = blocking::announce();
         fs::remove_dir(dir).map_err(|error| DiskError::new("remove", dir, error))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
+        let _call = blocking::announce();
         fs::rename(from, to).map_err(|error| DiskError::new("rename", from, error))
     }
 
     fn unlink(&self, path: &Path) -> Result<()> {
+        let _call = blocking::announce();
         fs::remove_file(path).map_err(|error| DiskError::new("remove", path, error))
     }
 
     fn unlink_large(&self, path: &Path) -> Result<()> {
+        let _call = blocking::announce();
         // If a step fails, closing the file frees the rest at once.
         let is_large = self.size(path).is_ok_and(|size| size > shrink::STEP);
         let fd = is_large.then(|| rustix::fs::open(path, OFlags::RDWR | OFlags::CLOEXEC, Mode::empty()).ok()).flatten();
@@ -160,6 +169,7 @@ impl Disk for OsDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> Result<()> {
+        let _call = blocking::announce();
         let fd = open_fd(dir, OFlags::RDONLY | OFlags::DIRECTORY)?;
         rustix::fs::fsync(fd).map_err(|error| DiskError::new("sync", dir, error))
     }
@@ -169,6 +179,7 @@ impl Disk for OsDisk {
     }
 
     fn space(&self, path: &Path) -> Result<(u64, u64)> {
+        let _call = blocking::announce();
         let stat = rustix::fs::statvfs(path).map_err(|error| DiskError::new("stat", path, error))?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
         // The last inodes are as scarce as the last blocks. Some file systems have no fixed number, and report 0
@@ -216,6 +227,7 @@ impl Disk for OsDisk {
 
 impl Inspector for OsDisk {
     fn file_id(&self, path: &Path) -> Result<FileId> {
+        let _call = blocking::announce();
         let stat = rustix::fs::stat(path).map_err(|error| DiskError::new("stat", path, error))?;
         Ok(FileId { device: stat.st_dev, inode: stat.st_ino })
     }
@@ -225,10 +237,12 @@ impl Inspector for OsDisk {
     }
 
     fn entries(&self, dir: &Path) -> Result<Vec<Entry>> {
+        let _call = blocking::announce();
         read_entries(dir, open_dir(dir)?)
     }
 
     fn check_access(&self, path: &Path, permission: Permission) -> Result<()> {
+        let _call = blocking::announce();
         let access = match permission {
             Permission::Read => Access::READ_OK,
             Permission::ReadWrite => Access::READ_OK | Access::WRITE_OK,
@@ -238,6 +252,7 @@ impl Inspector for OsDisk {
     }
 
     fn low_inodes(&self, path: &Path) -> Option<u64> {
+        let _call = blocking::announce();
         let stat = rustix::fs::statvfs(path).ok().filter(has_few_inodes)?;
         (stat.f_favail * BYTES_PER_INODE < stat.f_bavail.saturating_mul(stat.f_frsize)).then_some(stat.f_favail)
     }
@@ -252,6 +267,7 @@ struct OsFileSystem {
 
 impl FileSystem for OsFileSystem {
     fn sync(&self) -> Result<bool> {
+        let _call = blocking::announce();
         let failed = |error| DiskError::new("sync", &self.path, error);
         rustix::fs::syncfs(&self.fd).map_err(failed)?;
         let kind = rustix::fs::fstatfs(&self.fd).map_err(failed)?.f_type;
@@ -318,6 +334,7 @@ const SLICES_MAX: usize = 1024;
 
 impl DiskFile for OsFile {
     fn write_at(&self, mut position: u64, mut parts: &mut [IoSlice<'_>]) -> Result<()> {
+        let _call = blocking::announce();
         self.is_dirty.store(true, Ordering::Relaxed);
         IoSlice::advance_slices(&mut parts, 0);
         while !parts.is_empty() {
@@ -336,6 +353,7 @@ impl DiskFile for OsFile {
     }
 
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> Result<usize> {
+        let _call = blocking::announce();
         let mut filled = 0;
         while filled < buffer.len() {
             match rustix::io::pread(&self.fd, &mut buffer[filled..], position + filled as u64) {
@@ -349,11 +367,13 @@ impl DiskFile for OsFile {
     }
 
     fn size(&self) -> Result<u64> {
+        let _call = blocking::announce();
         let stat = rustix::fs::fstat(&self.fd).map_err(|error| self.failed("stat", error))?;
         Ok(u64::try_from(stat.st_size).unwrap_or(0))
     }
 
     fn sync(&self) -> Result<()> {
+        let _call = blocking::announce();
         self.is_dirty.store(false, Ordering::Relaxed);
         rustix::fs::fdatasync(&self.fd).map_err(|error| self.failed("sync", error))
     }
@@ -363,10 +383,12 @@ impl DiskFile for OsFile {
     }
 
     fn truncate(&self, size: u64) -> Result<()> {
+        let _call = blocking::announce();
         rustix::fs::ftruncate(&self.fd, size).map_err(|error| self.failed("truncate", error))
     }
 
     fn allocate(&self, size: u64) -> Result<()> {
+        let _call = blocking::announce();
         // XFS needs free space for the whole range, even for the part that the file has already.
         let from = self.size()?;
         if size <= from {
@@ -383,6 +405,7 @@ impl DiskFile for OsFile {
     }
 
     fn is_on_file_server(&self) -> bool {
+        let _call = blocking::announce();
         !rustix::fs::fstatfs(&self.fd).is_ok_and(|stat| is_local(stat.f_type))
     }
 

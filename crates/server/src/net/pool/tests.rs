@@ -56,7 +56,8 @@ fn however_many_tasks_block_the_others_are_served() {
     let mut waiting = Vec::new();
     for _ in 0..50 {
         let (disk, tell) = (Arc::clone(&disk), tell.clone());
-        let (mut client, task) = echo(&pool, move || tell.send(()).map(|()| drop(disk.read())).unwrap());
+        let (mut client, task) =
+            echo(&pool, move || tell.send(()).map(|()| blocking::during(|| drop(disk.read()))).unwrap());
         client.write_all(b"x").unwrap();
         blocked.recv_timeout(WAIT_TIMEOUT).expect("a thread takes it");
         waiting.push((client, task));
@@ -67,6 +68,35 @@ fn however_many_tasks_block_the_others_are_served() {
     assert!(waiting.iter_mut().all(|(client, _)| is_answered(client)));
     pool.stop(WAIT_TIMEOUT);
     assert_eq!(pool.state.lock().threads, 0);
+}
+
+#[test]
+fn waiting_for_a_lock_adds_threads_only_after_a_standstill() {
+    let (pool, _runtime) = pool(2);
+    let lock = Arc::new(RwLock::new(()));
+    let held = lock.write();
+    let contend = |_| {
+        let lock = Arc::clone(&lock);
+        let (mut client, task) = echo(&pool, move || drop(lock.read()));
+        client.write_all(b"x").unwrap();
+        (client, task)
+    };
+    let mut waiting = (0..4).map(contend).collect::<Vec<_>>();
+    loop {
+        let state = pool.state.lock();
+        if state.watch.last_standstill.is_some() {
+            break;
+        }
+        assert_eq!(state.threads, 2, "after {} checks", state.watch.standstill);
+        drop(state);
+        broker::notify::Notify::default().pause(Duration::from_millis(1));
+    }
+    let (mut other, _task) = echo(&pool, || ());
+    other.write_all(b"x").unwrap();
+    assert!(is_answered(&mut other), "a wait that nobody announced must not stop the pool");
+    drop(held);
+    assert!(waiting.iter_mut().all(|(client, _)| is_answered(client)));
+    pool.stop(WAIT_TIMEOUT);
 }
 
 #[test]

@@ -1,13 +1,20 @@
-//! Starts threads in place of those that are stuck, and finds tasks that wait behind a stuck one.
+//! Replaces threads that are blocked on a disk, and finds tasks that wait behind a blocked one.
 //!
-//! It looks often only while no thread is idle, and not at all while none has a task. So it costs little at any load.
-//! It asks the kernel whether busy threads sleep: if they only lack a CPU, more of them would make that worse.
+//! Threads [announce](storage::blocking) their disk calls. A thread is replaced if it sleeps in such a call, or waits
+//! for a lock whose holder does. One that lacks a CPU or contends for a lock is not, because more threads would make
+//! that worse.
+//!
+//! Not every wait is announced: a thread may block on a page fault, on the server log, or behind a long computation.
+//! So the pool also grows, much more slowly, while it is at a *standstill*: no thread is idle, and no task starts.
+//!
+//! The watchdog checks often only while no thread is idle, and not at all while none has a task.
 
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
 use protocol::types::Monotonic;
-use rustix::thread::Pid;
+use rustix::thread::gettid;
+use storage::blocking::{self, Registration, ThreadId};
 
 use super::{Doing, Pool, State};
 
@@ -22,6 +29,13 @@ const LOOSELY: Duration = Duration::from_millis(25);
 
 /// A thread that has had its task for this long is replaced, even if others still make progress.
 const STUCK: Duration = Duration::from_millis(100);
+
+/// The length of a standstill that adds threads, in checks. Unlike time, checks do not pass while the whole process is
+/// paused or throttled.
+const STANDSTILL_CHECKS: u32 = 100;
+
+/// A standstill within this time of the previous one adds twice as many threads.
+const STANDSTILL_REPEATS: Duration = Duration::from_secs(1);
 
 /// How long further threads stay after the last one was needed. A disk that has stalled will probably do it again.
 const KEPT: Duration = Duration::from_secs(10);
@@ -41,12 +55,27 @@ pub(super) struct Watch {
     attention: Attention,
     /// What the tasks that began since the last look ask for.
     needed: Attention,
+    /// The number of consecutive checks that found a standstill.
+    pub(super) standstill: u32,
+    /// When a standstill last added threads, and how many.
+    pub(super) last_standstill: Option<(Monotonic, usize)>,
 }
 
-/// Whether a thread runs, or waits only for a CPU. If that is not known, it counts as asleep.
-fn can_run(id: Pid) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/self/task/{}/stat", id.as_raw_nonzero()));
-    stat.is_ok_and(|stat| stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R')))
+/// Lets watchdogs see the disk calls of this thread, until the result is dropped. Threads outside the pools need this
+/// if they hold locks that requests wait for.
+pub(crate) fn register_thread() -> Registration {
+    blocking::register(ThreadId(gettid().as_raw_nonzero().get()))
+}
+
+/// Whether a thread neither runs nor waits for a CPU. If that is not known, it counts as asleep.
+fn is_asleep(id: ThreadId) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/self/task/{}/stat", id.0));
+    !stat.is_ok_and(|stat| stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R')))
+}
+
+/// Most disk calls only copy to or from the page cache, so the announcement alone is not enough.
+fn is_blocked_on_disk(id: ThreadId) -> bool {
+    blocking::cause(id).is_some_and(is_asleep)
 }
 
 impl Pool {
@@ -61,8 +90,8 @@ impl Pool {
         }
     }
 
-    /// Whether no thread is idle, and fewer than there should be can run. It looks only at those with the newest tasks.
-    fn lacks_threads(&self, state: &mut MutexGuard<'_, State>) -> bool {
+    /// Whether no thread is idle, and too few are not blocked. Checks only those with the newest tasks.
+    fn lacks_threads(&self, state: &mut MutexGuard<'_, State>, is_blocked: fn(ThreadId) -> bool) -> bool {
         let busy = state.doing.iter().zip(&state.ids).filter_map(|(doing, id)| match doing {
             Doing::Task(since) => Some((*since, *id)),
             Doing::Gone | Doing::Idle => None,
@@ -70,9 +99,25 @@ impl Pool {
         let mut busy = busy.collect::<Vec<_>>();
         busy.sort_unstable_by_key(|(since, _)| std::cmp::Reverse(*since));
         let newest = busy.into_iter().take(4 * self.size);
-        let running =
-            MutexGuard::unlocked(state, || newest.filter(|(_, id)| id.is_none_or(can_run)).take(self.size).count());
+        let running = MutexGuard::unlocked(state, || {
+            newest.filter(|(_, id)| !id.is_some_and(is_blocked)).take(self.size).count()
+        });
         running < self.size && state.idle == 0 && !state.is_stopping
+    }
+
+    /// How many threads to add because of a standstill.
+    fn threads_for_standstill(&self, state: &mut MutexGuard<'_, State>, now: Monotonic) -> Option<usize> {
+        if state.watch.standstill < STANDSTILL_CHECKS {
+            return None;
+        }
+        state.watch.standstill = 0;
+        if !self.lacks_threads(state, is_asleep) {
+            return None;
+        }
+        let previous = state.watch.last_standstill.filter(|(at, _)| now.since(*at) < STANDSTILL_REPEATS);
+        let count = previous.map_or(1, |(_, count)| (2 * count).min(THREADS_MAX));
+        state.watch.last_standstill = Some((now, count));
+        Some(count)
     }
 
     /// The life of the watchdog.
@@ -99,6 +144,11 @@ impl Pool {
                 });
             }
             let needed = std::mem::take(&mut state.watch.needed);
+            if needed != Attention::Asleep || state.idle > 0 {
+                state.watch.standstill = 0;
+            } else if has_timed_out {
+                state.watch.standstill += 1;
+            }
             if !has_timed_out {
                 continue;
             }
@@ -106,9 +156,16 @@ impl Pool {
             let enough = self.size + state.doing.iter().filter(is_stuck).count();
             let has_stalled = needed == Attention::Asleep;
             let may_lack = state.idle == 0 && (has_stalled || streak > 0 || state.threads < enough);
-            if may_lack && self.lacks_threads(&mut state) {
-                let count = 2_usize.saturating_pow(streak).min(state.queue.len() + 1);
-                (grown_at, streak) = (now, (streak + 1).min(8));
+            let missing = if may_lack && self.lacks_threads(&mut state, is_blocked_on_disk) {
+                let count = 2_usize.pow(streak).min(state.queue.len() + 1);
+                streak = (streak + 1).min(8);
+                Some(count)
+            } else {
+                streak = streak.saturating_sub(1);
+                self.threads_for_standstill(&mut state, now)
+            };
+            if let Some(count) = missing {
+                grown_at = now;
                 let added = (0..count).try_for_each(|_| match state.threads < THREADS_MAX {
                     true => self.add_thread(&mut state),
                     false => Err(std::io::Error::other(format!("the limit of {THREADS_MAX} threads was reached"))),
@@ -120,11 +177,8 @@ impl Pool {
                         || tracing::warn!(%error, "all threads are blocked on disk I/O, and no more can be started");
                     MutexGuard::unlocked(&mut state, warn);
                 }
-            } else {
-                streak = streak.saturating_sub(1);
-                if now.since(grown_at) >= KEPT {
-                    state.wanted = enough;
-                }
+            } else if now.since(grown_at) >= KEPT {
+                state.wanted = enough;
             }
             state.watch.attention = match needed {
                 _ if state.idle == 0 => Attention::Close,
