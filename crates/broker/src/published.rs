@@ -21,6 +21,10 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Offset, Timestamp, Uuid},
 };
 
+mod catching_up;
+
+pub use catching_up::CatchingUp;
+
 /// Committed metadata up to some record, and the last changes.
 #[derive(Debug)]
 pub struct Committed {
@@ -98,6 +102,8 @@ pub struct Published {
     fenced: Mutex<SortedMap<BrokerId, Lasting>>,
     /// The log directories of each broker, and for how long it has lost none.
     directories: Mutex<SortedMap<BrokerId, (Vec<Uuid>, Lasting)>>,
+    /// The replicas of this broker that are not in sync yet.
+    pub catching_up: CatchingUp,
 }
 
 /// Leaves out `file`, which may contain passwords.
@@ -126,6 +132,7 @@ impl Published {
             mark,
             fenced,
             directories: Mutex::default(),
+            catching_up: CatchingUp::new(BrokerId(node_id)),
         }
     }
 
@@ -144,7 +151,8 @@ impl Published {
     /// Publishes the image of a snapshot. Snapshots do not say when brokers were fenced.
     pub fn begin(&self, mark: Mark, image: Image) {
         self.note_brokers(&image, Timestamp::NONE, mark);
-        self.publish(mark, image);
+        self.catching_up.load(&image);
+        self.publish(mark, image, &Delta::default());
     }
 
     /// Notes which brokers are fenced, and which log directories they have, after a batch of the metadata log.
@@ -191,8 +199,9 @@ impl Published {
         self.directories.lock().iter().filter(|(_, (_, kept))| kept.is_at_least(ms)).map(|(id, _)| *id).collect()
     }
 
-    /// Makes `image` the current one for the whole node.
-    pub fn publish(&self, mark: Mark, image: Image) {
+    /// Makes `image` the current one for the whole node. `delta` has the changes since the previous image.
+    pub fn publish(&self, mark: Mark, image: Image, delta: &Delta) {
+        self.catching_up.apply(&image, delta);
         self.note_brokers(&image, mark.appended_at, mark);
         let mut at = self.mark.lock();
         let (is_same, has_quotas) = (image.quotas.is_copy_of(&self.image.load().quotas), !image.quotas.is_empty());
@@ -285,7 +294,7 @@ mod tests {
         }
         let file = [("controller.listener.names", "OTHER, CONTROLLER"), ("max.connections.per.ip", "50")];
         let published = Published::new(1, Uuid::ZERO, file.map(|(name, value)| (name.into(), value.into())).into());
-        published.publish(Mark::default(), image);
+        published.publish(Mark::default(), image, &Delta::default());
         let limits = |listener| published.connections_max(listener, [127, 0, 0, 1].into());
         assert_eq!(limits("PLAINTEXT").of_address, 0);
         assert_eq!((limits("CONTROLLER").of_address, limits("CONTROLLER").of_listener), (50, usize::MAX));
@@ -298,7 +307,7 @@ mod tests {
         image.replay(MetadataRecord::RegisterBroker(record), &mut Delta::default()).unwrap();
         let published = Published::new(1, Uuid::ZERO, Overrides::default());
         let at = |epoch, ms| Mark { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(epoch) };
-        published.publish(at(1, 1_000), image);
+        published.publish(at(1, 1_000), image, &Delta::default());
         published.note_time(at(1, 31_000));
         // The clock of the next controller is an hour ahead.
         published.note_time(at(2, 3_600_000));
@@ -317,7 +326,11 @@ mod tests {
             let record = RegisterBrokerRecord { broker_id: BrokerId(4), log_dirs, ..RegisterBrokerRecord::default() };
             let mut image = Image::default();
             image.replay(MetadataRecord::RegisterBroker(record), &mut Delta::default()).unwrap();
-            published.publish(Mark { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(1) }, image);
+            published.publish(
+                Mark { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(1) },
+                image,
+                &Delta::default(),
+            );
             !published.directories_kept_for(40_000).is_empty()
         };
         assert!(!publish(0, &[1]) && publish(40_000, &[1, 2]));

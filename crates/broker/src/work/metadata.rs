@@ -126,7 +126,7 @@ impl Node {
         };
         for Committed { mark, image, delta } in committed {
             let someone_leaves = delta.brokers_changed.iter().any(|id| image.cluster.is_leaving(*id));
-            self.published.publish(mark, image);
+            self.published.publish(mark, image, &delta);
             self.metrics.unclean_elections.add(delta.unclean_elections);
             if delta.features_changed
                 || delta.configs_changed.iter().any(|changed| changed.kind == ResourceType::Broker)

@@ -7,8 +7,7 @@ use broker::{
     replicas::remote::forecast::{Failure, forecast},
 };
 use http::{Request, Response, Status};
-use metadata::{Image, image::PartitionImage};
-use protocol::types::{BrokerId, Monotonic};
+use protocol::types::Monotonic;
 
 use crate::net::{Shared, expiry};
 
@@ -71,7 +70,7 @@ fn judge(question: Question, shared: &Shared) -> Result<String, Unhealthy> {
     let joining = || (!node.is_up()).then(|| format!("this node is joining the cluster: {}", node.still_missing()));
     let closed = || shared.certificates.closed_listeners().or_else(joining);
     let behind = || {
-        let known = node.why_not_counted().or_else(|| out_of_sync(&node.image(), node.broker_id));
+        let known = node.why_not_counted().or_else(|| out_of_sync(node));
         known.or_else(|| node.why_out_of_touch(shared.clock.now().mono))
     };
     let not_serving = || (question >= Question::Serves).then(closed).flatten();
@@ -97,40 +96,10 @@ fn warning(node: &Node, now: Monotonic) -> String {
 }
 
 /// Why a rolling restart has to wait for this broker: some of its replicas are not in sync.
-///
-/// Only replicas that can copy from a leader count. After a power cut, all nodes would otherwise wait for each other,
-/// and Kubernetes starts the next one only when this one is ready. Replicas that a reassignment adds do not count
-/// either: they may take hours.
-fn out_of_sync(image: &Image, broker: BrokerId) -> Option<String> {
-    let topics = image.topics.iter();
-    let mut behind = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter().filter(|(_, partition)| catches_up(partition, broker));
-        partitions.map(|(index, _)| format!("{}-{index}", topic.name))
-    });
-    let first = behind.next()?;
-    Some(match behind.count() {
+fn out_of_sync(node: &Node) -> Option<String> {
+    let (first, count) = node.published.catching_up.summary()?;
+    Some(match count - 1 {
         0 => format!("the replica of {first} is not in sync yet"),
         more => format!("the replicas of {first} and {more} more partitions are not in sync yet"),
     })
-}
-
-fn catches_up(partition: &PartitionImage, broker: BrokerId) -> bool {
-    let is_in = |ids: &[BrokerId]| ids.contains(&broker);
-    let is_complete = is_in(&partition.isr) || is_in(&partition.adding_replicas);
-    is_in(&partition.replicas) && !is_complete && partition.leader.is_some()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{super::partitions::tests::partition, *};
-
-    #[test]
-    fn only_a_replica_that_can_copy_from_a_leader_keeps_a_broker_from_being_ready() {
-        let catches_up = |partition: &PartitionImage| catches_up(partition, BrokerId(3));
-        let behind = partition(Some(1), &[1, 2]);
-        assert!(catches_up(&behind));
-        assert!(!catches_up(&partition(Some(1), &[1, 2, 3])));
-        assert!(!catches_up(&partition(None, &[1])), "it waits for another node to start");
-        assert!(!catches_up(&PartitionImage { adding_replicas: vec![BrokerId(3)], ..behind }), "a move takes hours");
-    }
 }

@@ -17,7 +17,7 @@ use broker::{
     dispatch::dispatch_by,
     request::{FORWARDED, Peer, Principal, SERVED},
 };
-use metadata::Image;
+use metadata::{Delta, Image};
 use protocol::{
     ErrorCode,
     api::{self, Api, ApiKey},
@@ -182,7 +182,7 @@ impl Track {
             at(moment, &before);
         }
         // One step of a worker publishes the image and lets the replicas follow, so the test does the first half.
-        node.published.publish(mark, Image::clone(&decided));
+        node.published.publish(mark, Image::clone(&decided), &Delta::default());
         at("published", &node.image());
         at("published after the check", &before);
         self.node.work();
