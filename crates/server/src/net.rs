@@ -21,7 +21,8 @@
 //! - [`peers`]: connections to other nodes.
 //! - [`peer_probes`]: tries new connections to other nodes.
 //! - [`dns`]: looks up the addresses of other nodes.
-//! - [`buffers`]: the memory for incoming requests, and its budget.
+//! - [`buffers`]: the memory for incoming requests.
+//! - [`request_budget`]: makes connections wait for that memory.
 //! - [`host`]: the name of this machine.
 
 use broker::node::Node;
@@ -48,6 +49,7 @@ mod output;
 mod peer_probes;
 pub mod peers;
 pub mod pool;
+pub mod request_budget;
 pub mod request_times;
 mod restart;
 pub mod seats;
@@ -70,6 +72,8 @@ pub struct Shared {
     pub outdated: Arc<tokio::sync::Notify>,
     /// The clock of this process.
     pub clock: Clock,
+    /// What connections reserve before they read a large request.
+    pub request_budget: request_budget::RequestBudget,
     /// The memory for incoming requests.
     pub buffers: Arc<buffers::Buffers>,
     /// The same for clients before their login. It has no budget: [`unauthenticated::LoginMemory`] limits what they

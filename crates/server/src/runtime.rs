@@ -43,6 +43,7 @@ use crate::{
         certificates::{CertificateError, Certificates},
         host, listener, peers,
         pool::Pool,
+        request_budget::RequestBudget,
         seats::Seats,
         unauthenticated::LoginMemory,
     },
@@ -374,7 +375,8 @@ impl Server {
         let http_address = http.as_ref().map(|(_, address)| *address);
         let http = http.map(|(socket, _)| tokio::net::TcpListener::from_std(socket)).transpose()?;
         let limits = limits(&config);
-        let budget = config.network.queued_max_request_bytes.unwrap_or_else(|| config.machine.request_bytes()) as usize;
+        let budget = config.network.queued_max_request_bytes.unwrap_or_else(|| config.machine.request_bytes());
+        let request_budget = RequestBudget::new(budget as usize);
         let (disk, key) = (in_front(Arc::clone(&disks.all)), security::node_key::NodeKey(secret()));
         let node = Arc::new(Node::open_with_key(config, disk, seed(), Some(key), clock.now())?);
         node.logins.set_secret(secret());
@@ -397,7 +399,8 @@ impl Server {
             authorities,
             outdated: Arc::clone(&reconfiguration.outdated),
             clock,
-            buffers: Buffers::new(budget).into(),
+            buffers: Buffers::new(request_budget.read_ahead_bytes()).into(),
+            request_budget,
             login_buffers: Buffers::new(usize::MAX).into(),
             logins_of_clients: LoginMemory::new(UNAUTHENTICATED_BYTES),
             quotas: Arc::default(),

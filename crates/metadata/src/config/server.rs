@@ -151,7 +151,7 @@ pub struct ServerConfig {
 pub struct NetworkConfig {
     /// `socket.request.max.bytes`
     pub socket_request_max_bytes: u32,
-    /// `queued.max.request.bytes`; `None` for no limit.
+    /// `queued.max.request.bytes`; `None` for [`Machine::request_bytes`].
     pub queued_max_request_bytes: Option<u64>,
     /// `connections.max.idle.ms`; `None` for never.
     pub connections_max_idle_ms: Option<u64>,

@@ -14,6 +14,8 @@ pub(super) fn write(shared: &Shared, out: &mut Writer) {
     let unreadable = counters.requests_refused.get();
     out.counter("milena_network_requests_unreadable", "Malformed requests", unreadable);
     out.gauge("milena_network_request_buffer_bytes", "Memory used by request buffers", shared.buffers.used());
+    let help = "Connections waiting for request memory, which queued.max.request.bytes limits";
+    out.gauge("milena_network_request_memory_waiters", help, shared.request_budget.waiters());
     let mut family = out.counters("kafka_network_requestmetrics_requests", "Requests by API");
     // Fetch counts twice, as in Apache Kafka.
     let fetches =

@@ -5,10 +5,13 @@
 //! bytes ties up only those few. Used buffers are kept for the next connection that needs one, because fresh memory
 //! costs as much as receiving into it.
 //!
-//! All buffers share a budget. A connection that would exceed it is closed. If it waited instead, half-sent requests
-//! could block each other for ever.
+//! Memory that no [reservation](super::request_budget) covers has a limit of its own. Once that is reached, a
+//! connection can still read 1 KiB, which is enough for heartbeats and most fetches.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    ops::RangeInclusive,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 use parking_lot::Mutex;
 
@@ -17,6 +20,10 @@ pub const READ_SIZE: usize = 64 * 1024;
 
 /// Up to this many bytes move to a small buffer of their own while the connection waits for more.
 const LITTLE_MAX: usize = 1024;
+
+/// Reading ahead stops at this many unhandled bytes. They are then still in the CPU's cache for the checksum and for
+/// the copy into the page cache.
+const READ_AHEAD_MAX: usize = 128 * 1024;
 
 /// The largest buffer that is kept for reuse. Larger ones are freed.
 const KEPT_SIZE_MAX: usize = 4 * 1024 * 1024;
@@ -34,6 +41,8 @@ pub struct Buffer {
     memory: Vec<u8>,
     start: usize,
     end: usize,
+    /// How much of the memory a reservation covers.
+    reserved: usize,
 }
 
 impl Buffer {
@@ -88,7 +97,7 @@ impl Buffer {
     }
 
     /// Whether there is room for `additional` bytes, perhaps after the received ones have moved to the front.
-    fn make_room(&mut self, additional: usize) -> bool {
+    pub fn make_room(&mut self, additional: usize) -> bool {
         if self.memory.len() - self.end >= additional {
             return true;
         }
@@ -105,11 +114,9 @@ impl Buffer {
         &mut self.memory[self.start..self.end]
     }
 
-    /// Copies the received bytes to `memory`, which must be larger.
-    fn moved_to(&mut self, mut memory: Vec<u8>) -> Self {
-        let end = self.len();
-        memory[..end].copy_from_slice(self.bytes());
-        Self { memory, start: 0, end }
+    /// The parts of its memory that a reservation covers and does not cover.
+    fn usage(&self) -> [usize; 2] {
+        [self.capacity().min(self.reserved), self.capacity().saturating_sub(self.reserved)]
     }
 }
 
@@ -117,107 +124,133 @@ impl Buffer {
 #[derive(Debug)]
 pub struct Buffers {
     kept: [Mutex<Vec<Vec<u8>>>; CPU_GROUPS],
-    used: AtomicUsize,
-    budget: usize,
+    reserved: AtomicUsize,
+    unreserved: AtomicUsize,
+    unreserved_max: usize,
 }
 
-/// All buffers together would take more than the budget.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OverBudget;
-
 impl Buffers {
-    /// `budget`: the most bytes that all connections together may hold.
+    /// `unreserved_max`: how much memory without a reservation stops connections from reading ahead.
     #[must_use]
-    pub fn new(budget: usize) -> Self {
-        Self { kept: Default::default(), used: AtomicUsize::new(0), budget }
+    pub fn new(unreserved_max: usize) -> Self {
+        Self {
+            kept: Default::default(),
+            reserved: AtomicUsize::new(0),
+            unreserved: AtomicUsize::new(0),
+            unreserved_max,
+        }
     }
 
-    /// Counts a buffer that another budget has counted so far. It may go beyond this one.
+    /// Counts a buffer that `from` has counted so far.
     pub fn take_over(&self, buffer: &Buffer, from: &Self) {
-        self.used.fetch_add(buffer.capacity(), Ordering::Relaxed);
-        from.used.fetch_sub(buffer.capacity(), Ordering::Relaxed);
+        self.count([0; 2], buffer.usage());
+        from.count(buffer.usage(), [0; 2]);
     }
 
     /// The number of bytes that connections hold.
     #[must_use]
     pub fn used(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
+        self.reserved.load(Ordering::Relaxed) + self.unreserved.load(Ordering::Relaxed)
     }
 
-    /// Makes [`room`](Buffer::room) for at least `additional` bytes. Replaces a small buffer by one that was kept for
-    /// reuse.
-    ///
-    /// # Errors
-    /// The budget is exhausted. The buffer is unchanged.
-    pub fn grow(&self, buffer: &mut Buffer, additional: usize) -> Result<(), OverBudget> {
-        if buffer.capacity() <= LITTLE_MAX
-            && let Some(kept) = self.reuse()
-            && self.take(kept.len()).is_ok()
-        {
-            self.replace(buffer, kept);
-        }
-        if buffer.make_room(additional) {
-            return Ok(());
-        }
-        let wanted = buffer.len() + additional;
-        self.take(wanted - buffer.capacity())?;
-        // Allocate exactly this much. `Vec` would add more, which the budget would not count.
-        *buffer = buffer.moved_to(vec![0; wanted]);
-        Ok(())
+    fn headroom(&self) -> usize {
+        self.unreserved_max.saturating_sub(self.unreserved.load(Ordering::Relaxed))
     }
 
-    /// The same, even beyond the budget.
-    pub fn grow_anyway(&self, buffer: &mut Buffer, additional: usize) {
+    /// Whether the memory without a reservation has reached its limit.
+    #[must_use]
+    pub fn is_exhausted(&self) -> bool {
+        self.headroom() < READ_SIZE
+    }
+
+    /// How many more bytes may be read into `buffer` without a reservation.
+    #[must_use]
+    pub fn read_ahead(&self, buffer: &Buffer) -> usize {
+        match () {
+            () if buffer.len() >= READ_AHEAD_MAX => 0,
+            () if self.is_exhausted() => LITTLE_MAX.saturating_sub(buffer.len()),
+            () => READ_SIZE,
+        }
+    }
+
+    /// Notes that a reservation covers `bytes` of the buffer.
+    pub fn set_reserved(&self, buffer: &mut Buffer, bytes: usize) {
+        let before = buffer.usage();
+        buffer.reserved = bytes;
+        self.count(before, buffer.usage());
+    }
+
+    /// Makes [`room`](Buffer::room) for at least `additional` bytes. The caller is responsible for the budget.
+    pub fn grow(&self, buffer: &mut Buffer, additional: usize) {
         if buffer.make_room(additional) {
             return;
         }
         let wanted = buffer.len() + additional;
-        let kept = if wanted > LITTLE_MAX { self.reuse().filter(|kept| kept.len() >= wanted) } else { None };
-        let memory = kept.unwrap_or_else(|| vec![0; wanted]);
-        self.used.fetch_add(memory.len(), Ordering::Relaxed);
-        self.replace(buffer, memory);
+        let largest = buffer.reserved.saturating_add(self.headroom()).max(wanted);
+        let kept = if wanted > LITTLE_MAX { self.reuse(&(wanted..=largest)) } else { None };
+        // Allocate exactly this much. `Vec` would add more, which the budget would not count.
+        self.replace(buffer, kept.unwrap_or_else(|| vec![0; wanted]));
     }
 
-    /// Moves the received bytes to `memory`, which is counted already.
-    fn replace(&self, buffer: &mut Buffer, memory: Vec<u8>) {
-        let larger = buffer.moved_to(memory);
-        self.give_back(buffer);
-        *buffer = larger;
-    }
-
-    /// Takes `bytes` from the budget, in a single atomic step because other connections do the same.
-    fn take(&self, bytes: usize) -> Result<(), OverBudget> {
-        let within = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= self.budget);
-        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, within).map(drop).map_err(|_| OverBudget)
-    }
-
-    /// Shrinks a buffer that holds only a few bytes while its connection waits for more.
+    /// Shrinks a buffer that is much too large for what its connection is waiting for.
     pub fn settle(&self, buffer: &mut Buffer) {
-        if buffer.len() <= LITTLE_MAX && buffer.capacity() > LITTLE_MAX {
-            let little = buffer.moved_to(vec![0; buffer.len()]);
-            self.give_back(buffer);
-            self.used.fetch_add(little.capacity(), Ordering::Relaxed);
-            *buffer = little;
+        let justified = match buffer.len() {
+            0 => 0,
+            1..=LITTLE_MAX => LITTLE_MAX,
+            len => 2 * len.max(buffer.reserved).max(READ_SIZE),
+        };
+        if buffer.capacity() > justified {
+            self.replace(buffer, vec![0; buffer.len()]);
         }
     }
 
     /// Takes back a buffer's memory and leaves it empty.
     pub fn give_back(&self, buffer: &mut Buffer) {
-        let Buffer { memory, .. } = std::mem::take(buffer);
-        self.used.fetch_sub(memory.len(), Ordering::Relaxed);
+        buffer.consume(buffer.len());
+        self.replace(buffer, Vec::new());
+    }
+
+    /// Moves the received bytes to `memory`.
+    fn replace(&self, buffer: &mut Buffer, mut memory: Vec<u8>) {
+        let (before, end) = (buffer.usage(), buffer.len());
+        memory[..end].copy_from_slice(buffer.bytes());
+        let moved = Buffer { memory, start: 0, end, reserved: buffer.reserved };
+        let old = std::mem::replace(buffer, moved);
+        self.count(before, buffer.usage());
+        self.keep(old.memory);
+    }
+
+    /// Replaces the [usage](Buffer::usage) of a buffer in the totals.
+    fn count(&self, before: [usize; 2], after: [usize; 2]) {
+        for ((total, before), after) in [&self.reserved, &self.unreserved].into_iter().zip(before).zip(after) {
+            if before != after {
+                total.fetch_add(after.wrapping_sub(before), Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// Keeps memory for reuse, in place of the smallest buffer if there are enough.
+    fn keep(&self, mut memory: Vec<u8>) {
         if (READ_SIZE..=KEPT_SIZE_MAX).contains(&memory.len()) {
             let mut kept = self.kept().lock();
             if kept.len() < KEPT_COUNT_MAX {
                 kept.push(memory);
+            } else if let Some(smallest) = kept.iter_mut().min_by_key(|other| other.len())
+                && smallest.len() < memory.len()
+            {
+                std::mem::swap(smallest, &mut memory);
             }
         }
     }
 
     /// A buffer kept for reuse, preferably from this group of CPUs. Even one from another group is better than fresh
     /// memory.
-    fn reuse(&self) -> Option<Vec<u8>> {
-        let near = self.kept().lock().pop();
-        near.or_else(|| self.kept.iter().find_map(|kept| kept.lock().pop()))
+    fn reuse(&self, sizes: &RangeInclusive<usize>) -> Option<Vec<u8>> {
+        std::iter::once(self.kept()).chain(&self.kept).find_map(|kept| {
+            let mut kept = kept.lock();
+            let newest = kept.iter().rposition(|memory| sizes.contains(&memory.len()))?;
+            Some(kept.remove(newest))
+        })
     }
 
     fn kept(&self) -> &Mutex<Vec<Vec<u8>>> {
@@ -235,12 +268,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_is_counted_and_bounded() {
-        let buffers = Buffers::new(3 * READ_SIZE);
+    fn only_memory_without_a_reservation_limits_reading_ahead() {
+        let buffers = Buffers::new(2 * READ_SIZE);
         let (mut a, mut b) = (Buffer::default(), Buffer::default());
-        buffers.grow(&mut a, READ_SIZE).unwrap();
-        buffers.grow(&mut b, READ_SIZE).unwrap();
-        assert_eq!(buffers.grow(&mut a, 4 * READ_SIZE), Err(OverBudget));
+        buffers.grow(&mut a, READ_SIZE);
+        assert_eq!(buffers.read_ahead(&b), READ_SIZE);
+        buffers.grow(&mut b, READ_SIZE);
+        put(&mut b, &[0; LITTLE_MAX]);
+        assert_eq!((buffers.read_ahead(&a), buffers.read_ahead(&b)), (LITTLE_MAX, 0));
+        buffers.set_reserved(&mut a, 4 * READ_SIZE);
+        buffers.grow(&mut a, 4 * READ_SIZE);
+        assert_eq!(buffers.read_ahead(&b), READ_SIZE);
         assert_eq!(buffers.used(), a.capacity() + b.capacity());
         buffers.give_back(&mut a);
         buffers.give_back(&mut b);
@@ -251,13 +289,13 @@ mod tests {
     fn who_waits_with_little_holds_little() {
         let buffers = Buffers::new(usize::MAX);
         let mut a = Buffer::default();
-        buffers.grow(&mut a, READ_SIZE).unwrap();
+        buffers.grow(&mut a, READ_SIZE);
         put(&mut a, b"a request, half a request");
         a.consume(b"a request, ".len());
         buffers.settle(&mut a);
         assert_eq!((a.bytes(), buffers.used()), (&b"half a request"[..], a.capacity()));
         assert!(a.capacity() <= LITTLE_MAX);
-        buffers.grow(&mut a, READ_SIZE).unwrap();
+        buffers.grow(&mut a, READ_SIZE);
         assert_eq!((a.bytes(), buffers.used()), (&b"half a request"[..], a.capacity()));
         a.consume(a.len());
         buffers.settle(&mut a);
@@ -268,13 +306,13 @@ mod tests {
     fn what_was_received_stays_while_room_is_made_behind_it() {
         let buffers = Buffers::new(usize::MAX);
         let mut a = Buffer::default();
-        buffers.grow(&mut a, READ_SIZE).unwrap();
+        buffers.grow(&mut a, READ_SIZE);
         let bytes: Vec<u8> = (0..READ_SIZE).map(|i| (i % 251) as u8).collect();
         put(&mut a, &bytes);
         a.consume(READ_SIZE - 5000);
-        buffers.grow(&mut a, READ_SIZE - 5000).unwrap();
+        buffers.grow(&mut a, READ_SIZE - 5000);
         assert_eq!((a.bytes(), a.capacity()), (&bytes[READ_SIZE - 5000..], READ_SIZE), "moved to the front");
-        buffers.grow(&mut a, READ_SIZE).unwrap();
+        buffers.grow(&mut a, READ_SIZE);
         assert_eq!((a.bytes(), a.capacity()), (&bytes[READ_SIZE - 5000..], READ_SIZE + 5000), "more memory");
         assert_eq!(buffers.used(), a.capacity());
     }
@@ -285,10 +323,10 @@ mod tests {
         // A different CPU may not find it, but each CPU keeps what it is given, so that does not last.
         let used_again = (0..1000).any(|_| {
             let mut a = Buffer::default();
-            buffers.grow(&mut a, READ_SIZE).unwrap();
+            buffers.grow(&mut a, READ_SIZE);
             let place = a.memory.as_ptr();
             buffers.give_back(&mut a);
-            buffers.grow(&mut a, 1).unwrap();
+            buffers.grow(&mut a, LITTLE_MAX + 1);
             assert_eq!(buffers.used(), a.capacity());
             let found = a.memory.as_ptr() == place;
             buffers.give_back(&mut a);

@@ -6,7 +6,7 @@
 //! - A half-close does not cancel anything: the client still gets all responses before the connection ends. But a
 //!   client that closes while a quota mutes it for long has given up, unless it writes with acks=0.
 //! - The task stops reading while the client does not take its responses, or has sent more requests than may run at
-//!   once.
+//!   once. It also waits for memory, if the [request budget](super::request_budget) is exhausted.
 //!
 //! On a listener with TLS, the bytes from the socket are decrypted into the buffer for requests, and responses are
 //! encrypted before they are sent. Everything else is the same.
@@ -18,7 +18,7 @@ use std::{
     io,
     pin::Pin,
     sync::{Arc, atomic::Ordering},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use protocol::{
@@ -29,11 +29,12 @@ use tokio::time::Sleep;
 
 use super::{
     Shared,
-    buffers::{Buffer, Buffers, OverBudget, READ_SIZE},
+    buffers::{Buffer, Buffers, READ_SIZE},
     certificates::ListsSeen,
     connection_quotas::QuotaPermit,
     output::{Output, Progress, bring_in},
     pool::Socket,
+    request_budget::Reservation,
     request_times::UnderWay,
     seats::Seat,
     tls::{Failure, Tls},
@@ -48,16 +49,13 @@ use broker::{
 };
 
 mod encrypted;
+mod intake;
 
-/// Once a request is complete, the task reads at most this much before it handles the request. The bytes are then still
-/// in the CPU's cache for the checksum and for the copy into the page cache.
-const DRAIN_MAX: usize = 128 * 1024;
+/// A buffer with this much free space does not grow before a read.
+const FREE_MIN: usize = READ_SIZE / 4;
 
 /// A client that has sent this much has probably sent more while its requests were handled.
 const STREAMING_MIN: usize = 8 * 1024;
-
-/// How much is read at once from a client that has not logged in. The requests of a login are smaller.
-const LOGIN_SIZE: usize = 1024;
 
 /// How much of a TLS handshake is not counted as memory. rustls keeps what a client sends beyond the usual, such as
 /// padding in its hello or in its certificates.
@@ -72,6 +70,8 @@ const LONG_MUTE_MS: u64 = 1000;
 
 /// A closed connection is not kept longer for its first Produce, or a client above its quota could pile them up.
 const HELD_MS_MAX: u64 = 60_000;
+
+const BLOCKS_OTHERS: &str = "a request stalled while other connections were waiting for its memory";
 
 const TRIES_TLS: &str = "the client uses TLS, but the listener does not: change its security.protocol";
 
@@ -111,12 +111,6 @@ impl From<Failure> for End {
     }
 }
 
-impl From<OverBudget> for End {
-    fn from(OverBudget: OverBudget) -> Self {
-        Self::Closed("in-flight requests exceed the request memory limit")
-    }
-}
-
 /// Whether the first bytes are those of a TLS handshake, and not the size of a request.
 fn tries_tls(size: i32) -> bool {
     const HANDSHAKE_TLS: i32 = 0x1603;
@@ -133,6 +127,8 @@ struct Connection {
     authenticator: Option<Box<Authenticator>>,
     shared: Arc<Shared>,
     buffer: Buffer,
+    /// For the first request in the buffer.
+    reservation: Reservation,
     pipeline: Pipeline,
     under_way: UnderWay,
     /// Until when a mute or an earlier request may have held up the next one.
@@ -187,6 +183,7 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         peer,
         shared: Arc::clone(&shared),
         buffer: Buffer::default(),
+        reservation: Reservation::default(),
         pipeline: Pipeline::default(),
         under_way: UnderWay::default(),
         unblocked: active,
@@ -427,6 +424,9 @@ impl Connection {
             self.socket.expect_more();
         }
         self.buffer.consume(done);
+        if done > 0 || self.pipeline.closing().is_some() {
+            self.release_reservation();
+        }
         self.admit();
         if self.pipeline.closing().is_some() {
             let buffers = self.buffers();
@@ -446,17 +446,33 @@ impl Connection {
             };
             match progress {
                 Progress::Done => return Ok(()),
-                Progress::Full => match self.shared.limits.idle {
-                    Some(idle) => match tokio::time::timeout(idle, self.socket.writable()).await {
-                        Ok(writable) => writable?,
-                        Err(_) => return Err(End::Closed("the client is not reading its responses")),
-                    },
-                    None => self.socket.writable().await?,
-                },
+                Progress::Full => self.wait_until_writable().await?,
                 Progress::Cold(range) => match bring_in(range, &self.shared.downloads).await {
                     Ok(read) => read?,
                     Err(_) => return Err(End::Closed("the node is shutting down")),
                 },
+            }
+        }
+    }
+
+    /// Waits for the client to read its responses. Meanwhile, it must not keep request memory from others.
+    async fn wait_until_writable(&mut self) -> Result<(), End> {
+        self.reservation.stop_waiting();
+        let clock = self.shared.clock;
+        let idle_at = self.shared.limits.idle.map(|idle| clock.mono() + idle);
+        loop {
+            let now = clock.mono();
+            if idle_at.is_some_and(|at| at <= now) {
+                return Err(End::Closed("the client is not reading its responses"));
+            }
+            if self.reservation.blocks_others(self.buffer.len(), now) {
+                return Err(End::Closed(BLOCKS_OTHERS));
+            }
+            let Some(deadline) = idle_at.into_iter().chain(self.reservation.deadline()).min() else {
+                return Ok(self.socket.writable().await?);
+            };
+            if let Ok(writable) = tokio::time::timeout(deadline.since(now), self.socket.writable()).await {
+                return Ok(writable?);
             }
         }
     }
@@ -498,10 +514,14 @@ impl Connection {
             if self.has_given_up(cx, now.mono)? {
                 return Poll::Ready(Err(End::Finished));
             }
+            let wants_input = self.wants_input();
+            if self.reservation.is_waiting() && !(wants_input && self.may_reserve()) {
+                self.reservation.stop_waiting();
+            }
             if self.pipeline.is_empty() && !(self.pipeline.is_muted() && self.has_unanswered_records()) {
                 self.admitted.seat.note_idle(now.mono);
             }
-            if self.wants_input()
+            if wants_input
                 && let Poll::Ready(read) = if self.tls.is_some() {
                     self.poll_read_encrypted(cx, now.mono)
                 } else {
@@ -509,6 +529,9 @@ impl Connection {
                 }
             {
                 return Poll::Ready(read);
+            }
+            if self.reservation.blocks_others(self.buffer.len(), now.mono) {
+                return Poll::Ready(Err(End::Closed(BLOCKS_OTHERS)));
             }
             let Some(deadline) = self.next_deadline() else { return Poll::Pending };
             if self.login_deadline().is_some_and(|deadline| deadline <= now.mono) {
@@ -528,22 +551,15 @@ impl Connection {
         }
     }
 
-    fn wants_input(&self) -> bool {
-        // Stop reading from a client that has sent more requests than may run at once, but do read the rest of a large
-        // request.
-        !self.input_closed
-            && self.pipeline.closing().is_none()
-            && (self.pipeline.is_empty() && !self.pipeline.is_muted() || self.buffer.len() < DRAIN_MAX)
-    }
-
     /// The earliest deadline of the pipeline. If it has nothing to wait for, when the connection counts as idle.
     fn next_deadline(&self) -> Option<Monotonic> {
         let deadline = if self.pipeline.is_empty() && !self.pipeline.is_muted() {
-            self.shared.limits.idle.map(|idle| self.active.max(self.unblocked) + idle)
+            let idle = self.shared.limits.idle.filter(|_| !self.reservation.is_waiting());
+            idle.map(|idle| self.active.max(self.unblocked) + idle)
         } else {
             self.pipeline.deadline()
         };
-        deadline.into_iter().chain(self.login_deadline()).min()
+        deadline.into_iter().chain(self.login_deadline()).chain(self.reservation.deadline()).min()
     }
 
     /// When the client must have logged in. A failed login only waits for its answer.
@@ -557,25 +573,12 @@ impl Connection {
     /// Reads from the socket until there is something to do.
     fn poll_read(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
         loop {
-            let least = if self.is_unauthenticated() { LOGIN_SIZE } else { READ_SIZE };
-            let (room, most) = match next_frame(self.buffer.bytes(), self.frame_max()) {
-                NextFrame::Incomplete { needed } => {
-                    let missing = needed - self.buffer.len();
-                    // Never trust an announced size for more than double of what has arrived.
-                    let room = missing.clamp(least, self.buffer.len().max(least));
-                    // Read a large request exactly to its end: any bytes after it would have to be moved.
-                    (room, if missing > least / 2 { missing } else { least })
-                }
-                NextFrame::Whole(_) if self.buffer.len() < DRAIN_MAX => (least, least),
-                NextFrame::Whole(_) | NextFrame::Refused { .. } => return Poll::Ready(Ok(())),
-            };
-            // Allocate no buffer before there is something to read.
-            if !self.socket.may_read() {
-                return self.rest(cx);
+            let Some(allowance) = ready!(self.poll_allowance(cx, now))? else { return Poll::Ready(Ok(())) };
+            if !self.buffer.make_room(allowance.growth.min(FREE_MIN)) {
+                self.buffers().grow(&mut self.buffer, allowance.growth);
             }
-            self.buffers().grow(&mut self.buffer, room)?;
             let room = self.buffer.room();
-            let most = room.len().min(most);
+            let most = room.len().min(allowance.bytes);
             match self.socket.read(&mut room[..most])? {
                 Some(0) => {
                     self.input_closed = true;
@@ -585,22 +588,8 @@ impl Connection {
                     self.buffer.filled(count);
                     self.active = now;
                 }
-                None => return self.rest(cx),
+                None => {}
             }
         }
-    }
-
-    /// The socket is empty for now. Either a request can start, or the buffer shrinks while the task waits.
-    fn rest(&mut self, cx: &Context<'_>) -> Poll<Result<(), End>> {
-        if self.can_start_next() {
-            return Poll::Ready(Ok(()));
-        }
-        let buffers = self.buffers();
-        for buffer in self.held() {
-            buffers.settle(buffer);
-        }
-        self.count_login();
-        self.socket.wake_when_readable(cx)?;
-        Poll::Pending
     }
 }

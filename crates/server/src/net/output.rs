@@ -191,7 +191,7 @@ impl Output {
                     Chunk::File(range) => {
                         let len = range.len.min(ENCRYPTED_AT_ONCE as u64) as usize;
                         let mut plain = Buffer::default();
-                        buffers.grow_anyway(&mut plain, len);
+                        buffers.grow(&mut plain, len);
                         let read = read_cached(descriptor(range)?, &mut plain.room()[..len], range.position);
                         let encrypted: io::Result<usize> = match read {
                             Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),

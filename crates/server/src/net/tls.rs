@@ -279,7 +279,7 @@ fn append(
                 encrypted.filled(count);
                 return Ok(());
             }
-            Err(Short::Of(size)) => buffers.grow_anyway(encrypted, size.required_size),
+            Err(Short::Of(size)) => buffers.grow(encrypted, size.required_size),
             Err(Short::Never(error)) => return Err(error),
         }
     }
@@ -322,10 +322,10 @@ pub(super) mod tests {
     fn deliver(tls: &mut Tls, buffers: &Buffers, bytes: &[u8], step: usize) -> Result<Vec<u8>, Failure> {
         let mut plain = Buffer::default();
         for bytes in bytes.chunks(step) {
-            buffers.grow(&mut tls.received, bytes.len()).unwrap();
+            buffers.grow(&mut tls.received, bytes.len());
             tls.received.room()[..bytes.len()].copy_from_slice(bytes);
             tls.received.filled(bytes.len());
-            buffers.grow(&mut plain, tls.received.len()).unwrap();
+            buffers.grow(&mut plain, tls.received.len());
             tls.decrypt(&mut plain, buffers)?;
         }
         Ok(plain.bytes().to_vec())

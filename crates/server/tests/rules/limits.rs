@@ -65,20 +65,22 @@ fn an_invalid_request_leaves_no_memory_behind() {
 }
 
 #[test]
-fn a_request_beyond_what_all_may_take_together_is_closed_and_the_others_are_served() {
-    let budget = 4 * 1024 * 1024;
-    let server = TestServer::with(&[
-        ("socket.request.max.bytes", "4194304"),
-        ("queued.max.request.bytes", "4194304"),
-        ("milena.http.listener", "127.0.0.1:0"),
-    ]);
-    let mut greedy = (0..10).map(|_| server.connect()).collect::<Vec<_>>();
-    for client in &mut greedy {
-        client.send(&[&(budget as i32).to_be_bytes()[..], &vec![0; budget / 4]].concat());
-        assert!(buffered(&server) <= budget as u64);
+fn closed_connections_leave_no_state_behind() {
+    let server = TestServer::with(&[("milena.http.listener", "127.0.0.1:0"), ("max.connections.per.ip", "100")]);
+    for number in 0..500 {
+        let name = format!("client-{number}");
+        let (client_software_name, client_software_version) = (name.as_str().into(), "1".into());
+        let request = ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
+        let mut client = server.connect();
+        client.send(&protocol::api::request_frame(&request, 3, 1, Some(name.as_str().into())).expect("a request"));
+        assert_eq!(client.next_answered(), 1);
+        client.send(&[&ANNOUNCED[..], &[0; 2000]].concat());
+        client.half_close();
+        client.assert_closed("it sends no more");
     }
-    drop(greedy);
-    assert_served(&server);
+    let metrics = &server.server().node().metrics;
+    eventually("no client is listed", || metrics.connections.counted().is_empty() && metrics.software.all().is_empty());
+    eventually("the buffers are freed", || buffered(&server) == 0);
 }
 
 #[test]

@@ -25,4 +25,5 @@ mod peers;
 mod processes;
 mod quotas;
 mod reloading;
+mod request_memory;
 mod stalls;

@@ -33,8 +33,9 @@ configs! { pub(super) static NETWORK, Kafka:
         "Number of requests that can be queued before the network threads stop reading. Milena has no such queue: the \
          thread that reads a request handles it.";
     "queued.max.request.bytes", Long, "-1", Any, ReadOnly, Works,
-        "Memory limit for incoming requests, above which the broker stops reading new ones. In Milena, -1 means 512 \
-         MiB rather than unlimited. A positive value must be at least `socket.request.max.bytes`.";
+        "Memory limit for incoming requests, above which the broker stops reading new ones. In Milena, -1 means an \
+         eighth of total memory, but at least 128 MiB and at most 512 MiB for every eight cores. A positive value must \
+         be at least `socket.request.max.bytes`.";
     "request.timeout.ms", Int, "30000", Any, ReadOnly, NotNeeded,
         "How long the broker waits for a response to a request that it sends. Milena has a separate timeout for each \
          request type.";

@@ -1,13 +1,13 @@
 //! What differs on a connection with TLS.
 
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use protocol::{
-    api::{NextFrame, next_frame},
-    types::Monotonic,
-};
+use protocol::types::Monotonic;
 
-use super::{Connection, DRAIN_MAX, End, READ_SIZE};
+use super::{Connection, End, READ_SIZE};
+
+/// The least that is read at once after the handshake. A record can only be decrypted whole, whatever the budget is.
+const READ_MIN: usize = 4096;
 
 /// How much is read at once during a TLS handshake. A client's first message has up to 2 KiB.
 const HANDSHAKE_SIZE: usize = 2048;
@@ -16,21 +16,17 @@ impl Connection {
     /// Does the same as [`poll_read`](Self::poll_read) over TLS.
     pub(super) fn poll_read_encrypted(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
         loop {
-            let missing = match next_frame(self.buffer.bytes(), self.frame_max()) {
-                NextFrame::Incomplete { needed } => needed - self.buffer.len(),
-                NextFrame::Whole(_) if self.buffer.len() < DRAIN_MAX => 0,
-                NextFrame::Whole(_) | NextFrame::Refused { .. } => return Poll::Ready(Ok(())),
-            };
-            if !self.socket.may_read() {
-                return self.rest(cx);
-            }
+            let Some(allowance) = ready!(self.poll_allowance(cx, now))? else { return Poll::Ready(Ok(())) };
             let (buffers, was_unauthenticated, was_handshaking) =
                 (self.buffers(), self.is_unauthenticated(), self.is_handshaking());
             let Some(tls) = self.tls.as_deref_mut() else { return Poll::Ready(Ok(())) };
             let received = tls.received();
             // A record may be left from the last time.
-            buffers.grow(received, if was_unauthenticated { HANDSHAKE_SIZE } else { READ_SIZE / 2 })?;
-            match self.socket.read(received.room())? {
+            let most = if was_unauthenticated { HANDSHAKE_SIZE } else { allowance.bytes.max(READ_MIN) };
+            buffers.grow(received, most.min(READ_SIZE / 2));
+            let room = received.room();
+            let most = room.len().min(most);
+            match self.socket.read(&mut room[..most])? {
                 Some(0) => {
                     self.input_closed = true;
                     return Poll::Ready(Ok(()));
@@ -39,13 +35,15 @@ impl Connection {
                     received.filled(count);
                     self.handshake_bytes += if was_handshaking { count } else { 0 };
                 }
-                None => return self.rest(cx),
+                None => continue,
             }
             self.active = now;
             // As without TLS, memory grows with what has arrived, whatever size was announced.
             let arrived = received.len();
-            let room = missing.clamp(arrived, self.buffer.len().max(arrived));
-            buffers.grow(&mut self.buffer, room)?;
+            if !self.buffer.make_room(arrived) {
+                let growth = if self.buffer.is_empty() { arrived } else { allowance.growth.max(arrived) };
+                buffers.grow(&mut self.buffer, growth);
+            }
             tls.decrypt(&mut self.buffer, &buffers)?;
             self.input_closed |= tls.has_ended();
             let has_answer = tls.encrypted_len() > 0;
