@@ -45,6 +45,10 @@ pub struct Family<'a> {
     name: Option<String>,
 }
 
+/// Labels that are formatted once, for series in several families.
+#[derive(Debug)]
+pub struct Labels(String);
+
 impl Writer {
     /// An empty page.
     #[must_use]
@@ -78,6 +82,14 @@ impl Writer {
         self.family(name, "_total", help, "counter")
     }
 
+    /// Formats labels for [`Family::labeled`].
+    #[must_use]
+    pub fn labels(&self, labels: &[(&str, &dyn Display)]) -> Labels {
+        let mut text = String::with_capacity(64);
+        write_labels(&mut text, self.spelling, labels);
+        Labels(text)
+    }
+
     fn family(&mut self, stem: &str, ending: &str, help: &str, kind: &str) -> Family<'_> {
         let name = (self.spelling.metric)([stem, ending].concat());
         if let Some(name) = &name {
@@ -100,25 +112,36 @@ impl Writer {
 impl Family<'_> {
     /// Writes a series: the names and values of its labels, and its own value.
     pub fn series(&mut self, labels: &[(&str, &dyn Display)], value: impl Number) {
-        self.write(labels, &value).expect("a string takes everything");
+        let (Some(name), Writer { text, spelling, .. }) = (&self.name, &mut *self.writer) else { return };
+        text.push_str(name);
+        write_labels(text, *spelling, labels);
+        write_value(text, &value);
     }
 
-    fn write(&mut self, labels: &[(&str, &dyn Display)], value: &dyn Number) -> fmt::Result {
-        let (Some(name), Writer { text, spelling, .. }) = (&self.name, &mut *self.writer) else { return Ok(()) };
+    /// Writes a series whose labels are already formatted.
+    pub fn labeled(&mut self, labels: &Labels, value: impl Number) {
+        let (Some(name), text) = (&self.name, &mut self.writer.text) else { return };
         text.push_str(name);
-        for (at, (label, value)) in labels.iter().enumerate() {
-            text.extend([if at == 0 { "{" } else { "," }, (spelling.label)(label), "=\""]);
-            write!(Escaped(text), "{value}")?;
-            text.push_str(if at + 1 == labels.len() { "\"}" } else { "\"" });
-        }
-        let at = text.len();
-        writeln!(text, " {value:?}")?;
-        // Rust writes infinity in its own way.
-        if text[at..].ends_with("inf\n") {
-            let sign = if text[at..].contains('-') { " -Inf\n" } else { " +Inf\n" };
-            text.replace_range(at.., sign);
-        }
-        Ok(())
+        text.push_str(&labels.0);
+        write_value(text, &value);
+    }
+}
+
+fn write_labels(text: &mut String, spelling: Spelling, labels: &[(&str, &dyn Display)]) {
+    for (at, (label, value)) in labels.iter().enumerate() {
+        text.extend([if at == 0 { "{" } else { "," }, (spelling.label)(label), "=\""]);
+        write!(Escaped(text), "{value}").expect("a string takes everything");
+        text.push_str(if at + 1 == labels.len() { "\"}" } else { "\"" });
+    }
+}
+
+fn write_value(text: &mut String, value: &dyn Number) {
+    let at = text.len();
+    writeln!(text, " {value:?}").expect("a string takes everything");
+    // Rust writes infinity in its own way.
+    if text[at..].ends_with("inf\n") {
+        let sign = if text[at..].contains('-') { " -Inf\n" } else { " +Inf\n" };
+        text.replace_range(at.., sign);
     }
 }
 
@@ -127,6 +150,9 @@ struct Escaped<'a>(&'a mut String);
 
 impl fmt::Write for Escaped<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
+        if !text.bytes().any(|byte| matches!(byte, b'\\' | b'"' | b'\n')) {
+            return self.0.write_str(text);
+        }
         for char in text.chars() {
             match char {
                 '\\' | '"' => self.0.extend(['\\', char]),

@@ -15,6 +15,8 @@
 //! own follow Prometheus' rules. Most values are read from the node's state at each scrape, not counted along the way.
 //! Each subject has a file, and [`Pages::metrics`] lists them.
 //!
+//! `milena.metrics.per.partition=false` omits the series that every partition has.
+//!
 //! Declare a family even if it has no series, because `docs/reference/metrics.md` is generated from a scrape.
 
 use std::sync::Arc;
@@ -31,6 +33,7 @@ mod cleaner;
 mod clients;
 mod coordinators;
 pub(crate) mod health;
+mod lag;
 mod listener;
 mod load;
 mod logs;
@@ -70,7 +73,7 @@ struct Pages {
     shared: Arc<Shared>,
     scrapes: Semaphore,
     of_clients: Semaphore,
-    ages: coordinators::Ages,
+    ages: lag::Ages,
     rates: rates::Rates,
 }
 
@@ -109,14 +112,16 @@ impl Pages {
         times::write(shared, clock.mono(), &mut out);
         quotas::write(node, clock.mono(), &mut out);
         quorum::write(node, clock.now(), &mut out);
-        partitions::write(node, &mut out);
+        let per_partition = node.published.layers(&node.image()).boolean("milena.metrics.per.partition");
+        partitions::write(node, per_partition, &mut out);
         cleaner::write(node, clock.now(), &mut out);
         // A partition that is stuck in a write would keep the whole scrape waiting.
         let responsive = node.replicas.topics.responsive().collect::<Vec<_>>();
-        replicas::write(node, &responsive, &mut out);
-        logs::write(node, &responsive, &mut out);
+        replicas::write(node, &responsive, per_partition, &mut out);
+        logs::write(node, &responsive, per_partition, &mut out);
         tiers::write(node, &responsive, &mut out);
-        coordinators::write(node, &self.ages, clock.now(), &mut out);
+        coordinators::write(node, &responsive, clock.now(), &mut out);
+        lag::write(node, if per_partition { &responsive } else { &[] }, &self.ages, clock.now(), &mut out);
         let (kind, text) = out.finish();
         Response::new(Status::Ok, kind, text)
     }

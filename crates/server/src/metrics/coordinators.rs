@@ -1,29 +1,17 @@
 //! Metrics of the group and transaction coordinators on this broker. Besides Kafka's metrics, there are some that Kafka
-//! lacks: why groups rebalance, how far they lag, and which transactions hold back `read_committed` consumers.
-//!
-//! Lag needs the partition itself, not only the coordinator. So these metrics cover the partitions that this broker
-//! hosts, as leader or follower; `milena group describe` asks the leaders and covers all. The age of a record is read
-//! from the log only when a group's position changes, so idle groups cost little.
+//! lacks: why groups rebalance, and which transactions hold back `read_committed` consumers.
 //!
 //! Source: Kafka `GroupCoordinatorMetrics`, `ReplicaManager.lateTransactionsCount`.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::sync::Arc;
 
-use broker::{node::Node, replicas::partition::Partition, stall::LockTimeout};
+use broker::{node::Node, replicas::partition::Partition};
 use coordinator::transaction::Status;
-use http::metrics::{Family, Number, Writer};
-use parking_lot::Mutex;
+use http::metrics::Writer;
 use protocol::{
     sorted::SortedMap,
-    types::{Now, Offset, ProducerId, Timestamp, Uuid},
+    types::{Now, ProducerId, Timestamp},
 };
-
-/// The most record ages to read from logs per scrape. The next scrape reads more.
-const READS_MAX: usize = 100;
-
-/// The most partitions of groups to report lag for. Clients decide how many offsets they commit, so there must be a
-/// limit.
-const LAGS_MAX: usize = 10_000;
 
 /// How long a transaction must be open before it is reported.
 const OPEN_MS: i64 = 10_000;
@@ -31,35 +19,10 @@ const OPEN_MS: i64 = 10_000;
 /// Kafka counts a transaction as late after `transaction.max.timeout.ms` and this time.
 const LATE_MS: i64 = 300_000;
 
-/// The timestamp of a group's next record, if one could be read.
-type Found = Result<Timestamp, NoRecord>;
-
-/// Valid until the high watermark moves.
-#[derive(Clone, Copy, Debug)]
-struct NoRecord {
-    high_watermark: Offset,
-    only_markers: bool,
-}
-
-/// What groups read next, by topic id, partition and offset.
-#[derive(Debug, Default)]
-pub(super) struct Ages(Mutex<SortedMap<(Uuid, i32, Offset), Found>>);
-
-/// How far a group lags in a partition.
-struct Lag {
-    group: Arc<str>,
-    partition: Arc<Partition>,
-    /// The offset that the group reads next.
-    next: Offset,
-    records: i64,
-    ms: Option<i64>,
-}
-
 /// Writes all metrics of coordinators.
-pub(super) fn write(node: &Node, ages: &Ages, now: Now, out: &mut Writer) {
+pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], now: Now, out: &mut Writer) {
     write_groups(node, out);
-    write_lag(&lags(node, ages, now), out);
-    write_transactions(node, now, out);
+    write_transactions(node, responsive, now, out);
 }
 
 fn write_groups(node: &Node, out: &mut Writer) {
@@ -120,73 +83,7 @@ fn write_groups(node: &Node, out: &mut Writer) {
     }
 }
 
-/// The lag of groups in the partitions that this broker hosts. If there are too many, only the largest are included.
-fn lags(node: &Node, ages: &Ages, now: Now) -> Vec<Lag> {
-    let mut committed = Vec::new();
-    node.groups.host.look(|coordinator| {
-        let offsets = coordinator.committed_offsets();
-        committed.extend(
-            offsets.map(|(group, topic, partition, offset)| (Arc::clone(group), Arc::clone(topic), partition, offset)),
-        );
-    });
-    let lag = |(group, topic, index, next): (Arc<str>, Arc<str>, i32, Offset)| {
-        let held = node.replicas.topics.by_name(&topic)?;
-        let is_known = |partition: &&Arc<Partition>| partition.is_open() && !partition.is_stalled(LockTimeout::Long);
-        let partition = Arc::clone(held.partition(index).filter(is_known)?);
-        // As in `milena group describe`, deleted records are not lag.
-        let next = next.max(partition.log_start());
-        let records = partition.high_watermark().0.saturating_sub(next.0).max(0);
-        Some(Lag { group, partition, next, records, ms: (records == 0).then_some(0) })
-    };
-    let mut lags: Vec<Lag> = committed.into_iter().filter_map(lag).collect();
-    if lags.len() > LAGS_MAX {
-        lags.select_nth_unstable_by_key(LAGS_MAX, |lag| Reverse(lag.records));
-        lags.truncate(LAGS_MAX);
-    }
-
-    let mut known = ages.0.lock();
-    let before = std::mem::take(&mut *known);
-    let mut reads = 0;
-    for lag in lags.iter_mut().filter(|lag| lag.ms.is_none()) {
-        let key = (lag.partition.topic_id(), lag.partition.index(), lag.next);
-        let end = lag.partition.high_watermark();
-        let found = known.get(&key).or_else(|| before.get(&key)).copied();
-        let found = found.filter(|found| found.err().is_none_or(|none| none.high_watermark == end)).or_else(|| {
-            reads += 1;
-            let none = || NoRecord {
-                high_watermark: end,
-                only_markers: lag.partition.data_end().is_some_and(|at| lag.next >= at),
-            };
-            (reads <= READS_MAX).then(|| lag.partition.written_at(lag.next).ok_or_else(none))
-        });
-        if let Some(found) = found {
-            known.insert(key, found);
-            lag.ms = found.ok().map(|written| now.wall.0.saturating_sub(written.0).max(0));
-            if found.is_err_and(|none| none.only_markers) {
-                (lag.records, lag.ms) = (0, Some(0));
-            }
-        }
-    }
-    lags
-}
-
-fn write_lag(lags: &[Lag], out: &mut Writer) {
-    fn series(family: &mut Family<'_>, Lag { group, partition, .. }: &Lag, value: impl Number) {
-        family.series(&[("group", group), ("topic", &partition.topic()), ("partition", &partition.index())], value);
-    }
-    let help = "Consumer lag in records, for partitions with a replica on the group's coordinator";
-    let mut family = out.gauges("milena_group_lag_records", help);
-    for lag in lags {
-        series(&mut family, lag, lag.records);
-    }
-    let help = "Consumer lag in seconds: the age of the next record that the group will consume";
-    let mut family = out.gauges("milena_group_lag_seconds", help);
-    for (lag, ms) in lags.iter().filter_map(|lag| Some((lag, lag.ms?))) {
-        series(&mut family, lag, ms as f64 / 1000.0);
-    }
-}
-
-fn write_transactions(node: &Node, now: Now, out: &mut Writer) {
+fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out: &mut Writer) {
     let mut states = Status::ALL.map(|status| (status, 0));
     let (mut oldest, mut owners) = (None::<Timestamp>, SortedMap::<ProducerId, Arc<str>>::new());
     node.transactions.host.look(|coordinator| {
@@ -219,7 +116,7 @@ fn write_transactions(node: &Node, now: Now, out: &mut Writer) {
     let image = node.image();
     let late_ms = i64::from(node.published.layers(&image).int("transaction.max.timeout.ms")) + LATE_MS;
     let (mut late, mut held) = (0, Vec::new());
-    for partition in node.replicas.topics.responsive() {
+    for partition in responsive {
         // Only the first open transaction holds consumers back.
         let Some(open) = partition.open_transactions().into_iter().next() else { continue };
         let Some(began) = partition.written_at(open.start) else { continue };

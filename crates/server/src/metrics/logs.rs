@@ -8,11 +8,14 @@ use broker::{node::Node, replicas::partition::Partition};
 use http::metrics::Writer;
 use protocol::status::RepairState;
 
-pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], out: &mut Writer) {
+pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: bool, out: &mut Writer) {
+    let listed = if per_partition { responsive } else { &[] };
+    let label = |log: &Arc<Partition>| out.labels(&[("topic", &log.topic()), ("partition", &log.index())]);
+    let labels = listed.iter().map(label).collect::<Vec<_>>();
     let mut per_log = |name: &str, help: &str, value: fn(&Partition) -> i64| {
         let mut family = out.gauges(name, help);
-        for partition in responsive {
-            family.series(&[("topic", &partition.topic()), ("partition", &partition.index())], value(partition));
+        for (partition, labels) in listed.iter().zip(&labels) {
+            family.labeled(labels, value(partition));
         }
     };
     per_log("kafka_log_log_size", "Log size in bytes", |partition| partition.size() as i64);

@@ -74,7 +74,7 @@ fn min_isr(layers: BrokerLayers<'_>, overrides: &Overrides) -> usize {
 }
 
 /// Writes all metrics of partitions and brokers.
-pub(super) fn write(node: &Node, out: &mut Writer) {
+pub(super) fn write(node: &Node, per_partition: bool, out: &mut Writer) {
     let image = node.image();
     let partitions = node.with_layers(&image, |layers| Partitions::of(&image, layers, node.broker_id));
     let fenced = image.cluster.brokers.values().filter(|broker| broker.fenced).count();
@@ -106,17 +106,18 @@ pub(super) fn write(node: &Node, out: &mut Writer) {
     for (name, help, value) in of_controller {
         out.gauge(&format!("kafka_controller_kafkacontroller_{name}"), help, value);
     }
-    write_led(node, out);
+    write_led(node, per_partition, out);
 }
 
 /// A metric of a partition: its name, what it says, and its value.
 type OfPartition = (&'static str, &'static str, fn(&PartitionImage, &Partitions) -> i64);
 
 /// Writes the replicas of each partition that this broker leads.
-fn write_led(node: &Node, out: &mut Writer) {
+fn write_led(node: &Node, per_partition: bool, out: &mut Writer) {
     let image = node.image();
     let mut led = Vec::new();
-    node.with_layers(&image, |layers| {
+    if per_partition {
+        let layers = node.published.layers(&image);
         let default = min_isr(layers, &Overrides::new());
         for topic in image.topics.iter() {
             let min_isr = image.configs.topic(&topic.name).map_or(default, |overrides| min_isr(layers, overrides));
@@ -124,11 +125,11 @@ fn write_led(node: &Node, out: &mut Writer) {
                 if partition.leader == Some(node.broker_id) {
                     let mut counts = Partitions::default();
                     counts.add([partition], node.broker_id, min_isr);
-                    led.push((topic.name.to_string(), index.to_string(), partition.clone(), counts));
+                    led.push((out.labels(&[("topic", &topic.name), ("partition", index)]), partition, counts));
                 }
             }
         }
-    });
+    }
     let values: [OfPartition; 5] = [
         ("replicascount", "Replicas of a partition", |partition, _| partition.replicas.len() as i64),
         ("insyncreplicascount", "In-sync replicas of a partition", |partition, _| partition.isr.len() as i64),
@@ -139,19 +140,19 @@ fn write_led(node: &Node, out: &mut Writer) {
     for (name, help, value) in values {
         let name = format!("kafka_cluster_partition_{name}");
         let mut family = out.gauges(&name, help);
-        for (topic, index, partition, counts) in &led {
-            family.series(&[("topic", topic), ("partition", index)], value(partition, counts));
+        for (labels, partition, counts) in &led {
+            family.labeled(labels, value(partition, counts));
         }
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use protocol::types::LeaderEpoch;
 
     use super::*;
 
-    pub(crate) fn partition(leader: Option<i32>, isr: &[i32]) -> PartitionImage {
+    fn partition(leader: Option<i32>, isr: &[i32]) -> PartitionImage {
         let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect::<Vec<_>>();
         PartitionImage {
             leader: leader.map(BrokerId),

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use broker::{node::Node, replicas::partition::Partition};
 use http::metrics::Writer;
 
-pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], out: &mut Writer) {
-    let open = node.replicas.topics.partitions();
+pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: bool, out: &mut Writer) {
+    let all = node.replicas.topics.all_partitions();
+    let open = all.iter().filter(|partition| partition.is_open()).collect::<Vec<_>>();
     out.gauge("kafka_server_replicamanager_partitioncount", "Partitions with a replica on this broker", open.len());
     let help = "Partitions that have waited for their disk for over a second; their other metrics are missing";
     out.gauge("milena_log_stalled_partitions", help, open.len().saturating_sub(responsive.len()));
     let led = open.iter().filter(|partition| partition.with_assigned(|term| term.is_leader)).count();
     out.gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads", led);
-    let all = node.replicas.topics.all_partitions();
     let offline = all.iter().filter(|partition| partition.is_offline() || partition.needs_space()).count();
     out.gauge("kafka_server_replicamanager_offlinereplicacount", "Partitions whose log is offline", offline);
     let (shrinks, expands) = node.broker.isr.changes();
@@ -29,7 +29,9 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], out: &mut Writer
     let mut family = out.gauges("kafka_server_fetcherlagmetrics_consumerlag", "Follower lag in records");
     let mut most = None;
     for (partition, lag) in responsive.iter().filter_map(|partition| Some((partition, partition.lag()?))) {
-        family.series(&[("topic", &partition.topic()), ("partition", &partition.index())], lag);
+        if per_partition {
+            family.series(&[("topic", &partition.topic()), ("partition", &partition.index())], lag);
+        }
         most = most.max(Some(lag));
     }
     out.gauges("kafka_server_replicafetchermanager_maxlag", "Maximum lag of this broker's followers, in records")

@@ -20,7 +20,7 @@ use protocol::{
 use crate::{
     batches::batch,
     requests::{fetch_partition, fetch_request, only_produced, produce_request, set_configs},
-    server::{Client, TestServer, make_topic},
+    server::{Client, TestServer, eventually, make_topic},
 };
 
 /// Asks again for up to a minute while the group has no coordinator.
@@ -123,6 +123,34 @@ fn dashboards_find_how_partitions_and_brokers_are() {
         assert_eq!(server.metric(name), value, "{name}");
     }
     assert!(server.metric("process_open_fds") > 5 && server.metric("process_resident_memory_bytes") > 1 << 20);
+}
+
+#[test]
+fn series_for_every_partition_can_be_switched_off_while_totals_remain() {
+    let server = TestServer::with(&[("milena.http.listener", "127.0.0.1:0"), ("offsets.topic.num.partitions", "1")]);
+    let client = &mut server.connect();
+    make_topic(client);
+    let find = protocol::messages::find_coordinator::FindCoordinatorRequest { key: "g".into(), ..Default::default() };
+    patiently(client, |client| client.ask(3, &find).error_code);
+    let partitions = vec![OffsetCommitRequestPartition::default()];
+    let topics = vec![OffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }];
+    let commit = OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() };
+    patiently(client, |client| client.ask(8, &commit).topics[0].partitions[0].error_code);
+    let families = |page: &str| page.lines().filter(|line| line.starts_with("# TYPE")).count();
+    let before = server.metrics("");
+    assert_eq!(before.matches(r#"topic="t",partition="0""#).count(), 10);
+    client.ask(1, &set_configs(4, "", &[("milena.metrics.per.partition", "false")]));
+    eventually("no series has a partition", || !server.metrics("").contains("partition=\""));
+    assert_eq!(families(&server.metrics("")), families(&before));
+    for (name, value) in [
+        ("kafka_server_replicamanager_leadercount", 2),
+        ("kafka_server_replicamanager_atminisrpartitioncount", 2),
+        ("kafka_controller_kafkacontroller_globalpartitioncount", 2),
+        ("kafka_coordinator_group_groupmetadatamanager_numoffsets", 1),
+        ("milena_log_stalled_partitions", 0),
+    ] {
+        assert_eq!(server.metric(name), value, "{name}");
+    }
 }
 
 /// What Prometheus asks for, and what `curl` does.

@@ -19,6 +19,10 @@ configs! { pub(super) static BROKER, Milena:
     "milena.http.listener", String, "", Any, ReadOnly, Works,
         "Address of the HTTP server for metrics and health checks, as `host:port`, or `:port` for all interfaces; \
          empty for none.";
+    "milena.metrics.per.partition", Boolean, "true", Any, ClusterWide, Works,
+        "Whether `/metrics` has series for every partition: log size and offsets, replica counts, follower lag and \
+         consumer lag. Disable it on brokers with many partitions. Broker and topic totals remain, as do the series \
+         that report a corrupt, uncleanable or blocked partition.";
     "milena.record.validation", String, "walk", OneOf(&["header", "walk", "full"]), ClusterWide, Works,
         "How thoroughly the broker validates produced batches. `header`: lengths and checksum. `walk`: also the bounds \
          of every record in uncompressed batches. `full`: the same after decompressing compressed batches.";

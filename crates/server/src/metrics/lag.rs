@@ -1,0 +1,184 @@
+//! Consumer lag of the groups that this broker coordinates.
+//!
+//! Lag needs the partition itself, not only the coordinator. So these metrics cover the partitions that this broker
+//! hosts, as leader or follower; `milena group describe` queries the leaders and covers all. The age of a record is
+//! read from the log only when a group's position changes, so idle groups cost little.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use broker::{node::Node, replicas::partition::Partition};
+use http::metrics::{Family, Number, Writer};
+use parking_lot::Mutex;
+use protocol::{
+    sorted::SortedMap,
+    types::{Now, Offset, Timestamp, Uuid},
+};
+
+/// The most record ages to read from logs per scrape. The next scrape reads more.
+const READS_MAX: usize = 100;
+
+/// The most partitions of groups to report lag for. Clients decide how many offsets they commit, so there must be a
+/// limit.
+const LAGS_MAX: usize = 10_000;
+
+/// The timestamp of a group's next record, if one could be read.
+type Found = Result<Timestamp, NoRecord>;
+
+/// Valid until the high watermark moves.
+#[derive(Clone, Copy, Debug)]
+struct NoRecord {
+    high_watermark: Offset,
+    only_markers: bool,
+}
+
+/// What groups read next, by topic id, partition and offset.
+#[derive(Debug, Default)]
+pub(super) struct Ages(Mutex<SortedMap<(Uuid, i32, Offset), Found>>);
+
+/// How far a group lags in a partition.
+struct Lag {
+    group: Arc<str>,
+    partition: Arc<Partition>,
+    /// The offset that the group reads next.
+    next: Offset,
+    records: i64,
+    ms: Option<i64>,
+}
+
+/// Writes the lag of groups in `partitions`.
+pub(super) fn write(node: &Node, partitions: &[Arc<Partition>], ages: &Ages, now: Now, out: &mut Writer) {
+    let mut lags = largest_lags(node, partitions);
+    add_ages(&mut lags, ages, now);
+    write_lag(&lags, out);
+}
+
+/// Keeps the [`LAGS_MAX`] largest of any number of values, in bounded memory.
+struct Largest<T> {
+    kept: Vec<(i64, T)>,
+    /// The largest key that was dropped.
+    floor: Option<i64>,
+}
+
+impl<T> Largest<T> {
+    fn new() -> Self {
+        Self { kept: Vec::new(), floor: None }
+    }
+
+    fn offer(&mut self, key: i64, value: impl FnOnce() -> T) {
+        if Some(key) > self.floor {
+            self.kept.push((key, value()));
+            if self.kept.len() >= 2 * LAGS_MAX {
+                self.trim();
+            }
+        }
+    }
+
+    fn trim(&mut self) {
+        if self.kept.len() > LAGS_MAX {
+            let (_, dropped, _) = self.kept.select_nth_unstable_by_key(LAGS_MAX, |(key, _)| Reverse(*key));
+            self.floor = Some(dropped.0);
+            self.kept.truncate(LAGS_MAX);
+        }
+    }
+
+    fn finish(mut self) -> Vec<T> {
+        self.trim();
+        self.kept.into_iter().map(|(_, value)| value).collect()
+    }
+}
+
+/// The lag of groups in `partitions`. If there are too many, only the largest are included.
+fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
+    let mut has_offsets = false;
+    node.groups.host.look(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
+    if !has_offsets || partitions.is_empty() {
+        return Vec::new();
+    }
+    // Read the logs first: waiting for a partition under a coordinator's lock would stall its groups.
+    let mut topics = SortedMap::<&str, SortedMap<i32, _>>::new();
+    for partition in partitions {
+        let log = (partition, partition.log_start(), partition.high_watermark());
+        topics.entry(partition.topic()).or_default().insert(partition.index(), log);
+    }
+    let mut largest = Largest::new();
+    node.groups.host.look(|coordinator| {
+        for (group, topic, index, committed) in coordinator.committed_offsets() {
+            let Some(&(partition, start, end)) = topics.get(&**topic).and_then(|logs| logs.get(&index)) else {
+                continue;
+            };
+            // As in `milena group describe`, deleted records are not lag.
+            let next = committed.max(start);
+            let records = end.0.saturating_sub(next.0).max(0);
+            let ms = (records == 0).then_some(0);
+            largest.offer(records, || Lag {
+                group: Arc::clone(group),
+                partition: Arc::clone(partition),
+                next,
+                records,
+                ms,
+            });
+        }
+    });
+    largest.finish()
+}
+
+/// Adds the age of the next record to each lag.
+fn add_ages(lags: &mut [Lag], ages: &Ages, now: Now) {
+    let mut known = ages.0.lock();
+    let before = std::mem::take(&mut *known);
+    let mut reads = 0;
+    for lag in lags.iter_mut().filter(|lag| lag.ms.is_none()) {
+        let key = (lag.partition.topic_id(), lag.partition.index(), lag.next);
+        let end = lag.partition.high_watermark();
+        let found = known.get(&key).or_else(|| before.get(&key)).copied();
+        let found = found.filter(|found| found.err().is_none_or(|none| none.high_watermark == end)).or_else(|| {
+            reads += 1;
+            let none = || NoRecord {
+                high_watermark: end,
+                only_markers: lag.partition.data_end().is_some_and(|at| lag.next >= at),
+            };
+            (reads <= READS_MAX).then(|| lag.partition.written_at(lag.next).ok_or_else(none))
+        });
+        if let Some(found) = found {
+            known.insert(key, found);
+            lag.ms = found.ok().map(|written| now.wall.0.saturating_sub(written.0).max(0));
+            if found.is_err_and(|none| none.only_markers) {
+                (lag.records, lag.ms) = (0, Some(0));
+            }
+        }
+    }
+}
+
+fn write_lag(lags: &[Lag], out: &mut Writer) {
+    fn series(family: &mut Family<'_>, Lag { group, partition, .. }: &Lag, value: impl Number) {
+        family.series(&[("group", group), ("topic", &partition.topic()), ("partition", &partition.index())], value);
+    }
+    let help = "Consumer lag in records, for partitions with a replica on the group's coordinator";
+    let mut family = out.gauges("milena_group_lag_records", help);
+    for lag in lags {
+        series(&mut family, lag, lag.records);
+    }
+    let help = "Consumer lag in seconds: the age of the next record that the group will consume";
+    let mut family = out.gauges("milena_group_lag_seconds", help);
+    for (lag, ms) in lags.iter().filter_map(|lag| Some((lag, lag.ms?))) {
+        series(&mut family, lag, ms as f64 / 1000.0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_largest_lags_are_found_without_copying_all_offsets() {
+        let (count, mut largest) = (10 * LAGS_MAX as i64, Largest::new());
+        // 7919 is prime, so this is a permutation.
+        for key in (0..count).map(|i| i * 7919 % count) {
+            largest.offer(key, || key);
+            assert!(largest.kept.len() < 2 * LAGS_MAX);
+        }
+        let mut found = largest.finish();
+        found.sort_unstable();
+        assert!(found.into_iter().eq(count - LAGS_MAX as i64..count));
+    }
+}
