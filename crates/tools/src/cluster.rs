@@ -37,6 +37,7 @@ mod replica_lag;
 mod sentence;
 mod settings;
 mod snapshot;
+mod timeouts;
 mod total;
 mod verdict;
 mod wait;
@@ -59,6 +60,7 @@ pub(crate) use replica_lag::{LagQuery, explain};
 pub use sentence::{Part, Sentence};
 pub(crate) use settings::TopicSettings;
 pub use snapshot::{BrokerLoad, ClusterSnapshot};
+pub(crate) use timeouts::ANSWER_TIMEOUT;
 pub use total::Total;
 pub use verdict::Verdict;
 pub use wait::{check_stop, wait_until_healthy};
@@ -96,10 +98,6 @@ pub async fn may_hide(admin: &Admin) -> bool {
     // Only the refusal matters, so this asks for few ACLs.
     !matches!(admin.acls(Some("User:ANONYMOUS")).await, Err(AdminError::Refused(refusal)) if is_disabled(&refusal))
 }
-
-/// How long to wait for a broker's first answers. A snapshot is for finding problems, so silent brokers must not delay
-/// it for long.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(2200);
 
 /// Runs futures side by side, in this task, until all of them are done.
 pub(crate) async fn join_all<T>(futures: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {

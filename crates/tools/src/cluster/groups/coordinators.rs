@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Group, call, offsets::locate};
 use crate::{
-    cluster::join_all,
+    cluster::{join_all, timeouts},
     group::{Activity, progress::SignsOfLife},
 };
 
@@ -38,6 +38,7 @@ pub(in crate::cluster) async fn coordinated(
     if response.error_code.is_error() {
         return Err(Refusal { code: response.error_code, message: String::new() }.into());
     }
+    let by = by + timeouts::for_groups(response.groups.len());
     let listed = response.groups.iter().map(|group| Group {
         id: owned(&group.group_id),
         kind: owned(&group.group_type),

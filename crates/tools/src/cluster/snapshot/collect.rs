@@ -1,7 +1,5 @@
 //! Collects the snapshot of a whole cluster. What does not arrive in time is recorded as missing.
 
-use std::time::Duration;
-
 use client::{
     Admin, Connection,
     admin::{AdminError, LogDir, Refusal, TransactionListing},
@@ -21,14 +19,18 @@ use super::{ClusterSnapshot, quorum::query_controller};
 use crate::{
     cluster::{
         ANSWER_TIMEOUT, Brokers, Fact, LagQuery, Limits, Missing, MissingReason, Offsets, Part, TopicSettings,
-        acl_visibility, brokers::is_crowded, controller_fallback, explain, groups, handshakes, health::unhealthy,
-        join_all, missing::keep, node_status::NodeStatuses, settings::Settings,
+        acl_visibility,
+        brokers::is_crowded,
+        controller_fallback, explain, groups, handshakes,
+        health::unhealthy,
+        join_all,
+        missing::keep,
+        node_status::NodeStatuses,
+        settings::Settings,
+        timeouts::{self, FOLLOW_UP_TIMEOUT},
     },
     transaction::OPEN_STATES,
 };
-
-/// How long all requests may take after the metadata has arrived.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(2900);
 
 /// The first version in which ListTransactions can filter by duration.
 const DURATION_MIN: i16 = 1;
@@ -67,7 +69,8 @@ impl ClusterSnapshot {
         let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
         let connect = &admin.cluster().options().connect;
         let mut snapshot = Self { overdue_ms, uses_tls: connect.tls.is_some(), ..Self::new(cluster?, topics?, now()) };
-        let (first, by, waited) = (Instant::now() + ANSWER_TIMEOUT, Instant::now() + SNAPSHOT_TIMEOUT, connect.waits());
+        let for_replicas = timeouts::for_replicas(&snapshot.topics);
+        let (first, waited) = (Instant::now() + ANSWER_TIMEOUT + for_replicas, connect.waits());
 
         let (up, topics) = (snapshot.cluster.nodes.iter().filter(|node| !node.fenced), &snapshot.topics);
         let clashes = Clash::among(up.clone().map(|node| (node.id, format!("{}:{}", node.host, node.port))));
@@ -81,7 +84,11 @@ impl ClusterSnapshot {
         let lacking = topics.iter().filter(|topic| topic.partitions.iter().any(|p| p.isr.len() < p.replicas.len()));
         let lacking = lacking.map(|topic| topic.name.as_str()).collect::<Vec<_>>();
         let ((quorum, fallback), responses, settings, transactional_ids) = tokio::join!(
-            controller_fallback::beside(admin, &snapshot.cluster.id, query_controller(admin, first, by)),
+            controller_fallback::beside(
+                admin,
+                &snapshot.cluster.id,
+                query_controller(admin, first, first + FOLLOW_UP_TIMEOUT)
+            ),
             join_all(queries),
             until(first, TopicSettings::of(admin, &lacking)),
             until(first, acl_visibility::of_transactions(admin, topics)),
@@ -97,6 +104,8 @@ impl ClusterSnapshot {
         }
         snapshot.add_quorum(quorum);
         let listings = snapshot.add_brokers(responses);
+        let by =
+            first.max(Instant::now()) + FOLLOW_UP_TIMEOUT + for_replicas + timeouts::for_groups(listings.groups.len());
         snapshot.drop_leader_without_majority();
         snapshot.topic_settings =
             keep(&mut snapshot.missing, None, Fact::MinInsyncReplicas, settings).unwrap_or_default();
@@ -211,7 +220,8 @@ impl ClusterSnapshot {
 
     /// Asks where the partitions begin.
     pub async fn starts(&self, admin: &Admin) -> Offsets {
-        groups::starts(admin, &self.topics, &self.brokers, Instant::now() + ANSWER_TIMEOUT).await
+        let by = Instant::now() + ANSWER_TIMEOUT + timeouts::for_replicas(&self.topics);
+        groups::starts(admin, &self.topics, &self.brokers, by).await
     }
 }
 
