@@ -45,8 +45,8 @@ use protocol::{
             OffsetFetchResponseTopics,
         },
     },
-    sorted::SortedMap,
-    types::{BrokerId, Offset},
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, Offset, Str},
 };
 use serde_json::Value;
 
@@ -108,8 +108,11 @@ impl Cluster {
         }
     }
 
-    fn topics(&self) -> impl Iterator<Item = String> {
-        (0..self.partitions / PER_TOPIC).map(|i| format!("topic-{i:05}"))
+    /// The requested topics that exist, or all.
+    fn topics<'a>(&self, names: Option<impl Iterator<Item = Str<'a>>>) -> impl Iterator<Item = String> {
+        let names = names.map(|names| names.map(|name| name.to_text().into_owned()).collect::<SortedSet<_>>());
+        let all = (0..self.partitions / PER_TOPIC).map(|i| format!("topic-{i:05}"));
+        all.filter(move |name| names.as_ref().is_none_or(|names| names.contains(name)))
     }
 
     fn answer(&self, id: i32, header: &RequestHeader<'_>, reader: &mut Reader<'_>, writer: &mut Writer) {
@@ -146,8 +149,8 @@ impl Cluster {
                     partitions: (0..PER_TOPIC).map(partition).collect(),
                     ..Default::default()
                 };
-                let is_for_topics = request.topics.is_none_or(|topics| !topics.is_empty());
-                let topics = if is_for_topics { self.topics().map(topic).collect() } else { Vec::new() };
+                let names = request.topics.map(|topics| topics.into_iter().filter_map(|topic| topic.name));
+                let topics = self.topics(names).map(topic).collect();
                 put(writer, header, &MetadataResponse { brokers: brokers.collect(), topics, ..Default::default() });
             }
             DescribeClusterRequest::KEY => {
@@ -190,7 +193,10 @@ impl Cluster {
                     name: name.into(),
                     partitions: (0..PER_TOPIC).map(partition).collect(),
                 };
-                let dir = DescribeLogDirsResult { topics: self.topics().map(topic).collect(), ..Default::default() };
+                let request: DescribeLogDirsRequest<'_> = decode_from(reader, version).unwrap();
+                let names = request.topics.map(|topics| topics.into_iter().map(|topic| topic.topic));
+                let dir =
+                    DescribeLogDirsResult { topics: self.topics(names).map(topic).collect(), ..Default::default() };
                 put(writer, header, &DescribeLogDirsResponse { results: vec![dir], ..Default::default() });
             }
             ListGroupsRequest::KEY => {
@@ -247,7 +253,7 @@ impl Cluster {
             }
             DescribeGroupsRequest::KEY => {
                 let request: DescribeGroupsRequest<'_> = decode_from(reader, version).unwrap();
-                let group = |id: &protocol::types::Str<'_>| DescribedGroup {
+                let group = |id: &Str<'_>| DescribedGroup {
                     group_id: id.to_text().into_owned().into(),
                     group_state: "PreparingRebalance".into(),
                     ..Default::default()
@@ -296,4 +302,20 @@ fn problems_of_many_partitions_and_groups_are_found_with_few_requests_beside_a_s
     assert_eq!(found("partitions_offline")["topics"].as_array().unwrap().len() as i32, partitions / PER_TOPIC);
     assert_eq!(found("groups_behind")["groups"], serde_json::json!(["group-00000"]));
     assert_eq!(described["unanswered"][0]["broker"], SILENT);
+}
+
+#[test]
+fn describing_a_topic_fetches_nothing_about_other_topics() {
+    let largest_response = |cluster: Arc<Cluster>| {
+        let bootstrap = format!("127.0.0.1:{}", cluster.ports[0]);
+        let output =
+            Command::new(MILENA).args(["topic", "describe", "topic-00000", "-b", &bootstrap]).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let seen = cluster.seen.lock().unwrap();
+        seen.values().map(|(requests, bytes)| bytes / requests).max().unwrap()
+    };
+    let [small, large] =
+        [500, 5000].map(|partitions| thread::spawn(move || largest_response(Cluster::start(partitions, 0))));
+    let (small, large) = (small.join().unwrap(), large.join().unwrap());
+    assert!(large <= 2 * small, "responses grew from {small} to {large} bytes");
 }

@@ -8,7 +8,7 @@ use protocol::{
     messages::{
         alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest},
         describe_cluster::DescribeClusterRequest,
-        describe_log_dirs::DescribeLogDirsRequest,
+        describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},
         describe_quorum::{DescribeQuorumRequest, ReplicaState, RequestPartitionData, RequestTopicData},
         unregister_broker::UnregisterBrokerRequest,
     },
@@ -19,7 +19,7 @@ use protocol::{
 
 use super::{Admin, AdminError, Refusal, topics::unmentioned};
 use crate::{
-    cluster::{Attempt, ClusterError, Node, owned},
+    cluster::{Attempt, ClusterError, Node, Topic, owned},
     connection::{Answer, CallError, Connection, Feature},
 };
 
@@ -302,7 +302,26 @@ impl Admin {
     /// # Errors
     /// There was no response, or the request was refused.
     pub async fn describe_log_dirs(&self, broker: BrokerId) -> Result<Vec<LogDir>, AdminError> {
-        let answer = self.cluster.call(Node::Broker(broker), &DescribeLogDirsRequest { topics: None }).await?;
+        self.describe_log_dirs_of(broker, None).await
+    }
+
+    /// The log directories of a broker with its replicas of `topics`, or of all topics.
+    ///
+    /// # Errors
+    /// There was no response, or the request was rejected.
+    pub async fn describe_log_dirs_of(
+        &self,
+        broker: BrokerId,
+        topics: Option<&[Topic]>,
+    ) -> Result<Vec<LogDir>, AdminError> {
+        let topics = topics.map(|topics| {
+            let selected = topics.iter().map(|topic| DescribableLogDirTopic {
+                topic: topic.name.as_str().into(),
+                partitions: topic.partitions.iter().map(|partition| partition.index).collect(),
+            });
+            selected.collect()
+        });
+        let answer = self.cluster.call(Node::Broker(broker), &DescribeLogDirsRequest { topics }).await?;
         let response = answer.read::<DescribeLogDirsRequest<'_>>().map_err(ClusterError::from)?;
         Refusal::check(response.error_code, None)?;
         let known = |bytes: i64| Some(bytes).filter(|&bytes| bytes >= 0);

@@ -1,5 +1,7 @@
 //! The brokers as the cluster sees them and as they are seen from here, and the content of their disks.
 
+use std::time::Duration;
+
 use client::{
     Admin,
     admin::{AdminError, ClusterNode, LogDir},
@@ -18,6 +20,7 @@ use super::{
     node_status::{self, NodeStatuses},
     replica_lag::holder,
     snapshot::late,
+    timeouts,
 };
 
 /// From this part of a disk on, it is about to be full.
@@ -126,9 +129,25 @@ impl Brokers {
 
     /// Asks brokers for their log directories. This also shows which brokers cannot be reached from here.
     pub async fn look_at(&mut self, admin: &Admin, ids: impl IntoIterator<Item = BrokerId>) {
+        self.describe_dirs(admin, ids, None, ANSWER_TIMEOUT).await;
+    }
+
+    /// Like [`Self::look_at`], for the brokers that host `topics`. Their directories list no other replicas.
+    pub(crate) async fn describe_replicas(&mut self, admin: &Admin, topics: &[Topic]) {
+        let ids = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
+        self.describe_dirs(admin, ids.copied(), Some(topics), ANSWER_TIMEOUT + timeouts::for_replicas(topics)).await;
+    }
+
+    async fn describe_dirs(
+        &mut self,
+        admin: &Admin,
+        ids: impl IntoIterator<Item = BrokerId>,
+        topics: Option<&[Topic]>,
+        limit: Duration,
+    ) {
         let is_open = |id: &BrokerId| self.is_up(*id) && self.is_reachable(*id) && !self.dirs.contains_key(id);
         let ids = ids.into_iter().filter(is_open).collect::<SortedSet<_>>();
-        let asked = ids.iter().map(async |id| (*id, timeout(ANSWER_TIMEOUT, admin.describe_log_dirs(*id)).await));
+        let asked = ids.iter().map(async |id| (*id, timeout(limit, admin.describe_log_dirs_of(*id, topics)).await));
         for (id, answer) in join_all(asked).await {
             match answer {
                 Ok(Ok(dirs)) => _ = self.dirs.insert(id, dirs),

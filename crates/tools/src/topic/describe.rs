@@ -119,7 +119,7 @@ async fn describe_topics(admin: &Admin, names: &[&str]) -> Result<List<TopicDesc
     let nodes = admin.describe_cluster().await?.nodes;
     let mut brokers = Brokers::of(&nodes, instant::now());
     let holders = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
-    brokers.look_at(admin, holders.clone().copied()).await;
+    brokers.describe_replicas(admin, &topics).await;
     for (id, _) in brokers.look_for_offline_logs(admin, &topics, Instant::now() + EXPLAIN_TIMEOUT).await {
         brokers.note_silence(id);
     }
