@@ -28,6 +28,7 @@ pub(crate) mod mover;
 pub(crate) mod nodes;
 pub(crate) mod producers;
 pub(crate) mod replication;
+pub(crate) mod router;
 
 use nodes::Cluster;
 use replication::{Replicas, topic};

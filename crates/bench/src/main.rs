@@ -43,6 +43,7 @@ mod repair;
 mod rows;
 mod secured;
 mod shipped;
+mod soak;
 mod sql;
 mod stored;
 mod system;
@@ -52,6 +53,7 @@ mod tls;
 mod topics;
 mod transactions;
 mod usage;
+mod verified;
 mod wire;
 
 use std::time::Duration;
@@ -62,6 +64,7 @@ use conformance::{
     kafka::Kafka,
     node::Product,
 };
+use tempfile::TempDir;
 
 use crate::{
     options::Cli,
@@ -78,31 +81,32 @@ fn main() -> Result<()> {
             None => floor::leader::serve(home, cli.followers),
         };
     }
-    let home = match &cli.home {
+    let mut directory = match &cli.home {
         Some(home) => {
             tempfile::tempdir_in(home).with_context(|| format!("creating a directory in {}", home.display()))?
         }
         None => tempfile::tempdir()?,
     };
+    let home = &directory.path().to_owned();
     let mut launches = Vec::new();
     for path in &cli.milena {
         let binary = path.canonicalize().with_context(|| format!("cannot find {}", path.display()))?;
         shipped::check(&binary)?;
         let name = if cli.milena.len() == 1 { "Milena".to_owned() } else { path.display().to_string() };
-        launches.push(Launch::new(&name, Product::Milena(binary), home.path()));
+        launches.push(Launch::new(&name, Product::Milena(binary), home));
     }
     if cli.kafka {
         if let Some(missing) = Kafka::missing() {
             anyhow::bail!("Apache Kafka needs {missing}, which is not installed");
         }
-        launches.push(Launch::new("Apache Kafka", Product::Kafka(Kafka::fetch()?), home.path()));
+        launches.push(Launch::new("Apache Kafka", Product::Kafka(Kafka::fetch()?), home));
     }
     ensure!(
         !launches.is_empty() || cli.address.is_some() || cli.floor,
         "choose what to measure: --milena PATH, --kafka, --floor, or --address HOST:PORT"
     );
     if cli.tls {
-        let certificates = Certificates::make(&home.path().join("certificates"))?;
+        let certificates = Certificates::make(&home.join("certificates"))?;
         launches.iter_mut().for_each(|launch| launch.certificates = Some(certificates.clone()));
     }
     let running = || {
@@ -115,7 +119,7 @@ fn main() -> Result<()> {
     println!("{}", usage::machine()?);
 
     let (data, own): (Vec<Row>, Vec<Row>) = cli.rows().iter().partition(|row| row.is_data());
-    let floor = cli.floor.then(|| home.path());
+    let floor = cli.floor.then_some(home.as_path());
     let mut costs = Vec::new();
     // These rows run first, because the memory and the files that other rows free would disturb them.
     for row in own {
@@ -124,26 +128,27 @@ fn main() -> Result<()> {
             Row::Durable => durable::run(&mut launches, cli.rounds)?,
             Row::Groups => groups::run(&mut launches, cli.rounds, floor)?,
             Row::Transactions => transactions::run(&mut launches, cli.rounds, floor)?,
-            Row::Tls => tls::run(&mut launches, cli.rounds, home.path())?,
-            Row::Cluster => cluster::run(&mut launches, &cli.load(home.path()), cli.idle_partitions, cli.floor)?,
-            Row::Replication => cluster::replication::run(&mut launches, &cli.load(home.path()), cli.floor)?,
-            Row::Neighbours => neighbours::run(&mut launches, running()?, &cli.neighbours(home.path()))?,
+            Row::Tls => tls::run(&mut launches, cli.rounds, home)?,
+            Row::Cluster => cluster::run(&mut launches, &cli.load(home), cli.idle_partitions, cli.floor)?,
+            Row::Replication => cluster::replication::run(&mut launches, &cli.load(home), cli.floor)?,
+            Row::Neighbours => neighbours::run(&mut launches, running()?, &cli.neighbours(home))?,
             Row::Growth => {
                 let volume = cli.volume.unwrap_or(2048) << 20;
                 let warm = Duration::from_secs_f64(cli.warm);
                 cluster::growth::run(&mut launches, cli.rounds, volume, warm, cli.reassign)?;
             }
             Row::Compaction => {
-                costs.push(compaction::run(&mut launches, cli.rounds, cli.volume(), cli.floor, home.path())?);
+                costs.push(compaction::run(&mut launches, cli.rounds, cli.volume(), cli.floor, home)?);
             }
-            Row::Tiers => tiers::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
+            Row::Tiers => tiers::run(&mut launches, cli.rounds, cli.volume(), home)?,
             Row::Objects => tiers::objects::run(&mut launches, cli.rounds, cli.volume())?,
-            Row::Quotas => quotas::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
+            Row::Quotas => quotas::run(&mut launches, cli.rounds, cli.volume(), home)?,
             Row::Console => console::run(&mut launches, cli.rounds)?,
-            Row::Logins => logins::run(&mut launches, cli.rounds, home.path())?,
+            Row::Logins => logins::run(&mut launches, cli.rounds, home)?,
             Row::Registry => registry::run(&mut launches, cli.rounds)?,
-            Row::Repair => repair::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
+            Row::Repair => repair::run(&mut launches, cli.rounds, cli.volume(), home)?,
             Row::Sql => sql::run(&mut launches, cli.rounds, cli.volume.unwrap_or(200) << 20)?,
+            Row::Soak => soak::run(&mut launches, &cli.soak()).inspect_err(|_| keep(&mut directory))?,
             Row::Recovery => {
                 let volume = cli.volume.unwrap_or(8192) << 20;
                 costs.push(recovery::run(&mut launches, cli.rounds, volume, cli.floor)?);
@@ -160,7 +165,7 @@ fn main() -> Result<()> {
         if let Some(home) = floor {
             systems.push(System::floor(&home.join("floor"), Floor::Data)?);
         }
-        let load = cli.load(home.path());
+        let load = cli.load(home);
         for row in data {
             costs.push(rows::run(row, &mut systems, &load)?);
         }
@@ -169,4 +174,10 @@ fn main() -> Result<()> {
         table::sum_up(&costs);
     }
     Ok(())
+}
+
+/// Leaves the nodes' data and logs in place, because a failure after a long run may be hard to reproduce.
+fn keep(directory: &mut TempDir) {
+    directory.disable_cleanup(true);
+    eprintln!("The data and logs of the nodes remain in {}", directory.path().display());
 }

@@ -11,6 +11,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, ValueEnum, parser
 use crate::{
     neighbours::{self, Case},
     rows::{self, Row},
+    soak,
 };
 
 const AFTER_HELP: &str = "\
@@ -35,7 +36,7 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
 /// Without a ROW, runs all of them except `console`, `logins`, `objects`, `quotas`, `registry`, `repair`,
-/// `replication` and `sql`. An option that none of the rows uses is refused.
+/// `replication`, `soak` and `sql`. An option that none of the rows uses is refused.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -112,15 +113,26 @@ pub(crate) struct Cli {
     /// writer, reader, store, and with three nodes moves]
     #[arg(long, value_enum, value_delimiter = ',')]
     case: Vec<Case>,
-    /// Nodes in the row neighbours, 1 or 3. With 3, every partition has three replicas and the same leader
-    #[arg(long, default_value_t = 1)]
-    nodes: usize,
+    /// Nodes, 1 or 3. With 3, every partition has three replicas, and in the row neighbours the same leader. With 1,
+    /// soak kills nothing [default: 1 for neighbours; 3 for soak]
+    #[arg(long)]
+    nodes: Option<usize>,
     /// MB/s of the writer in the row neighbours. With three nodes, the disk gets three times as much
     #[arg(long, value_name = "MB/S", default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rate: u64,
-    /// Length of a pass in the row neighbours
-    #[arg(long, default_value_t = 20)]
-    seconds: u64,
+    /// Length of a pass in the row neighbours, or of the whole soak [default: 20 for neighbours; 3600 for soak]
+    #[arg(long)]
+    seconds: Option<u64>,
+    /// Run this many cycles of churn in the row soak, without pauses and with short expiry times, instead of one every
+    /// 15 seconds
+    #[arg(long, conflicts_with = "seconds", value_parser = clap::value_parser!(u32).range(1..))]
+    cycles: Option<u32>,
+    /// Multiply the sizes by this factor: each cycle of churn in the row soak
+    #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
+    scale: f64,
+    /// Add this broker config to every node in the row soak; can be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    set: Vec<String>,
     /// Directory for the brokers' files, removed at the end [default: the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) home: Option<PathBuf>,
@@ -142,12 +154,14 @@ impl Cli {
             "--rounds, --connections, --in-flight and --fetch-in-flight must be at least 1"
         );
         ensure!(
-            cli.partitions > 0 && cli.volume != Some(0) && cli.seconds > 0,
+            cli.partitions > 0 && cli.volume != Some(0) && cli.seconds != Some(0),
             "--partitions, --volume and --seconds must be at least 1"
         );
         ensure!(Duration::try_from_secs_f64(cli.warm).is_ok(), "--warm must be 0 or more seconds");
-        ensure!(matches!(cli.nodes, 1 | 3), "--nodes must be 1 or 3");
-        ensure!(cli.nodes == 3 || !cli.case.contains(&Case::Moves), "--case moves needs --nodes 3");
+        ensure!(matches!(cli.nodes, None | Some(1 | 3)), "--nodes must be 1 or 3");
+        ensure!(cli.scale > 0.0 && cli.scale <= 100.0, "--scale must be above 0 and at most 100");
+        ensure!(cli.set.iter().all(|line| line.contains('=')), "--set needs NAME=VALUE");
+        ensure!(cli.nodes == Some(3) || !cli.case.contains(&Case::Moves), "--case moves needs --nodes 3");
         ensure!(!cli.rows.contains(&Row::Registry) || !cli.milena.is_empty(), "the row registry needs --milena PATH");
         ensure!(!cli.rows.contains(&Row::Console) || !cli.milena.is_empty(), "the row console needs --milena PATH");
         ensure!(!cli.rows.contains(&Row::Sql) || !cli.milena.is_empty(), "the row sql needs --milena PATH");
@@ -189,6 +203,10 @@ impl Cli {
         let has_case = |case| row == Row::Neighbours && self.cases().contains(&case);
         let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
         match option {
+            "rows" | "milena" | "home" | "Cli" => true,
+            "kafka" | "nodes" | "seconds" | "cycles" | "scale" | "set" if row == Row::Soak => true,
+            _ if row == Row::Soak => false,
+            "cycles" | "scale" | "set" => false,
             "kafka" | "floor" | "tls" | "volume" if [Row::Registry, Row::Console].contains(&row) => false,
             "floor" | "tls" | "volume" if row == Row::Logins => false,
             "kafka" | "floor" | "tls" if [Row::Sql, Row::Repair].contains(&row) => false,
@@ -223,7 +241,7 @@ impl Cli {
     fn cases(&self) -> Vec<Case> {
         let is_chosen = |case: &Case| match case {
             _ if !self.case.is_empty() => self.case.contains(case),
-            Case::Moves => self.nodes == 3,
+            Case::Moves => self.nodes == Some(3),
             _ => !case.is_synced(),
         };
         Case::value_variants().iter().copied().filter(is_chosen).collect()
@@ -232,15 +250,25 @@ impl Cli {
     pub(crate) fn neighbours<'a>(&self, home: &'a Path) -> neighbours::Plan<'a> {
         neighbours::Plan {
             cases: self.cases(),
-            nodes: self.nodes,
+            nodes: self.nodes.unwrap_or(1),
             rate: self.rate * 1_000_000,
             rounds: self.rounds,
-            length: Duration::from_secs(self.seconds),
+            length: Duration::from_secs(self.seconds.unwrap_or(20)),
             warm: Duration::from_secs_f64(self.warm),
             volume: self.volume(),
             with_floor: self.floor,
             only_by_kafka: self.reassign,
             home,
+        }
+    }
+
+    pub(crate) fn soak(&self) -> soak::Plan<'_> {
+        let duration = soak::Length::Duration(Duration::from_secs(self.seconds.unwrap_or(3600)));
+        soak::Plan {
+            nodes: self.nodes.unwrap_or(3),
+            length: self.cycles.map_or(duration, soak::Length::Cycles),
+            scale: self.scale,
+            settings: &self.set,
         }
     }
 
@@ -280,9 +308,12 @@ mod tests {
             ("neighbours --kafka --case moves", "--case"),
             ("replication --kafka --idle-partitions 5", "--idle-partitions"),
             ("registry --milena m --kafka", "--kafka"),
+            ("soak --milena m --rounds 3", "--rounds"),
+            ("idle --milena m --cycles 3", "--cycles"),
         ] {
             assert!(refusal(words).is_some_and(|text| text.starts_with(option)), "{words}");
         }
         assert_eq!(refusal("neighbours --milena m --floor --nodes 3 --volume 64"), None);
+        assert_eq!(refusal("soak --milena m --nodes 1 --cycles 200 --scale 2 --set a=b"), None);
     }
 }

@@ -61,6 +61,8 @@ pub(crate) enum Row {
     Recovery,
     /// CPU of produce, tail reads and cold reads; and the repair of one batch in a segment of --volume
     Repair,
+    /// Verified records through kills and cycles of churn: memory, descriptors, threads and files as the nodes age
+    Soak,
     /// Produce, requests of 1 MiB
     #[value(name = "produce-1m")]
     Produce1M,

@@ -1,8 +1,15 @@
 //! The cost of a pass, from `/proc`.
 
-use std::{collections::HashMap, fs, io::Write, path::Path, time::Instant};
+use std::{
+    collections::HashMap,
+    fs,
+    io::Write,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result};
+use nix::{time::ClockId, unistd::Pid};
 
 /// `USER_HZ`: the unit of the times in `/proc`, the same on every Linux system that Milena supports.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -10,6 +17,12 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// The CPU seconds of a process, including its ended threads.
 pub(crate) fn cpu_seconds(pid: &str) -> Result<f64> {
     stat_seconds(pid, 14)
+}
+
+/// Like [`cpu_seconds`], with nanosecond resolution. The time of a running thread lags by up to one scheduler tick.
+pub(crate) fn exact_cpu_seconds(pid: u32) -> Result<f64> {
+    let time = ClockId::pid_cpu_clock_id(Pid::from_raw(i32::try_from(pid)?)).and_then(ClockId::now);
+    Ok(Duration::from(time.context("reading the broker's CPU clock")?).as_secs_f64())
 }
 
 /// The CPU seconds of all child processes that we have waited for.
@@ -62,10 +75,31 @@ pub(crate) fn disk_read_bytes(pid: u32) -> Option<f64> {
 }
 
 pub(crate) fn resident_mib(pid: u32) -> Result<f64> {
+    Ok(status_field(pid, "VmRSS:")? / 1024.0)
+}
+
+/// The resident memory that is not backed by files.
+pub(crate) fn anonymous_mib(pid: u32) -> Result<f64> {
+    Ok(status_field(pid, "RssAnon:")? / 1024.0)
+}
+
+pub(crate) fn threads(pid: u32) -> Result<f64> {
+    status_field(pid, "Threads:")
+}
+
+fn status_field(pid: u32, name: &str) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS in status")?;
-    let kib: f64 = line.split_whitespace().next().context("no VmRSS in status")?.parse()?;
-    Ok(kib / 1024.0)
+    let value = status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
+    Ok(value.with_context(|| format!("no {name} in the status of process {pid}"))?.parse()?)
+}
+
+pub(crate) fn descriptors(pid: u32) -> Result<f64> {
+    Ok(fs::read_dir(format!("/proc/{pid}/fd"))?.count() as f64)
+}
+
+pub(crate) fn sockets(pid: u32) -> Result<f64> {
+    let links = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten().filter_map(|fd| fs::read_link(fd.path()).ok());
+    Ok(links.filter(|link| link.to_string_lossy().starts_with("socket:")).count() as f64)
 }
 
 /// Busy and stolen CPU seconds of the whole machine.

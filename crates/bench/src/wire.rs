@@ -15,13 +15,14 @@ use protocol::{
     Decode, Encode,
     api::{Api, ApiKey, NextFrame, Request, decode_response, next_frame, request_frame},
     messages::api_versions::ApiVersionsRequest,
-    types::Uuid,
+    types::{Str, Uuid},
 };
 use rustix::{
     io::Errno,
     net::{RecvFlags, recv},
 };
 
+pub(crate) mod requests;
 mod topics;
 
 /// A broker that takes longer has failed.
@@ -155,6 +156,7 @@ pub(crate) struct Connection {
     start: usize,
     end: usize,
     correlation: i32,
+    client_id: String,
 }
 
 impl Connection {
@@ -174,7 +176,12 @@ impl Connection {
     }
 
     fn new(stream: Stream, target: Target) -> Self {
-        Self { target, stream, buffer: vec![0; 64 << 10], start: 0, end: 0, correlation: 0 }
+        let client_id = "milena-bench".to_owned();
+        Self { target, stream, buffer: vec![0; 64 << 10], start: 0, end: 0, correlation: 0, client_id }
+    }
+
+    pub(crate) fn with_client_id(self, client_id: String) -> Self {
+        Self { client_id, ..self }
     }
 
     /// Sends a request and waits for the response. No other request may be pending.
@@ -201,7 +208,7 @@ impl Connection {
 
     /// Encodes a request, to be sent with [`send_encoded`](Self::send_encoded) as often as you like.
     pub(crate) fn encoded<'a, R: Request<'a> + Encode>(&self, request: &R) -> Result<Vec<u8>> {
-        Ok(request_frame(request, self.target.version(ApiKey(R::KEY))?, 0, Some("milena-bench".into()))?)
+        Ok(request_frame(request, self.target.version(ApiKey(R::KEY))?, 0, Some(Str::from(&self.client_id)))?)
     }
 
     /// Sends an encoded request with the next correlation id.

@@ -22,7 +22,7 @@ use conformance::{
 use protocol::{
     messages::{
         describe_quorum::{DescribeQuorumRequest, RequestPartitionData, RequestTopicData},
-        metadata::{MetadataRequest, MetadataResponsePartition},
+        metadata::MetadataResponsePartition,
     },
     types::BrokerId,
 };
@@ -30,7 +30,7 @@ use protocol::{
 use crate::{
     system::Launch,
     usage::{cpu_seconds_of, resident_mib},
-    wire::{Connection, Target},
+    wire::{Connection, Target, Topic, requests},
 };
 
 const VOTERS: usize = 3;
@@ -151,21 +151,87 @@ impl Cluster {
         self.nodes.iter().filter_map(Node::pid).map(resident_mib).collect()
     }
 
-    /// Kills a node that is not the active controller; returns its place.
-    pub(crate) fn kill_a_broker(&mut self) -> Result<usize> {
+    pub(crate) fn node(&mut self, place: usize) -> &mut Node {
+        &mut self.nodes[place]
+    }
+
+    /// Fails if a node has exited on its own.
+    pub(crate) fn ensure_running(&mut self) -> Result<()> {
+        for (id, node) in (1..).zip(&mut self.nodes).filter(|(_, node)| node.pid().is_some()) {
+            node.ensure_running().with_context(|| format!("node {id}"))?;
+        }
+        Ok(())
+    }
+
+    /// The place of the active controller.
+    pub(crate) fn active_controller(&self) -> Result<usize> {
         let partitions = vec![RequestPartitionData { partition_index: 0 }];
         let topic = RequestTopicData { topic_name: "__cluster_metadata".into(), partitions };
         let mut connection = Connection::open(&self.targets[0])?;
         let response = connection.call(&DescribeQuorumRequest { topics: vec![topic] })?;
         let quorum = response.topics.first().and_then(|topic| topic.partitions.first()).context("no quorum")?;
-        let place = if quorum.leader_id == BrokerId(VOTERS as i32) { 0 } else { VOTERS - 1 };
+        ensure!(quorum.error_code.is_none(), "DescribeQuorum: {}", quorum.error_code);
+        usize::try_from(quorum.leader_id.0 - 1).context("there is no active controller")
+    }
+
+    /// Kills a node that is not the active controller; returns its place.
+    pub(crate) fn kill_a_broker(&mut self) -> Result<usize> {
+        let place = if self.active_controller()? == VOTERS - 1 { 0 } else { VOTERS - 1 };
         self.nodes[place].kill()?;
         Ok(place)
     }
 
+    /// Waits until no partition of a topic, or of any topic, is pending according to one node. Unlike
+    /// [`wait`](Self::wait), it tolerates failed requests, as long as no node exits.
+    pub(crate) fn wait_partitions(
+        &mut self,
+        (place, topic): (usize, Option<&Topic>),
+        what: &str,
+        is_pending: impl Fn(&MetadataResponsePartition) -> bool,
+    ) -> Result<()> {
+        let begin = Instant::now();
+        let mut logged = begin;
+        loop {
+            self.ensure_running()?;
+            let sent = Instant::now();
+            let seen = Connection::open(&self.targets[place]).and_then(|mut node| Seen::ask(&mut node, topic));
+            let state = match seen {
+                Ok(seen) if seen.partitions.is_empty() => "no partitions are known".to_owned(),
+                Ok(seen) => match seen.partitions.iter().filter(|partition| is_pending(partition)).count() {
+                    0 => return Ok(()),
+                    count => format!("{count} partitions are pending"),
+                },
+                Err(error) => format!("{error:#}"),
+            };
+            let state = format!("waiting for {what} on node {} for {:.0?}: {state}", place + 1, begin.elapsed());
+            ensure!(begin.elapsed() < TIMEOUT, "{state}");
+            if logged.elapsed() > Duration::from_secs(10) {
+                logged = Instant::now();
+                eprintln!("Cluster {}: {state}", self.name);
+            }
+            // Polling costs the node CPU time, which is being measured.
+            thread::sleep((sent.elapsed() * 4).clamp(Duration::from_millis(20), Duration::from_secs(2)));
+        }
+    }
+
+    /// Waits until all partitions have a leader and a full ISR, according to one node.
+    pub(crate) fn wait_in_sync(&mut self, place: usize) -> Result<()> {
+        self.wait_partitions((place, None), "full ISRs", |partition| {
+            partition.leader_id.0 < 0 || partition.isr_nodes.len() < partition.replica_nodes.len()
+        })
+    }
+
+    /// Waits until the stopped node at `gone` has left all ISRs and all partitions have a leader, according to one node.
+    pub(crate) fn wait_failover(&mut self, view: (usize, Option<&Topic>), gone: usize) -> Result<()> {
+        let gone = BrokerId(i32::try_from(gone)? + 1);
+        self.wait_partitions(view, "failover", |partition| {
+            partition.leader_id.0 < 0 || partition.isr_nodes.contains(&gone)
+        })
+    }
+
     /// What the first node says of the cluster.
     pub(crate) fn seen(&self) -> Result<Seen> {
-        Seen::ask(&mut Connection::open(&self.targets[0])?)
+        Seen::ask(&mut Connection::open(&self.targets[0])?, None)
     }
 
     /// Waits until each of these nodes says that nothing is missing any more.
@@ -180,7 +246,7 @@ impl Cluster {
                 none => none.insert(Connection::open(&self.targets[place])?),
             };
             let asked = Instant::now();
-            let count = missing(&Seen::ask(connection)?);
+            let count = missing(&Seen::ask(connection, None)?);
             if count == 0 {
                 left.remove(&place);
                 continue;
@@ -204,8 +270,10 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    fn ask(connection: &mut Connection) -> Result<Self> {
-        let response = connection.call(&MetadataRequest { topics: None, ..MetadataRequest::default() })?;
+    /// Requests the metadata of one topic, or of all.
+    pub(crate) fn ask(connection: &mut Connection, topic: Option<&Topic>) -> Result<Self> {
+        let request = requests::metadata(topic.map(|topic| vec![topic.name.as_str()]));
+        let response = connection.call(&request)?;
         let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions).collect();
         Ok(Self { brokers: response.brokers.len(), partitions })
     }

@@ -26,7 +26,7 @@ fn config((name, value): &(&str, &str)) -> CreatableTopicConfig<'static> {
 impl Connection {
     /// Creates topics with one replica and this many partitions each.
     pub(crate) fn create_topics(&mut self, names: &[String], partitions: i32) -> Result<Vec<Topic>> {
-        self.create_configured(names, partitions, &[])
+        self.create_configured(names, partitions, 1, &[])
     }
 
     /// Creates topics whose partitions have so many replicas. Does not wait until they can be used.
@@ -36,13 +36,7 @@ impl Connection {
         partitions: i32,
         replicas: i16,
     ) -> Result<Vec<Topic>> {
-        let topic = |name: &'_ String| CreatableTopic {
-            name: Str::from(name.clone()),
-            num_partitions: partitions,
-            replication_factor: replicas,
-            ..CreatableTopic::default()
-        };
-        self.create(names.iter().map(topic).collect(), partitions)
+        self.create_configured(names, partitions, replicas, &[])
     }
 
     /// Creates a topic whose partitions have their replicas on these brokers, the leader first, and waits until they
@@ -80,11 +74,18 @@ impl Connection {
         Ok(self.create(vec![topic], partitions)?.remove(0))
     }
 
-    fn create_configured(&mut self, names: &[String], partitions: i32, configs: &[(&str, &str)]) -> Result<Vec<Topic>> {
+    /// Like [`create_replicated_topics`](Self::create_replicated_topics), with topic configs.
+    pub(crate) fn create_configured(
+        &mut self,
+        names: &[String],
+        partitions: i32,
+        replicas: i16,
+        configs: &[(&str, &str)],
+    ) -> Result<Vec<Topic>> {
         let topic = |name: &'_ String| CreatableTopic {
             name: Str::from(name.clone()),
             num_partitions: partitions,
-            replication_factor: 1,
+            replication_factor: replicas,
             configs: configs.iter().map(config).collect(),
             ..CreatableTopic::default()
         };
@@ -117,7 +118,7 @@ impl Connection {
 
     /// Like `create_topic`, with topic configs.
     pub(crate) fn create_topic_with(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Result<Topic> {
-        let topic = self.create_configured(&[name.to_owned()], partitions, configs)?.remove(0);
+        let topic = self.create_configured(&[name.to_owned()], partitions, 1, configs)?.remove(0);
         self.wait_usable(&topic, partitions)?;
         Ok(topic)
     }
