@@ -1,7 +1,7 @@
 //! A blocking connection for HTTP/1.1 that stays open, and does as little for a request as it can.
 
 use std::{
-    io::{BufRead, BufReader, Read, Write},
+    io::{self, BufRead, BufReader, Read, Write},
     net::TcpStream,
 };
 
@@ -66,6 +66,18 @@ impl Http {
         ensure!(self.stream.read_line(&mut self.line)? > 0, "the registry closed the connection");
         Ok(&self.line)
     }
+}
+
+/// Gets a page on a new connection, as probes and scrapers do; returns the size of the response after its status.
+pub(crate) fn download(address: &str, path: &str) -> Result<u64> {
+    let mut stream = BufReader::new(connect(address)?);
+    stream
+        .get_mut()
+        .write_all(format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes())?;
+    let mut status = String::new();
+    stream.read_line(&mut status)?;
+    ensure!(status.split(' ').nth(1) == Some("200"), "GET {path}: {}", status.trim());
+    Ok(io::copy(&mut stream, &mut io::sink())?)
 }
 
 /// A text without control characters as a string of JSON.

@@ -22,10 +22,12 @@ mod clients;
 mod cluster;
 mod commits;
 mod compaction;
+mod compressed;
 mod console;
 mod consume;
 mod dev;
 mod durable;
+mod fleet;
 mod floor;
 mod groups;
 mod http;
@@ -35,12 +37,14 @@ mod neighbours;
 mod options;
 mod pairs;
 mod payload;
+mod perf_test;
 mod produce;
 mod quotas;
 mod recovery;
 mod registry;
 mod repair;
 mod rows;
+mod scale;
 mod secured;
 mod shipped;
 mod soak;
@@ -149,6 +153,10 @@ fn main() -> Result<()> {
             Row::Repair => repair::run(&mut launches, cli.rounds, cli.volume(), home)?,
             Row::Sql => sql::run(&mut launches, cli.rounds, cli.volume.unwrap_or(200) << 20)?,
             Row::Soak => soak::run(&mut launches, &cli.soak()).inspect_err(|_| keep(&mut directory))?,
+            Row::Fleet => fleet::run(&mut launches, &cli.fleet()).inspect_err(|_| keep(&mut directory))?,
+            Row::Scale => scale::run(&mut launches, &cli.scale())?,
+            Row::Compressed => compressed::run(&mut launches, &cli.load(home))?,
+            Row::PerfTest => perf_test::run(&mut launches, &cli.load(home))?,
             Row::Recovery => {
                 let volume = cli.volume.unwrap_or(8192) << 20;
                 costs.push(recovery::run(&mut launches, cli.rounds, volume, cli.floor)?);

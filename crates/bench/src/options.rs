@@ -9,8 +9,10 @@ use anyhow::{Result, bail, ensure};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, ValueEnum, parser::ValueSource};
 
 use crate::{
+    fleet,
     neighbours::{self, Case},
     rows::{self, Row},
+    scale::{self, Dimension},
     soak,
 };
 
@@ -20,6 +22,9 @@ Examples:
   milena-bench --milena target/dist/milena --kafka --floor
   milena-bench produce-16k consume-16k --milena target/dist/milena --kafka --rounds 7
   milena-bench neighbours --milena target/dist/milena --floor --nodes 3 --case writer,moves
+  milena-bench scale --milena target/dist/milena --kafka --dimension partitions,acls --scale 0.1
+  milena-bench soak --milena target/dist/milena --nodes 1 --cycles 200
+  milena-bench fleet --milena target/dist/milena --brokers 6 --replicas 10000
 
 Another broker beside ours, such as Redpanda:
   milena-bench --milena target/dist/milena --address 127.0.0.1:9092 --pid $(pidof redpanda) \\
@@ -35,8 +40,8 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
-/// Without a ROW, runs all of them except `console`, `logins`, `objects`, `quotas`, `registry`, `repair`,
-/// `replication`, `soak` and `sql`. An option that none of the rows uses is refused.
+/// Without a ROW, runs all of them except `compressed`, `console`, `fleet`, `logins`, `objects`, `perf-test`, `quotas`,
+/// `registry`, `repair`, `replication`, `scale`, `soak` and `sql`. An option that none of the rows uses is refused.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -120,19 +125,33 @@ pub(crate) struct Cli {
     /// MB/s of the writer in the row neighbours. With three nodes, the disk gets three times as much
     #[arg(long, value_name = "MB/S", default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rate: u64,
-    /// Length of a pass in the row neighbours, or of the whole soak [default: 20 for neighbours; 3600 for soak]
+    /// Length of a pass in the row neighbours, of the whole soak, or of each idle measurement in the rows scale and
+    /// fleet [default: 20 for neighbours; 3600 for soak; 10 for scale and fleet]
     #[arg(long)]
     seconds: Option<u64>,
     /// Run this many cycles of churn in the row soak, without pauses and with short expiry times, instead of one every
     /// 15 seconds
     #[arg(long, conflicts_with = "seconds", value_parser = clap::value_parser!(u32).range(1..))]
     cycles: Option<u32>,
-    /// Multiply the sizes by this factor: each cycle of churn in the row soak
+    /// Multiply the sizes by this factor: N in the row scale, and each cycle of churn in the row soak
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
     scale: f64,
-    /// Add this broker config to every node in the row soak; can be repeated
+    /// Add this broker config to every node in the rows scale, soak and fleet; can be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,
+    /// What grows in the row scale, from the size shown to ten times that; repeat the option, or use commas [default:
+    /// all]
+    #[arg(long, value_enum, value_delimiter = ',')]
+    dimension: Vec<Dimension>,
+    /// Time limit for one size of one dimension in the row scale
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    time_limit: u64,
+    /// Brokers in the row fleet; three of them are also controllers
+    #[arg(long, default_value_t = 30)]
+    brokers: usize,
+    /// Replicas on all brokers together in the row fleet, three for each partition
+    #[arg(long, default_value_t = 100_000)]
+    replicas: usize,
     /// Directory for the brokers' files, removed at the end [default: the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) home: Option<PathBuf>,
@@ -160,6 +179,7 @@ impl Cli {
         ensure!(Duration::try_from_secs_f64(cli.warm).is_ok(), "--warm must be 0 or more seconds");
         ensure!(matches!(cli.nodes, None | Some(1 | 3)), "--nodes must be 1 or 3");
         ensure!(cli.scale > 0.0 && cli.scale <= 100.0, "--scale must be above 0 and at most 100");
+        ensure!(cli.brokers >= fleet::CONTROLLERS, "--brokers must be at least {}", fleet::CONTROLLERS);
         ensure!(cli.set.iter().all(|line| line.contains('=')), "--set needs NAME=VALUE");
         ensure!(cli.nodes == Some(3) || !cli.case.contains(&Case::Moves), "--case moves needs --nodes 3");
         ensure!(!cli.rows.contains(&Row::Registry) || !cli.milena.is_empty(), "the row registry needs --milena PATH");
@@ -202,11 +222,20 @@ impl Cli {
     fn uses(&self, row: Row, option: &str) -> bool {
         let has_case = |case| row == Row::Neighbours && self.cases().contains(&case);
         let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
+        let only: Option<&[&str]> = match row {
+            Row::Soak => Some(&["nodes", "seconds", "cycles", "scale", "set"]),
+            Row::Scale => Some(&["dimension", "scale", "seconds", "time_limit", "set"]),
+            Row::Fleet => Some(&["brokers", "replicas", "seconds", "set"]),
+            Row::Compressed => Some(&["rounds", "volume", "warm", "connections", "in_flight", "partitions", "tls"]),
+            Row::PerfTest => Some(&["rounds", "volume", "partitions"]),
+            _ => None,
+        };
+        if let Some(only) = only {
+            // `Cli` is the group that clap makes of all options.
+            return only.contains(&option) || ["Cli", "rows", "milena", "kafka", "home"].contains(&option);
+        }
         match option {
-            "rows" | "milena" | "home" | "Cli" => true,
-            "kafka" | "nodes" | "seconds" | "cycles" | "scale" | "set" if row == Row::Soak => true,
-            _ if row == Row::Soak => false,
-            "cycles" | "scale" | "set" => false,
+            "cycles" | "scale" | "set" | "dimension" | "time_limit" | "brokers" | "replicas" => false,
             "kafka" | "floor" | "tls" | "volume" if [Row::Registry, Row::Console].contains(&row) => false,
             "floor" | "tls" | "volume" if row == Row::Logins => false,
             "kafka" | "floor" | "tls" if [Row::Sql, Row::Repair].contains(&row) => false,
@@ -270,6 +299,24 @@ impl Cli {
             scale: self.scale,
             settings: &self.set,
         }
+    }
+
+    pub(crate) fn scale(&self) -> scale::Plan<'_> {
+        scale::Plan {
+            dimensions: if self.dimension.is_empty() { Dimension::value_variants() } else { &self.dimension },
+            scale: self.scale,
+            limit: Duration::from_secs(self.time_limit),
+            idle: self.idle(),
+            settings: &self.set,
+        }
+    }
+
+    pub(crate) fn fleet(&self) -> fleet::Plan<'_> {
+        fleet::Plan { brokers: self.brokers, replicas: self.replicas, idle: self.idle(), settings: &self.set }
+    }
+
+    fn idle(&self) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(10))
     }
 
     pub(crate) fn volume(&self) -> u64 {

@@ -3,7 +3,7 @@
 
 mod checks;
 mod decode;
-mod orders;
+pub(crate) mod orders;
 mod reads;
 mod series;
 mod start;

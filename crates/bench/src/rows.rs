@@ -63,6 +63,15 @@ pub(crate) enum Row {
     Repair,
     /// Verified records through kills and cycles of churn: memory, descriptors, threads and files as the nodes age
     Soak,
+    /// The cost of small operations and of an idle node beside N and 10 N partitions, groups, ACLs and more; see
+    /// --dimension
+    Scale,
+    /// 30 brokers with 100,000 replicas and verified records, through two failovers and a rolling restart
+    Fleet,
+    /// Produce with lz4 and zstd, and Milena also with milena.record.validation=full
+    Compressed,
+    /// Apache Kafka's kafka-producer-perf-test.sh and kafka-consumer-perf-test.sh; needs Java and Maven
+    PerfTest,
     /// Produce, requests of 1 MiB
     #[value(name = "produce-1m")]
     Produce1M,
@@ -289,7 +298,13 @@ fn fill(system: &System, payload: &Payload, load: &Load<'_>) -> Result<Topic> {
 }
 
 /// Reads a topic from beginning to end, and checks that it has exactly the acknowledged batches.
-fn verify(system: &System, topic: &Topic, payload: &Payload, written: &[u64], load: &Load<'_>) -> Result<()> {
+pub(crate) fn verify(
+    system: &System,
+    topic: &Topic,
+    payload: &Payload,
+    written: &[u64],
+    load: &Load<'_>,
+) -> Result<()> {
     let plan = Plan { connections: load.connections, in_flight: 1, fetch_bytes: 1 << 20, until: Until::End };
     let read = consume::run(&system.target, topic, payload, plan).context("reading back what was written")?;
     ensure!(read.batches == written, "acknowledged {written:?} batches by partition, found {:?}", read.batches);

@@ -67,7 +67,7 @@ pub(super) fn stored_version(subject: &str, version: u32, id: u32) -> (String, S
 }
 
 #[derive(Debug)]
-pub(super) struct Order {
+pub(crate) struct Order {
     pub(super) id: String,
     customer: u64,
     email: String,
@@ -82,7 +82,7 @@ pub(super) struct Order {
 
 impl Order {
     /// The same number always gives the same order.
-    pub(super) fn new(number: u64) -> Self {
+    pub(crate) fn new(number: u64) -> Self {
         let mixed = (number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let customer = mixed >> 40;
         Self {
@@ -100,7 +100,7 @@ impl Order {
     }
 
     /// What `--decode` has to print, whatever the format.
-    pub(super) fn json(&self) -> String {
+    pub(crate) fn json(&self) -> String {
         let Self { id, customer, email, cents, quantity, weight, is_gift, country, tags: [first, second], .. } = self;
         let status = STATUSES[self.status as usize];
         format!(r#"{{"id":"{id}","customer":{customer},"email":"{email}","status":"{status}","cents":{cents},"#)
