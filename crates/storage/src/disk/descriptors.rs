@@ -51,7 +51,7 @@ impl OpenFileLimits {
     #[must_use]
     pub fn of(max: usize) -> Self {
         let part = |divisor: usize, most: usize| (max / divisor).clamp(1, most);
-        let (segments, responses) = (part(4, Self::RECOMMENDED / 4), part(8, usize::MAX));
+        let (segments, responses) = (part(4, usize::MAX), part(8, usize::MAX));
         let (journals, copies, http) = (part(64, 4096), part(16, 512), part(32, 64));
         let taken = segments + responses + 4 * journals + copies + http + max / 8;
         Self { segments, responses, journals, copies, http, connections: max.saturating_sub(taken).max(1) }
