@@ -227,9 +227,12 @@ impl Log {
     /// The same as [`Log::read`].
     pub fn bytes_between(&self, offset: Offset, until: Offset) -> Result<u64, ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
+        let (from, until) = (offset.max(self.start), until.min(self.end));
+        // Positions count from this segment, so that a waiting fetch does not visit all earlier ones.
+        let first = self.segment_of(from.min(until)).unwrap_or(0);
         let position = |offset: Offset| -> Result<u64, ReadError> {
             let Some(at) = self.segment_of(offset) else { return Ok(0) };
-            let before: u64 = self.segments[..at].iter().map(|segment| segment.size).sum();
+            let before: u64 = self.segments[first..at].iter().map(|segment| segment.size).sum();
             let segment = &self.segments[at];
             if offset >= self.end {
                 return Ok(before + segment.size);
@@ -237,7 +240,7 @@ impl Log {
             let place = self.on_disk(segment.locate(&self.shared, &self.dir, offset))?;
             Ok(before + place.map_or(segment.size, |place| place.position))
         };
-        Ok(position(until.min(self.end))?.saturating_sub(position(offset.max(self.start))?))
+        Ok(position(until)?.saturating_sub(position(from)?))
     }
 
     /// Finds the first record with `timestamp` or a later one, also within batches.
