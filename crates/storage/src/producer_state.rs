@@ -39,7 +39,7 @@ use protocol::{
         BatchHeader, ControlRecordType, RecordBatch,
         batch::{decrement_sequence, increment_sequence},
     },
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     stored::{control::EndTxnMarker, split_prefix},
     types::{Offset, ProducerEpoch, ProducerId, Timestamp},
 };
@@ -285,10 +285,17 @@ impl Marker {
 /// Batches that were checked but not written yet, with the resulting state of their producers.
 pub(crate) type Staged = Vec<(ProducerId, Producer)>;
 
+/// Rounds a timestamp down to about four seconds, so that a busy producer rarely moves in the order of expiry.
+const fn period(timestamp: Timestamp) -> i64 {
+    timestamp.0 >> 12
+}
+
 /// The producers of one log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerStates {
     producers: SortedMap<ProducerId, Producer>,
+    /// All producers by the [`period`] of their last write, so that expiry visits only the oldest.
+    by_age: SortedSet<(i64, ProducerId)>,
     /// Transactions without a marker: the start and the producer of each.
     open: SortedMap<Offset, ProducerId>,
     /// Transactions whose marker is not below the high watermark yet: the start, and the offset of the marker.
@@ -425,8 +432,16 @@ impl ProducerStates {
         if !header.has_producer_id() {
             return None;
         }
+        let known = self.producers.len();
         let producer = self.producers.entry(header.producer_id).or_insert_with(|| Producer::new(header.producer_epoch));
-        if let Some(began) = producer.apply(header, marker) {
+        let before = period(producer.last_timestamp);
+        let ended = producer.apply(header, marker);
+        let (after, transaction_start) = (period(producer.last_timestamp), producer.transaction_start);
+        if after != before || self.producers.len() > known {
+            self.by_age.remove(&(before, header.producer_id));
+            self.by_age.insert((after, header.producer_id));
+        }
+        if let Some(began) = ended {
             self.open.remove(&began);
             self.decided.insert(began, header.last_offset());
             if marker.is_some_and(|marker| !marker.commit) {
@@ -437,7 +452,7 @@ impl ProducerStates {
                     last_stable_offset: self.open.keys().next().copied().unwrap_or_else(|| header.next_offset()),
                 });
             }
-        } else if let Some(began) = producer.transaction_start {
+        } else if let Some(began) = transaction_start {
             self.open.insert(began, header.producer_id);
         }
         None
@@ -454,15 +469,25 @@ impl ProducerStates {
 
     /// Forgets producers without an open transaction that have been idle for `expiration_ms`.
     pub fn remove_expired(&mut self, now: Timestamp, expiration_ms: i64) {
-        self.producers.retain(|_, producer| {
-            producer.transaction_start.is_some() || now.0.saturating_sub(producer.last_timestamp.0) < expiration_ms
-        });
+        let is_expired = |(_, id): &&(i64, ProducerId)| {
+            let producer = &self.producers[id];
+            producer.transaction_start.is_none() && now.0.saturating_sub(producer.last_timestamp.0) >= expiration_ms
+        };
+        let newest = period(Timestamp(now.0.saturating_sub(expiration_ms)));
+        let oldest = self.by_age.iter().take_while(|(period, _)| *period <= newest);
+        for entry in oldest.filter(is_expired).copied().collect::<Vec<_>>() {
+            self.by_age.remove(&entry);
+            self.producers.remove(&entry.1);
+        }
     }
 
     fn insert(&mut self, id: ProducerId, producer: Producer) {
         if let Some(began) = producer.transaction_start {
             self.open.insert(began, id);
         }
-        self.producers.insert(id, producer);
+        if let Some(replaced) = self.producers.insert(id, producer) {
+            self.by_age.remove(&(period(replaced.last_timestamp), id));
+        }
+        self.by_age.insert((period(producer.last_timestamp), id));
     }
 }

@@ -155,7 +155,7 @@ impl FutureLog {
         let Ok(producers) = ProducerStates::from_snapshot(&bytes) else { return Ok(()) };
         let written = write_file(disk, &Kind::Snapshot.path(&self.log.dir, at), &bytes);
         self.on_disk(written.and_then(|file| file.sync()))?;
-        self.log.producers = producers;
+        (self.log.producers, self.log.sync.producers_lag) = (producers, None);
         Ok(())
     }
 

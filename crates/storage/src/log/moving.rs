@@ -292,6 +292,7 @@ impl Log {
         (future.log.epoch_trust, future.log.purged) = (self.epoch_trust, self.purged);
         future.log.sync.epochs_changed = true;
         future.log.producers.clone_from(&self.producers);
+        future.log.sync.producers_lag = None;
         future.log.begin_below(self.start);
         Ok(true)
     }

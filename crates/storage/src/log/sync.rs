@@ -50,6 +50,12 @@ const KEPT_FOR_START: u64 = 256 << 10;
 /// segment, and they would wait for that. Elsewhere the kernel writes back in larger pieces, which costs less.
 const WRITE_BACK_BYTES: u64 = 4 << 20;
 
+/// A checkpoint saves the producers once the log has grown by this much per producer, about four times the size of an
+/// entry. That makes saving a fraction of the cost of appending, and limits what recovery has to replay.
+const LOG_BYTES_PER_PRODUCER: u64 = 256;
+/// Every checkpoint saves up to this many producers, which take about one disk block.
+const FEW_PRODUCERS: u64 = 64;
+
 /// The state of a log's syncs.
 #[derive(Debug, Default)]
 pub(super) struct SyncState {
@@ -89,6 +95,9 @@ pub(super) struct SyncState {
     pub(super) clean: bool,
     /// How much of the active segment's index is in its file, if known.
     pub(super) indexed: Option<active_index::Written>,
+    /// How many bytes of the log recovery has to replay on top of the saved producers. `None` if that is unknown, or
+    /// would not restore their state.
+    pub(super) producers_lag: Option<u64>,
 }
 
 /// A segment that was just sealed.
@@ -104,6 +113,7 @@ pub(super) struct Sealed {
 impl SyncState {
     pub(super) fn written(&mut self, bytes: u64, now: Timestamp) {
         self.unsynced_bytes += bytes;
+        self.producers_lag = self.producers_lag.map(|lag| lag + bytes);
         self.unsynced_since.get_or_insert(now);
         self.clean = false;
         self.epochs_changed |= mem::take(&mut self.epoch_begun);
@@ -415,6 +425,12 @@ impl Log {
             }),
             _ => None,
         };
+        let producers = lineage
+            .filter(|_| !sealed.is_empty() || self.is_producer_checkpoint_due())
+            .map(|lineage| OwnFile::to_bytes(lineage, self.end, &self.producers));
+        if producers.is_some() {
+            self.sync.producers_lag = Some(0);
+        }
         self.sync.list_changed |= scope == SyncScope::Checkpoint && self.list.take_deleted();
         let is_listed = mem::take(&mut self.sync.list_changed) || self.sync.epochs_changed || !sealed.is_empty();
         Ok(SyncJob {
@@ -422,12 +438,17 @@ impl Log {
             sealed,
             active,
             epochs: mem::take(&mut self.sync.epochs_changed).then(|| self.epochs.to_bytes()),
-            producers: lineage.map(|lineage| OwnFile::to_bytes(lineage, self.end, &self.producers)),
+            producers,
             index,
             names_changed: mem::take(&mut self.sync.names_changed),
             dir_made: mem::take(&mut self.sync.dir_made),
             ..self.begin_job()
         })
+    }
+
+    fn is_producer_checkpoint_due(&self) -> bool {
+        let count = self.producers.producers().len() as u64;
+        count <= FEW_PRODUCERS || self.sync.producers_lag.is_none_or(|lag| lag >= count * LOG_BYTES_PER_PRODUCER)
     }
 
     /// Takes the result of a job, and returns [`Log::durable`], which may have moved; zero if the log has moved to
@@ -481,7 +502,7 @@ impl Log {
         };
         let again: Vec<_> = job.sealed.iter().map(|files| &files.sealed).filter(is_sealed).cloned().collect();
         self.sync.sealed.splice(0..0, again);
-        self.sync.indexed = None;
+        (self.sync.indexed, self.sync.producers_lag) = (None, None);
         self.sync.epochs_changed |= job.epochs.is_some();
         self.sync.list_changed |= job.list.is_some();
         self.sync.names_changed |= job.names_changed;
@@ -506,7 +527,7 @@ impl Log {
 
     /// Cancels the current job, because the files are going to change. If it is running, waits for it.
     pub(super) fn cancel_sync(&mut self) {
-        (self.sync.indexed, self.sync.reached) = (None, None);
+        (self.sync.indexed, self.sync.reached, self.sync.producers_lag) = (None, None, None);
         self.sync.generation += 1;
         *self.sync.cancelled.lock() = true;
     }

@@ -72,6 +72,7 @@ impl Log {
         if usable && from >= stored_end {
             return Ok(());
         }
+        self.sync.producers_lag = None;
         self.sync.clean = false;
         match self.shared.lineage() {
             // A stored segment may be deleted. By then, the state of its producers must be in a synced file, for an
@@ -93,7 +94,7 @@ impl Log {
         // After another program, this can be the whole active segment of every log, and the start would take too long.
         let checked_from = if self.shared.books.lock().trusted { from } else { Offset(i64::MAX) };
         let Self { shared, dir, segments, producers, sync, stale, start, .. } = self;
-        let mut at_boundary = ProducerStates::default();
+        let (mut at_boundary, mut replayed) = (ProducerStates::default(), 0);
         // Once the segment is deleted, the snapshot at its end may be all that is left of some producers.
         if let Some(before) = sync.sealed.iter_mut().find(|sealed| sealed.next == from) {
             before.producers = Some(producers.to_snapshot());
@@ -108,6 +109,7 @@ impl Log {
                 let known = segment.expected(checked_from);
                 let chain = Chain::new(&*file, place.position..segment.size, place.base, known, holes);
                 replay(chain, from, producers, |hole| _ = segment.add_hole(shared, dir, hole))?;
+                replayed += segment.size - place.position;
             }
             if let Some(hole) = segment.hole_in(&(from.max(*start)..segment.next)) {
                 stale.add(hole.offsets.start..Offset(i64::MAX));
@@ -117,6 +119,7 @@ impl Log {
                 sealed.producers = Some(producers.to_snapshot());
             }
         }
+        sync.producers_lag = Some(replayed);
         Ok(at_boundary)
     }
 
