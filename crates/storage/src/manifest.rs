@@ -14,7 +14,7 @@
 //!
 //! Lines are appended while the node runs, without a sync. If a power cut removes a line, we are only less strict. So
 //! an invalid line and everything after it are ignored. The first line was synced; if that is invalid, the whole file
-//! is ignored.
+//! is ignored. The file is rewritten when half of its partitions have been deleted.
 //!
 //! The manifest also shows whether another program has used the directory in the meantime. Each start of a node has an
 //! *incarnation* id, with which it registers in the metadata log. If the last registered id is the one in the manifest,

@@ -32,6 +32,8 @@ use crate::{
     txn_index::AbortedTxn,
 };
 
+mod manifest_rewrite;
+
 /// This file exists if writes may have been lost since the last clean stop: see [`Shared::note_lost_writes`].
 pub(crate) const LOST_WRITES: &str = "milena.lost-writes";
 
@@ -53,6 +55,8 @@ pub(crate) struct Shared {
     pub(crate) books: Mutex<Books>,
     /// Held while a checkpoint is written. Taken before `books`.
     saving: Mutex<()>,
+    /// Held while the manifest is synced or replaced. Taken after `saving`, and before `books`.
+    pub(crate) syncing_manifest: Mutex<()>,
     /// Damage that was found since the last call of [`take_damage`](Self::take_damage).
     damage: Mutex<Vec<Damage>>,
     /// See [`suspect`](Self::suspect).
@@ -131,6 +135,8 @@ pub(crate) struct Books {
     pub(crate) has_begun: bool,
     /// The manifest's file and size, once this start has written its own.
     pub(crate) manifest_file: Option<(Arc<dyn DiskFile>, u64)>,
+    /// How many deleted partitions still have lines in the manifest's file.
+    obsolete: usize,
     /// Whether no other program has used the directory since the files with the lineage were written.
     pub(crate) trusted: bool,
     /// Whether the recovery points are those that we left, although the directory is not trusted. It is then a copy
@@ -163,6 +169,7 @@ impl Shared {
             aborted: Cache::new(limits.indexes),
             books: Mutex::default(),
             saving: Mutex::default(),
+            syncing_manifest: Mutex::default(),
             damage: Mutex::default(),
             suspects: Mutex::default(),
             bad_files: Mutex::default(),
@@ -429,6 +436,7 @@ impl Shared {
         match change {
             Change::Made(partition, _) => books.dirs.insert(partition.clone()),
             Change::Removed(partition) => {
+                books.obsolete += 1;
                 books.vacate(partition);
                 books.dirs.remove(partition)
             }
@@ -460,6 +468,7 @@ impl Shared {
     }
 
     fn sync_manifest(&self) -> Result<(), DiskError> {
+        let _syncing = self.syncing_manifest.lock();
         let manifest = self.books.lock().manifest_file.as_ref().map(|(file, _)| Arc::clone(file));
         manifest.map_or(Ok(()), |file| file.sync())
     }

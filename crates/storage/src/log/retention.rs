@@ -112,7 +112,8 @@ impl DeletedDir {
             let path = self.dir.join(entry.name);
             if has_time() { disk.unlink_large(&path) } else { disk.unlink(&path) }?;
         }
-        disk.remove_dir(&self.dir)
+        disk.remove_dir(&self.dir)?;
+        self.shared.compact_manifest()
     }
 }
 

@@ -89,6 +89,7 @@ impl LogDir {
 
     /// Writes a new manifest: everything that exists now is on disk.
     fn close_manifest(&self) -> Result<(), DiskError> {
+        let _syncing = self.shared.syncing_manifest.lock();
         let mut books = self.shared.books.lock();
         books.has_begun = false;
         if books.manifest_file.take().is_none() {
