@@ -143,8 +143,10 @@ pub(crate) struct Books {
     /// from an earlier incarnation, or Apache Kafka has closed no segment since.
     pub(crate) is_as_left: bool,
     pub(crate) checkpoints: SortedMap<Checkpoint, SortedMap<TopicPartition, Offset>>,
-    /// Checkpoints that have changed since they were saved.
+    /// Checkpoints whose files may be outdated in any entry.
     pub(crate) unsaved: SortedSet<Checkpoint>,
+    /// The offsets that the files still have for the entries that have changed since they were saved.
+    saved_offsets: SortedMap<Checkpoint, SortedMap<TopicPartition, Option<Offset>>>,
 }
 
 impl Books {
@@ -492,8 +494,30 @@ impl Shared {
             None => offsets.remove(partition),
         };
         if before != offset {
-            books.unsaved.insert(kind);
+            let saved = books.saved_offsets.entry(kind).or_default();
+            if !saved.contains_key(partition) {
+                saved.insert(partition.clone(), before);
+            }
         }
+    }
+
+    /// Like [`save`](Self::save), unless the file is recent enough for this partition: it has the current offset, or an
+    /// earlier one that is at least `needed`. Work on many partitions thus does not rewrite the file for each of them.
+    pub(crate) fn save_for(
+        &self,
+        kind: Checkpoint,
+        partition: &TopicPartition,
+        needed: Offset,
+    ) -> Result<(), DiskError> {
+        let is_saved = {
+            let _saving = self.saving.lock();
+            let books = self.books.lock();
+            let current = books.checkpoints.get(&kind).and_then(|offsets| offsets.get(partition)).copied();
+            let saved = books.saved_offsets.get(&kind).and_then(|offsets| offsets.get(partition)).copied();
+            !books.unsaved.contains(&kind)
+                && saved.is_none_or(|saved| saved == current || (Some(needed)..=current).contains(&saved))
+        };
+        if is_saved { Ok(()) } else { self.save(kind) }
     }
 
     /// Writes the file of a checkpoint if it has changed. Afterwards it is on disk, even if another thread wrote it.
@@ -501,7 +525,8 @@ impl Shared {
         let _saving = self.saving.lock();
         let (bytes, has_begun) = {
             let mut books = self.books.lock();
-            if !books.unsaved.remove(&kind) {
+            let has_changed = books.saved_offsets.remove(&kind).is_some();
+            if !books.unsaved.remove(&kind) && !has_changed {
                 return Ok(());
             }
             (format_offsets(books.checkpoints.entry(kind).or_default()), books.has_begun)

@@ -27,7 +27,7 @@ use storage::{Checkpoint, CleanError, CleanJob, CleanLimits, Cleanable, SpaceLev
 use crate::{
     notify::Notify,
     pace::{Pace, Pay, Step},
-    replicas::{Replicas, partition::Partition},
+    replicas::{Replicas, log_dirs::DataDir, partition::Partition},
     stall::LockTimeout,
 };
 
@@ -245,6 +245,9 @@ pub(crate) struct Worker {
     rests_until: Monotonic,
     /// The last number of [hurries](Cleaner::hurry) and the last `log.cleaner.backoff.ms` that it has seen.
     seen: (u64, u64),
+    /// The log directories in which it has compacted logs in this round. Their checkpoints list all logs, so they are
+    /// saved when the round ends.
+    unsaved: SortedMap<Uuid, Arc<DataDir>>,
 }
 
 impl Worker {
@@ -261,9 +264,7 @@ impl Worker {
         match outcome {
             Ok(()) => {
                 let cleaned = partition.clean_done(job);
-                if let Some(dir) = partition.dir() {
-                    dir.save_checkpoint(Checkpoint::Cleaner);
-                }
+                self.unsaved.extend(partition.dir().map(|dir| (dir.id, dir)));
                 tracing::info!(
                     partition = %name, from = cleaned.from.0, to = cleaned.to.0, read = cleaned.bytes_read,
                     kept = cleaned.bytes_kept, keeps_tombstones = cleaned.keeps_tombstones.then_some(true),
@@ -329,6 +330,7 @@ impl Worker {
             self.rests_until = now.mono;
             self.running = find(replicas, is_in_doubt, now, &config);
             if self.running.is_none() {
+                std::mem::take(&mut self.unsaved).values().for_each(|dir| dir.save_checkpoint(Checkpoint::Cleaner));
                 self.rests_until = now.mono.plus_ms(config.backoff_ms);
                 return Step::Rest(self.rests_until);
             }

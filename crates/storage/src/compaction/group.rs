@@ -10,7 +10,7 @@ use std::{io::IoSlice, mem, path::PathBuf, sync::Arc};
 use protocol::{
     bugs,
     records::{BatchHeader, RecordBatch},
-    types::{Offset, OffsetRange, Timestamp},
+    types::{Offset, OffsetRange, Timestamp, TopicPartition},
 };
 
 use super::{
@@ -69,6 +69,7 @@ fn discard(shared: &Shared, dir: &std::path::Path, bases: &[Offset]) {
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) shared: Arc<Shared>,
+    pub(crate) partition: TopicPartition,
     pub(crate) dir: PathBuf,
     pub(crate) generation: u64,
     pub(crate) config: crate::LogConfig,
@@ -82,6 +83,7 @@ pub(crate) struct Target {
 #[derive(Debug)]
 pub(crate) struct GroupWriter {
     shared: Arc<Shared>,
+    partition: TopicPartition,
     dir: PathBuf,
     generation: u64,
     config: crate::LogConfig,
@@ -100,9 +102,10 @@ pub(crate) struct GroupWriter {
 
 impl GroupWriter {
     pub(crate) fn new(target: Target, sources: Vec<Source>, buffer_max: usize) -> Self {
-        let Target { shared, dir, generation, config, floor, gaps } = target;
+        let Target { shared, partition, dir, generation, config, floor, gaps } = target;
         Self {
             shared,
+            partition,
             dir,
             generation,
             config,
@@ -251,8 +254,8 @@ impl GroupWriter {
         }
         // Recovery has to know that gaps after the new segments are not a loss. Here, a full disk only ends the
         // cleaning; the swap could not go back.
-        self.shared.save(Checkpoint::RecoveryPoint)?;
-        self.shared.save(Checkpoint::Cleaner)?;
+        self.shared.save_for(Checkpoint::RecoveryPoint, &self.partition, end.unwrap_or(Offset(i64::MAX)))?;
+        self.shared.save_for(Checkpoint::Cleaner, &self.partition, Offset(i64::MAX))?;
         Ok(CleanedGroup {
             shared: Arc::clone(&self.shared),
             dir: self.dir.clone(),

@@ -282,7 +282,15 @@ impl CleanJob {
             let sources = self.input.sources[group].to_vec();
             let JobInput { shared, dir, generation, config, floor, .. } = &self.input;
             let (shared, dir) = (Arc::clone(shared), dir.clone());
-            let target = Target { shared, dir, generation: *generation, config: *config, floor: *floor, gaps: true };
+            let target = Target {
+                shared,
+                partition: self.input.partition.clone(),
+                dir,
+                generation: *generation,
+                config: *config,
+                floor: *floor,
+                gaps: true,
+            };
             let mut writer = GroupWriter::new(target, sources.clone(), self.limits.io_bytes);
             let written = self.write(&sources, &mut writer, pace);
             let group = written.and_then(|is_changed| if is_changed { writer.finish().map(Some) } else { Ok(None) });

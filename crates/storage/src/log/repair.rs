@@ -316,6 +316,7 @@ impl Log {
         Repair {
             target: Target {
                 shared: Arc::clone(&self.shared),
+                partition: self.partition.clone(),
                 dir: self.dir.clone(),
                 generation: self.sync.generation,
                 config: self.config,

@@ -69,6 +69,7 @@ impl LogDir {
             // Write it even if nothing has changed: after its first stop, Apache Kafka's files have a line count.
             self.write_checkpoint(kind)?;
         }
+        self.shared.save(Checkpoint::Cleaner)?;
         self.close_manifest()?;
         self.forget_lost_writes(stopped)?;
         replace_file(disk, &root.join(CLEAN_SHUTDOWN), CleanShutdown { broker_epoch }.to_text().as_bytes())
