@@ -1,6 +1,6 @@
 //! Saves the index of the active segment: `milena.active-index`.
 //!
-//! That index is kept in memory. Without this file, a start after a kill would have to read all headers of the segment,
+//! That index does not survive the process. Without this file, a start after a kill would have to read all headers of the segment,
 //! although everything below the recovery point is known to be intact. So new entries are regularly appended here:
 //!
 //! ```text
@@ -15,9 +15,13 @@
 //!
 //! [`crate::index`] describes the entries.
 
+use std::path::Path;
+
 use protocol::types::{Offset, Uuid};
 
-use crate::index::{OFFSET_ENTRY_SIZE, SegmentIndex, TIME_ENTRY_SIZE, read_offset_index, read_time_index};
+use crate::index::{
+    OFFSET_ENTRY_SIZE, PageSource, PagedIndex, SegmentIndex, TIME_ENTRY_SIZE, read_offset_index, read_time_index,
+};
 
 /// The file's name in a partition's directory.
 pub(crate) const FILE_NAME: &str = "milena.active-index";
@@ -45,15 +49,26 @@ pub(crate) struct Part {
     pub(crate) written: Written,
 }
 
-/// The part with the new entries since `written` for the segment at `base`; `None` if there are none.
-pub(crate) fn next_part(lineage: Uuid, base: Offset, index: &SegmentIndex, written: Option<Written>) -> Option<Part> {
+/// The part with the new entries since `written` for the segment at `base`; `None` if there are none, or if
+/// some cannot be read.
+pub(crate) fn next_part(
+    lineage: Uuid,
+    dir: &Path,
+    base: Offset,
+    index: &PagedIndex,
+    written: Option<Written>,
+) -> Option<Part> {
     let before = written.filter(|written| written.base == base);
     let (offsets, times, position) =
         before.map_or((0, 0, 0), |written| (written.offsets, written.times, written.bytes));
     if index.offsets.len() == offsets {
         return None;
     }
-    let new = SegmentIndex { offsets: index.offsets[offsets..].to_vec(), times: index.times[times..].to_vec() };
+    let source = PageSource::new(dir, base);
+    let new = index.entries_from(&source, offsets, times);
+    if source.is_incomplete() {
+        return None;
+    }
     let mut bytes = vec![0; 4];
     bytes.extend_from_slice(&lineage.0);
     bytes.extend_from_slice(&base.0.to_be_bytes());
@@ -118,11 +133,15 @@ mod tests {
         SegmentIndex { offsets: offsets.collect(), times: times.collect() }
     }
 
+    fn part_of(base: Offset, len: u32, written: Option<Written>) -> Option<Part> {
+        next_part(LINEAGE, Path::new("/"), base, &index(len).into(), written)
+    }
+
     /// A file that was written in parts, which end at these numbers of entries.
     fn file(lens: &[u32]) -> Vec<u8> {
         let (mut bytes, mut written) = (Vec::new(), None);
         for &len in lens {
-            let Some(part) = next_part(LINEAGE, BASE, &index(len), written) else { continue };
+            let Some(part) = part_of(BASE, len, written) else { continue };
             assert_eq!(part.position, bytes.len() as u64);
             bytes.extend(part.bytes);
             written = Some(part.written);
@@ -142,8 +161,8 @@ mod tests {
 
     #[test]
     fn another_segment_begins_the_file_anew_and_its_parts_count_for_nobody_else() {
-        let written = next_part(LINEAGE, BASE, &index(3), None).unwrap().written;
-        let part = next_part(LINEAGE, Offset(500), &index(2), Some(written)).unwrap();
+        let written = part_of(BASE, 3, None).unwrap().written;
+        let part = part_of(Offset(500), 2, Some(written)).unwrap();
         assert_eq!(part.position, 0);
         assert_eq!(parse(&part.bytes, LINEAGE, BASE, Offset(i64::MAX)), index(0));
         assert_eq!(parse(&part.bytes, Uuid([4; 16]), Offset(500), Offset(i64::MAX)), index(0));

@@ -14,6 +14,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use protocol::visits;
 
 use crate::disk::{DiskError, DiskFile};
 
@@ -42,16 +43,49 @@ impl<T> Slot<T> {
     }
 }
 
-/// Keeps at most `max` slots filled.
+/// Keeps the total weight of the filled slots at or below `max`, except for a single value that is heavier.
 #[derive(Debug)]
 pub(crate) struct Cache<T> {
     max: usize,
-    filled: Mutex<VecDeque<Weak<Slot<T>>>>,
+    weigh: fn(&T) -> usize,
+    filled: Mutex<Filled<T>>,
+}
+
+#[derive(Debug)]
+struct Filled<T> {
+    /// Each slot with the weight of its value, in the order in which the clock hand reaches them.
+    slots: VecDeque<(Weak<Slot<T>>, usize)>,
+    weight: usize,
+    /// How many slots were left by the last [`purge`](Self::purge).
+    purged_to: usize,
+}
+
+impl<T> Filled<T> {
+    fn push(&mut self, slot: &Arc<Slot<T>>, weight: usize) {
+        self.slots.push_back((Arc::downgrade(slot), weight));
+        self.weight += weight;
+    }
+
+    fn remove(&mut self, at: usize) -> Option<(Weak<Slot<T>>, usize)> {
+        visits::add(1);
+        self.slots.remove(at).inspect(|(_, weight)| self.weight -= weight)
+    }
+
+    /// Forgets the slots of deleted segments, which would pile up in a cache that is never full. It runs only when the
+    /// number of slots has doubled, so its amortized cost is constant.
+    fn purge(&mut self) {
+        if self.slots.len() > 2 * self.purged_to {
+            visits::add(self.slots.len());
+            self.slots.retain(|(slot, _)| slot.strong_count() > 0);
+            self.weight = self.slots.iter().map(|(_, weight)| weight).sum();
+            self.purged_to = self.slots.len();
+        }
+    }
 }
 
 impl<T: Clone> Cache<T> {
-    pub(crate) fn new(max: usize) -> Self {
-        Self { max: max.max(1), filled: Mutex::new(VecDeque::new()) }
+    pub(crate) fn new(max: usize, weigh: fn(&T) -> usize) -> Self {
+        Self { max, weigh, filled: Mutex::new(Filled { slots: VecDeque::new(), weight: 0, purged_to: 0 }) }
     }
 
     /// The value in `slot`. If it was empty, `load` fills it.
@@ -65,30 +99,32 @@ impl<T: Clone> Cache<T> {
             value.insert(load()?).clone()
         };
         // Only after the slot's lock is released: emptying takes the locks in the other order.
-        self.filled(slot);
+        self.filled(slot, (self.weigh)(&value));
         Ok(value)
     }
 
     /// Puts `value` into `slot`.
     pub(crate) fn put(&self, slot: &Arc<Slot<T>>, value: T) {
+        let weight = (self.weigh)(&value);
         if slot.value.lock().replace(value).is_none() {
-            self.filled(slot);
+            self.filled(slot, weight);
         }
     }
 
-    fn filled(&self, slot: &Arc<Slot<T>>) {
+    fn filled(&self, slot: &Arc<Slot<T>>, weight: usize) {
         let mut filled = self.filled.lock();
-        while filled.len() >= self.max {
-            let Some(candidate) = filled.pop_front() else { break };
+        filled.purge();
+        while filled.weight + weight > self.max {
+            let Some((candidate, its_weight)) = filled.remove(0) else { break };
             // If the owner is gone, there is nothing to empty.
             let Some(candidate) = candidate.upgrade() else { continue };
             if candidate.used.swap(false, Ordering::Relaxed) {
-                filled.push_back(Arc::downgrade(&candidate));
+                filled.push(&candidate, its_weight);
             } else {
                 *candidate.value.lock() = None;
             }
         }
-        filled.push_back(Arc::downgrade(slot));
+        filled.push(slot, weight);
     }
 }
 
@@ -120,6 +156,7 @@ struct Opened {
 
 impl Opened {
     fn count(&mut self) -> usize {
+        visits::add(self.files.len());
         self.files.retain(|file| file.strong_count() > 0);
         self.counted = self.files.len();
         self.counted
@@ -130,7 +167,7 @@ impl SegmentFiles {
     /// Keeps `cached` files open. Readers may keep `in_use` more open.
     pub(crate) fn new(cached: usize, in_use: usize) -> Self {
         let open_max = cached.max(1).saturating_add(in_use.max(1));
-        Self { cache: Cache::new(cached), open_max, of_followers: in_use / 2, opened: Mutex::default() }
+        Self { cache: Cache::new(cached, |_| 1), open_max, of_followers: in_use / 2, opened: Mutex::default() }
     }
 
     /// The file in `slot`. If it was empty, `open` fills it.
@@ -175,12 +212,13 @@ impl SegmentFiles {
             let may_close =
                 |file: &mut Arc<dyn DiskFile>| Arc::strong_count(file) == 1 && (may_be_dirty || !file.is_dirty());
             let close = |slot: &Weak<Slot<Arc<dyn DiskFile>>>| {
+                visits::add(1);
                 let Some(slot) = slot.upgrade() else { return false };
                 // The caller may hold the lock of a slot, so it must not wait for another one.
                 let mut value = slot.value.try_lock();
                 value.as_mut().is_some_and(|value| value.take_if(may_close).is_some())
             };
-            filled.iter().position(close).and_then(|at| filled.remove(at)).is_some()
+            filled.slots.iter().position(|(slot, _)| close(slot)).and_then(|at| filled.remove(at)).is_some()
         })
     }
 }
@@ -193,7 +231,7 @@ mod tests {
 
     #[test]
     fn what_is_used_stays_and_what_is_not_goes() {
-        let cache = Cache::new(2);
+        let cache = Cache::new(2, |_| 1);
         let slots: Vec<_> = (0..3).map(|_| Slot::<u32>::empty()).collect();
         let loads = std::cell::Cell::new(0);
         let get = |slot: usize| {
@@ -208,5 +246,23 @@ mod tests {
         assert_eq!(get(2), 3);
         assert_eq!(slots.iter().filter(|slot| slot.value.lock().is_some()).count(), 2);
         assert_eq!(get(2), 3, "the newest is there");
+    }
+
+    #[test]
+    fn a_heavy_value_evicts_several_light_ones() {
+        let cache = Cache::new(10, |value: &usize| *value);
+        let slots = [3, 3, 3, 7].map(|value| {
+            let slot = Slot::empty();
+            cache.put(&slot, value);
+            slot
+        });
+        assert_eq!(slots.map(|slot| slot.peek()), [None, None, Some(3), Some(7)]);
+    }
+
+    #[test]
+    fn a_cache_that_is_never_full_forgets_dropped_slots() {
+        let cache = Cache::new(usize::MAX, |_| 1);
+        (0..1000).for_each(|value| cache.put(&Slot::empty(), value));
+        assert!(cache.filled.lock().slots.len() < 5);
     }
 }

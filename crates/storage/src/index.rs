@@ -11,11 +11,19 @@
 //!
 //! Numbers are big-endian, and offsets are relative to the base offset of the segment. Apache Kafka preallocates the
 //! index files of the active segment with zeros, and truncates them when it closes the segment. Milena writes the files
-//! only when it closes the segment.
+//! only when it closes the segment, and searches them a page at a time (`paged.rs`).
 //!
 //! Source: Kafka `OffsetIndex`, `TimeIndex`.
 
 use protocol::types::{Offset, Timestamp};
+
+use crate::names::Kind;
+
+mod page_store;
+mod paged;
+
+pub(crate) use page_store::PageStore;
+pub(crate) use paged::{PageSource, PagedIndex};
 
 /// Size of an entry of `.index` in bytes.
 pub const OFFSET_ENTRY_SIZE: usize = 8;
@@ -40,7 +48,61 @@ pub struct TimeEntry {
     pub relative_offset: u32,
 }
 
-/// Both indexes of one segment.
+/// An entry of either index.
+pub(crate) trait Entry: Copy + PartialEq {
+    const SIZE: usize;
+    const KIND: Kind;
+
+    /// Decodes [`SIZE`](Self::SIZE) bytes.
+    fn read(bytes: &[u8]) -> Self;
+
+    fn write(&self, bytes: &mut Vec<u8>);
+}
+
+impl Entry for OffsetEntry {
+    const SIZE: usize = OFFSET_ENTRY_SIZE;
+    const KIND: Kind = Kind::Index;
+
+    fn read(bytes: &[u8]) -> Self {
+        let number = u64::from_be_bytes(bytes.try_into().expect("8 bytes"));
+        Self { relative_offset: (number >> 32) as u32, position: number as u32 }
+    }
+
+    fn write(&self, bytes: &mut Vec<u8>) {
+        bytes.extend_from_slice(&self.relative_offset.to_be_bytes());
+        bytes.extend_from_slice(&self.position.to_be_bytes());
+    }
+}
+
+impl Entry for TimeEntry {
+    const SIZE: usize = TIME_ENTRY_SIZE;
+    const KIND: Kind = Kind::TimeIndex;
+
+    fn read(bytes: &[u8]) -> Self {
+        let (timestamp, offset) = bytes.split_at(8);
+        Self {
+            timestamp: Timestamp(i64::from_be_bytes(timestamp.try_into().expect("8 bytes"))),
+            relative_offset: u32::from_be_bytes(offset.try_into().expect("4 bytes")),
+        }
+    }
+
+    fn write(&self, bytes: &mut Vec<u8>) {
+        bytes.extend_from_slice(&self.timestamp.0.to_be_bytes());
+        bytes.extend_from_slice(&self.relative_offset.to_be_bytes());
+    }
+}
+
+fn encode<E: Entry>(entries: &[E]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(entries.len() * E::SIZE);
+    entries.iter().for_each(|entry| entry.write(&mut bytes));
+    bytes
+}
+
+fn decode<E: Entry>(bytes: &[u8]) -> Option<Vec<E>> {
+    bytes.len().is_multiple_of(E::SIZE).then(|| bytes.chunks_exact(E::SIZE).map(E::read).collect())
+}
+
+/// Both indexes of one segment, entirely in memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SegmentIndex {
     /// The entries of `.index`. Both numbers increase strictly.
@@ -57,12 +119,6 @@ impl SegmentIndex {
         after.checked_sub(1).map(|last| self.offsets[last])
     }
 
-    /// The entry after [that one](Self::entry_below).
-    #[must_use]
-    pub(crate) fn entry_above(&self, relative_offset: u32) -> Option<OffsetEntry> {
-        self.offsets.get(self.offsets.partition_point(|entry| entry.relative_offset <= relative_offset)).copied()
-    }
-
     /// The relative offset at which to start a search for the first record with `timestamp` or later. All batches that
     /// end before it are older.
     pub(crate) fn offset_before(&self, timestamp: Timestamp) -> u32 {
@@ -70,33 +126,16 @@ impl SegmentIndex {
         after.checked_sub(1).map_or(0, |last| self.times[last].relative_offset)
     }
 
-    /// Records a new largest timestamp, from the batch that ends at `relative_offset`.
-    pub(crate) fn note_time(&mut self, timestamp: Timestamp, relative_offset: u32) {
-        if timestamp.0 >= 0 && self.times.last().is_none_or(|last| timestamp > last.timestamp) {
-            self.times.push(TimeEntry { timestamp, relative_offset });
-        }
-    }
-
     /// The bytes of the `.index` file.
     #[must_use]
     pub fn offset_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(self.offsets.len() * OFFSET_ENTRY_SIZE);
-        for entry in &self.offsets {
-            bytes.extend_from_slice(&entry.relative_offset.to_be_bytes());
-            bytes.extend_from_slice(&entry.position.to_be_bytes());
-        }
-        bytes
+        encode(&self.offsets)
     }
 
     /// The bytes of the `.timeindex` file.
     #[must_use]
     pub fn time_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(self.times.len() * TIME_ENTRY_SIZE);
-        for entry in &self.times {
-            bytes.extend_from_slice(&entry.timestamp.0.to_be_bytes());
-            bytes.extend_from_slice(&entry.relative_offset.to_be_bytes());
-        }
-        bytes
+        encode(&self.times)
     }
 
     /// The index in the two files, if it fits a segment of `size` bytes.
@@ -127,27 +166,14 @@ impl SegmentIndex {
 /// entries.
 #[must_use]
 pub fn read_offset_index(bytes: &[u8]) -> Option<Vec<OffsetEntry>> {
-    let (entries, rest) = bytes.as_chunks::<OFFSET_ENTRY_SIZE>();
-    let read = |entry: &[u8; OFFSET_ENTRY_SIZE]| {
-        let number = u64::from_be_bytes(*entry);
-        OffsetEntry { relative_offset: (number >> 32) as u32, position: number as u32 }
-    };
-    rest.is_empty().then(|| entries.iter().map(read).collect())
+    decode(bytes)
 }
 
 /// The entries of a `.timeindex` file, including zeros from preallocation; `None` if its size is not a whole number of
 /// entries.
 #[must_use]
 pub fn read_time_index(bytes: &[u8]) -> Option<Vec<TimeEntry>> {
-    let (entries, rest) = bytes.as_chunks::<TIME_ENTRY_SIZE>();
-    let read = |entry: &[u8; TIME_ENTRY_SIZE]| {
-        let (timestamp, offset) = entry.split_at(8);
-        TimeEntry {
-            timestamp: Timestamp(i64::from_be_bytes(timestamp.try_into().expect("8 bytes"))),
-            relative_offset: u32::from_be_bytes(offset.try_into().expect("4 bytes")),
-        }
-    };
-    rest.is_empty().then(|| entries.iter().map(read).collect())
+    decode(bytes)
 }
 
 /// The difference between `offset` and `base`, if it fits in an index.

@@ -65,6 +65,9 @@ const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// If there is less space than this, a start or a stop uses the reserve.
 const START_BYTES: u64 = 16 << 20;
 
+/// Enough for several thousand partitions with lagging consumers, because indexes are only cached in part.
+const INDEX_BYTES: usize = 48 << 20;
+
 /// How much a log directory may keep open or in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogDirLimits {
@@ -74,8 +77,8 @@ pub struct LogDirLimits {
     pub files_of_readers: usize,
     /// The segments that a file of the journal may name. They stay open until they are synced.
     pub journal_segments: usize,
-    /// Indexes of sealed segments in memory.
-    pub indexes: usize,
+    /// The memory for cached parts of indexes, including transaction indexes.
+    pub index_bytes: usize,
 }
 
 impl LogDirLimits {
@@ -87,7 +90,7 @@ impl LogDirLimits {
             open_files: share(limits.segments),
             files_of_readers: share(limits.responses),
             journal_segments: share(limits.journals).min(journal::SEGMENTS_MAX),
-            indexes: share(256),
+            index_bytes: share(INDEX_BYTES),
         }
     }
 }

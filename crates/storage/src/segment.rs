@@ -1,8 +1,8 @@
 //! A segment of a log: a file of batches that begins at a base offset, with its indexes.
 //!
-//! The last segment is *active*: batches are appended to it, and its indexes are in memory, as are the positions of its
-//! last few batches, because most consumers read there. The other segments are *sealed* and never change. Once their
-//! indexes are on disk, they are only kept in a cache.
+//! The last segment is *active*: batches are appended to it. The newest entries of its indexes are in memory, as are
+//! the positions of its last few batches, because most consumers read there. The other segments are *sealed* and never
+//! change. Once their indexes are on disk, they are only kept in a cache.
 
 use std::{
     collections::VecDeque,
@@ -25,7 +25,7 @@ use crate::{
     cache::Slot,
     compaction::Source,
     disk::{DiskError, DiskFile, Open, TolerantFile, pass_missing},
-    index::{OffsetEntry, SegmentIndex, relative},
+    index::{OffsetEntry, PageSource, PagedIndex, SegmentIndex, relative},
     names::Kind,
     scan::{
         Flaw, Found,
@@ -201,10 +201,10 @@ impl Examined {
 
 #[derive(Debug)]
 enum Index {
-    /// Only in memory, or not written yet.
-    Held { index: SegmentIndex, largest: Largest },
+    /// Not written to its files yet.
+    Held { index: PagedIndex, largest: Largest },
     /// In its files.
-    Stored { slot: Arc<Slot<Arc<SegmentIndex>>>, largest: OnceLock<Largest> },
+    Stored { slot: Arc<Slot<Arc<PagedIndex>>>, largest: OnceLock<Largest> },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -264,7 +264,7 @@ impl Segment {
             allocated: 0,
             file: Slot::empty(),
             pinned: None,
-            index: Index::Held { index: SegmentIndex::default(), largest: None },
+            index: Index::Held { index: SegmentIndex::default().into(), largest: None },
             recent: VecDeque::new(),
             bytes_since_entry: 0,
             dense_from: 0,
@@ -330,7 +330,7 @@ impl Segment {
 
     /// Loads a saved index into the segment, to continue with [`note`](Self::note): the batch of the last entry ends
     /// before the next one.
-    pub(crate) fn resume(&mut self, index: SegmentIndex, position: u64) {
+    pub(crate) fn resume(&mut self, index: PagedIndex, position: u64) {
         let largest = index.times.last().map(|last| (last.timestamp, self.base.plus(i64::from(last.relative_offset))));
         self.index = Index::Held { index, largest };
         (self.size, self.dense_from) = (position, position);
@@ -341,7 +341,7 @@ impl Segment {
     }
 
     /// The cache slot of the index, if it is on disk and not in memory.
-    pub(crate) fn cold_index(&self) -> Option<Arc<Slot<Arc<SegmentIndex>>>> {
+    pub(crate) fn cold_index(&self) -> Option<Arc<Slot<Arc<PagedIndex>>>> {
         match &self.index {
             Index::Stored { slot, .. } => slot.is_empty().then(|| Arc::clone(slot)),
             Index::Held { .. } => None,
@@ -350,7 +350,7 @@ impl Segment {
 
     /// The index so far; `None` if it is on disk, or if there are aborted transactions, which a saved index does not
     /// contain.
-    pub(crate) fn index_so_far(&self) -> Option<&SegmentIndex> {
+    pub(crate) fn index_so_far(&self) -> Option<&PagedIndex> {
         let nothing_aborted = matches!(&self.aborted, Aborted::Held(aborted) if aborted.is_empty());
         match &self.index {
             Index::Held { index, .. } if nothing_aborted => Some(index),
@@ -447,6 +447,13 @@ impl Segment {
         examined.has_transactions |= header.attributes.is_transactional();
         if examined.whole.end == position {
             (examined.whole.end, examined.next) = (self.size, self.next);
+        }
+    }
+
+    /// Limits the memory of the index after batches were [added](Self::note).
+    pub(crate) fn spill_index(&mut self, shared: &Shared) {
+        if let Index::Held { index, .. } = &mut self.index {
+            index.spill(shared);
         }
     }
 
@@ -624,19 +631,25 @@ impl Segment {
     }
 
     /// The content of the index files, with the largest timestamp added to `.timeindex`; `None` if they are on disk.
-    pub(crate) fn index_files(&mut self) -> Option<IndexFiles> {
+    pub(crate) fn index_files(&mut self, shared: &Shared, dir: &Path) -> Option<IndexFiles> {
         let Index::Held { index, largest } = &mut self.index else { return None };
         note_largest(index, *largest, self.base);
         let aborted = match &self.aborted {
             Aborted::Held(aborted) => txn_index::to_bytes(aborted),
             other => other.rebuilt().map(|aborted| txn_index::to_bytes(aborted)).unwrap_or_default(),
         };
-        let (offsets, times) = (index.offset_bytes(), index.time_bytes());
+        let source = PageSource::new(dir, self.base);
+        let entries = index.entries_from(&source, 0, 0);
+        let (offsets, times) = (entries.offset_bytes(), entries.time_bytes());
         self.checksums = Some(Checksums {
             indexes: [&offsets, &times, &aborted].map(|bytes| crc32c::crc32c(bytes)),
             digest: self.digest.map(|digest| digest.0),
             largest: *largest,
         });
+        if source.is_incomplete() {
+            // The files are valid, but sparser than configured.
+            self.want_reindex(shared, dir);
+        }
         Some(IndexFiles { offsets, times, aborted, seal: self.listed() })
     }
 
@@ -657,7 +670,7 @@ impl Segment {
     }
 }
 
-fn note_largest(index: &mut SegmentIndex, largest: Largest, base: Offset) {
+fn note_largest(index: &mut PagedIndex, largest: Largest, base: Offset) {
     if let Some((timestamp, offset)) = largest {
         index.note_time(timestamp, relative(base, offset).expect("it is the offset of a batch of the segment"));
     }

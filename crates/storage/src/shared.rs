@@ -21,7 +21,7 @@ use crate::{
     cache::{Cache, SegmentFiles},
     checkpoint::{Checkpoint, format_offsets, seal_copy},
     disk::{Disk, DiskError, DiskFile, Open, TolerantFile, Waiting, is_waiting, replace_file, wait_in_shortage},
-    index::SegmentIndex,
+    index::{PageStore, PagedIndex},
     journal::Journal,
     log::{AppendError, Damage},
     log_dir::is_metadata,
@@ -41,6 +41,11 @@ pub(crate) const LOST_WRITES: &str = "milena.lost-writes";
 const TRIAL_FILES: [&str; 2] = ["milena.trial-1.tmp", "milena.trial-2.tmp"];
 const CLEARLY_ENOUGH: u64 = 1 << 20;
 
+/// The approximate memory that a cache needs for a value, in addition to the value itself.
+const SLOT_BYTES: usize = 96;
+/// A transaction index is only cached as a whole. Capping its weight keeps a few large ones from evicting each other.
+const ABORTED_WEIGHT_MAX: usize = 32 << 10;
+
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) disk: Arc<dyn Disk>,
@@ -49,7 +54,9 @@ pub(crate) struct Shared {
     /// Open segment files.
     pub(crate) files: Arc<SegmentFiles>,
     /// Indexes of sealed segments.
-    pub(crate) indexes: Cache<Arc<SegmentIndex>>,
+    pub(crate) indexes: Cache<Arc<PagedIndex>>,
+    /// The pages of all indexes.
+    pub(crate) index_pages: Arc<PageStore>,
     /// Aborted transactions of sealed segments.
     pub(crate) aborted: Cache<Arc<[AbortedTxn]>>,
     pub(crate) books: Mutex<Books>,
@@ -163,12 +170,16 @@ impl Shared {
         if let Some(descriptors) = disk.descriptors() {
             descriptors.add(&files);
         }
+        let index_pages = Arc::new(PageStore::new(Arc::clone(&disk), &root, limits.index_bytes / 3));
         Self {
             disk,
             root,
             files,
-            indexes: Cache::new(limits.indexes),
-            aborted: Cache::new(limits.indexes),
+            indexes: Cache::new(limits.index_bytes / 2, |index| SLOT_BYTES + index.memory_bytes()),
+            index_pages,
+            aborted: Cache::new(limits.index_bytes / 6, |list| {
+                SLOT_BYTES + size_of_val(&**list).min(ABORTED_WEIGHT_MAX)
+            }),
             books: Mutex::default(),
             saving: Mutex::default(),
             syncing_manifest: Mutex::default(),

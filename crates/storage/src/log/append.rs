@@ -511,6 +511,7 @@ impl Log {
                 (self.epoch_trust.exact_from, self.sync.epochs_changed) = (self.end, true);
             }
         }
+        active.spill_index(&self.shared);
         self.sync.written(group.bytes, now);
         *group = Group::default();
         Ok(())

@@ -12,7 +12,7 @@ use super::{DiskError, Log};
 use crate::{
     cache::{Reader, Slot},
     disk::DiskFile,
-    index::{SegmentIndex, relative},
+    index::{PagedIndex, relative},
     scan::{Step, Walk},
     segment::{Checksums, load_index},
     shared::Shared,
@@ -27,7 +27,7 @@ pub struct ColdLookup {
     base: Offset,
     size: u64,
     checksums: Option<Checksums>,
-    index: Arc<Slot<Arc<SegmentIndex>>>,
+    index: Arc<Slot<Arc<PagedIndex>>>,
     file: Arc<dyn DiskFile>,
     /// Relative to the base offset.
     offset: u32,
@@ -45,7 +45,7 @@ impl ColdLookup {
             return Ok(());
         };
         let begin = index.entry_below(self.offset).map_or(0, |entry| u64::from(entry.position));
-        self.shared.indexes.put(&self.index, Arc::new(index));
+        self.shared.indexes.put(&self.index, Arc::new(PagedIndex::stored(&self.shared.index_pages, index)));
         let mut walk = Walk::headers(&*self.file, begin, self.size);
         while walk.position() < begin.saturating_add(self.bytes) && matches!(walk.step()?, Step::Batch(_)) {}
         Ok(())

@@ -50,7 +50,7 @@ use crate::{
     compaction::swap,
     disk::{DiskFile, TolerantFile, pass_missing, read_exact, read_file, write_file},
     epochs::{self, EpochCheck, EpochTrust, LeaderEpochs},
-    index::relative,
+    index::{PagedIndex, relative},
     log_dir::is_metadata,
     names::{FileName, Kind, future_dir_name, parse_file_name},
     producer_state::{ProducerStates, Refused, Verifications},
@@ -594,6 +594,7 @@ impl Log {
             }
         };
         self.shared.recovered.add(size - looked_at);
+        segment.spill_index(&self.shared);
         Ok(Scanned { next: segment.next, segment, flaw })
     }
 
@@ -635,7 +636,7 @@ impl Log {
             }
             segment.first_timestamp = Some(first.header.max_timestamp);
         }
-        segment.resume(index, from);
+        segment.resume(PagedIndex::resumed(&self.shared.index_pages, index), from);
         let mut walk = Walk::contents(&*file, from, size);
         let mut next = base;
         // Nothing was written after the recovery point, except by Apache Kafka, which may not have saved it.
@@ -706,6 +707,7 @@ impl Log {
             segment.note_hole(Hole { positions, offsets: hole.offsets.start..hole.offsets.end.min(end), ..hole });
         }
         self.reload_until(&mut segment, &*file, size, end)?;
+        segment.spill_index(&self.shared);
         aborted.retain(|entry| entry.last_offset < segment.next);
         segment.aborted = Aborted::Held(aborted);
         if bugs::on("cut-log-keeps-index") {

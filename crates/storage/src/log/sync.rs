@@ -410,7 +410,7 @@ impl Log {
         for seal in mem::take(&mut self.sync.sealed) {
             let Ok(at) = self.segments.binary_search_by_key(&seal.base, |segment| segment.base) else { continue };
             let file = self.segments[at].slot();
-            if let Some(index) = self.segments[at].index_files() {
+            if let Some(index) = self.segments[at].index_files(&self.shared, &self.dir) {
                 sealed.push(SealedFiles { sealed: seal, file, index });
             }
         }
@@ -421,7 +421,7 @@ impl Log {
         let index = match self.segments.last() {
             Some(active) if grown => lineage.and_then(|lineage| {
                 let written = self.sync.indexed.filter(|_| sealed.is_empty());
-                active_index::next_part(lineage, active.base, active.index_so_far()?, written)
+                active_index::next_part(lineage, &self.dir, active.base, active.index_so_far()?, written)
             }),
             _ => None,
         };
@@ -614,7 +614,7 @@ impl Log {
             }
         }
         for segment in &mut self.segments {
-            if let Some(index) = segment.index_files() {
+            if let Some(index) = segment.index_files(&shared, &dir) {
                 for (path, bytes) in index.files(&dir, segment.base) {
                     let is_there = put_index(&*shared.disk, &path, bytes)?.is_some();
                     stopped.unsynced.extend(is_there.then_some(path));

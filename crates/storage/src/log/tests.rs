@@ -66,7 +66,7 @@ impl Node {
     fn start(&mut self) -> &LogDir {
         let last = (self.starts > 0).then_some(Uuid([self.starts; 16]));
         self.starts += 1;
-        let limits = LogDirLimits { open_files: 2, indexes: 1, ..LogDirLimits::default() };
+        let limits = LogDirLimits { open_files: 2, index_bytes: 1, ..LogDirLimits::default() };
         let dir = LogDir::open(self.disk.clone(), &self.root, BrokerId(1), Some("c"), limits).unwrap();
         dir.begin(last, Uuid([self.starts; 16])).unwrap();
         self.dir.insert(dir)

@@ -8,8 +8,12 @@ use crate::{AppendOrigin, SmallSync, StoppedLog, SyncScope, disk::FaultDisk, dis
 
 const ROOT: &str = "/var/lib/milena";
 const NOW: Timestamp = Timestamp(1_000_000);
-const LIMITS: LogDirLimits =
-    LogDirLimits { open_files: 10, files_of_readers: 10, journal_segments: journal::SEGMENTS_MAX, indexes: 10 };
+const LIMITS: LogDirLimits = LogDirLimits {
+    open_files: 10,
+    files_of_readers: 10,
+    journal_segments: journal::SEGMENTS_MAX,
+    index_bytes: 1 << 16,
+};
 
 fn meta() -> MetaProperties {
     MetaProperties { cluster_id: "c".into(), node_id: BrokerId(1), directory_id: Some(Uuid::ONE) }

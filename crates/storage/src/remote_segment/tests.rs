@@ -186,7 +186,9 @@ fn a_flipped_bit_in_any_file_is_detected_or_changes_nothing_for_readers() {
         index
             .offsets
             .extend((offset > 0).then_some(OffsetEntry { relative_offset: offset, position: log.len() as u32 }));
-        index.note_time(Timestamp(i64::from(offset) * 10), offset);
+        index
+            .times
+            .push(crate::index::TimeEntry { timestamp: Timestamp(i64::from(offset) * 10), relative_offset: offset });
         let mut batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(offset.into()));
         batch.append(Timestamp(i64::from(offset) * 10), None, Some(b"value"), &[]);
         log.extend(batch.build());

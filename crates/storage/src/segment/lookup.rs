@@ -10,7 +10,7 @@ use protocol::{
 use super::{Index, Place, Segment};
 use crate::{
     disk::DiskError,
-    index::{OffsetEntry, relative},
+    index::{OffsetEntry, PageSource, relative},
     scan::{
         Flaw, Step, Walk,
         chain::{Chain, Link},
@@ -34,11 +34,10 @@ impl Segment {
             return Ok(None);
         }
         let target = relative(self.base, offset).unwrap_or(if offset < self.base { 0 } else { u32::MAX });
-        if let Some(place) = self.locate_in_index(target) {
+        if let Some(place) = self.locate_in_index(dir, target) {
             return Ok(Some(place));
         }
-        let (entry, next) =
-            self.with_index(shared, dir, |index| (index.entry_below(target), index.entry_above(target)))?;
+        let (entry, next) = self.with_index(shared, dir, |index, source| index.around(source, target))?;
         // Each large batch has an entry. A consumer asks for the first offset of one, which saves the read of the one
         // before.
         if let (Some(entry), Some(next)) = (entry, next)
@@ -73,14 +72,16 @@ impl Segment {
         Ok(start.map(|position| Place { base: to, position, size: end - position }).or(batch))
     }
 
-    /// The batch with this relative offset, if the index alone shows where it is. An index from a file has no checksum,
-    /// so only one in memory counts.
-    fn locate_in_index(&self, target: u32) -> Option<Place> {
+    /// The batch with this relative offset, if the index alone shows where it is. A sealed segment's index may have no
+    /// checksum, so it does not count.
+    fn locate_in_index(&self, dir: &Path, target: u32) -> Option<Place> {
         let Index::Held { index, .. } = &self.index else { return None };
-        let at = index.offsets.partition_point(|entry| entry.relative_offset < target);
-        let &[before, entry, behind] = index.offsets.get(at.checked_sub(1)?..)?.first_chunk()?;
+        let source = PageSource::new(dir, self.base);
+        let (before, entry) = index.around(&source, target.checked_sub(1)?);
+        let (before, entry) = (before.filter(|before| u64::from(before.position) >= self.dense_from)?, entry?);
+        let behind = index.around(&source, entry.relative_offset).1?;
         let position = u64::from(entry.position);
-        (u64::from(before.position) >= self.dense_from && self.is_examined(position)).then(|| Place {
+        (!source.is_incomplete() && self.is_examined(position)).then(|| Place {
             base: self.base.plus(i64::from(before.relative_offset) + 1),
             position,
             size: u64::from(behind.position) - position,
@@ -109,16 +110,15 @@ impl Segment {
         dir: &Path,
         position: u64,
     ) -> Result<Option<Offset>, DiskError> {
-        let entry = self.with_index(shared, dir, |index| {
-            let at = index.offsets.partition_point(|entry| u64::from(entry.position) < position);
-            index.offsets.get(at).copied()
+        let entry = self.with_index(shared, dir, |index, source| {
+            index.offsets.search(source, |entry| u64::from(entry.position) < position).1
         })?;
         Ok(entry.map(|entry| self.base.plus(i64::from(entry.relative_offset))))
     }
 
     /// An offset below which the time index rules out `timestamp` and all later ones.
     pub(crate) fn offset_before(&self, shared: &Shared, dir: &Path, timestamp: Timestamp) -> Result<Offset, DiskError> {
-        self.with_index(shared, dir, |index| self.base.plus(i64::from(index.offset_before(timestamp))))
+        self.with_index(shared, dir, |index, source| self.base.plus(i64::from(index.offset_before(source, timestamp))))
     }
 
     /// The first batch with `timestamp` or a later one, among those that end at `from` or later.
@@ -129,9 +129,9 @@ impl Segment {
         timestamp: Timestamp,
         from: Offset,
     ) -> Result<Option<Place>, DiskError> {
-        let entry = self.with_index(shared, dir, |index| {
+        let entry = self.with_index(shared, dir, |index, source| {
             let from = relative(self.base, from).unwrap_or(0);
-            index.entry_below(index.offset_before(timestamp).max(from))
+            index.around(source, index.offset_before(source, timestamp).max(from)).0
         })?;
         let wanted = |header: &BatchHeader| header.max_timestamp >= timestamp && header.last_offset() >= from;
         self.first_batch(shared, dir, entry, wanted)

@@ -4,11 +4,12 @@ use std::{path::Path, sync::Arc};
 
 use protocol::{records::legacy, types::Offset};
 
-use super::{Checksums, Index, Largest, Segment};
+use super::{Checksums, Index, Largest, Segment, note_largest};
 use crate::{
     disk::{Disk, DiskError, DiskFile, Open, read_exact, read_file},
     index::{
-        OFFSET_ENTRY_SIZE, SegmentIndex, TIME_ENTRY_SIZE, TimeEntry, read_offset_index, read_time_index, relative,
+        OFFSET_ENTRY_SIZE, PageSource, PagedIndex, SegmentIndex, TIME_ENTRY_SIZE, TimeEntry, read_offset_index,
+        read_time_index, relative,
     },
     names::Kind,
     scan::{
@@ -24,23 +25,28 @@ impl Segment {
         &self,
         shared: &Shared,
         dir: &Path,
-        look: impl FnOnce(&SegmentIndex) -> T,
+        search: impl FnOnce(&PagedIndex, &PageSource<'_>) -> T,
     ) -> Result<T, DiskError> {
+        let source = PageSource::new(dir, self.base);
         match &self.index {
-            Index::Held { index, .. } => Ok(look(index)),
+            Index::Held { index, .. } => Ok(search(index, &source)),
             Index::Stored { slot, .. } => {
                 let load = || -> Result<_, DiskError> {
                     Ok(Arc::new(match load_index(shared, dir, self.base, self.size, self.checksums)? {
-                        Some(index) => index,
+                        Some(index) => PagedIndex::stored(&shared.index_pages, index),
                         None => self.rebuild_index(shared, dir)?,
                     }))
                 };
-                shared.indexes.get(slot, load).map(|index| look(&index))
+                let found = search(&*shared.indexes.get(slot, load)?, &source);
+                if source.is_corrupt() {
+                    self.want_reindex(shared, dir);
+                }
+                Ok(found)
             }
         }
     }
 
-    pub(super) fn rebuild_index(&self, shared: &Shared, dir: &Path) -> Result<SegmentIndex, DiskError> {
+    pub(super) fn rebuild_index(&self, shared: &Shared, dir: &Path) -> Result<PagedIndex, DiskError> {
         self.want_reindex(shared, dir);
         let file = self.file(shared, dir)?;
         let mut rebuilt = Self::found(self.base, self.touched);
@@ -56,11 +62,10 @@ impl Segment {
                 Link::End | Link::Torn { .. } => break,
             }
         }
-        rebuilt.index_files();
-        match rebuilt.index {
-            Index::Held { index, .. } => Ok(index),
-            Index::Stored { .. } => unreachable!("a rebuilt index is held"),
-        }
+        let Index::Held { mut index, largest } = rebuilt.index else { unreachable!("a rebuilt index is held") };
+        note_largest(&mut index, largest, self.base);
+        index.spill(shared);
+        Ok(index)
     }
 
     /// The largest timestamp, if there are any.
@@ -75,7 +80,7 @@ impl Segment {
                 let last = if slot.is_empty() { self.last_time(shared, dir)? } else { None };
                 let last = match last {
                     Some(last) => Some(last),
-                    None => self.with_index(shared, dir, |index| index.times.last().copied())?,
+                    None => self.with_index(shared, dir, |index, _| index.times.last())?,
                 };
                 let found = last.map(|last| (last.timestamp, self.base.plus(i64::from(last.relative_offset))));
                 Ok(*largest.get_or_init(|| found))

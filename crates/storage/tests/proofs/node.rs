@@ -96,7 +96,7 @@ impl Node {
     pub(crate) fn open(&mut self, config: LogConfig) -> Result<(Log, Vec<OpenWarning>), String> {
         self.dirs.clear();
         let last = (self.registered > 0).then_some(Uuid([self.registered; 16]));
-        let limits = LogDirLimits { open_files: 2, indexes: 1, ..LogDirLimits::default() };
+        let limits = LogDirLimits { open_files: 2, index_bytes: 1, ..LogDirLimits::default() };
         let incarnation = self.next;
         self.next += 1;
         for root in ROOTS.iter().map(Path::new).filter(|root| self.disk.list(root).is_ok()) {

@@ -44,7 +44,7 @@ impl Log {
             return Ok(begin);
         }
         segment.first_timestamp = Some(first.header.max_timestamp);
-        segment.resume(index, position);
+        segment.resume(index.into(), position);
         // The saved part contains no marker of an aborted transaction.
         segment.is_resumed = false;
         Ok((position, found.header.base_offset))
