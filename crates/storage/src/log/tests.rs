@@ -16,12 +16,14 @@ use crate::{
 
 mod compaction;
 mod files;
+mod indexes;
 mod legacy;
 mod model;
 mod open_files;
 mod recovery;
 mod repair;
 mod retention;
+mod scale;
 mod tiers;
 mod transactions;
 mod truncation;
