@@ -24,7 +24,7 @@ use protocol::{
 use crate::{
     Delta, Image, MetadataRecord,
     config::{BrokerLayers, Overrides, alter::Standing, remote_storage, topic_rules::TopicRules},
-    image::{Loader, ReplayError},
+    image::{Loader, PartitionImage, ReplayError, TopicImage},
 };
 
 pub mod acls;
@@ -47,6 +47,7 @@ mod placement;
 pub mod producer_ids;
 pub mod quotas;
 mod refuse;
+mod replica_index;
 pub mod requests;
 pub mod scram_users;
 pub mod sessions;
@@ -60,6 +61,7 @@ pub mod update_features;
 pub use placement::PlacementError;
 pub use quotas::Mutations;
 pub use refuse::Refuse;
+use replica_index::{Replaced, ReplicaIndex};
 pub use requests::{Circumstances, Decide};
 pub use sessions::Sessions;
 pub use timetable::{Due, Timetable};
@@ -109,6 +111,7 @@ pub struct Controller {
     node_id: i32,
     file: Overrides,
     loader: Loader,
+    replicas: ReplicaIndex,
     /// The offset of each broker's current registration.
     registered_at: SortedMap<BrokerId, Offset>,
     doubted: Doubted,
@@ -129,6 +132,7 @@ impl Controller {
             node_id,
             file,
             loader: Loader::default(),
+            replicas: ReplicaIndex::default(),
             registered_at: SortedMap::new(),
             doubted: Doubted::new(),
             vacated: SortedSet::new(),
@@ -141,8 +145,8 @@ impl Controller {
     #[must_use]
     pub fn resume(node_id: i32, file: Overrides, image: Image) -> Self {
         let registered_at = image.cluster.brokers.values().map(|broker| (broker.id, Offset(broker.epoch))).collect();
-        let recovery = UncleanRecovery::resume(&image);
-        Self { loader: Loader::resume(image), registered_at, recovery, ..Self::new(node_id, file) }
+        let (recovery, replicas) = (UncleanRecovery::resume(&image), ReplicaIndex::of(&image));
+        Self { loader: Loader::resume(image), replicas, registered_at, recovery, ..Self::new(node_id, file) }
     }
 
     /// Sets how many producer ids a broker gets at once.
@@ -173,7 +177,9 @@ impl Controller {
             _ => {}
         }
         let changed = Changed::by(&record);
+        let replaced = Replaced::by(&record, self.image());
         self.loader.replay(offset, record, delta)?;
+        self.replicas.replayed(replaced, self.loader.image());
         self.recovery.replayed(&changed, self.loader.image());
         Ok(())
     }
@@ -219,6 +225,11 @@ impl Controller {
     #[must_use]
     pub fn layers(&self) -> BrokerLayers<'_> {
         self.image().configs.broker_layers(self.node_id, &self.file)
+    }
+
+    /// The partitions in which a broker has any role, sorted by topic name and index.
+    fn partitions_of(&self, broker: BrokerId) -> impl Iterator<Item = (&TopicImage, i32, &PartitionImage)> {
+        self.image().topics.resolve(self.replicas.partitions_of(broker))
     }
 
     fn topic_rules(&self) -> TopicRules {

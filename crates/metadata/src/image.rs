@@ -10,7 +10,6 @@
 use std::{fmt, sync::Arc};
 
 use protocol::types::{BrokerId, Uuid};
-use rpds::RedBlackTreeMapSync;
 
 use crate::{MetadataRecord, MetadataVersion};
 
@@ -22,6 +21,8 @@ mod difference;
 pub mod directory;
 pub mod features;
 pub mod loader;
+pub mod name_changes;
+pub mod persistent_map;
 pub mod quotas;
 pub mod scram;
 pub mod tokens;
@@ -33,9 +34,11 @@ pub use configs::{ConfigResource, Configs, ConfigsImage};
 pub use delta::Delta;
 pub use features::FeaturesImage;
 pub use loader::Loader;
+pub use name_changes::{NameChange, NameChanges};
+pub use persistent_map::PersistentMap;
 pub use quotas::QuotasImage;
 pub use scram::ScramImage;
-pub use topics::{LeaderRecoveryState, PartitionImage, TopicImage, TopicsImage};
+pub use topics::{Condition, LeaderRecoveryState, PartitionImage, TopicImage, TopicsImage};
 
 /// The result of the metadata log.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -57,6 +60,8 @@ pub struct Image {
     /// The users that log in by SCRAM.
     pub scram: Arc<ScramImage>,
     pub tokens: tokens::TokensImage,
+    /// The latest changes to topic names and their ACLs.
+    pub name_changes: NameChanges,
 }
 
 /// The next producer id, and the broker that got the last block.
@@ -97,13 +102,14 @@ impl Image {
                 Arc::make_mut(&mut self.cluster).replay_fenced(r.id, r.epoch, false, delta)?;
             }
             MetadataRecord::RegisterController(r) => Arc::make_mut(&mut self.cluster).replay_controller(&r),
-            MetadataRecord::Topic(r) => self.topics.replay_topic(r, delta)?,
+            MetadataRecord::Topic(r) => self.name_changes.topic_changed(&self.topics.replay_topic(r, delta)?),
             MetadataRecord::Partition(r) => self.topics.replay_partition(r, delta)?,
             MetadataRecord::PartitionChange(r) => self.topics.replay_change(r, delta)?,
             MetadataRecord::ClearElr(r) => self.topics.replay_clear_elr(&r, delta)?,
             MetadataRecord::RemoveTopic(r) => {
                 let topic = self.topics.replay_remove(r.topic_id, delta)?;
                 self.configs.forget_topic(&topic.name, delta);
+                self.name_changes.topic_changed(&topic.name);
             }
             MetadataRecord::Config(r) => self.configs.replay(&r, delta)?,
             MetadataRecord::FeatureLevel(r) => Arc::make_mut(&mut self.features).replay(&r, delta),
@@ -115,8 +121,16 @@ impl Image {
                 });
             }
             MetadataRecord::ClientQuota(r) => self.quotas.replay(&r),
-            MetadataRecord::AccessControlEntry(r) => self.acls.replay(r),
-            MetadataRecord::RemoveAccessControlEntry(r) => self.acls.replay_remove(r.id),
+            MetadataRecord::AccessControlEntry(r) => {
+                let id = r.id;
+                self.name_changes.acl_changed(self.acls.get(id));
+                self.acls.replay(r);
+                self.name_changes.acl_changed(self.acls.get(id));
+            }
+            MetadataRecord::RemoveAccessControlEntry(r) => {
+                self.name_changes.acl_changed(self.acls.get(r.id));
+                self.acls.replay_remove(r.id);
+            }
             MetadataRecord::UserScramCredential(r) => Arc::make_mut(&mut self.scram).replay_scram(r),
             MetadataRecord::RemoveUserScramCredential(r) => Arc::make_mut(&mut self.scram).replay_remove_scram(r),
             MetadataRecord::DelegationToken(r) => self.tokens.replay(r),
@@ -157,12 +171,6 @@ impl Image {
         self.tokens.write(&mut records);
         records
     }
-}
-
-/// Whether two maps have the same entries in the same order. The map's own comparison needs hashes or looks up each
-/// key.
-fn ordered_eq<K: Ord + PartialEq, V: PartialEq>(a: &RedBlackTreeMapSync<K, V>, b: &RedBlackTreeMapSync<K, V>) -> bool {
-    a.size() == b.size() && a.iter().eq(b.iter())
 }
 
 /// Why a record cannot be applied to the image.

@@ -8,9 +8,9 @@ use std::sync::{
 use coordinator::group::{ClusterMetadata, MetadataSource};
 use metadata::{
     Delta,
-    authorizer::{Operation, Resource},
+    authorizer::{ANY, Operation, PatternType, Resource},
     config::{Overrides, ResourceType, table, value::Value},
-    image::{ConfigResource, Image, TopicImage},
+    image::{ConfigResource, Image, NameChange},
 };
 use parking_lot::Mutex;
 use protocol::{
@@ -28,8 +28,6 @@ pub struct Current {
     /// Increases when a partition is added, or when a replica moves to another broker or rack. Groups then check all
     /// their partitions again.
     version: AtomicU64,
-    /// Increases when topics are created or deleted.
-    names_version: AtomicU64,
     /// The metadata after the last change, to compare the next one with.
     seen: Mutex<Arc<Image>>,
     /// Whether members may see only some topics.
@@ -47,19 +45,16 @@ struct Defaults {
 
 impl Current {
     pub(super) fn new(published: Arc<Published>, replicas: Arc<Replicas>) -> Self {
-        let (version, names_version, defaults) = (AtomicU64::new(0), AtomicU64::new(0), Arc::default());
+        let (version, defaults) = (AtomicU64::new(0), Arc::default());
         let seen = Mutex::new(published.image());
         let is_guarded =
             published.layers(&published.image()).text("authorizer.class.name").is_some_and(|of| !of.is_empty());
-        Self { published, replicas, version, names_version, seen, is_guarded, defaults }
+        Self { published, replicas, version, seen, is_guarded, defaults }
     }
 
     /// Notes a change of the metadata that is published already.
     pub(super) fn apply(&self, delta: &Delta) {
         let has_other_names = !delta.topics_created.is_empty() || !delta.topics_deleted.is_empty();
-        if has_other_names {
-            self.names_version.fetch_add(1, Ordering::AcqRel);
-        }
         let image = self.published.image();
         let before = std::mem::replace(&mut *self.seen.lock(), Arc::clone(&image));
         if has_other_names || has_other_places(&before, &image, delta) {
@@ -72,15 +67,13 @@ impl Current {
         // Read the versions before the image. They may then be older than the image, but never newer: the worst that
         // happens is that a group computes something twice.
         let version = self.version.load(Ordering::Acquire);
-        let names_version = self.names_version.load(Ordering::Acquire);
         let offset = self.published.offset();
         let image = self.published.image();
         Snapshot {
             version,
-            names_version,
             offset,
             may_match: rights.is_some() || !self.is_guarded,
-            // Groups remember which topics match by the version of the ACLs in `image`.
+            // Groups remember which topics match by the version of the names in `image`, which covers its ACLs.
             rights: rights.map(|rights| rights.by(Arc::clone(&image))),
             image,
             published: Arc::clone(&self.published),
@@ -118,7 +111,6 @@ impl MetadataSource for Current {
 #[derive(Debug)]
 pub(super) struct Snapshot {
     version: u64,
-    names_version: u64,
     offset: Offset,
     rights: Option<Rights>,
     may_match: bool,
@@ -128,6 +120,10 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
+    fn may_describe(&self, topic: &str) -> bool {
+        self.rights.as_ref().is_none_or(|rights| rights.sees(Operation::Describe, Resource::topic(topic)))
+    }
+
     /// A config of a group, where `own` are the values set for this group.
     fn setting(&self, own: &Overrides, name: &str) -> i32 {
         let def = table::find(ResourceType::Group, name).unwrap_or_else(|| panic!("there is no group config {name}"));
@@ -149,9 +145,40 @@ impl ClusterMetadata for Snapshot {
     }
 
     fn names_version(&self) -> u64 {
-        // Other rights show other names.
-        let of_rights = if self.rights.is_some() { self.image.acls.version() } else { 0 };
-        self.names_version.wrapping_add(of_rights << 32)
+        self.image.name_changes.version()
+    }
+
+    fn changed_names(&self, since: u64) -> Option<SortedSet<Arc<str>>> {
+        let (mut names, mut prefixes) = (SortedSet::new(), SortedSet::new());
+        for change in self.image.name_changes.since(since)? {
+            match change {
+                NameChange::Topic(name) => _ = names.insert(Arc::clone(name)),
+                NameChange::Acl(acl) if self.rights.as_ref().is_some_and(|rights| rights.depend_on(acl)) => {
+                    let name = Arc::<str>::from(acl.resource_name.to_text());
+                    if acl.pattern_type == PatternType::Prefixed.code() {
+                        prefixes.insert(name);
+                    } else if *name == *ANY {
+                        return None;
+                    } else {
+                        names.insert(name);
+                    }
+                }
+                NameChange::Acl(_) => {}
+            }
+        }
+        for prefix in prefixes {
+            let from_prefix = self.image.topics.iter_from(&prefix).map(|topic| Arc::clone(&topic.name));
+            names.extend(from_prefix.take_while(|name| name.starts_with(&*prefix)));
+        }
+        Some(names)
+    }
+
+    fn is_visible(&self, name: &str) -> bool {
+        self.image.topics.id(name).is_some() && self.may_describe(name)
+    }
+
+    fn principal(&self) -> Option<&str> {
+        self.rights.as_ref().map(Rights::principal)
     }
 
     fn may_match(&self) -> bool {
@@ -187,11 +214,8 @@ impl ClusterMetadata for Snapshot {
     }
 
     fn topic_names(&self) -> Vec<Arc<str>> {
-        let sees = |topic: &&Arc<TopicImage>| {
-            let rights = self.rights.as_ref();
-            rights.is_none_or(|rights| rights.sees(Operation::Describe, Resource::topic(&topic.name)))
-        };
-        self.image.topics.iter().filter(sees).map(|topic| Arc::clone(&topic.name)).collect()
+        let names = self.image.topics.iter().map(|topic| &topic.name);
+        names.filter(|name| self.may_describe(name)).cloned().collect()
     }
 
     fn may_create(&self, topic: &str) -> bool {

@@ -397,6 +397,7 @@ impl Quorum {
             let old = std::mem::take(&mut image);
             (mark, image) = load_snapshot(&*self.disk, &self.dir)?;
             delta = Delta::between(&old, &image);
+            image.name_changes = old.name_changes.after_gap();
             published.note_brokers(&image, Timestamp::NONE, mark);
         }
         let (mut loader, covered) = (Loader::resume(image), mark.end);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use metadata::{
     Image,
-    authorizer::{self, Asker, EVERYONE, Operation, Resource, ResourceKind, Rule, Verdict},
+    authorizer::{self, Acl, Asker, EVERYONE, Operation, Resource, ResourceKind, Rule, Verdict},
     config::Overrides,
 };
 use parking_lot::Mutex;
@@ -157,6 +157,20 @@ impl Rights {
     #[must_use]
     pub fn owner(&self) -> String {
         format!("{} {}", self.names.principal, self.names.host)
+    }
+
+    /// The client's principal, such as `User:ann`.
+    #[must_use]
+    pub fn principal(&self) -> &str {
+        &self.names.principal
+    }
+
+    /// Whether creating or deleting this ACL can change what the client may do.
+    #[must_use]
+    pub fn depend_on(&self, acl: &Acl) -> bool {
+        // With `allow.everyone.if.no.acl.found`, an ACL for anybody takes the resource from everybody else.
+        let applies = self.authorizer.by_default || [self.principal(), EVERYONE].contains(&&*acl.principal.to_text());
+        applies && !self.authorizer.is_super_user(self.principal())
     }
 
     fn asker(&self) -> Asker<'_> {

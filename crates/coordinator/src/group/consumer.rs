@@ -53,6 +53,7 @@ pub(super) mod draft;
 pub(super) mod error;
 pub(super) mod migration;
 pub(super) mod offsets;
+mod patterns;
 mod reconcile;
 pub(super) mod records;
 pub(super) mod target;

@@ -2,15 +2,31 @@
 
 use std::{fmt::Debug, sync::Arc};
 
-use protocol::types::{Now, Timestamp, Uuid};
+use protocol::{
+    sorted::SortedSet,
+    types::{Now, Timestamp, Uuid},
+};
 
 /// The topics, and the settings of groups, at one moment.
 pub trait ClusterMetadata {
     /// A number that changes with the topics, their partitions, and the racks of their replicas. As long as it is the
     /// same, nothing derived from them has to be computed again.
     fn version(&self) -> u64;
-    /// A number that changes when a topic comes or goes.
+    /// A number that changes when a topic is created or deleted, or its ACLs change.
     fn names_version(&self) -> u64;
+    /// The names that may have become [visible](Self::is_visible) or invisible since an earlier
+    /// [`names_version`](Self::names_version); `None` if any name may have.
+    fn changed_names(&self, _since: u64) -> Option<SortedSet<Arc<str>>> {
+        None
+    }
+    /// Whether a topic exists, and the sender of the request may see it.
+    fn is_visible(&self, name: &str) -> bool {
+        self.topic_id(name).is_some()
+    }
+    /// The sender of the request, if ACLs restrict what it sees.
+    fn principal(&self) -> Option<&str> {
+        None
+    }
     /// The end of the metadata log, as far as this node knows it.
     fn offset(&self) -> i64;
     /// The id of a topic.

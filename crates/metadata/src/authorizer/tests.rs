@@ -163,7 +163,7 @@ fn a_question_looks_at_few_of_100_000_acls() {
     for i in [0, 1, 50_000, 99_999] {
         let ((principal, topic), mut seen) = (name(i), 0);
         image.acls.visit(&principal, Resource::topic(&topic), &mut |acls| {
-            seen += acls.size();
+            seen += acls.len();
             true
         });
         assert_eq!(seen, 1, "{principal} {topic}");

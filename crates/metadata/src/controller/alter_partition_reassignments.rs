@@ -44,7 +44,7 @@ use super::{
 use crate::{
     Image, MetadataRecord,
     config::topic_rules::{REPLICATION_FACTOR, TopicRules, Violation},
-    image::{PartitionImage, TopicImage},
+    image::{Condition, PartitionImage, TopicImage},
     topic_name,
 };
 
@@ -308,8 +308,12 @@ pub fn list(
     };
     let topics = match &request.topics {
         None => {
-            let all = image.topics.iter();
-            all.filter_map(|topic| of_topic(topic, topic.partitions.iter().filter_map(ongoing).collect())).collect()
+            let all: Vec<_> = image.topics.partitions_in(Condition::Reassigning).collect();
+            let topics = all.chunk_by(|a, b| a.0.id == b.0.id).filter_map(|same_topic| {
+                let partitions = same_topic.iter().filter_map(|(_, index, partition)| ongoing((index, partition)));
+                of_topic(same_topic[0].0, partitions.collect())
+            });
+            topics.collect()
         }
         Some(asked) => {
             let mut answered = SortedSet::new();

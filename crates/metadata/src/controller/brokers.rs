@@ -347,7 +347,7 @@ impl Controller {
     }
 
     fn leads_anything(&self, id: BrokerId) -> bool {
-        self.image().topics.iter().flat_map(|topic| topic.partitions.values()).any(|p| p.leader == Some(id))
+        self.partitions_of(id).any(|(_, _, partition)| partition.leader == Some(id))
     }
 
     fn unfence(&self, broker: &BrokerRegistration, records: &mut Vec<MetadataRecord>) {

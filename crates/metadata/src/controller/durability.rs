@@ -50,13 +50,13 @@ impl Controller {
             };
             TopicConfig::new(new_layers, new_own).unsynced_max() < TopicConfig::new(layers, own).unsynced_max()
         };
-        let topics = self.image().topics.iter().filter(|topic| match resource.kind {
-            ResourceType::Topic => *topic.name == *resource.name,
-            ResourceType::Broker => true,
-            _ => false,
-        });
+        let topics: Vec<_> = match resource.kind {
+            ResourceType::Topic => self.image().topics.by_name(&resource.name).into_iter().collect(),
+            ResourceType::Broker => self.image().topics.iter().collect(),
+            _ => Vec::new(),
+        };
         let mut records = Vec::new();
-        for topic in topics.filter(|topic| rises(topic)) {
+        for topic in topics.into_iter().filter(|topic| rises(topic)) {
             let replicated = topic.partitions.iter().filter(|(_, partition)| partition.replicas.len() > 1);
             records.extend(replicated.filter_map(|(&partition_id, partition)| {
                 let leader = partition.leader?;

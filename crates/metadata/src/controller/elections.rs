@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     MetadataRecord,
-    image::{PartitionImage, TopicImage},
+    image::{Condition, PartitionImage, TopicImage},
     topic_name,
 };
 
@@ -157,8 +157,8 @@ impl Controller {
         election: Election,
     ) -> Result<MetadataRecord, ElectionError> {
         let is_needed = match election {
-            Election::Preferred => !has_preferred_leader(partition),
-            _ => partition.leader.is_none(),
+            Election::Preferred => Condition::Imbalanced.holds(partition),
+            _ => Condition::Offline.holds(partition),
         };
         if !is_needed {
             return Err(ElectionError::NotNeeded);
@@ -177,35 +177,28 @@ impl Controller {
     /// Decides to give partitions back to their preferred leaders, if these are in sync. At most [`ELECTIONS_MAX`] at
     /// once; the response says whether there may be more.
     pub fn balance_leaders(&self) -> Outcome<bool> {
-        self.elect_many(Election::Preferred, |partition| !has_preferred_leader(partition), |_| true)
+        self.elect_many(Election::Preferred, self.image().topics.partitions_in(Condition::Imbalanced))
     }
 
     /// Decides to elect leaders for partitions that have none, if the topic's `unclean.leader.election.enable` allows a
     /// leader that lacks records. At most [`ELECTIONS_MAX`] at once; the response says whether there may be more.
     pub fn elect_unclean_leaders(&self) -> Outcome<bool> {
-        let is_allowed = |topic: &TopicImage| self.election_configs(topic).unclean;
-        self.elect_many(Election::Unclean, |partition| partition.leader.is_none(), is_allowed)
+        let offline = self.with_configs(self.image().topics.partitions_in(Condition::Offline));
+        let allowed = offline.filter(|(.., configs)| configs.unclean);
+        self.elect_many(Election::Unclean, allowed.map(|(topic, index, partition, _)| (topic, index, partition)))
     }
 
-    fn elect_many(
+    fn elect_many<'a>(
         &self,
         election: Election,
-        needs: impl Fn(&PartitionImage) -> bool,
-        is_allowed: impl Fn(&TopicImage) -> bool,
+        partitions: impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionImage)>,
     ) -> Outcome<bool> {
-        let topics = self.image().topics.iter().filter(|topic| topic.partitions.values().any(&needs));
-        let partitions = topics.filter(|topic| is_allowed(topic)).flat_map(|topic| {
-            let partitions = topic.partitions.iter().filter(|(_, partition)| needs(partition));
-            partitions.filter_map(|(&index, partition)| self.elect_leader(topic, index, partition, election).ok())
-        });
+        let partitions = partitions
+            .filter_map(|(topic, index, partition)| self.elect_leader(topic, index, partition, election).ok());
         let records: Vec<_> = partitions.take(ELECTIONS_MAX).collect();
         let may_be_more = records.len() == ELECTIONS_MAX;
         Outcome { atomic: false, ..Outcome::atomic(records, may_be_more) }
     }
-}
-
-fn has_preferred_leader(partition: &PartitionImage) -> bool {
-    partition.leader.as_ref() == partition.replicas.first()
 }
 
 fn partition_result((partition_id, elected): (i32, Result<(), ElectionError>)) -> PartitionResult<'static> {

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     MetadataRecord,
     config::{Overrides, ResourceType, table, value::Value},
-    image::{PartitionImage, TopicImage},
+    image::{Condition, PartitionImage, TopicImage},
 };
 
 /// What happened to a broker.
@@ -79,16 +79,33 @@ impl Controller {
             Event::Empties(broker) | Event::ReturnsEmpty(broker) => partition.replicas.contains(&broker),
             Event::LosesDirectory(broker, directory) => partition.directory(broker) == Some(directory),
         };
-        for topic in self.image().topics.iter() {
-            let mut concerned = topic.partitions.iter().filter(|(_, partition)| concerns(partition)).peekable();
-            if concerned.peek().is_none() {
-                continue;
-            }
-            let configs = self.election_configs(topic);
-            for (&index, partition) in concerned {
-                records.extend(self.partition_change(topic.id, index, partition, configs, event));
-            }
+        let candidates: &mut dyn Iterator<Item = (&TopicImage, i32, &PartitionImage)> = match event {
+            Event::Joins(_) => &mut self.image().topics.partitions_in(Condition::Offline),
+            Event::Leaves(broker)
+            | Event::Died(broker)
+            | Event::ReturnsEmpty(broker)
+            | Event::Unregisters(broker)
+            | Event::Doubted(broker)
+            | Event::Empties(broker)
+            | Event::LosesDirectory(broker, _) => &mut self.partitions_of(broker),
+        };
+        for (topic, index, partition, configs) in self.with_configs(candidates.filter(|(_, _, p)| concerns(p))) {
+            records.extend(self.partition_change(topic.id, index, partition, configs, event));
         }
+    }
+
+    /// Adds the [`election_configs`](Self::election_configs) to each partition. Consecutive partitions of a topic share
+    /// one lookup.
+    pub(super) fn with_configs<'a>(
+        &'a self,
+        partitions: impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionImage)>,
+    ) -> impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionImage, ElectionConfigs<'a>)> {
+        let mut last: Option<(Uuid, ElectionConfigs<'a>)> = None;
+        partitions.map(move |(topic, index, partition)| {
+            last.take_if(|(id, _)| *id != topic.id);
+            let (_, configs) = *last.get_or_insert_with(|| (topic.id, self.election_configs(topic)));
+            (topic, index, partition, configs)
+        })
     }
 
     /// The change that the event makes to one partition of a topic with these

@@ -110,7 +110,7 @@ impl Controller {
 }
 
 /// Whether a replica was in a directory that its broker no longer has.
-fn is_gone(broker: &BrokerRegistration, directory: Uuid) -> bool {
+pub(super) fn is_gone(broker: &BrokerRegistration, directory: Uuid) -> bool {
     let is_known = !matches!(directory, directory::MIGRATING | directory::UNASSIGNED);
     is_known && !broker.log_dirs.is_empty() && !broker.log_dirs.contains(&directory)
 }

@@ -169,6 +169,7 @@ impl World {
             self.controller.replay(Offset(self.log_end), read, &mut self.delta).unwrap();
             self.log_end += 1;
         }
+        assert_eq!(self.controller.replicas, ReplicaIndex::of(self.controller.image()));
         outcome.response
     }
 

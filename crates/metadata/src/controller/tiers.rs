@@ -2,7 +2,8 @@
 
 use super::Controller;
 use crate::{
-    config::{AlterError, BrokerLayers, Overrides, ResourceType},
+    config::{AlterError, BrokerLayers, Overrides},
+    image::configs::is_tiered,
     topic_name::{REMOTE_LOG_METADATA, has_state_of_brokers},
 };
 
@@ -11,10 +12,6 @@ const NAME_MAX: usize = 226;
 
 /// The configs with which a topic keeps all its records.
 const KEEPS_ALL: [(&str, &str); 3] = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
-
-fn is_tiered(configs: &Overrides) -> bool {
-    configs.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-}
 
 impl Controller {
     /// Checks whether a topic with these configs can be tiered, if it shall be.
@@ -53,13 +50,13 @@ impl Controller {
         if compacts(before) || !compacts(after) {
             return Ok(());
         }
-        let mut heirs = self.image().configs.iter().filter(|(resource, configs)| {
-            resource.kind == ResourceType::Topic && is_tiered(configs) && !configs.contains_key("cleanup.policy")
-        });
-        let Some((first, _)) = heirs.next() else { return Ok(()) };
+        let configs = &self.image().configs;
+        let inherits = |name: &&str| configs.topic(name).is_some_and(|own| !own.contains_key("cleanup.policy"));
+        let mut heirs = configs.tiered_topics().filter(inherits);
+        let Some(first) = heirs.next() else { return Ok(()) };
         let (topics, them) = match heirs.count() {
-            0 => (format!("topic {}", first.name), "it"),
-            more => (format!("topics {} and {more} more", first.name), "them"),
+            0 => (format!("topic {first}"), "it"),
+            more => (format!("topics {first} and {more} more"), "them"),
         };
         let reason = format!(
             "The tiered {topics} would inherit log.cleanup.policy=compact, but tiered topics cannot be compacted. Set \
@@ -86,13 +83,9 @@ impl Controller {
         reason.map_or(Ok(()), |reason| Err(AlterError::Conflict { reason }))
     }
 
-    /// Whether a topic is tiered.
-    pub(super) fn is_tiered(&self, name: &str) -> bool {
-        self.image().configs.topic(name).is_some_and(|configs| is_tiered(configs))
-    }
-
     /// Whether this is `__remote_log_metadata`, and some topic has segments in the remote store.
     pub(super) fn holds_remote_log_metadata(&self, name: &str) -> bool {
-        name == REMOTE_LOG_METADATA && self.image().topics.iter().any(|topic| self.is_tiered(&topic.name))
+        let image = self.image();
+        name == REMOTE_LOG_METADATA && image.configs.tiered_topics().any(|name| image.topics.id(name).is_some())
     }
 }

@@ -53,11 +53,12 @@ use protocol::{
 use super::{
     Controller, Outcome, Sessions,
     elections::ELECTIONS_MAX,
+    log_dirs::is_gone,
     partition_change::{Election, PartitionChange},
 };
 use crate::{
     Image, MetadataRecord,
-    image::{BrokerRegistration, LeaderRecoveryState, PartitionImage, directory},
+    image::{BrokerRegistration, Condition, LeaderRecoveryState, PartitionImage, directory},
 };
 
 /// After this time, even unsynced records are on the disk. Every 5 s, Linux writes what has been in memory for 30 s,
@@ -152,10 +153,10 @@ impl Leaderless {
 impl UncleanRecovery {
     /// The leaderless partitions of an image.
     pub(super) fn resume(image: &Image) -> Self {
-        let partitions = image.topics.iter().flat_map(|topic| {
-            let leaderless = topic.partitions.iter().filter(|(_, partition)| is_leaderless(partition));
-            leaderless.map(|(&index, partition)| ((topic.id, index), Leaderless::since(None, partition)))
-        });
+        let offline = image.topics.partitions_in(Condition::Offline);
+        let leaderless = offline.filter(|(_, _, partition)| is_leaderless(partition));
+        let partitions =
+            leaderless.map(|(topic, index, partition)| ((topic.id, index), Leaderless::since(None, partition)));
         let mut recovery = Self { leaderless: partitions.collect(), ..Self::default() };
         recovery.compare_directories(image);
         recovery
@@ -191,7 +192,10 @@ impl UncleanRecovery {
                     return;
                 }
             }
-            Changed::TopicRemoved(id) => self.leaderless.retain(|key, _| key.0 != id),
+            Changed::TopicRemoved(id) => {
+                let keys: Vec<_> = self.leaderless.range((id, 0)..=(id, i32::MAX)).map(|(key, _)| *key).collect();
+                keys.iter().for_each(|key| _ = self.leaderless.remove(key));
+            }
             Changed::Broker => {
                 self.long_gone.retain(|id| image.cluster.broker(*id).is_some_and(|broker| broker.fenced));
                 self.compare_directories(image);
@@ -299,12 +303,9 @@ impl Controller {
 
     /// Whether a replica is in a log directory that its broker no longer has.
     pub(super) fn is_directory_away(&self) -> bool {
-        let image = self.image();
-        let is_away = |partition: &PartitionImage| {
-            let mut brokers = partition.replicas.iter().filter_map(|id| image.cluster.broker(*id));
-            brokers.any(|broker| !may_have_log(broker, partition))
-        };
-        image.topics.iter().any(|topic| topic.partitions.values().any(is_away))
+        self.replicas.directories().any(|(broker, id)| {
+            id != directory::LOST && self.image().cluster.broker(broker).is_some_and(|broker| is_gone(broker, id))
+        })
     }
 
     /// Notes where the logs of a broker end; `None` for one that it cannot open.

@@ -5,9 +5,8 @@
 use std::{ops::Bound, sync::Arc};
 
 use protocol::{bugs, types::Uuid};
-use rpds::RedBlackTreeMapSync;
 
-use super::ordered_eq;
+use super::PersistentMap;
 use crate::{
     MetadataRecord,
     authorizer::{ANY, Acl, PatternType, Resource, ResourceKind},
@@ -21,36 +20,31 @@ mod tests;
 pub use filter::AclFilter;
 use index::FilterIndex;
 
-pub(crate) type ById = RedBlackTreeMapSync<Uuid, Arc<Acl>>;
+pub(crate) type ById = PersistentMap<Uuid, Arc<Acl>>;
 
 /// The ACLs of one principal, by resource kind, pattern type and name: see [`key`].
-type ByResource = RedBlackTreeMapSync<Box<str>, ById>;
+type ByResource = PersistentMap<Box<str>, ById>;
 
 /// All ACLs.
 #[derive(Clone, Debug, Default)]
 pub struct AclsImage {
     by_id: ById,
     by_filter: FilterIndex,
-    by_principal: RedBlackTreeMapSync<Box<str>, ByResource>,
-    /// Increases with every change.
-    version: u64,
+    by_principal: PersistentMap<Box<str>, ByResource>,
     /// How many ACLs each resource has, by the same keys.
-    counts: RedBlackTreeMapSync<Box<str>, usize>,
+    counts: PersistentMap<Box<str>, usize>,
 }
 
 impl PartialEq for AclsImage {
     fn eq(&self, other: &Self) -> bool {
-        ordered_eq(&self.by_id, &other.by_id)
+        self.by_id == other.by_id
     }
 }
 
 /// Updating a nested map in place avoids copying its path for every record.
-fn get_or_default<'a, K: Ord + Clone, V: Clone + Default>(
-    map: &'a mut RedBlackTreeMapSync<K, V>,
-    key: &K,
-) -> &'a mut V {
+fn get_or_default<'a, K: Ord + Clone, V: Clone + Default>(map: &'a mut PersistentMap<K, V>, key: &K) -> &'a mut V {
     if !map.contains_key(key) {
-        map.insert_mut(key.clone(), V::default());
+        map.insert(key.clone(), V::default());
     }
     map.get_mut(key).expect("the key is present")
 }
@@ -75,7 +69,7 @@ fn key_of(acl: &Acl) -> String {
 
 /// Calls `look` with the entry of the name, that of `*`, and those of its prefixes, the longest first, until it returns
 /// `false`.
-fn visit<V>(map: &RedBlackTreeMapSync<Box<str>, V>, resource: Resource<'_>, look: &mut dyn FnMut(&V) -> bool) {
+fn visit<V>(map: &PersistentMap<Box<str>, V>, resource: Resource<'_>, look: &mut dyn FnMut(&V) -> bool) {
     let kind = resource.kind.code();
     let names = if resource.name == ANY { &[ANY][..] } else { &[resource.name, ANY] };
     for name in names {
@@ -108,12 +102,6 @@ impl AclsImage {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
-    }
-
-    /// A number that changes with the ACLs. Nodes count differently.
-    #[must_use]
-    pub fn version(&self) -> u64 {
-        self.version
     }
 
     /// All ACLs, by id.
@@ -171,34 +159,33 @@ impl AclsImage {
         self.replay_remove(acl.id);
         let (key, acl) = (key_of(&acl).into_boxed_str(), Arc::new(acl));
         let principal = acl.principal.to_text().into_owned().into_boxed_str();
-        get_or_default(get_or_default(&mut self.by_principal, &principal), &key).insert_mut(acl.id, Arc::clone(&acl));
+        get_or_default(get_or_default(&mut self.by_principal, &principal), &key).insert(acl.id, Arc::clone(&acl));
         self.by_filter.insert(&acl);
         let count = self.counts.get(&key).copied().unwrap_or(0);
-        self.counts.insert_mut(key, count + 1);
-        self.by_id.insert_mut(acl.id, acl);
+        self.counts.insert(key, count + 1);
+        self.by_id.insert(acl.id, acl);
     }
 
     pub(super) fn replay_remove(&mut self, id: Uuid) {
-        self.version += 1;
         let Some(acl) = self.by_id.get(&id).cloned() else { return };
-        self.by_id.remove_mut(&id);
+        self.by_id.remove(&id);
         self.by_filter.remove(&acl);
         let (key, principal) = (key_of(&acl), acl.principal.to_text());
         match self.counts.get(key.as_str()).copied() {
-            Some(count) if count > 1 => self.counts.insert_mut(key.as_str().into(), count - 1),
-            _ => _ = self.counts.remove_mut(key.as_str()),
+            Some(count) if count > 1 => self.counts.insert(key.as_str().into(), count - 1),
+            _ => _ = self.counts.remove(key.as_str()),
         }
         if bugs::on("removed-acl-counts") {
             return;
         }
         let Some(of_principal) = self.by_principal.get_mut(&*principal) else { return };
         let Some(of_resource) = of_principal.get_mut(key.as_str()) else { return };
-        of_resource.remove_mut(&id);
+        of_resource.remove(&id);
         if of_resource.is_empty() {
-            of_principal.remove_mut(key.as_str());
+            of_principal.remove(key.as_str());
         }
         if of_principal.is_empty() {
-            self.by_principal.remove_mut(&*principal);
+            self.by_principal.remove(&*principal);
         }
     }
 

@@ -5,9 +5,8 @@
 use std::{fmt, sync::Arc};
 
 use protocol::{sorted::SortedMap, stored::metadata::ConfigRecord};
-use rpds::RedBlackTreeMapSync;
 
-use super::{Delta, ReplayError, ordered_eq};
+use super::{Delta, PersistentMap, ReplayError};
 use crate::{
     MetadataRecord,
     config::{BrokerLayers, Overrides, ResourceType, table},
@@ -47,16 +46,17 @@ pub type Configs = SortedMap<String, String>;
 
 static NOTHING: Configs = SortedMap::new();
 
-/// The dynamic configs of all resources.
-#[derive(Clone, Debug, Default)]
-pub struct ConfigsImage {
-    resources: RedBlackTreeMapSync<ConfigResource, Arc<Configs>>,
+/// Whether a topic with these configs uses tiered storage.
+pub(crate) fn is_tiered(configs: &Configs) -> bool {
+    configs.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-impl PartialEq for ConfigsImage {
-    fn eq(&self, other: &Self) -> bool {
-        ordered_eq(&self.resources, &other.resources)
-    }
+/// The dynamic configs of all resources.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ConfigsImage {
+    resources: PersistentMap<ConfigResource, Arc<Configs>>,
+    /// The names of the topics that use tiered storage.
+    tiered: PersistentMap<String, ()>,
 }
 
 impl ConfigsImage {
@@ -98,6 +98,16 @@ impl ConfigsImage {
         self.resources.iter()
     }
 
+    /// The resources of one kind that have configs, ordered by name.
+    pub fn of_kind(&self, kind: ResourceType) -> impl Iterator<Item = (&ConfigResource, &Arc<Configs>)> {
+        self.resources.range(ConfigResource::new(kind, "")..).take_while(move |(resource, _)| resource.kind == kind)
+    }
+
+    /// The names of the topics with `remote.storage.enable=true`, sorted.
+    pub fn tiered_topics(&self) -> impl Iterator<Item = &str> {
+        self.tiered.keys().map(String::as_str)
+    }
+
     pub(super) fn replay(&mut self, record: &ConfigRecord<'_>, delta: &mut Delta) -> Result<(), ReplayError> {
         let kind = ResourceType::from_code(record.resource_type)
             .ok_or(ReplayError::Value { field: "ResourceType", value: i64::from(record.resource_type) })?;
@@ -115,7 +125,7 @@ impl ConfigsImage {
                     Some(configs) => drop(Arc::make_mut(configs).insert(name, value)),
                     None => {
                         let configs = Configs::from([(name, value)]);
-                        self.resources.insert_mut(resource.clone(), Arc::new(configs));
+                        self.resources.insert(resource.clone(), Arc::new(configs));
                     }
                 }
             }
@@ -123,9 +133,15 @@ impl ConfigsImage {
                 if let Some(configs) = self.resources.get_mut(&resource) {
                     Arc::make_mut(configs).remove(&name);
                     if configs.is_empty() {
-                        self.resources.remove_mut(&resource);
+                        self.resources.remove(&resource);
                     }
                 }
+            }
+        }
+        if kind == ResourceType::Topic {
+            match self.get(&resource).is_some_and(|configs| is_tiered(configs)) {
+                true => self.tiered.insert(resource.name.clone(), ()),
+                false => _ = self.tiered.remove(&resource.name),
             }
         }
         delta.configs_changed.insert(resource);
@@ -135,7 +151,8 @@ impl ConfigsImage {
     /// Removes the configs of a deleted topic.
     pub(super) fn forget_topic(&mut self, name: &str, delta: &mut Delta) {
         let resource = ConfigResource::topic(name);
-        if self.resources.remove_mut(&resource) {
+        if self.resources.remove(&resource) {
+            self.tiered.remove(name);
             delta.configs_changed.insert(resource);
         }
     }

@@ -11,8 +11,9 @@ use protocol::{
     stored::metadata::{ClientQuotaEntityData, ClientQuotaRecord},
     types::Str,
 };
-use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+use rpds::RedBlackTreeSetSync;
 
+use super::PersistentMap;
 use crate::MetadataRecord;
 
 /// The types of the parts of an [`Entity`].
@@ -145,14 +146,14 @@ impl fmt::Display for Entity {
 /// All quotas.
 #[derive(Clone, Debug, Default)]
 pub struct QuotasImage {
-    values: RedBlackTreeMapSync<(Entity, String), f64>,
+    values: PersistentMap<(Entity, String), f64>,
     /// An address has many spellings.
     addresses: RedBlackTreeSetSync<(IpAddr, Entity)>,
 }
 
 impl PartialEq for QuotasImage {
     fn eq(&self, other: &Self) -> bool {
-        super::ordered_eq(&self.values, &other.values)
+        self.values == other.values
     }
 }
 
@@ -211,8 +212,8 @@ impl QuotasImage {
             }
         }
         match value {
-            Some(value) => self.values.insert_mut((entity, key.to_owned()), value),
-            None => _ = self.values.remove_mut(&(entity, key.to_owned())),
+            Some(value) => self.values.insert((entity, key.to_owned()), value),
+            None => _ = self.values.remove(&(entity, key.to_owned())),
         }
     }
 

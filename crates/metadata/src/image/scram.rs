@@ -2,10 +2,11 @@
 //!
 //! Source: Kafka `ScramImage`.
 
-use protocol::{sorted::SortedMap, stored::metadata::*, types::Str};
+use protocol::{stored::metadata::*, types::Str};
 
 use security::sasl::scram::{Hash, Keys};
 
+use super::PersistentMap;
 use crate::MetadataRecord;
 
 fn keys(record: &UserScramCredentialRecord<'_>) -> Keys {
@@ -20,7 +21,7 @@ fn keys(record: &UserScramCredentialRecord<'_>) -> Keys {
 /// The users, by mechanism and name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ScramImage {
-    users: SortedMap<(i8, Str<'static>), UserScramCredentialRecord<'static>>,
+    users: PersistentMap<(i8, Str<'static>), UserScramCredentialRecord<'static>>,
 }
 
 impl ScramImage {

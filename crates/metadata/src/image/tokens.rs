@@ -3,21 +3,15 @@
 //! Source: Kafka `DelegationTokenImage`.
 
 use protocol::{stored::metadata::DelegationTokenRecord, types::Timestamp};
-use rpds::RedBlackTreeMapSync;
 
+use super::PersistentMap;
 use crate::MetadataRecord;
 
 pub type Token = DelegationTokenRecord<'static>;
 
 /// The tokens by id.
-#[derive(Clone, Debug, Default)]
-pub struct TokensImage(RedBlackTreeMapSync<String, Token>);
-
-impl PartialEq for TokensImage {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.iter().eq(other.0.iter())
-    }
-}
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TokensImage(PersistentMap<String, Token>);
 
 /// When a token ends, unless it is renewed.
 #[must_use]
@@ -38,7 +32,7 @@ impl TokensImage {
 
     #[must_use]
     pub fn count(&self) -> usize {
-        self.0.size()
+        self.0.len()
     }
 
     /// Whether this is a clone of the other, and neither has changed since.
@@ -48,11 +42,11 @@ impl TokensImage {
     }
 
     pub(super) fn replay(&mut self, token: Token) {
-        self.0.insert_mut(token.token_id.to_string(), token);
+        self.0.insert(token.token_id.to_string(), token);
     }
 
     pub(super) fn replay_remove(&mut self, id: &str) {
-        self.0.remove_mut(id);
+        self.0.remove(id);
     }
 
     pub(super) fn write(&self, records: &mut Vec<MetadataRecord>) {

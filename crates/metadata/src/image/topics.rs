@@ -1,20 +1,18 @@
 //! Topics and their partitions.
 //!
-//! An image and the next one share the structure of both maps, so a clone costs nothing and a change copies only the
-//! path to it. A topic that changes is copied once, if the old one is still in use.
+//! An image and the next one share their topics and partitions, so a clone costs nothing and a change copies only the
+//! path to one partition.
 //!
 //! Source: Kafka `TopicsImage`, `TopicImage`, `PartitionRegistration`.
 
 use std::sync::Arc;
 
 use protocol::{
-    sorted::{Entry, SortedMap},
     stored::metadata::{ClearElrRecord, PartitionChangeRecord, PartitionRecord, TopicRecord},
     types::{BrokerId, LeaderEpoch, Uuid},
 };
-use rpds::RedBlackTreeMapSync;
 
-use super::{Delta, ReplayError, ordered_eq};
+use super::{Delta, PersistentMap, ReplayError};
 use crate::{MetadataRecord, MetadataVersion, topic_name};
 
 /// No leader, in a record.
@@ -182,21 +180,52 @@ pub struct TopicImage {
     /// The id. If a topic is deleted and created again, the new one has another id.
     pub id: Uuid,
     /// The partitions by index: from 0 without gaps, once the batch that created the topic is replayed.
-    pub partitions: SortedMap<i32, PartitionImage>,
+    pub partitions: PersistentMap<i32, PartitionImage>,
+}
+
+/// An unusual state of a partition. The image has an index of the partitions in each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Condition {
+    /// It has no leader.
+    Offline,
+    /// Its preferred replica is not the leader.
+    Imbalanced,
+    /// A reassignment is in progress.
+    Reassigning,
+}
+
+impl Condition {
+    const ALL: [Self; 3] = [Self::Offline, Self::Imbalanced, Self::Reassigning];
+
+    #[must_use]
+    pub fn holds(self, partition: &PartitionImage) -> bool {
+        match self {
+            Self::Offline => partition.leader.is_none(),
+            Self::Imbalanced => partition.leader.as_ref() != partition.replicas.first(),
+            Self::Reassigning => partition.is_reassigning(),
+        }
+    }
+
+    /// Whether each of [`Self::ALL`] holds. None does for a partition that does not exist.
+    fn of(partition: Option<&PartitionImage>) -> [bool; 3] {
+        Self::ALL.map(|condition| partition.is_some_and(|partition| condition.holds(partition)))
+    }
 }
 
 /// All topics.
 #[derive(Clone, Debug, Default)]
 pub struct TopicsImage {
-    by_id: RedBlackTreeMapSync<Uuid, Arc<TopicImage>>,
-    ids: RedBlackTreeMapSync<Arc<str>, Uuid>,
+    by_id: PersistentMap<Uuid, Arc<TopicImage>>,
+    ids: PersistentMap<Arc<str>, Uuid>,
     /// The topics by [`topic_name::collision_key`]; only those that have such a key.
-    colliding: RedBlackTreeMapSync<String, Vec<Arc<str>>>,
+    colliding: PersistentMap<String, Vec<Arc<str>>>,
+    /// The partitions in each condition, by topic name and index.
+    conditions: PersistentMap<(Condition, Arc<str>, i32), ()>,
 }
 
 impl PartialEq for TopicsImage {
     fn eq(&self, other: &Self) -> bool {
-        ordered_eq(&self.by_id, &other.by_id) && ordered_eq(&self.ids, &other.ids)
+        self.by_id == other.by_id && self.ids == other.ids && self.conditions == other.conditions
     }
 }
 
@@ -236,10 +265,29 @@ impl TopicsImage {
         self.ids.range::<str, _>((Included(name), Unbounded)).filter_map(|(_, id)| self.by_id.get(id))
     }
 
+    /// The partitions in a condition, sorted by topic name and index.
+    pub fn partitions_in(&self, condition: Condition) -> impl Iterator<Item = (&TopicImage, i32, &PartitionImage)> {
+        let keys = self.conditions.range((condition, Arc::<str>::from(""), i32::MIN)..).map(|(key, ())| key);
+        self.resolve(keys.take_while(move |key| key.0 == condition).map(|(_, topic, index)| (topic, *index)))
+    }
+
+    /// Looks up partitions by topic name and index. Consecutive partitions of a topic share one lookup of the topic.
+    pub(crate) fn resolve<'a>(
+        &'a self,
+        keys: impl Iterator<Item = (&'a Arc<str>, i32)>,
+    ) -> impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionImage)> {
+        let mut last: Option<&'a TopicImage> = None;
+        keys.filter_map(move |(name, index)| {
+            last = last.filter(|topic| topic.name == *name).or_else(|| self.by_name(name).map(|topic| &**topic));
+            let topic = last?;
+            Some((topic, index, topic.partitions.get(&index)?))
+        })
+    }
+
     /// The number of topics.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.ids.size()
+        self.ids.len()
     }
 
     /// Whether there is none.
@@ -248,7 +296,8 @@ impl TopicsImage {
         self.ids.is_empty()
     }
 
-    pub(super) fn replay_topic(&mut self, record: TopicRecord<'_>, delta: &mut Delta) -> Result<(), ReplayError> {
+    /// Adds a topic and returns its name.
+    pub(super) fn replay_topic(&mut self, record: TopicRecord<'_>, delta: &mut Delta) -> Result<Arc<str>, ReplayError> {
         let name: Arc<str> = record.name.to_text().into();
         if self.ids.contains_key(&name) {
             return Err(ReplayError::TopicExists { name: name.to_string() });
@@ -256,17 +305,17 @@ impl TopicsImage {
         if self.by_id.contains_key(&record.topic_id) {
             return Err(ReplayError::TopicIdExists { id: record.topic_id });
         }
-        let topic = TopicImage { name: name.clone(), id: record.topic_id, partitions: SortedMap::new() };
-        self.by_id.insert_mut(topic.id, Arc::new(topic));
+        let topic = TopicImage { name: name.clone(), id: record.topic_id, partitions: PersistentMap::default() };
+        self.by_id.insert(topic.id, Arc::new(topic));
         if let Some(key) = topic_name::collision_key(&name) {
             match self.colliding.get_mut(&key) {
                 Some(names) => names.push(name.clone()),
-                None => self.colliding.insert_mut(key, vec![name.clone()]),
+                None => self.colliding.insert(key, vec![name.clone()]),
             }
         }
-        self.ids.insert_mut(name, record.topic_id);
+        self.ids.insert(name.clone(), record.topic_id);
         delta.topic_created(record.topic_id);
-        Ok(())
+        Ok(name)
     }
 
     pub(super) fn replay_partition(&mut self, record: PartitionRecord, delta: &mut Delta) -> Result<(), ReplayError> {
@@ -275,7 +324,11 @@ impl TopicsImage {
             return Err(ReplayError::Value { field: "PartitionId", value: i64::from(partition) });
         }
         let image = PartitionImage::from_record(record)?;
-        self.topic_mut(id)?.partitions.insert(partition, image);
+        let topic = self.topic_mut(id)?;
+        let conditions = [topic.partitions.get(&partition), Some(&image)].map(Condition::of);
+        topic.partitions.insert(partition, image);
+        let name = topic.name.clone();
+        self.update_conditions(&name, partition, conditions);
         delta.partition_changed(id, partition);
         Ok(())
     }
@@ -286,13 +339,14 @@ impl TopicsImage {
         delta: &mut Delta,
     ) -> Result<(), ReplayError> {
         let (id, partition) = (record.topic_id, record.partition_id);
-        match self.topic_mut(id)?.partitions.entry(partition) {
-            Entry::Occupied(mut entry) => {
-                delta.unclean_elections += u64::from(entry.get().is_unclean(record.leader));
-                entry.get_mut().change(record)?;
-            }
-            Entry::Vacant(_) => return Err(ReplayError::UnknownPartition { topic: id, partition }),
-        }
+        let topic = self.topic_mut(id)?;
+        let image = topic.partitions.get_mut(&partition);
+        let image = image.ok_or(ReplayError::UnknownPartition { topic: id, partition })?;
+        let before = Condition::of(Some(&*image));
+        delta.unclean_elections += u64::from(image.is_unclean(record.leader));
+        image.change(record)?;
+        let (after, name) = (Condition::of(Some(&*image)), topic.name.clone());
+        self.update_conditions(&name, partition, [before, after]);
         delta.partition_changed(id, partition);
         Ok(())
     }
@@ -300,15 +354,18 @@ impl TopicsImage {
     /// Removes a topic and returns it as it was.
     pub(super) fn replay_remove(&mut self, id: Uuid, delta: &mut Delta) -> Result<Arc<TopicImage>, ReplayError> {
         let topic = self.by_id.get(&id).cloned().ok_or(ReplayError::UnknownTopic { id })?;
-        self.by_id.remove_mut(&id);
-        self.ids.remove_mut(&topic.name);
+        self.by_id.remove(&id);
+        self.ids.remove(&topic.name);
         if let Some(key) = topic_name::collision_key(&topic.name)
             && let Some(names) = self.colliding.get_mut(&key)
         {
             names.retain(|name| *name != topic.name);
             if names.is_empty() {
-                self.colliding.remove_mut(&key);
+                self.colliding.remove(&key);
             }
+        }
+        for (&index, partition) in &topic.partitions {
+            self.update_conditions(&topic.name, index, [Some(partition), None].map(Condition::of));
         }
         delta.topic_deleted(topic.clone());
         Ok(topic)
@@ -330,10 +387,10 @@ impl TopicsImage {
             let has_elr = |partition: &PartitionImage| {
                 !partition.eligible_leader_replicas.is_empty() || !partition.last_known_elr.is_empty()
             };
-            if !self.by_id(id).is_some_and(|topic| topic.partitions.values().any(has_elr)) {
-                continue;
-            }
-            for (&index, partition) in self.topic_mut(id)?.partitions.iter_mut().filter(|(_, p)| has_elr(p)) {
+            let partitions = self.by_id(id).into_iter().flat_map(|topic| &topic.partitions);
+            let indexes: Vec<i32> = partitions.filter(|(_, p)| has_elr(p)).map(|(&index, _)| index).collect();
+            for index in indexes {
+                let Some(partition) = self.topic_mut(id)?.partitions.get_mut(&index) else { continue };
                 partition.eligible_leader_replicas.clear();
                 partition.last_known_elr.clear();
                 partition.partition_epoch = partition.partition_epoch.wrapping_add(1);
@@ -341,6 +398,16 @@ impl TopicsImage {
             }
         }
         Ok(())
+    }
+
+    fn update_conditions(&mut self, topic: &Arc<str>, index: i32, [before, after]: [[bool; 3]; 2]) {
+        for (at, condition) in Condition::ALL.into_iter().enumerate() {
+            match (before[at], after[at]) {
+                (false, true) => self.conditions.insert((condition, topic.clone(), index), ()),
+                (true, false) => _ = self.conditions.remove(&(condition, topic.clone(), index)),
+                _ => {}
+            }
+        }
     }
 
     fn topic_mut(&mut self, id: Uuid) -> Result<&mut TopicImage, ReplayError> {

@@ -254,7 +254,7 @@ impl GroupCoordinator {
         }
         let topics = self.metadata.now();
         let draft = self.draft(id, Cow::Borrowed(group), &*topics, now);
-        let checked = Checked { version: topics.version(), names_version: topics.names_version() };
+        let checked = Checked { version: topics.version(), names: draft.checked.and_then(|checked| checked.names) };
         let is_checked = draft.checked == Some(checked);
         if group.epoch() == group.target_epoch() && (is_checked || draft.hash(&[], None) == group.metadata_hash) {
             if !is_checked {

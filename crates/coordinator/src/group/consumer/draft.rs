@@ -4,7 +4,7 @@
 //! the patterns that are matched again.
 //!
 //! Source: Kafka `GroupMetadataManager.updateSubscriptionMetadata`, `maybeUpdateTargetAssignment`, `maybeReconcile`,
-//! `maybeUpdateRegularExpressions`, `consumerGroupFenceMembers`.
+//! `consumerGroupFenceMembers`.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -13,7 +13,7 @@ use protocol::{
     types::{Now, Timestamp},
 };
 
-use super::{error::ConsumerError, reconcile::Step, records};
+use super::{error::ConsumerError, patterns::NamesView, reconcile::Step, records};
 use crate::{
     group::{
         Alarm, Change, ClusterMetadata, Due, GroupConfig, GroupCoordinator, Outcome,
@@ -23,7 +23,7 @@ use crate::{
         state::consumer::{ConsumerGroup, Matched, Member, MemberState, TopicNames},
     },
     metadata_hash::{group_hash, topic_hash},
-    pattern::{Pattern, PatternError},
+    pattern::PatternError,
     runtime::Record,
 };
 
@@ -32,8 +32,8 @@ use crate::{
 pub struct Checked {
     /// The version for which its hash is right.
     pub(super) version: u64,
-    /// The version for which its patterns are right.
-    pub(super) names_version: u64,
+    /// The names for which its patterns are right; `None` if that is unknown.
+    pub(super) names: Option<NamesView>,
 }
 
 /// See the [module](self).
@@ -125,7 +125,8 @@ impl Draft<'_> {
         if has_other_pattern {
             raise |= self.change_pattern(member.pattern(), updated.pattern())?;
         }
-        raise |= self.match_again();
+        let (names, has_other_matches) = self.match_again();
+        raise |= has_other_matches;
         let mut epoch = self.group.epoch();
         let version = self.topics.version();
         if raise || self.checked.is_none_or(|checked| checked.version != version) {
@@ -148,7 +149,7 @@ impl Draft<'_> {
                 self.write(records::partition_metadata_tombstone(&self.id));
             }
         }
-        let checked = Checked { version, names_version: self.topics.names_version() };
+        let checked = Checked { version, names };
         if self.checked != Some(checked) {
             self.outcome.changes.push(Change::Checked(Arc::clone(&self.id), checked));
         }
@@ -280,51 +281,9 @@ impl Draft<'_> {
             return Ok(true);
         }
         let refuse = |error: PatternError| ConsumerError::Pattern { expression: Arc::clone(after), error };
-        let matched = Pattern::new(after).and_then(|pattern| self.look(&pattern)).map_err(refuse)?;
-        let matches = !matched.topics.is_empty();
-        self.write(records::pattern(&id, after, &matched));
-        self.patterns.insert(Arc::clone(after), Some(matched));
+        let topics = self.match_all(after).map_err(refuse)?;
+        let matches = !topics.is_empty();
+        self.set_matches(Arc::clone(after), topics);
         Ok(matches)
-    }
-
-    /// Matches the patterns of the group again if topics have come or gone. Returns whether it needs another
-    /// assignment.
-    fn match_again(&mut self) -> bool {
-        let names_version = self.topics.names_version();
-        if self.group.patterns().is_empty()
-            || !self.topics.may_match()
-            || self.checked.is_some_and(|checked| checked.names_version == names_version)
-        {
-            return false;
-        }
-        let mut raise = false;
-        let known: Vec<_> =
-            self.group.patterns().iter().map(|(pattern, of)| (Arc::clone(pattern), of.clone())).collect();
-        for (text, before) in known {
-            if self.patterns.contains_key(&text) {
-                continue;
-            }
-            // Apache Kafka may have taken a pattern that we refuse. Then the group keeps its topics.
-            let Ok(matched) = Pattern::new(&text).and_then(|pattern| self.look(&pattern)) else { continue };
-            if matched.topics != before.topics {
-                let id = Arc::clone(&self.id);
-                self.write(records::pattern(&id, &text, &matched));
-                self.patterns.insert(text, Some(matched));
-                raise = true;
-            }
-        }
-        raise
-    }
-
-    /// Finds the topics that a pattern matches.
-    fn look(&self, pattern: &Pattern) -> Result<Matched, PatternError> {
-        let mut matcher = pattern.matcher();
-        let mut topics = TopicNames::new();
-        for name in self.topics.topic_names() {
-            if matcher.matches(&name)? {
-                topics.insert(name);
-            }
-        }
-        Ok(Matched { topics: Arc::new(topics), version: self.topics.offset(), at: self.now.wall })
     }
 }

@@ -7,10 +7,13 @@
 use std::{cmp::Ordering, sync::Arc};
 
 use protocol::types::{Str, Uuid};
-use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+use rpds::RedBlackTreeSetSync;
 
 use super::filter::{ANY_CODE, AclFilter, MATCH};
-use crate::authorizer::{ANY, Acl, PatternType};
+use crate::{
+    authorizer::{ANY, Acl, PatternType},
+    image::PersistentMap,
+};
 
 /// Resource type, pattern type, operation and permission type.
 type Codes = [i8; 4];
@@ -77,7 +80,8 @@ impl Group {
             _ => 0,
         };
         let matches = move |entry: &&Entry| (0..3).all(|at| wanted[at].is_none_or(|text| entry.field(at) == text));
-        self.0[rotation].range(Entry::lower_bound(rotation, wanted)..).take_while(matches).map(|entry| &entry.acl)
+        let entries = self.0[rotation].range(Entry::lower_bound(rotation, wanted)..);
+        entries.inspect(|_| protocol::visits::add(1)).take_while(matches).map(|entry| &entry.acl)
     }
 
     /// The resource names in this group that are prefixes of `name`.
@@ -100,7 +104,7 @@ impl Group {
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default)]
-pub(super) struct FilterIndex(RedBlackTreeMapSync<Codes, Group>);
+pub(super) struct FilterIndex(PersistentMap<Codes, Group>);
 
 impl FilterIndex {
     pub(super) fn insert(&mut self, acl: &Arc<Acl>) {
@@ -115,7 +119,7 @@ impl FilterIndex {
             entries.remove_mut(&Entry { rotation, acl: Arc::clone(acl) });
         }
         if rotations[0].is_empty() {
-            self.0.remove_mut(&codes(acl));
+            self.0.remove(&codes(acl));
         }
     }
 
