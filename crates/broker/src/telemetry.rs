@@ -103,7 +103,7 @@ impl Telemetry {
         let offset = Some(published.offset());
         if std::mem::replace(&mut known.offset, offset) != offset {
             let image = published.image();
-            let configs = image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::ClientMetrics);
+            let configs = image.configs.of_kind(ResourceType::ClientMetrics);
             let configs = configs.map(|(_, configs)| Arc::clone(configs)).collect::<Vec<_>>();
             if configs != known.configs {
                 known.all = Arc::new(configs.iter().map(|configs| Subscription::of(configs)).collect());

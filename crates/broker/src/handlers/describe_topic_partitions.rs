@@ -49,14 +49,14 @@ pub fn handle(
     let most = metadata::config::BrokerLayers::of_file(&node.config.file).int("max.request.partition.size.limit");
     let mut left = usize::try_from(request.response_partition_limit.clamp(1, most)).expect("it is positive");
     let mut response = DescribeTopicPartitionsResponse::default();
-    let names = if request.topics.is_empty() {
-        image.topics.iter_from(&first_topic).map(|topic| topic.name.to_string()).collect::<Vec<_>>()
+    let names: Box<dyn Iterator<Item = String> + '_> = if request.topics.is_empty() {
+        Box::new(image.topics.iter_from(&first_topic).map(|topic| topic.name.to_string()))
     } else {
         let mut names = request.topics.iter().map(|topic| topic.name.to_text().into_owned()).collect::<Vec<_>>();
         names.sort_unstable();
         names.dedup();
         names.retain(|name| *name >= first_topic);
-        names
+        Box::new(names.into_iter())
     };
     for name in names {
         // Of all topics, those are left out that the client may not see, also from the cursor. One that it names is

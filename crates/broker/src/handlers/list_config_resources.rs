@@ -42,15 +42,12 @@ pub fn handle(
             config_resources.extend(names.map(|name| ConfigResource { resource_name: name.into(), resource_type }));
         }
     };
-    let configured = |kind: ResourceType| {
-        let of_kind = image.configs.iter().filter(move |(resource, _)| resource.kind == kind);
-        of_kind.map(|(resource, _)| resource.name.clone()).collect::<Vec<_>>()
-    };
+    let configured = |kind| image.configs.of_kind(kind).map(|(resource, _)| resource.name.clone());
     let brokers = || image.cluster.brokers.keys().map(ToString::to_string);
     list(TOPIC, &mut image.topics.iter().map(|topic| topic.name.to_string()));
     list(BROKER, &mut brokers());
     list(BROKER_LOGGER, &mut brokers());
-    list(CLIENT_METRICS, &mut configured(ResourceType::ClientMetrics).into_iter());
-    list(GROUP, &mut configured(ResourceType::Group).into_iter());
+    list(CLIENT_METRICS, &mut configured(ResourceType::ClientMetrics));
+    list(GROUP, &mut configured(ResourceType::Group));
     ListConfigResourcesResponse { config_resources, ..ListConfigResourcesResponse::default() }.into()
 }

@@ -334,7 +334,9 @@ impl Replicas {
 
     fn reconfigure(&self, image: &Image, delta: &Delta, now: Now) {
         let changed = &delta.configs_changed;
-        let topics = if changed.iter().any(|resource| resource.kind == ResourceType::Broker) {
+        let own_id = self.published.broker_id().0.to_string();
+        let mut brokers = changed.iter().filter(|resource| resource.kind == ResourceType::Broker);
+        let topics = if brokers.any(|broker| broker.name.is_empty() || broker.name == own_id) {
             // Its rest may be shorter now.
             self.cleaner.notify.notify_one();
             self.topics.all()

@@ -9,7 +9,7 @@
 use std::{sync::Arc, task::Poll, task::Waker};
 
 use coordinator::group::InternalTopic;
-use metadata::{Image, config::Overrides, image::ConfigResource, topic_name::REMOTE_LOG_METADATA};
+use metadata::{Image, topic_name::REMOTE_LOG_METADATA};
 use protocol::{
     ErrorCode, bugs,
     codec::Records,
@@ -120,11 +120,7 @@ impl RemoteLogManager {
     /// Whether any topic is tiered, so that the remote log metadata must stay.
     #[must_use]
     pub fn is_needed(&self, image: &Image) -> bool {
-        let is_tiered = |(resource, configs): (&ConfigResource, &Arc<Overrides>)| {
-            configs.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-                && image.topics.id(&resource.name).is_some()
-        };
-        image.configs.iter().any(is_tiered)
+        image.configs.tiered_topics().any(|name| image.topics.id(name).is_some())
     }
 
     /// The topic, if it has to be created because another one is tiered.
