@@ -44,6 +44,7 @@ use self::{
 use crate::{
     event::Event,
     runtime::{self, Completion, Coordinator, Marker, Position, Token},
+    schedule::Schedule,
 };
 
 mod admin;
@@ -172,6 +173,10 @@ pub struct Soft {
     wakeups: SortedSet<(Monotonic, Arc<str>)>,
     /// When to check for expired offsets again.
     next_expiry: Monotonic,
+    /// When a check has to examine each group. A group is absent if nothing in it can expire until it changes.
+    expirations: Schedule<Timestamp>,
+    /// Whether the log has been loaded. Until then, `expirations` is not maintained.
+    is_loaded: bool,
     /// The deadlines of members of the newer protocols.
     alarms: Alarms,
     /// The metadata version against which each consumer group was last checked.
@@ -203,6 +208,8 @@ pub enum Change {
     Gone(Arc<str>),
     /// When to check for expired offsets next.
     NextExpiry(Monotonic),
+    /// A check has examined a group, and found when its next offset expires.
+    Examined(Arc<str>, Option<Timestamp>),
     /// Sets an alarm, or cancels it.
     Alarm(Alarm, Option<Monotonic>),
     /// A rebalance begins, and will give the group this epoch or generation.
@@ -449,9 +456,18 @@ impl Coordinator for GroupCoordinator {
 
     fn replay(&mut self, at: Position, key: &[u8], value: Option<&[u8]>) {
         self.state.replay(at, key, value);
+        if self.soft.is_loaded
+            && let Ok(id) = state::group_of(key)
+        {
+            self.reexamine(&id.to_text());
+        }
     }
 
     fn end_transaction(&mut self, producer: ProducerId, marker: Marker) {
+        if self.soft.is_loaded {
+            let groups = self.state.offsets.of_transaction(producer).map(|(group, ..)| Arc::clone(group));
+            groups.collect::<SortedSet<_>>().iter().for_each(|id| self.reexamine(id));
+        }
         self.state.end_transaction(producer, marker);
     }
 
@@ -482,6 +498,7 @@ impl Coordinator for GroupCoordinator {
                 let group = live.0;
                 let id = Arc::clone(&group.id);
                 self.forget(&id);
+                self.reexamine(&id);
                 if !group.is_as_stored() {
                     let at = group.next_deadline();
                     self.soft.groups.insert(Arc::clone(&id), Arc::new(group));
@@ -501,6 +518,7 @@ impl Coordinator for GroupCoordinator {
             }
             Change::Gone(id) => {
                 self.forget(&id);
+                self.reexamine(&id);
                 self.soft.alarms.forget(&id);
                 self.soft.checked.remove(&id);
                 if self.state.group(&id).is_none() {
@@ -510,7 +528,13 @@ impl Coordinator for GroupCoordinator {
                 self.soft.streams.remove(&id);
                 self.soft.shares_settled.remove(&id);
             }
-            Change::Loaded(at) => self.soft.loaded_at = at,
+            Change::Loaded(at) => {
+                (self.soft.loaded_at, self.soft.is_loaded) = (at, true);
+                let ids: Vec<_> = self.state.groups().map(|(id, _)| Arc::clone(id)).collect();
+                ids.iter().for_each(|id| self.reexamine(id));
+            }
+            Change::Examined(id, Some(at)) => self.soft.expirations.set(&id, at),
+            Change::Examined(id, None) => self.soft.expirations.remove(&id),
             Change::StandaloneCommit(id, at) => _ = self.soft.standalone_commits.insert(id, at),
             Change::NextExpiry(at) => self.soft.next_expiry = at,
             Change::Alarm(alarm, at) => self.soft.alarms.set(alarm, at),

@@ -23,6 +23,7 @@ pub mod metadata_hash;
 mod partition_for;
 pub mod pattern;
 pub mod runtime;
+mod schedule;
 pub mod share_state;
 mod shared_map;
 pub mod transaction;

@@ -263,6 +263,10 @@ pub enum Change {
 pub struct ShareCoordinator {
     config: ShareStateConfig,
     partitions: SortedMap<SharePartitionKey, Stored>,
+    /// The keys of `partitions` by topic, so that deleting a topic visits no others.
+    by_topic: SortedMap<Uuid, SortedSet<SharePartitionKey>>,
+    /// The keys of `partitions` by the offset of their last snapshot.
+    by_snapshot: SortedSet<(Offset, SharePartitionKey)>,
     activity: SortedMap<SharePartitionKey, Activity>,
     /// One past the last record.
     end: Offset,
@@ -277,6 +281,8 @@ impl ShareCoordinator {
         Self {
             config,
             partitions: SortedMap::new(),
+            by_topic: SortedMap::new(),
+            by_snapshot: SortedSet::new(),
             activity: SortedMap::new(),
             end: Offset::ZERO,
             cut_to: Offset::ZERO,
@@ -412,7 +418,28 @@ impl ShareCoordinator {
 
     /// The first record that is still needed.
     fn first_needed(&self) -> Offset {
-        self.partitions.values().map(|stored| stored.snapshot_at).min().unwrap_or(self.end)
+        self.by_snapshot.first().map_or(self.end, |(at, _)| *at)
+    }
+
+    fn insert(&mut self, key: SharePartitionKey, stored: Stored) {
+        let snapshot_at = stored.snapshot_at;
+        match self.partitions.insert(key.clone(), stored) {
+            Some(before) => self.by_snapshot.remove(&(before.snapshot_at, key.clone())),
+            None => self.by_topic.entry(key.topic).or_default().insert(key.clone()),
+        };
+        self.by_snapshot.insert((snapshot_at, key));
+    }
+
+    fn remove(&mut self, key: SharePartitionKey) {
+        self.activity.remove(&key);
+        let Some(before) = self.partitions.remove(&key) else { return };
+        if let Some(keys) = self.by_topic.get_mut(&key.topic)
+            && keys.remove(&key)
+            && keys.is_empty()
+        {
+            self.by_topic.remove(&key.topic);
+        }
+        self.by_snapshot.remove(&(before.snapshot_at, key));
     }
 
     fn try_replay(&mut self, at: Position, key: &[u8], value: Option<&[u8]>) -> Result<(), DecodeError> {
@@ -426,15 +453,14 @@ impl ShareCoordinator {
                     partition: key.partition,
                 };
                 let Some(value) = value else {
-                    self.partitions.remove(&key);
-                    self.activity.remove(&key);
+                    self.remove(key);
                     return Ok(());
                 };
                 let (version, rest) = split_prefix(value)?;
                 let value: ShareSnapshotValue = codec::decode(rest, version)?;
                 let before = self.partitions.get(&key);
                 let stored = Stored::of(&value, before, at.offset);
-                self.partitions.insert(key, stored);
+                self.insert(key, stored);
             }
             ShareUpdateKey::KEY => {
                 let key: ShareUpdateKey<'_> = codec::decode_exact(rest, 0)?;
@@ -603,7 +629,7 @@ impl Coordinator for ShareCoordinator {
             Request::TopicsDeleted(topics) => {
                 let mut outcome = Outcome::answer(token, Response::error(ErrorCode::NONE, None));
                 let topics = topics.iter().collect::<SortedSet<_>>();
-                let deleted = self.partitions.keys().filter(|key| topics.contains(&key.topic));
+                let deleted = topics.into_iter().filter_map(|topic| self.by_topic.get(topic)).flat_map(SortedSet::iter);
                 outcome.records = deleted.map(tombstone).collect();
                 outcome
             }
@@ -624,10 +650,11 @@ impl Coordinator for ShareCoordinator {
             let interval = i64::try_from(self.config.cold_interval_ms).unwrap_or(i64::MAX);
             // Snapshots in the older half of the log hold back most.
             let half = needed.0 + (self.end.0 - needed.0) / 2;
-            let is_old = |stored: &Stored| {
-                stored.snapshot_at.0 < half && now.wall.0.saturating_sub(stored.written.0) >= interval
-            };
-            for (key, stored) in self.partitions.iter().filter(|(_, stored)| is_old(stored)) {
+            let is_cold = |stored: &Stored| now.wall.0.saturating_sub(stored.written.0) >= interval;
+            let older = self.by_snapshot.iter().take_while(|(at, _)| at.0 < half);
+            for (key, stored) in
+                older.map(|(_, key)| (key, &self.partitions[key])).filter(|(_, stored)| is_cold(stored))
+            {
                 if outcome.records.len() >= RECORDS_MAX {
                     next = now.mono.plus_ms(1);
                     break;

@@ -46,6 +46,7 @@ use protocol::{
 use crate::{
     event::Event,
     runtime::{self, Completion, Coordinator, Position, Record, Token},
+    schedule::Schedule,
 };
 
 mod add;
@@ -132,6 +133,8 @@ struct Soft {
     deadlines: SortedSet<(Monotonic, Arc<str>)>,
     /// When to look for unused transactional ids.
     next_expiry: Monotonic,
+    /// When a check has to examine each transactional ID. This may be too early: using an ID does not postpone it.
+    expirations: Schedule<Monotonic>,
     /// When the coordinator began.
     began: Now,
     /// Requests that wait until a transaction is complete.
@@ -160,6 +163,8 @@ pub enum Change {
     Gone(Arc<str>),
     /// When to look for unused transactional ids next.
     NextExpiry(Monotonic),
+    /// A check has examined a transactional ID, which cannot expire before this time.
+    Examined(Arc<str>, Monotonic),
     /// When the coordinator began.
     Began(Now),
     /// A request waits until a transaction is complete.
@@ -335,7 +340,11 @@ impl Coordinator for TransactionCoordinator {
     }
 
     fn replay(&mut self, _: Position, key: &[u8], value: Option<&[u8]>) {
-        self.state.replay(key, value);
+        match self.state.replay(key, value) {
+            Some(id) if self.state.get(&id).is_some() => self.soft.expirations.set(&id, Monotonic(0)),
+            Some(id) => self.soft.expirations.remove(&id),
+            None => {}
+        }
     }
 
     fn keep(&self, _: Position, key: &[u8], before: &mut Vec<Self::Before>) {
@@ -364,6 +373,7 @@ impl Coordinator for TransactionCoordinator {
                 self.soft.reschedule(id, before, None);
             }
             Change::NextExpiry(at) => self.soft.next_expiry = at,
+            Change::Examined(id, at) => self.soft.expirations.set(&id, at),
             Change::Began(at) => self.soft.began = at,
             Change::Held(token, waiting) => {
                 let session = self.soft.sessions.get(waiting.id());

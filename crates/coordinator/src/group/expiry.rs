@@ -6,6 +6,8 @@
 //! own expiration time, that applies instead. An offset with an open transaction does not expire. When the last offset
 //! of an empty group has expired, the group is deleted too.
 //!
+//! A periodic check examines only the groups that have changed since the last one, or whose next offset is due.
+//!
 //! When a topic is deleted, its offsets are deleted at once, so that a new topic with the same name starts without any.
 //!
 //! Source: Kafka `GroupCoordinatorShard.cleanupGroupMetadata`, `OffsetMetadataManager.cleanupExpiredOffsets`,
@@ -36,6 +38,16 @@ use crate::{
 /// and other requests are not delayed.
 const TOMBSTONES_MAX: usize = 1_000;
 
+/// The most groups that one step examines.
+const GROUPS_MAX: usize = 1_000;
+
+/// What remains of a group's offsets after a check.
+struct Remaining {
+    is_any: bool,
+    /// When the next one expires, unless the group changes first.
+    expires: Option<Timestamp>,
+}
+
 /// The time from which the offsets of a group age.
 enum Ageing {
     /// They do not age, because they are in use.
@@ -60,86 +72,90 @@ impl Ageing {
         }
     }
 
-    fn is_over(&self, offset: &CommittedOffset, now: Timestamp, retention_ms: i64) -> bool {
+    fn expires(&self, offset: &CommittedOffset, retention_ms: i64) -> Option<Timestamp> {
         let since = match self {
-            Self::None => return false,
+            Self::None => return None,
             Self::Since(since) => offset.committed.max(*since),
             Self::SinceCommit => offset.committed,
         };
-        match offset.expires {
-            Some(expires) => now >= expires,
-            None => now.0.saturating_sub(since.0) >= retention_ms,
-        }
+        Some(offset.expires.unwrap_or(Timestamp(since.0.saturating_add(retention_ms))))
     }
 }
 
 impl GroupCoordinator {
+    /// Makes the next check examine a group, because something that its expiration depends on may have changed.
+    pub(super) fn reexamine(&mut self, id: &str) {
+        match self.state.group(id) {
+            Some((id, _)) => self.soft.expirations.set(id, Timestamp(i64::MIN)),
+            None => self.soft.expirations.remove(id),
+        }
+    }
+
     /// Expires offsets.
     pub(super) fn expire(&self, now: Now) -> Outcome {
         let mut outcome = Outcome::nothing();
         let mut next = now.mono.plus_ms(self.config.offsets_retention_check_interval_ms.max(1));
         let time = self.metadata.steady_now(now);
-        for (id, stored) in self.state.groups() {
-            if outcome.records.len() >= TOMBSTONES_MAX {
+        for (examined, id) in self.soft.expirations.due(time).enumerate() {
+            if outcome.records.len() >= TOMBSTONES_MAX || examined == GROUPS_MAX {
                 next = now.mono.plus_ms(1);
                 break;
             }
-            match (stored, self.find(id)) {
-                (StoredGroup::Classic(_), Found::Classic(group)) => self.expire_group(&group, time, &mut outcome),
-                // Share groups have no offsets here.
-                (StoredGroup::Later(LaterGroup::Share(_)), _) | (StoredGroup::Classic(_), _) => {}
-                (StoredGroup::Later(group), found) => {
-                    let is_read = |topic: &str| found.is_subscribed_to(topic);
-                    let is_left = self.expire_offsets(id, &Ageing::SinceCommit, &is_read, time, &mut outcome);
-                    if !is_left && group.is_empty() {
-                        outcome.records.extend(group.tombstones(id));
-                        outcome.changes.push(Change::Gone(Arc::clone(id)));
-                    }
-                }
-            }
+            let expires = self.expire_group(id, time, &mut outcome);
+            outcome.changes.push(Change::Examined(Arc::clone(id), expires));
         }
         outcome.changes.push(Change::NextExpiry(next));
         outcome
     }
 
-    /// Expires the offsets of a group. Returns whether any are left.
+    /// Expires the offsets of a group, and then the group if it is empty. Returns when its next offset expires.
+    fn expire_group(&self, id: &Arc<str>, now: Timestamp, outcome: &mut Outcome) -> Option<Timestamp> {
+        let found = self.find(id);
+        let (ageing, is_empty, later) = match (self.state.group(id)?.1, &found) {
+            (StoredGroup::Classic(_), Found::Classic(group)) => (Ageing::of(group), group.is_as_stored(), None),
+            // Share groups have no offsets here.
+            (StoredGroup::Later(LaterGroup::Share(_)) | StoredGroup::Classic(_), _) => return None,
+            (StoredGroup::Later(group), _) => (Ageing::SinceCommit, group.is_empty(), Some(group)),
+        };
+        let remaining = self.expire_offsets(id, &ageing, &found, now, outcome);
+        if !remaining.is_any && is_empty {
+            match later {
+                None => outcome.records.push(records::group_tombstone(id)),
+                Some(group) => outcome.records.extend(group.tombstones(id)),
+            }
+            outcome.changes.push(Change::Gone(Arc::clone(id)));
+        }
+        remaining.expires
+    }
+
     fn expire_offsets(
         &self,
         id: &str,
         ageing: &Ageing,
-        is_read: &dyn Fn(&str) -> bool,
+        group: &Found<'_>,
         now: Timestamp,
         outcome: &mut Outcome,
-    ) -> bool {
+    ) -> Remaining {
         let offsets = &self.state.offsets;
-        let mut is_left = offsets.has_pending(id) && !bugs::on("pending-offsets-do-not-count");
-        let mut expired = Vec::new();
+        let is_any = offsets.has_pending(id) && !bugs::on("pending-offsets-do-not-count");
+        let (mut remaining, mut expired) = (Remaining { is_any, expires: None }, Vec::new());
         for (topic, partitions) in offsets.of_group(id).into_iter().flatten() {
+            let is_read = group.is_subscribed_to(topic);
             for (partition, offset) in partitions {
-                if !is_read(topic)
-                    && ageing.is_over(offset, now, self.config.offsets_retention_ms)
-                    && !offsets.is_pending(id, topic, *partition)
-                {
+                let expires = ageing.expires(offset, self.config.offsets_retention_ms);
+                let expires = expires.filter(|_| !is_read && !offsets.is_pending(id, topic, *partition));
+                if expires.is_some_and(|at| at <= now) {
                     outcome.records.push(records::offset_tombstone(id, topic, *partition));
                     expired.extend(offsets.change(id, topic, *partition, None));
                 } else {
-                    is_left = true;
+                    remaining = Remaining { is_any: true, expires: remaining.expires.into_iter().chain(expires).min() };
                 }
             }
         }
         if !expired.is_empty() {
             outcome.changes.push(Change::Event(Event::OffsetsExpired { group: id.into(), offsets: expired }));
         }
-        is_left
-    }
-
-    fn expire_group(&self, group: &ClassicGroup, now: Timestamp, outcome: &mut Outcome) {
-        let is_read = |topic: &str| group.is_subscribed_to(topic);
-        let is_left = self.expire_offsets(&group.id, &Ageing::of(group), &is_read, now, outcome);
-        if !is_left && group.is_as_stored() {
-            outcome.records.push(records::group_tombstone(&group.id));
-            outcome.changes.push(Change::Gone(Arc::clone(&group.id)));
-        }
+        remaining
     }
 
     /// The records that delete a group: first its offsets, then the group itself.
@@ -160,10 +176,11 @@ impl GroupCoordinator {
             Uuid::ZERO => deleted.range((name, Uuid::ZERO)..).next().is_some_and(|(first, _)| *first == name),
             id => deleted.contains(&(name, id)),
         };
-        let partitions: SortedSet<_> = self
-            .state
-            .offsets
-            .all()
+        let offsets = &self.state.offsets;
+        let partitions: SortedSet<_> = topics
+            .iter()
+            .flat_map(|(name, _)| offsets.of_topic(name))
+            .chain(offsets.pending())
             .filter(|(_, topic, _, offset)| is_in(topic, offset))
             .map(|(group, topic, partition, _)| (group, topic, partition))
             .collect();

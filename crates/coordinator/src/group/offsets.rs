@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, ProducerId, Timestamp, Uuid},
 };
 
@@ -45,6 +45,8 @@ type GroupOffsets = SortedMap<Arc<str>, TopicOffsets>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Offsets {
     committed: GroupOffsets,
+    /// The topic and group of each entry in `committed`, so that deleting a topic visits no other offsets.
+    by_topic: SortedSet<(Arc<str>, Arc<str>)>,
     /// By the producer of the transaction. No inner map is empty.
     pending: SortedMap<ProducerId, GroupOffsets>,
     /// How many open transactions have an offset for each partition of a group, so that no lookup goes through all
@@ -84,7 +86,21 @@ impl Offsets {
 
     /// All committed and pending offsets, with group, topic and partition.
     pub(super) fn all(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, i32, &CommittedOffset)> {
-        self.committed().chain(self.pending.values().flat_map(each))
+        self.committed().chain(self.pending())
+    }
+
+    /// The committed offsets for a topic, with group, topic and partition.
+    pub(super) fn of_topic(&self, topic: &str) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, i32, &CommittedOffset)> {
+        let start: (Arc<str>, Arc<str>) = (topic.into(), Arc::default());
+        self.by_topic.range(start..).take_while(move |(name, _)| **name == *topic).flat_map(move |(topic, group)| {
+            let partitions = self.committed[group][topic].iter();
+            partitions.map(move |(partition, offset)| (group, topic, *partition, offset))
+        })
+    }
+
+    /// The offsets of all open transactions, with group, topic and partition.
+    pub(super) fn pending(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, i32, &CommittedOffset)> {
+        self.pending.values().flat_map(each)
     }
 
     /// All committed offsets, with group, topic and partition.
@@ -102,8 +118,7 @@ impl Offsets {
         offset: CommittedOffset,
     ) {
         let Some(producer) = transaction else {
-            insert(&mut self.committed, group, topic, partition, offset);
-            return;
+            return self.insert_committed(group, topic, partition, offset);
         };
         let topic = Arc::<str>::from(topic);
         if insert(self.pending.entry(producer).or_default(), group, Arc::clone(&topic), partition, offset) {
@@ -138,8 +153,8 @@ impl Offsets {
     ) {
         let before = self.get(group, topic, partition).cloned();
         match std::mem::replace(offset, before) {
-            Some(offset) => _ = insert(&mut self.committed, group, Arc::clone(topic), partition, offset),
-            None => remove(&mut self.committed, group, topic, partition),
+            Some(offset) => self.insert_committed(group, topic, partition, offset),
+            None => self.remove_committed(group, topic, partition),
         }
     }
 
@@ -151,7 +166,7 @@ impl Offsets {
 
     /// Removes an offset, and all pending ones for the same partition.
     pub(super) fn remove(&mut self, group: &str, topic: &str, partition: i32) {
-        remove(&mut self.committed, group, topic, partition);
+        self.remove_committed(group, topic, partition);
         if !self.is_pending(group, topic, partition) {
             return;
         }
@@ -160,6 +175,28 @@ impl Offsets {
             remove(groups, group, topic, partition);
             !groups.is_empty()
         });
+    }
+
+    fn insert_committed(&mut self, group: &Arc<str>, topic: &str, partition: i32, offset: CommittedOffset) {
+        let topics = self.committed.entry(Arc::clone(group)).or_default();
+        if let Some(partitions) = topics.get_mut(topic) {
+            partitions.insert(partition, offset);
+            return;
+        }
+        let topic = Arc::<str>::from(topic);
+        self.by_topic.insert((Arc::clone(&topic), Arc::clone(group)));
+        topics.insert(topic, SortedMap::from([(partition, offset)]));
+    }
+
+    fn remove_committed(&mut self, group: &str, topic: &str, partition: i32) {
+        if let Some((group, topics)) = self.committed.get_key_value(group)
+            && let Some((topic, partitions)) = topics.get_key_value(topic)
+            && partitions.len() == 1
+            && partitions.contains_key(&partition)
+        {
+            self.by_topic.remove(&(Arc::clone(topic), Arc::clone(group)));
+        }
+        remove(&mut self.committed, group, topic, partition);
     }
 
     /// Counts one open transaction less for this partition.
@@ -182,7 +219,7 @@ impl Offsets {
                     if marker == Marker::Commit
                         && self.get(&group, &topic, partition).is_none_or(|existing| existing.record < offset.record)
                     {
-                        insert(&mut self.committed, &group, Arc::clone(&topic), partition, offset);
+                        self.insert_committed(&group, &topic, partition, offset);
                     }
                 }
             }
@@ -202,16 +239,11 @@ fn each(groups: &GroupOffsets) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, i3
 fn insert(
     groups: &mut GroupOffsets,
     group: &Arc<str>,
-    topic: impl AsRef<str> + Into<Arc<str>>,
+    topic: Arc<str>,
     partition: i32,
     offset: CommittedOffset,
 ) -> bool {
-    let topics = groups.entry(Arc::clone(group)).or_default();
-    let before = match topics.get_mut(topic.as_ref()) {
-        Some(partitions) => partitions.insert(partition, offset),
-        None => topics.entry(topic.into()).or_default().insert(partition, offset),
-    };
-    before.is_none()
+    groups.entry(Arc::clone(group)).or_default().entry(topic).or_default().insert(partition, offset).is_none()
 }
 
 type OfPartitions<T> = SortedMap<Arc<str>, SortedMap<Arc<str>, SortedMap<i32, T>>>;

@@ -9,8 +9,8 @@
 use std::sync::Arc;
 
 use protocol::{
-    Decode, DecodeError, Reader,
-    codec::{self, Format, Message},
+    DecodeError,
+    codec::{self, Message},
     stored::{
         groups::{LegacyOffsetCommitKey, OffsetCommitKey},
         split_prefix,
@@ -19,7 +19,11 @@ use protocol::{
 };
 
 use super::{
-    GroupCoordinator, ShareBody, classic::ClassicGroup, offsets::CommittedOffset, request::Body, state::StoredGroup,
+    GroupCoordinator, ShareBody,
+    classic::ClassicGroup,
+    offsets::CommittedOffset,
+    request::Body,
+    state::{StoredGroup, group_of},
     text,
 };
 use crate::runtime::{Marker, Position, exchange};
@@ -92,9 +96,7 @@ impl GroupCoordinator {
                 (key.group, key.topic, key.partition)
             }
             _ => {
-                // All other keys begin with the group id, in the plain encoding.
-                let id = Str::decode(&mut Reader::new(rest), Format { version: 0, flexible: false })?;
-                self.keep_group(&id, before);
+                self.keep_group(&group_of(key)?, before);
                 return Ok(());
             }
         };

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use protocol::{
     Decode, DecodeError, Reader,
     codec::{self, Format, Message},
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     stored::{
         groups::{
             GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey, LegacyOffsetCommitValue, OffsetCommitKey,
@@ -47,6 +47,8 @@ pub(super) use self::{
 pub struct State {
     groups: SortedMap<Arc<str>, StoredGroup>,
     pub(super) offsets: Offsets,
+    /// The share groups that track each topic, so that deleting a topic visits no other groups.
+    share_groups_by_topic: SortedSet<(Uuid, Arc<str>)>,
 }
 
 /// A group in the log.
@@ -225,17 +227,35 @@ impl State {
         })
     }
 
-    /// The share groups, by id.
-    pub(super) fn share_groups(&self) -> impl Iterator<Item = (&Arc<str>, &ShareGroup)> {
-        self.later_groups().filter_map(|(id, group)| match group {
-            LaterGroup::Share(group) => Some((id, group)),
-            LaterGroup::Consumer(_) | LaterGroup::Streams(_) => None,
-        })
+    /// The IDs of the share groups that track a topic.
+    pub(super) fn share_groups_of(&self, topic: Uuid) -> impl Iterator<Item = &Arc<str>> {
+        let from = self.share_groups_by_topic.range((topic, Arc::<str>::default())..);
+        from.take_while(move |(id, _)| *id == topic).map(|(_, group)| group)
+    }
+
+    /// The topics that a share group tracks; none for a group of another type.
+    fn tracked_topics(&self, id: &str) -> Vec<Uuid> {
+        let Some(StoredGroup::Later(LaterGroup::Share(group))) = self.groups.get(id) else { return Vec::new() };
+        let Some(tracked) = &group.tracked else { return Vec::new() };
+        tracked.initializing.keys().chain(tracked.initialized.keys()).chain(tracked.deleting.keys()).copied().collect()
+    }
+
+    /// Changes one group, and updates the index of share groups.
+    fn change_group<R>(&mut self, id: &str, change: impl FnOnce(&mut Self) -> R) -> R {
+        let before = self.tracked_topics(id);
+        let result = change(self);
+        let after = self.tracked_topics(id);
+        if before != after {
+            let id = Arc::<str>::from(id);
+            before.into_iter().for_each(|topic| _ = self.share_groups_by_topic.remove(&(topic, Arc::clone(&id))));
+            self.share_groups_by_topic.extend(after.into_iter().map(|topic| (topic, Arc::clone(&id))));
+        }
+        result
     }
 
     /// Swaps the stored group with `group`. Either may be `None`.
     pub(super) fn exchange_group(&mut self, id: &Arc<str>, group: &mut Option<StoredGroup>) {
-        exchange(&mut self.groups, id, group);
+        self.change_group(id, |state| exchange(&mut state.groups, id, group));
     }
 
     /// Applies a record. Unknown and malformed records have no effect.
@@ -284,16 +304,16 @@ impl State {
             GroupMetadataKey::KEY => {
                 let key: GroupMetadataKey<'_> = codec::decode_exact(rest, 0)?;
                 let value = value.map(versioned::<GroupMetadataValue<'_>>).transpose()?;
-                self.replay_group(&key.group, value);
+                self.change_group(&key.group.to_text(), |state| state.replay_group(&key.group, value));
             }
             other => {
                 let record = Replayed { record_type: other, key, value };
                 if ConsumerGroup::RECORD_TYPES.contains(&other) {
-                    self.replay_later::<ConsumerGroup>(rest, &record)?;
+                    self.replay_later::<ConsumerGroup>(&record)?;
                 } else if ShareGroup::RECORD_TYPES.contains(&other) {
-                    self.replay_later::<ShareGroup>(rest, &record)?;
+                    self.replay_later::<ShareGroup>(&record)?;
                 } else if StreamsGroup::RECORD_TYPES.contains(&other) {
-                    self.replay_later::<StreamsGroup>(rest, &record)?;
+                    self.replay_later::<StreamsGroup>(&record)?;
                 }
             }
         }
@@ -339,18 +359,21 @@ impl State {
         }
     }
 
-    fn replay_later<G: Family>(&mut self, rest: &[u8], record: &Replayed<'_>) -> Result<(), DecodeError> {
-        // All these keys begin with the group id, in the plain encoding.
-        let id = Str::decode(&mut Reader::new(rest), Format { version: 0, flexible: false })?;
+    fn replay_later<G: Family>(&mut self, record: &Replayed<'_>) -> Result<(), DecodeError> {
+        let id = group_of(record.key)?;
         let id = id.to_text();
-        let known = self.groups.get_mut(&*id).and_then(|group| match group {
+        self.change_group(&id, |state| state.replay_into::<G>(&id, record))
+    }
+
+    fn replay_into<G: Family>(&mut self, id: &str, record: &Replayed<'_>) -> Result<(), DecodeError> {
+        let known = self.groups.get_mut(id).and_then(|group| match group {
             StoredGroup::Later(group) => G::of(group),
             StoredGroup::Classic(_) => None,
         });
         if let Some(group) = known {
             group.replay(record)?;
             if record.value.is_none() && group.is_gone() {
-                self.groups.remove(&*id);
+                self.groups.remove(id);
             }
         } else if record.value.is_some() {
             let mut group = G::default();
@@ -359,6 +382,11 @@ impl State {
         }
         Ok(())
     }
+}
+
+/// The group that a record belongs to. After the record type, every key begins with the group ID in the plain encoding.
+pub(super) fn group_of(key: &[u8]) -> Result<Str<'_>, DecodeError> {
+    Str::decode(&mut Reader::new(split_prefix(key)?.1), Format { version: 0, flexible: false })
 }
 
 /// Decodes a value after its version.

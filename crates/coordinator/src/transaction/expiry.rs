@@ -45,28 +45,39 @@ impl TransactionCoordinator {
     /// Forgets unused transactional ids.
     pub(super) fn expire(&self, now: Now) -> Outcome {
         let mut outcome = Outcome::nothing();
-        let mut next = now.mono.plus_ms(self.config.expiry_interval_ms.max(1));
-        let expiration_ms = i64::try_from(self.config.id_expiration_ms).unwrap_or(i64::MAX);
-        let began = self.soft.began;
-        let passed_ms = i64::try_from(now.mono.since(began.mono).as_millis()).unwrap_or(i64::MAX);
-        let steady = began.wall.0.saturating_add(passed_ms);
-        let is_unused = |id: &Arc<str>, transaction: &Transaction| {
-            matches!(transaction.status, Status::Empty | Status::CompleteCommit | Status::CompleteAbort)
-                && match self.soft.sessions.get(id) {
-                    Some(session) => session.used.plus_ms(self.config.id_expiration_ms) <= now.mono,
-                    // It was not used since the log was loaded.
-                    None => steady.saturating_sub(transaction.updated.0) >= expiration_ms,
-                }
-        };
-        for (id, _) in self.state.iter().filter(|(id, transaction)| is_unused(id, transaction)) {
-            if outcome.records.len() >= RECORDS_MAX {
+        let next_check = now.mono.plus_ms(self.config.expiry_interval_ms.max(1));
+        let mut next = next_check;
+        for (examined, id) in self.soft.expirations.due(now.mono).enumerate() {
+            if examined == RECORDS_MAX {
                 next = now.mono.plus_ms(1);
                 break;
             }
-            outcome.records.push(records::tombstone(id));
-            outcome.changes.push(Change::Gone(Arc::clone(id)));
+            let (_, transaction) = self.state.get(id).expect("only existing IDs are scheduled");
+            let expires = self.expires(id, transaction, now);
+            let is_idle = matches!(transaction.status, Status::Empty | Status::CompleteCommit | Status::CompleteAbort);
+            if is_idle && expires <= now.mono {
+                outcome.records.push(records::tombstone(id));
+                outcome.changes.push(Change::Gone(Arc::clone(id)));
+            } else {
+                // An ID that is overdue, but has an open transaction, waits for the next check.
+                let at = if expires > now.mono { expires } else { next_check };
+                outcome.changes.push(Change::Examined(Arc::clone(id), at));
+            }
         }
         outcome.changes.push(Change::NextExpiry(next));
         outcome
+    }
+
+    /// The earliest time at which a transactional ID can expire.
+    fn expires(&self, id: &str, transaction: &Transaction, now: Now) -> Monotonic {
+        let expiration_ms = self.config.id_expiration_ms;
+        if let Some(session) = self.soft.sessions.get(id) {
+            return session.used.plus_ms(expiration_ms);
+        }
+        // It was not used since the log was loaded.
+        let began = self.soft.began;
+        let passed_ms = i64::try_from(now.mono.since(began.mono).as_millis()).unwrap_or(i64::MAX);
+        let unused_ms = began.wall.0.saturating_add(passed_ms).saturating_sub(transaction.updated.0);
+        now.mono.plus_ms(expiration_ms.saturating_sub(u64::try_from(unused_ms).unwrap_or(0)))
     }
 }

@@ -138,33 +138,36 @@ impl State {
     }
 
     /// Applies a record. One that cannot be read has no effect: the program that wrote it can still read it.
-    pub fn replay(&mut self, key: &[u8], value: Option<&[u8]>) {
-        let _ = self.try_replay(key, value);
+    ///
+    /// # Returns
+    /// The transactional ID, if the record has added or removed it.
+    pub fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<Arc<str>> {
+        self.try_replay(key, value).ok().flatten()
     }
 
-    fn try_replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), DecodeError> {
+    fn try_replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<Option<Arc<str>>, DecodeError> {
         let (record_type, rest) = split_prefix(key)?;
         if record_type != TransactionLogKey::KEY {
-            return Ok(());
+            return Ok(None);
         }
         let key: TransactionLogKey<'_> = codec::decode_exact(rest, 0)?;
         let id = key.transactional_id.to_text();
         let Some(value) = value else {
-            self.0.remove(&*id);
-            return Ok(());
+            return Ok(self.0.remove_entry(&*id).map(|(id, _)| id));
         };
         let (version, rest) = split_prefix(value)?;
         let value: TransactionLogValue<'_> = codec::decode(rest, version)?;
-        let is_dead = value.transaction_status == DEAD;
-        match transaction(value) {
-            _ if is_dead => _ = self.0.remove(&*id),
-            Some(transaction) => match self.0.get_mut(&*id) {
-                Some(known) => *known = transaction,
-                None => _ = self.0.insert(id.into(), transaction),
-            },
-            None => {}
+        if value.transaction_status == DEAD {
+            return Ok(self.0.remove_entry(&*id).map(|(id, _)| id));
         }
-        Ok(())
+        let Some(transaction) = transaction(value) else { return Ok(None) };
+        if let Some(known) = self.0.get_mut(&*id) {
+            *known = transaction;
+            return Ok(None);
+        }
+        let id = Arc::<str>::from(id);
+        self.0.insert(Arc::clone(&id), transaction);
+        Ok(Some(id))
     }
 }
 

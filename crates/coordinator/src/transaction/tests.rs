@@ -57,7 +57,7 @@ impl Drop for Bench {
 /// The state that a coordinator reads from the log, in the words of `Load.java`.
 fn shown(log: &[Record]) -> Vec<String> {
     let mut state = State::default();
-    log.iter().for_each(|record| state.replay(&record.key, record.value.as_deref()));
+    log.iter().for_each(|record| _ = state.replay(&record.key, record.value.as_deref()));
     let line = |(id, it): (&Arc<str>, &Transaction)| {
         let partitions =
             it.partitions.iter().flat_map(|(topic, all)| all.iter().map(move |one| format!("{topic}-{one}")));
@@ -189,7 +189,7 @@ impl Bench {
         assert_eq!(answers.len(), 1, "each request gets one answer");
         assert_eq!(answers[0].token, token);
         let mut state = State::default();
-        self.log.iter().for_each(|record| state.replay(&record.key, record.value.as_deref()));
+        self.log.iter().for_each(|record| _ = state.replay(&record.key, record.value.as_deref()));
         assert_eq!(&state, self.shard.core().state());
         answers.remove(0).response
     }

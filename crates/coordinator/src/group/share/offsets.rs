@@ -256,7 +256,9 @@ impl GroupCoordinator {
     pub(in crate::group) fn share_topics_deleted(&self, deleted: &[(String, Uuid)], outcome: &mut Outcome) {
         let deleted = deleted.iter().map(|(_, id)| *id).collect::<SortedSet<_>>();
         let is_deleted = |id: &Uuid| deleted.contains(id);
-        for (id, group) in self.state.share_groups() {
+        let groups = deleted.iter().flat_map(|topic| self.state.share_groups_of(*topic)).collect::<SortedSet<_>>();
+        for id in groups {
+            let Ok(Some(group)) = self.share_group(id) else { continue };
             let Some(before) = &group.tracked else { continue };
             let mut tracked = before.clone();
             tracked.initialized.retain(|id, _| !is_deleted(id));
