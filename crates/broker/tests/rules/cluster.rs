@@ -67,6 +67,8 @@ pub(crate) struct Cluster {
     pub(crate) now: Now,
     /// A worker that is stuck in a step: its node and its name.
     pub(crate) blocked: Option<(BrokerId, &'static str)>,
+    /// A node on which only the worker `raft` runs.
+    pub(crate) only_raft: Option<BrokerId>,
     /// Ways that nothing goes.
     cut: SortedSet<(usize, usize)>,
     /// Nodes whose processes do not run.
@@ -136,6 +138,7 @@ impl Cluster {
             archive: FaultDisk::new(0),
             now: START,
             blocked: None,
+            only_raft: None,
             cut: SortedSet::new(),
             paused: SortedSet::new(),
             behind_firewall: None,
@@ -362,7 +365,9 @@ impl Cluster {
                     let new = |index| Hand { worker: (work.new)(index), wants: Step::Again };
                     crew.extend((crew.len()..work.workers(&node)).map(new));
                 }
-                if self.blocked == Some((node.broker_id, work.name)) {
+                if self.blocked == Some((node.broker_id, work.name))
+                    || self.only_raft == Some(node.broker_id) && work.name != "raft"
+                {
                     continue;
                 }
                 let has_rung = (work.notify)(&node).take();

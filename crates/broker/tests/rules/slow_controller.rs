@@ -4,18 +4,40 @@ use std::sync::Arc;
 
 use protocol::{
     ErrorCode,
-    messages::create_topics::{CreatableTopic, CreateTopicsRequest},
+    messages::{
+        create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
+        delete_topics::DeleteTopicsRequest,
+    },
 };
 
 use crate::{
+    batches::batch,
     cluster::{Cluster, is_agreed},
-    held_decision::during_a_decision,
+    held_decision::{during_a_decision, during_an_application},
+    requests::{only_produced, produce_request},
 };
 
 fn create(cluster: &mut Cluster, at: usize, name: &'static str) {
     let topic = CreatableTopic { name: name.into(), num_partitions: 3, replication_factor: 3, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
     assert_eq!(cluster.ask(at, 7, &request).topics[0].error_code, ErrorCode::NONE);
+}
+
+/// Creates the topic `bills` with one record, on only this node.
+fn create_with_a_record(cluster: &mut Cluster, at: usize) {
+    let assignments = vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![cluster.members[at].id] }];
+    let topic = CreatableTopic {
+        name: "bills".into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments,
+        configs: vec![],
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+    assert_eq!(cluster.ask(at, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    cluster.pass(500);
+    let response = cluster.ask(at, 11, &produce_request(-1, &[("bills", 0, batch(&["a"]))]));
+    assert_eq!(only_produced(response).error_code, ErrorCode::NONE);
 }
 
 /// Three nodes that each lead a partition, and the index of the active controller.
@@ -85,4 +107,30 @@ fn a_broker_that_is_slow_to_apply_a_change_stays_unfenced_and_knows_that_it_is_b
     cluster.blocked = None;
     cluster.until("it has caught up", |cluster| slow.broker.membership.is_in_touch(cluster.now.mono));
     assert!(slow.replicas.topics.by_name("bills").is_some());
+}
+
+#[test]
+fn a_change_that_hangs_on_a_disk_causes_no_election_and_fences_no_broker() {
+    // After 30 seconds, the active controller resigns on purpose, so that another one can decide.
+    for (distance, seconds) in [(0, 29), (1, 30)] {
+        let (mut cluster, controller) = cluster();
+        let (active, at) = (Arc::clone(cluster.node(controller)), (controller + distance) % 3);
+        let (held, disk) = (Arc::clone(cluster.node(at)), cluster.members[at].disk.clone());
+        create_with_a_record(&mut cluster, at);
+        let before = (active.quorum.status().epoch, Arc::clone(&active.image().cluster));
+        cluster.only_raft = Some(held.broker_id);
+        let deletion =
+            DeleteTopicsRequest { topic_names: vec!["bills".into()], timeout_ms: 10_000, ..Default::default() };
+        _ = active.controller.answer(&deletion, cluster.now);
+        cluster.pass(500);
+        during_an_application(&held, &disk, "bills-", cluster.now, || cluster.pass(seconds * 1_000));
+        cluster.only_raft = None;
+        cluster.pass(3_000);
+        assert!(held.replicas.topics.by_name("bills").is_none());
+        for (_, node) in cluster.running() {
+            assert_eq!(node.quorum.status().epoch, before.0);
+        }
+        let is_unchanged = Arc::ptr_eq(&before.1, &active.image().cluster);
+        assert!(is_unchanged, "no broker was fenced in between");
+    }
 }

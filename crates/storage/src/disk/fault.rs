@@ -216,6 +216,11 @@ impl FaultDisk {
         state.full = Some((state.changes + changes, times));
     }
 
+    /// Like [`before_open`](Self::before_open), for the next rename. The rename is held until `act` returns.
+    pub fn before_rename(&self, path_contains: &str, act: impl FnOnce() + Send + 'static) {
+        self.1.before_rename(path_contains.to_owned(), Box::new(act));
+    }
+
     /// How many changes (writes, syncs, new and removed names) there were so far.
     #[must_use]
     pub fn changes(&self) -> u64 {
@@ -464,6 +469,7 @@ impl Disk for FaultDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
+        self.1.begin_rename(from);
         let state = &mut *self.0.lock();
         state.change("rename", from)?;
         assert_eq!(from.parent(), to.parent(), "names change within their directory only");

@@ -20,6 +20,7 @@ pub(super) struct Process {
 struct State {
     /// Each open file has a clone.
     open: Descriptor,
+    rename_interruption: Option<Interruption>,
     max: Option<usize>,
     shortage: Option<Shortage>,
     interruption: Option<Interruption>,
@@ -83,6 +84,18 @@ impl Process {
     pub(super) fn end(&self) {
         let state = &mut *self.state.lock();
         (state.open, state.shortage) = (Descriptor::default(), None);
+    }
+
+    pub(super) fn before_rename(&self, path_contains: String, act: Box<dyn FnOnce() + Send>) {
+        self.state.lock().rename_interruption = Some(Interruption { path_contains, act });
+    }
+
+    pub(super) fn begin_rename(&self, from: &Path) {
+        let is_due = |next: &mut Interruption| from.to_string_lossy().contains(&next.path_contains);
+        let interruption = self.state.lock().rename_interruption.take_if(is_due);
+        if let Some(interruption) = interruption {
+            (interruption.act)();
+        }
     }
 
     /// A descriptor for `operation` on `path`.
