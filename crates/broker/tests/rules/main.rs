@@ -68,6 +68,7 @@ mod restores;
 mod retention;
 mod rights;
 mod roles;
+mod scale;
 mod scrubber;
 mod sessions;
 mod share_groups;

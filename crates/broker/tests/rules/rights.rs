@@ -26,9 +26,10 @@ mod messages;
 mod races;
 mod starting;
 mod status;
-mod table;
+pub(crate) mod table;
 
-const AUTHORIZER: (&str, &str) = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+pub(crate) const AUTHORIZER: (&str, &str) =
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
 
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;

@@ -43,7 +43,7 @@ pub(super) fn range(text: &str) -> Option<RangeInclusive<i16>> {
     Some(first.parse().ok()?..=last.parse().ok()?)
 }
 
-pub(super) fn api(name: &str) -> &'static Api {
+pub(crate) fn api(name: &str) -> &'static Api {
     api::APIS.iter().find(|api| api.name == name).unwrap_or_else(|| panic!("there is no {name}"))
 }
 
@@ -89,7 +89,7 @@ fn story(paragraph: &'static str) -> Story {
 }
 
 /// The paragraphs of a file, without its comments.
-pub(super) fn paragraphs(file: &str) -> impl Iterator<Item = &'static str> + use<> {
+pub(crate) fn paragraphs(file: &str) -> impl Iterator<Item = &'static str> + use<> {
     let lines = file.lines().filter(|line| !line.trim_start().starts_with('#'));
     // A line that begins further right continues the one before.
     let text: &'static str = lines.collect::<Vec<_>>().join("\n").replace("\n      ", " ").leak();
@@ -104,7 +104,7 @@ fn schema(api: &Api, kind: &str) -> &'static MessageSchema {
 }
 
 /// The frame of a request that is written as text.
-pub(super) fn frame(api: &Api, version: i16, request: &str, id_of: &dyn Fn(&str) -> Uuid) -> Vec<u8> {
+pub(crate) fn frame(api: &Api, version: i16, request: &str, id_of: &dyn Fn(&str) -> Uuid) -> Vec<u8> {
     let mut message = (schema(api, "Request").body.new)();
     messages::Fill { version, id_of }.fill(&mut *message, &messages::parse(request), 0);
     let mut writer = Writer::new();
@@ -117,7 +117,7 @@ pub(super) fn frame(api: &Api, version: i16, request: &str, id_of: &dyn Fn(&str)
 }
 
 /// The errors in an answer, which comes without its size.
-pub(super) fn show(api: &Api, version: i16, answer: &[u8], name_of: &dyn Fn(Uuid) -> String) -> String {
+pub(crate) fn show(api: &Api, version: i16, answer: &[u8], name_of: &dyn Fn(Uuid) -> String) -> String {
     let mut reader = Reader::new(answer);
     let _: ResponseHeader = codec::decode_from(&mut reader, api.response_header_version(version)).expect("a header");
     let answer = schema(api, "Response").decode(&mut reader, version).expect("an answer");
@@ -125,7 +125,7 @@ pub(super) fn show(api: &Api, version: i16, answer: &[u8], name_of: &dyn Fn(Uuid
 }
 
 /// Sends a request that is written as text, and shows the answer.
-pub(super) fn ask(node: &TestNode, api: &Api, version: i16, request: &str) -> String {
+pub(crate) fn ask(node: &TestNode, api: &Api, version: i16, request: &str) -> String {
     let image = node.node.image();
     let id_of = |name: &str| match name {
         "__cluster_metadata" => Uuid::ONE,
@@ -145,7 +145,7 @@ pub(super) fn ask(node: &TestNode, api: &Api, version: i16, request: &str) -> St
 }
 
 /// Adds an ACL such as `READ topic orders`.
-pub(super) fn allow(node: &TestNode, user: &str, right: &str) {
+pub(crate) fn allow(node: &TestNode, user: &str, right: &str) {
     let words = right.split(' ').collect::<Vec<_>>();
     let operation = Operation::ALL.iter().find(|operation| operation.name() == words[0]);
     let kind = match words[1] {
@@ -182,7 +182,7 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 /// A node with the topics `orders` and `bills`, and with all coordinators. The super user `root` is logged in.
-pub(super) fn node(settings: &[(&'static str, &'static str)]) -> TestNode {
+pub(crate) fn node(settings: &[(&'static str, &'static str)]) -> TestNode {
     let mut node = TestNode::with(&[SETTINGS, settings].concat());
     node.log_in("root");
     node.topic("orders", 1, &[]);
