@@ -1,17 +1,16 @@
 //! The dimensions that logs hold: lagging readers, written partitions, segments and producer IDs.
 
-use std::{thread, time::Duration};
+use std::{fs, path::Path, thread, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use protocol::{
     records::{BatchBuilder, Compression, RecordBatch, next_batch},
-    types::{ProducerEpoch, ProducerId, Timestamp},
+    types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId},
 };
 
 use super::site::{MICRO, Site};
 use crate::{
     payload::Payload,
-    stored,
     table::Spread,
     usage::{anonymous_mib, sync_disk, written_bytes},
     wire::{
@@ -86,29 +85,47 @@ pub(super) fn appends(site: &mut Site, count: usize) -> Result<()> {
     Ok(())
 }
 
+/// Rolling each segment would take several fsyncs, so the files are written while the node is stopped.
 pub(super) fn segments(site: &mut Site, count: usize) -> Result<()> {
-    let each = count / PARTITIONS as usize;
-    let topics = site.fill(|site| {
-        // Record timestamps determine a segment's age, so each batch starts a new one.
-        let configs = [("segment.ms", "1"), ("segment.index.bytes", "1024")];
-        let topics = site.create_topics("segmented", 1, PARTITIONS, &configs)?;
-        let (mut connection, first) = (site.connect()?, now().0 - 10 * each as i64);
-        for number in 0..each {
-            let mut batch = BatchBuilder::new(Compression::NONE);
-            batch.append(Timestamp(first + 10 * number as i64), None, Some(b"record"), &[]);
-            append_to_all(&mut connection, &topics[0], &batch.build())?;
+    let each = count as i64 / i64::from(PARTITIONS);
+    let (data, topics) = (site.data(), site.create_topics("segmented", 1, PARTITIONS, &[])?);
+    let batch = Payload::of_size(100).bytes;
+    append_to_all(&mut site.connect()?, &topics[0], &batch)?;
+    site.restart(|node| {
+        node.stop()?;
+        for partition in 0..PARTITIONS {
+            let directory = data.join(format!("{}-{partition}", topics[0].name));
+            (1..each).try_for_each(|offset| write_segment(&directory, offset))?;
         }
-        let found = stored::segments(&site.data(), &topics[0], 0)?.len();
-        ensure!(found >= each, "a partition has {found} segments instead of {each}");
+        // Without its manifest, Milena reads the directory as if Apache Kafka had written it.
+        _ = fs::remove_file(data.join("milena.manifest"));
         sync_disk();
-        Ok(topics)
+        Ok(())
     })?;
-    // A clean shutdown completes the fsyncs of all those segments, which would otherwise count as idle CPU.
+    let wait_writable = |site: &Site| site.retry(|| append_to_all(&mut site.connect()?, &topics[0], &batch));
+    wait_writable(site)?;
     site.restart(|node| node.stop().map(drop))?;
-    site.retry(|| site.connect()).and_then(|mut connection| site.wait_usable(&mut connection, &topics))?;
+    wait_writable(site)?;
     site.settle()?;
+    let mut connection = site.connect()?;
+    let response = connection.call(&requests::fetch(&topics[0], [(0, each / 2)], 1))?;
+    let end = requests::fetched(&response)?.high_watermark.0;
+    ensure!(end > each, "the node did not load the segments: a partition ends at offset {end}");
     site.row("start after a clean shutdown, CPU s", |site| site.cpu());
+    site.row("memory, MiB", |site| anonymous_mib(site.pid()?));
     site.idle_row();
+    Ok(())
+}
+
+/// Writes a segment of one record, with the indexes that Apache Kafka would give it.
+fn write_segment(directory: &Path, offset: i64) -> Result<()> {
+    let (mut batch, time) =
+        (BatchBuilder::new(Compression::NONE).base_offset(Offset(offset)).leader_epoch(LeaderEpoch(0)), now());
+    batch.append(time, None, Some(b"record"), &[]);
+    let time_index = [&time.0.to_be_bytes()[..], &[0; 4]].concat();
+    for (extension, bytes) in [("log", batch.build()), ("index", Vec::new()), ("timeindex", time_index)] {
+        fs::write(directory.join(format!("{offset:020}.{extension}")), bytes)?;
+    }
     Ok(())
 }
 

@@ -31,7 +31,7 @@ impl fmt::Display for Cell {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             // Three significant digits.
-            Self::Value(value) if value > 0.0 => {
+            Self::Value(value) if value.fract() > 0.0 => {
                 write!(f, "{value:.*}", (2.0 - value.log10().floor()).clamp(0.0, 6.0) as usize)
             }
             Self::Value(value) => write!(f, "{value}"),
@@ -98,6 +98,6 @@ mod tests {
         let large = Results { rows: vec![("a", Cell::Value(123.4))], ended: Some(Cell::TimedOut), errors: Vec::new() };
         let results = [small, large];
         assert_eq!(cells(&results, "a"), ["0.0123", "123", "10000.00"]);
-        assert_eq!(cells(&results, "b"), ["2.00", "timed out", ""]);
+        assert_eq!(cells(&results, "b"), ["2", "timed out", ""]);
     }
 }
