@@ -76,7 +76,7 @@ fn fleet(launch: &mut Launch, plan: &Plan<'_>) -> Result<()> {
     let records = fleet.phase("verify all replicas", |_| traffic.finish())?;
     fleet.print_nodes("after the rolling restart", plan.idle)?;
     let title = format!("{}: {} brokers with {replicas} replicas", launch.name, plan.brokers);
-    let head = ["", "elapsed, s", "CPU of all nodes, s", "longest wait for an acknowledgment, s"];
+    let head = ["", "elapsed, s", "CPU of all nodes, s", "longest gap between acknowledgments, s"];
     table::print(&title, &head, &fleet.phases);
     println!("\n{records} acknowledged records were read once and in order from every replica.");
     Ok(())
@@ -99,10 +99,12 @@ impl Fleet {
         let value = work(self).with_context(|| name.to_owned())?;
         let (seconds, cpu) = (begin.elapsed().as_secs_f64(), self.cpu()? - before);
         self.check()?;
-        let wait = self.traffic.as_ref().map(|traffic| format!("{:.2}", traffic.take_longest_wait().as_secs_f64()));
-        let wait = wait.unwrap_or_else(|| "n/a".to_owned());
-        eprintln!("Fleet {}: {name}: {seconds:.2} s, {cpu:.2} CPU s, longest wait {wait}", self.cluster.name);
-        self.phases.push(vec![name.to_owned(), format!("{seconds:.2}"), format!("{cpu:.2}"), wait]);
+        // A gap that this phase caused may end after it.
+        self.traffic.as_mut().map_or(Ok(()), Traffic::wait_healthy)?;
+        let gap = self.traffic.as_ref().map(|traffic| format!("{:.2}", traffic.take_longest_gap().as_secs_f64()));
+        let gap = gap.unwrap_or_else(|| "n/a".to_owned());
+        eprintln!("Fleet {}: {name}: {seconds:.2} s, {cpu:.2} CPU s, longest gap {gap}", self.cluster.name);
+        self.phases.push(vec![name.to_owned(), format!("{seconds:.2}"), format!("{cpu:.2}"), gap]);
         Ok(value)
     }
 

@@ -137,7 +137,7 @@ fn soak(launch: &mut Launch, plan: &Plan<'_>) -> Result<()> {
             cluster.ensure_running()?;
             traffic.check()?;
             if plan.nodes > 1 && recovered.elapsed() > kill_interval {
-                kills.next(&mut cluster, &traffic, &processes)?;
+                kills.next(&mut cluster, &mut traffic, &processes)?;
                 recovered = Instant::now();
             }
             thread::sleep(Duration::from_millis(200));
@@ -149,12 +149,12 @@ fn soak(launch: &mut Launch, plan: &Plan<'_>) -> Result<()> {
     let (seconds, cpu) = (begin.elapsed().as_secs_f64(), cpu(&cluster)? - cpu_before);
     history.print_summary();
 
-    let longest_wait = kills.longest_wait.max(traffic.take_longest_wait());
+    let longest_gap = kills.longest_gap.max(traffic.take_longest_gap());
     let records = traffic.finish()?;
     cluster.ensure_running()?;
     println!(
         "\n{records} acknowledged records were read once and in order from every replica. {seconds:.0} s, {} kills \
-         ({} of the active controller), longest wait for an acknowledgment {longest_wait:.1?}, {cpu:.0} CPU seconds \
+         ({} of the active controller), longest gap between acknowledgments {longest_gap:.1?}, {cpu:.0} CPU seconds \
          including the load generator.",
         kills.count, kills.of_controller,
     );
@@ -184,12 +184,12 @@ fn run_cycles(mut churn: Churn, mut history: History, length: Length, is_over: &
 struct Kills {
     count: usize,
     of_controller: usize,
-    longest_wait: Duration,
+    longest_gap: Duration,
 }
 
 impl Kills {
     /// Kills a node, restarts it, and waits for full ISRs. Every third kill aims at the active controller.
-    fn next(&mut self, cluster: &mut Cluster, traffic: &Traffic, processes: &Processes) -> Result<()> {
+    fn next(&mut self, cluster: &mut Cluster, traffic: &mut Traffic, processes: &Processes) -> Result<()> {
         let find_controller =
             |cluster: &Cluster| retry("finding the active controller", || cluster.active_controller());
         let wants_controller = self.count % 3 == 1;
@@ -219,17 +219,18 @@ impl Kills {
         processes.set(victim, cluster.node(victim).pid());
         [victim, 0].into_iter().try_for_each(|place| cluster.wait_in_sync(place))?;
 
-        let wait = traffic.take_longest_wait();
+        let in_sync = killed.elapsed();
+        traffic.wait_healthy()?;
+        let gap = traffic.take_longest_gap();
         self.count += 1;
         self.of_controller += usize::from(victim == controller);
-        self.longest_wait = self.longest_wait.max(wait);
+        self.longest_gap = self.longest_gap.max(gap);
         eprintln!(
-            "Soak {}: kill {} of node {}{}, in sync after {:.1?}; {} records acknowledged, longest wait {wait:.1?}",
+            "Soak {}: kill {} of node {}{}, in sync after {in_sync:.1?}; {} records acknowledged, longest gap {gap:.1?}",
             cluster.name,
             self.count,
             victim + 1,
             if victim == controller { " (active controller)" } else { "" },
-            killed.elapsed(),
             traffic.acknowledged(),
         );
         Ok(())

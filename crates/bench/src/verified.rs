@@ -28,7 +28,9 @@ struct Shared {
     is_bursting: AtomicBool,
     is_stopping: AtomicBool,
     acknowledged: AtomicU64,
-    longest_wait_ms: AtomicU64,
+    /// The number of steps in which every request succeeded.
+    healthy_steps: AtomicU64,
+    longest_gap_ms: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -46,6 +48,7 @@ impl Traffic {
         let thread = thread::spawn(move || {
             while !signals.is_stopping.load(Relaxed) {
                 let is_healthy = streams.step(true)?;
+                signals.healthy_steps.fetch_add(is_healthy.into(), Relaxed);
                 if !is_healthy || !signals.is_bursting.load(Relaxed) {
                     thread::park_timeout(pause);
                 }
@@ -70,15 +73,26 @@ impl Traffic {
         self.shared.acknowledged.load(Relaxed)
     }
 
-    /// The longest time from sending a batch to its acknowledgment, since the last call.
-    pub(crate) fn take_longest_wait(&self) -> Duration {
-        Duration::from_millis(self.shared.longest_wait_ms.swap(0, Relaxed))
+    /// The longest time between two acknowledgments for one partition, since the last call. It includes the pause, and
+    /// any time that the one thread spent waiting for another partition.
+    pub(crate) fn take_longest_gap(&self) -> Duration {
+        Duration::from_millis(self.shared.longest_gap_ms.swap(0, Relaxed))
     }
 
     /// Fails if a check has failed.
     pub(crate) fn check(&mut self) -> Result<()> {
         if self.thread.as_ref().is_some_and(JoinHandle::is_finished) {
             self.join()?;
+        }
+        Ok(())
+    }
+
+    /// Waits until every partition has acknowledged a batch that was sent after this call.
+    pub(crate) fn wait_healthy(&mut self) -> Result<()> {
+        let steps = self.shared.healthy_steps.load(Relaxed) + 2;
+        while self.shared.healthy_steps.load(Relaxed) < steps {
+            self.check()?;
+            thread::sleep(Duration::from_millis(20));
         }
         Ok(())
     }

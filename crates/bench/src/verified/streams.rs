@@ -5,6 +5,7 @@
 
 use std::{
     collections::BTreeMap,
+    mem,
     sync::{Arc, atomic::Ordering::Relaxed},
     thread,
     time::{Duration, Instant},
@@ -36,8 +37,9 @@ const FETCH_BYTES: i32 = 1 << 20;
 struct Stream {
     producer: (ProducerId, ProducerEpoch),
     acknowledged: i64,
-    /// The batch that awaits its acknowledgment, and when it was first sent.
-    pending: Option<(Vec<u8>, Instant)>,
+    acknowledged_at: Instant,
+    /// The batch that awaits its acknowledgment.
+    pending: Option<Vec<u8>>,
     ledger: Ledger,
     /// When the reader last verified a record.
     progressed: Instant,
@@ -62,8 +64,15 @@ impl Streams {
         let mut streams = Vec::new();
         for partition in 0..topic.partitions {
             let producer = retry("getting a producer ID", || router.on_any(|node| node.init_producer_id(None)))?;
-            let ledger = Ledger::new(partition);
-            streams.push(Stream { producer, acknowledged: 0, pending: None, ledger, progressed: Instant::now() });
+            let (ledger, now) = (Ledger::new(partition), Instant::now());
+            streams.push(Stream {
+                producer,
+                acknowledged: 0,
+                acknowledged_at: now,
+                pending: None,
+                ledger,
+                progressed: now,
+            });
         }
         Ok(Self { router, topic, streams, leaders: BTreeMap::new(), error: None, shared })
     }
@@ -78,7 +87,7 @@ impl Streams {
                 let ((id, epoch), first) = (stream.producer, stream.acknowledged);
                 let builder = BatchBuilder::new(Compression::NONE).producer(id, epoch, i32::try_from(first)?);
                 let batch = ledger::batch(builder, partition, first..first + BATCH_RECORDS);
-                stream.pending = Some((batch, Instant::now()));
+                stream.pending = Some(batch);
             }
         }
         self.produce()?;
@@ -109,7 +118,7 @@ impl Streams {
     fn produce(&mut self) -> Result<()> {
         let mut waiting = Vec::new();
         for (&leader, partitions) in &self.leaders {
-            let pending = |&index: &i32| Some((index, &self.streams[index as usize].pending.as_ref()?.0[..]));
+            let pending = |&index: &i32| Some((index, &self.streams[index as usize].pending.as_ref()?[..]));
             let batches = partitions.iter().filter_map(pending).collect::<Vec<_>>();
             if !batches.is_empty() {
                 let sent = self.router.on(leader, |node| node.send(&requests::produce(&self.topic, batches)));
@@ -127,11 +136,12 @@ impl Streams {
                     continue;
                 }
                 let stream = &mut self.streams[partition as usize];
-                let (_, sent) = stream.pending.take().context("an acknowledgment for a batch that was not sent")?;
+                stream.pending.take().context("an acknowledgment for a batch that was not sent")?;
                 ledger::check_offset(stream.acknowledged, offset).with_context(|| location(partition, leader))?;
                 stream.acknowledged += BATCH_RECORDS;
                 self.shared.acknowledged.fetch_add(BATCH_RECORDS as u64, Relaxed);
-                self.shared.longest_wait_ms.fetch_max(sent.elapsed().as_millis() as u64, Relaxed);
+                let previous = mem::replace(&mut stream.acknowledged_at, Instant::now());
+                self.shared.longest_gap_ms.fetch_max(previous.elapsed().as_millis() as u64, Relaxed);
             }
         }
         Ok(())
