@@ -177,8 +177,9 @@ impl ClusterMetadata for Snapshot {
         self.image.topics.id(name).is_some() && self.may_describe(name)
     }
 
-    fn principal(&self) -> Option<&str> {
-        self.rights.as_ref().map(Rights::principal)
+    fn viewer(&self) -> Option<String> {
+        let rights = self.rights.as_ref()?;
+        Some(if rights.image().acls.topics_depend_on_host() { rights.owner() } else { rights.principal().to_owned() })
     }
 
     fn may_match(&self) -> bool {

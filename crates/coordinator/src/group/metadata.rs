@@ -23,8 +23,8 @@ pub trait ClusterMetadata {
     fn is_visible(&self, name: &str) -> bool {
         self.topic_id(name).is_some()
     }
-    /// The sender of the request, if ACLs restrict what it sees.
-    fn principal(&self) -> Option<&str> {
+    /// Identifies the sender of the request, if ACLs restrict what it sees. Equal viewers see the same topics.
+    fn viewer(&self) -> Option<String> {
         None
     }
     /// The end of the metadata log, as far as this node knows it.

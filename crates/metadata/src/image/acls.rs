@@ -33,6 +33,8 @@ pub struct AclsImage {
     by_principal: PersistentMap<Box<str>, ByResource>,
     /// How many ACLs each resource has, by the same keys.
     counts: PersistentMap<Box<str>, usize>,
+    /// How many topic ACLs apply to only one host.
+    host_specific: usize,
 }
 
 impl PartialEq for AclsImage {
@@ -65,6 +67,10 @@ fn key_of(acl: &Acl) -> String {
         PatternType::from_code(acl.pattern_type).unwrap_or(PatternType::Literal),
         &acl.resource_name.to_text(),
     )
+}
+
+fn is_host_specific(acl: &Acl) -> bool {
+    acl.resource_type == ResourceKind::Topic.code() && acl.host.to_text() != ANY
 }
 
 /// Calls `look` with the entry of the name, that of `*`, and those of its prefixes, the longest first, until it returns
@@ -102,6 +108,12 @@ impl AclsImage {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
+    }
+
+    /// Whether a principal's access to topics can depend on its host.
+    #[must_use]
+    pub fn topics_depend_on_host(&self) -> bool {
+        self.host_specific > 0
     }
 
     /// All ACLs, by id.
@@ -161,6 +173,7 @@ impl AclsImage {
         let principal = acl.principal.to_text().into_owned().into_boxed_str();
         get_or_default(get_or_default(&mut self.by_principal, &principal), &key).insert(acl.id, Arc::clone(&acl));
         self.by_filter.insert(&acl);
+        self.host_specific += usize::from(is_host_specific(&acl));
         let count = self.counts.get(&key).copied().unwrap_or(0);
         self.counts.insert(key, count + 1);
         self.by_id.insert(acl.id, acl);
@@ -170,6 +183,7 @@ impl AclsImage {
         let Some(acl) = self.by_id.get(&id).cloned() else { return };
         self.by_id.remove(&id);
         self.by_filter.remove(&acl);
+        self.host_specific -= usize::from(is_host_specific(&acl));
         let (key, principal) = (key_of(&acl), acl.principal.to_text());
         match self.counts.get(key.as_str()).copied() {
             Some(count) if count > 1 => self.counts.insert(key.as_str().into(), count - 1),

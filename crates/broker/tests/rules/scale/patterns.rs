@@ -7,12 +7,16 @@ use crate::{
     rights::table::{self, api, ask},
 };
 
-/// The topics in the group's target assignment after a heartbeat of `user`.
-fn topics(node: &mut TestNode, user: &str) -> String {
+/// The topics in the group's target assignment after a heartbeat of `sender`, which is `user[@host][ pattern]`.
+fn topics(node: &mut TestNode, sender: &str) -> String {
+    let (client, pattern) = sender.split_once(' ').unwrap_or((sender, "[ab]-.*"));
+    let (user, host) = client.split_once('@').unwrap_or((client, "127.0.0.1"));
+    node.peer.address.set_ip(host.parse().expect("an IP address"));
     node.log_in(user);
-    let heartbeat =
-        "groupId: g, memberId: m, rebalanceTimeoutMs: 1000, subscribedTopicRegex: \"[ab]-.*\", topicPartitions: []";
-    ask(node, api("ConsumerGroupHeartbeat"), 1, heartbeat);
+    let heartbeat = format!(
+        "groupId: g, memberId: m, rebalanceTimeoutMs: 1000, subscribedTopicRegex: \"{pattern}\", topicPartitions: []"
+    );
+    ask(node, api("ConsumerGroupHeartbeat"), 1, &heartbeat);
     node.log_in("root");
     let request = ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
     let member = node.ask(1, &request).groups.remove(0).members.remove(0);
@@ -31,6 +35,7 @@ fn apply(node: &TestNode, change: &str) {
         }
         ["delete", topic] => ("DeleteTopics", 5, format!("topicNames: {topic}, timeoutMs: 1000")),
         [verb, user, resource] => {
+            let (user, host) = user.split_once('@').unwrap_or((user, "*"));
             let prefix = resource.strip_suffix('*').filter(|prefix| !prefix.is_empty());
             let (resource, pattern) = prefix.map_or((resource, 3), |prefix| (prefix, 4));
             let permission = if verb == "deny" { 2 } else { 3 };
@@ -47,7 +52,7 @@ fn apply(node: &TestNode, change: &str) {
                     "CreateAcls",
                     format!(
                         "creations: {{resourceType: 2, resourceName: {resource}, resourcePatternType: {pattern}, \
-                         principal: \"User:{user}\", host: *, operation: 8, permissionType: {permission}}}"
+                         principal: \"User:{user}\", host: \"{host}\", operation: 8, permissionType: {permission}}}"
                     ),
                 ),
             };
@@ -66,7 +71,7 @@ fn check(allows_by_default: &'static str, steps: &[(&str, &str, &str)]) {
     ]);
     table::allow(&node, "*", "READ group g");
     for (changes, user, expected) in steps {
-        changes.split(", ").for_each(|change| apply(&node, change));
+        changes.split_terminator(", ").for_each(|change| apply(&node, change));
         assert_eq!(topics(&mut node, user), *expected, "after {changes}");
     }
 }
@@ -96,4 +101,24 @@ fn a_pattern_follows_the_acls_of_others_if_everyone_is_allowed_by_default() {
         ("revoke bob a-1", "ann", "a-1 a-2"),
     ];
     check("true", &steps);
+}
+
+#[test]
+fn a_pattern_does_not_keep_the_view_of_another_host() {
+    let steps = [
+        ("create a-1, allow ann@10.0.0.2 a-1", "ann@10.0.0.2", "a-1"),
+        ("create c", "ann@10.0.0.1", ""),
+        ("create d", "ann@10.0.0.2", "a-1"),
+    ];
+    check("false", &steps);
+}
+
+#[test]
+fn a_new_pattern_does_not_keep_the_view_of_the_user_who_added_it() {
+    let steps = [
+        ("create a-1, create b-1, allow ann a-1, allow bob b-1", "ann a-.*", "a-1"),
+        ("", "bob", "b-1"),
+        ("create c", "ann", "a-1"),
+    ];
+    check("false", &steps);
 }

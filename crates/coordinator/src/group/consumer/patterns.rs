@@ -19,8 +19,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct NamesView {
     version: u64,
-    /// A hash of the principal whose permissions applied.
-    principal: Option<u64>,
+    /// A hash of the client whose permissions applied.
+    viewer: Option<u64>,
 }
 
 impl Draft<'_> {
@@ -30,25 +30,28 @@ impl Draft<'_> {
     /// The view that the patterns reflect now, and whether the group needs another assignment.
     pub(super) fn match_again(&mut self) -> (Option<NamesView>, bool) {
         let (before, version) = (self.checked.and_then(|checked| checked.names), self.topics.names_version());
+        let viewer = || self.topics.viewer().map(|name| XxHash3_64::oneshot(name.as_bytes()));
         if !self.topics.may_match() || before.is_some_and(|before| before.version == version) {
-            return (before, false);
+            // If another client has just added a pattern, the matches no longer reflect a single view.
+            let has_matched = self.patterns.values().any(Option::is_some);
+            return (before.filter(|before| !has_matched || before.viewer == viewer()), false);
         }
-        let principal = self.topics.principal().map(|name| XxHash3_64::oneshot(name.as_bytes()));
-        let view = Some(NamesView { version, principal });
+        let viewer = viewer();
+        let view = Some(NamesView { version, viewer });
         if self.group.patterns().is_empty() {
             return (view, false);
         }
-        // Another principal may see other names, even among those that have not changed.
-        let before = before.filter(|before| before.principal == principal);
+        // Another client may see other names, even among those that have not changed.
+        let before = before.filter(|before| before.viewer == viewer);
         let changed = before.and_then(|before| self.topics.changed_names(before.version));
         let mut updated = Vec::new();
         for (text, known) in self.group.patterns().iter().filter(|(text, _)| !self.patterns.contains_key(*text)) {
             let topics = match &changed {
                 Some(changed) => self.match_changed(text, &known.topics, changed),
-                None => self.match_all(text),
+                None => self.match_all(text).map(|topics| (topics != *known.topics).then_some(topics)),
             };
             // Apache Kafka may have accepted a pattern that we reject. Then the group keeps its topics.
-            if let Some(topics) = topics.ok().filter(|topics| *topics != *known.topics) {
+            if let Ok(Some(topics)) = topics {
                 updated.push((Arc::clone(text), topics));
             }
         }
@@ -69,21 +72,22 @@ impl Draft<'_> {
         matching(&Pattern::new(pattern)?, self.topics.topic_names())
     }
 
-    /// The same, given the topics that it matched before the `changed` names changed.
+    /// The same, given the topics that it matched before the `changed` names changed. `None` if they are unaffected.
     fn match_changed(
         &self,
         pattern: &str,
         before: &TopicNames,
         changed: &TopicNames,
-    ) -> Result<TopicNames, PatternError> {
-        // Earlier matches are authorized again, because ACLs may treat the hosts of the members differently.
-        let is_visible = |name: &&Arc<str>| self.topics.is_visible(name);
-        let mut topics: TopicNames = before.iter().filter(is_visible).cloned().collect();
-        let new: Vec<_> = changed.difference(before).filter(is_visible).cloned().collect();
-        if !new.is_empty() {
-            topics.append(&mut matching(&Pattern::new(pattern)?, new)?);
+    ) -> Result<Option<TopicNames>, PatternError> {
+        let candidates = changed.iter().filter(|name| before.contains(*name) != self.topics.is_visible(name));
+        let (gone, new): (Vec<_>, Vec<_>) = candidates.cloned().partition(|name| before.contains(name));
+        let mut topics = if new.is_empty() { TopicNames::new() } else { matching(&Pattern::new(pattern)?, new)? };
+        if gone.is_empty() && topics.is_empty() {
+            return Ok(None);
         }
-        Ok(topics)
+        topics.append(&mut before.clone());
+        gone.iter().for_each(|name| _ = topics.remove(name));
+        Ok(Some(topics))
     }
 }
 
