@@ -144,7 +144,8 @@ pub(crate) struct Cli {
     #[arg(long, value_enum, value_delimiter = ',')]
     dimension: Vec<Dimension>,
     /// Time limit for one size of one dimension in the row scale
-    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     time_limit: u64,
     /// Brokers in the row fleet; three of them are also controllers
     #[arg(long, default_value_t = 30)]

@@ -226,7 +226,8 @@ impl Kills {
         self.of_controller += usize::from(victim == controller);
         self.longest_gap = self.longest_gap.max(gap);
         eprintln!(
-            "Soak {}: kill {} of node {}{}, in sync after {in_sync:.1?}; {} records acknowledged, longest gap {gap:.1?}",
+            "Soak {}: kill {} of node {}{}, in sync after {in_sync:.1?}; {} records acknowledged, \
+             longest gap {gap:.1?}",
             cluster.name,
             self.count,
             victim + 1,

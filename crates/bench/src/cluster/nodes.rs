@@ -221,7 +221,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until the stopped node at `gone` has left all ISRs and all partitions have a leader, according to one node.
+    /// Waits until the stopped node at `gone` has left all ISRs and all partitions have a leader, as one node sees it.
     pub(crate) fn wait_failover(&mut self, view: (usize, Option<&Topic>), gone: usize) -> Result<()> {
         let gone = BrokerId(i32::try_from(gone)? + 1);
         self.wait_partitions(view, "failover", |partition| {

@@ -61,7 +61,7 @@ pub(crate) struct TestNode {
     /// The workers of this name are left to the test.
     pub(crate) left_out: Cell<&'static str>,
     settings: Settings,
-    peer: Peer,
+    pub(crate) peer: Peer,
     correlation_id: Cell<i32>,
 }
 
