@@ -49,25 +49,32 @@ pub(crate) struct Part {
     pub(crate) written: Written,
 }
 
-/// The part with the new entries since `written` for the segment at `base`; `None` if there are none, or if
-/// some cannot be read.
+/// A page of the index is corrupt or missing.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("a page of the index is unreadable")]
+pub(crate) struct LostPage;
+
+/// The part with the new entries since `written` for the segment at `base`; `None` if there are none, or if there is
+/// no file descriptor to read them with.
 pub(crate) fn next_part(
     lineage: Uuid,
     dir: &Path,
     base: Offset,
     index: &PagedIndex,
     written: Option<Written>,
-) -> Option<Part> {
+) -> Result<Option<Part>, LostPage> {
     let before = written.filter(|written| written.base == base);
     let (offsets, times, position) =
         before.map_or((0, 0, 0), |written| (written.offsets, written.times, written.bytes));
     if index.offsets.len() == offsets {
-        return None;
+        return Ok(None);
     }
     let source = PageSource::new(dir, base);
     let new = index.entries_from(&source, offsets, times);
-    if source.is_incomplete() {
-        return None;
+    match source.finish() {
+        Ok(true) => {}
+        Ok(false) => return Err(LostPage),
+        Err(_) => return Ok(None),
     }
     let mut bytes = vec![0; 4];
     bytes.extend_from_slice(&lineage.0);
@@ -81,7 +88,7 @@ pub(crate) fn next_part(
     bytes[..4].copy_from_slice(&crc.to_be_bytes());
     let size = position + bytes.len() as u64;
     let written = Written { base, offsets: index.offsets.len(), times: index.times.len(), bytes: size };
-    Some(Part { position, bytes, written })
+    Ok(Some(Part { position, bytes, written }))
 }
 
 /// The saved index of the segment at `base`, up to the last batch that ends below `until`.
@@ -134,7 +141,7 @@ mod tests {
     }
 
     fn part_of(base: Offset, len: u32, written: Option<Written>) -> Option<Part> {
-        next_part(LINEAGE, Path::new("/"), base, &index(len).into(), written)
+        next_part(LINEAGE, Path::new("/"), base, &index(len).into(), written).unwrap()
     }
 
     /// A file that was written in parts, which end at these numbers of entries.

@@ -7,7 +7,7 @@
 use std::{
     collections::VecDeque,
     ops::Range,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -25,20 +25,22 @@ use crate::{
     cache::Slot,
     compaction::Source,
     disk::{DiskError, DiskFile, Open, TolerantFile, pass_missing},
-    index::{OffsetEntry, PageSource, PagedIndex, SegmentIndex, relative},
+    index::{OffsetEntry, PagedIndex, SegmentIndex, relative},
     names::Kind,
     scan::{
         Flaw, Found,
         chain::{Chain, Expected, Hole, Link},
     },
     shared::Shared,
-    txn_index::{self, AbortedTxn},
+    txn_index::AbortedTxn,
 };
 
+mod index_files;
 mod lookup;
 mod seal;
 mod stored_index;
 
+pub(crate) use index_files::{IndexSnapshot, IndexSummary};
 pub(crate) use seal::{Checksums, Digest, PartialDigests, Seal};
 pub(crate) use stored_index::{last_indexed, load_index};
 
@@ -99,6 +101,9 @@ pub(crate) struct Flags {
     pub(crate) partial_digests: Mutex<Option<Arc<PartialDigests>>>,
     /// Whether an index file is corrupt or missing, or has no checksum yet.
     pub(crate) needs_reindex: AtomicBool,
+    /// Whether a page of the index was unreadable while the segment was active. Only the index of a sealed segment can
+    /// be rebuilt, so the next append rolls it.
+    pub(crate) has_lost_page: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -126,27 +131,6 @@ impl Aborted {
             Self::Stored { rebuilt, .. } => rebuilt.get(),
             Self::Unknown | Self::Held(_) => None,
         }
-    }
-}
-
-/// The content of a segment's index files.
-#[derive(Debug)]
-pub(crate) struct IndexFiles {
-    offsets: Vec<u8>,
-    times: Vec<u8>,
-    aborted: Vec<u8>,
-    pub(crate) seal: Seal,
-}
-
-impl IndexFiles {
-    /// The path and content of each file. A file without content must not exist.
-    pub(crate) fn files(&self, dir: &Path, base: Offset) -> [(PathBuf, Option<&[u8]>); 3] {
-        let aborted = (!self.aborted.is_empty()).then_some(&*self.aborted);
-        [
-            (Kind::Index.path(dir, base), Some(&*self.offsets)),
-            (Kind::TimeIndex.path(dir, base), Some(&*self.times)),
-            (Kind::TxnIndex.path(dir, base), aborted),
-        ]
     }
 }
 
@@ -328,6 +312,10 @@ impl Segment {
         self.flags.needs_reindex.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn has_lost_page(&self) -> bool {
+        self.flags.has_lost_page.load(Ordering::Relaxed)
+    }
+
     /// Loads a saved index into the segment, to continue with [`note`](Self::note): the batch of the last entry ends
     /// before the next one.
     pub(crate) fn resume(&mut self, index: PagedIndex, position: u64) {
@@ -348,12 +336,12 @@ impl Segment {
         }
     }
 
-    /// The index so far; `None` if it is on disk, or if there are aborted transactions, which a saved index does not
-    /// contain.
+    /// The index so far; `None` if it is on disk, if it has lost a page, or if there are aborted transactions, which a
+    /// saved index does not contain.
     pub(crate) fn index_so_far(&self) -> Option<&PagedIndex> {
         let nothing_aborted = matches!(&self.aborted, Aborted::Held(aborted) if aborted.is_empty());
         match &self.index {
-            Index::Held { index, .. } if nothing_aborted => Some(index),
+            Index::Held { index, .. } if nothing_aborted && !self.has_lost_page() => Some(index),
             _ => None,
         }
     }
@@ -628,29 +616,6 @@ impl Segment {
             Index::Held { index, .. } => (index.offsets.len(), index.times.len()),
             Index::Stored { .. } => (0, 0),
         }
-    }
-
-    /// The content of the index files, with the largest timestamp added to `.timeindex`; `None` if they are on disk.
-    pub(crate) fn index_files(&mut self, shared: &Shared, dir: &Path) -> Option<IndexFiles> {
-        let Index::Held { index, largest } = &mut self.index else { return None };
-        note_largest(index, *largest, self.base);
-        let aborted = match &self.aborted {
-            Aborted::Held(aborted) => txn_index::to_bytes(aborted),
-            other => other.rebuilt().map(|aborted| txn_index::to_bytes(aborted)).unwrap_or_default(),
-        };
-        let source = PageSource::new(dir, self.base);
-        let entries = index.entries_from(&source, 0, 0);
-        let (offsets, times) = (entries.offset_bytes(), entries.time_bytes());
-        self.checksums = Some(Checksums {
-            indexes: [&offsets, &times, &aborted].map(|bytes| crc32c::crc32c(bytes)),
-            digest: self.digest.map(|digest| digest.0),
-            largest: *largest,
-        });
-        if source.is_incomplete() {
-            // The files are valid, but sparser than configured.
-            self.want_reindex(shared, dir);
-        }
-        Some(IndexFiles { offsets, times, aborted, seal: self.listed() })
     }
 
     /// Whether the segment is sealed and completely on disk.

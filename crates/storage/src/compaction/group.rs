@@ -243,7 +243,7 @@ impl GroupWriter {
             let made = &mut self.made[at];
             made.segment.next = next.unwrap_or(made.segment.next);
             made.file.sync()?;
-            let Some(files) = made.segment.index_files(&self.shared, &self.dir) else { continue };
+            let Some(files) = made.segment.index_files(&self.shared, &self.dir)? else { continue };
             let kinds = [Kind::Index, Kind::TimeIndex, Kind::TxnIndex];
             for (kind, (path, bytes)) in kinds.into_iter().zip(files.files(&self.dir, made.segment.base)) {
                 if let Some(bytes) = bytes {

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
 
@@ -53,6 +53,34 @@ struct Extents {
     free: SortedSet<u32>,
 }
 
+/// The cached pages and the extents of one index. They are freed once the index and all its snapshots are dropped.
+#[derive(Debug)]
+pub(super) struct Lease {
+    pub(super) store: Arc<PageStore>,
+    pub(super) id: u64,
+    pub(super) pages: AtomicUsize,
+    extents: Mutex<Vec<u32>>,
+}
+
+impl Lease {
+    pub(super) fn new(store: &Arc<PageStore>) -> Arc<Self> {
+        let id = store.next_id.fetch_add(1, Ordering::Relaxed);
+        Arc::new(Self { store: Arc::clone(store), id, pages: AtomicUsize::new(0), extents: Mutex::default() })
+    }
+
+    pub(super) fn allocate_extent(&self) -> u32 {
+        let extent = self.store.allocate_extent();
+        self.extents.lock().push(extent);
+        extent
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.store.release(self.id, *self.pages.get_mut(), self.extents.get_mut());
+    }
+}
+
 impl PageStore {
     pub(crate) fn new(disk: Arc<dyn Disk>, root: &Path, cache_bytes: usize) -> Self {
         Self {
@@ -63,10 +91,6 @@ impl PageStore {
             spill_path: Mutex::new(root.join(SPILL_FILE)),
             extents: Mutex::default(),
         }
-    }
-
-    pub(super) fn new_id(&self) -> u64 {
-        self.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
     fn set(&self, (id, page): PageKey) -> &Mutex<Set> {
@@ -89,15 +113,26 @@ impl PageStore {
     }
 
     /// Frees the memory and disk space of an index that was dropped.
-    pub(super) fn release(&self, id: u64, pages: usize, extents: &[u32]) {
+    fn release(&self, id: u64, pages: usize, extents: &[u32]) {
         for page in 0..pages.min(self.sets.len()) {
             self.set((id, page)).lock().retain(|((other, _), _)| *other != id);
         }
-        let mut all = self.extents.lock();
-        extents.iter().for_each(|extent| _ = all.free.insert(*extent));
+        if extents.is_empty() {
+            return;
+        }
+        let Extents { count, free } = &mut *self.extents.lock();
+        extents.iter().for_each(|extent| _ = free.insert(*extent));
+        let before = *count;
+        while *count > 0 && free.remove(&(*count - 1)) {
+            *count -= 1;
+        }
+        if let Some(file) = self.spill_file.get().filter(|_| *count < before) {
+            // The lock keeps these extents from being reused meanwhile. A failure only leaves the space in use.
+            _ = file.truncate(u64::from(*count) * (EXTENT_PAGES * PAGE_BYTES) as u64);
+        }
     }
 
-    pub(super) fn allocate_extent(&self) -> u32 {
+    fn allocate_extent(&self) -> u32 {
         let mut extents = self.extents.lock();
         extents.free.pop_first().unwrap_or_else(|| {
             extents.count += 1;
@@ -122,5 +157,28 @@ impl PageStore {
         }
         let Some(file) = self.spill_file.get() else { return Ok(false) };
         file.write_at(position, &mut [IoSlice::new(page)]).map(|()| true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::FaultDisk;
+
+    #[test]
+    fn the_spill_file_ends_with_the_last_extent_in_use() {
+        const EXTENT_BYTES: u64 = (EXTENT_PAGES * PAGE_BYTES) as u64;
+        let store = Arc::new(PageStore::new(Arc::new(FaultDisk::new(1)), Path::new("/"), 0));
+        let filled = || {
+            let lease = Lease::new(&store);
+            let position = u64::from(lease.allocate_extent()) * EXTENT_BYTES;
+            assert!(store.spill(position, &vec![1; EXTENT_BYTES as usize]).unwrap());
+            lease
+        };
+        let (first, second, third) = (filled(), filled(), filled());
+        for (lease, extents) in [(second, 3), (third, 1), (first, 0)] {
+            drop(lease);
+            assert_eq!(store.spill_file().unwrap().size().unwrap(), extents * EXTENT_BYTES);
+        }
     }
 }

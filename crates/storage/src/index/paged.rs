@@ -7,13 +7,19 @@
 //! A page that cannot be read is not an error. Its first entry is still known, and a sparser index only makes the
 //! caller scan more batch headers.
 
-use std::{cell::Cell, mem, ops::Range, path::Path, sync::Arc};
+use std::{
+    cell::{Cell, OnceCell},
+    mem,
+    ops::Range,
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+};
 
 use protocol::types::{Offset, Timestamp};
 
 use super::{
     Entry, OffsetEntry, SegmentIndex, TimeEntry, encode,
-    page_store::{EXTENT_PAGES, PAGE_BYTES, PageStore},
+    page_store::{EXTENT_PAGES, Lease, PAGE_BYTES, PageStore},
 };
 use crate::{
     disk::{DiskError, Open},
@@ -32,12 +38,12 @@ pub(crate) struct PageSource<'a> {
     dir: &'a Path,
     base: Offset,
     is_corrupt: Cell<bool>,
-    is_incomplete: Cell<bool>,
+    shortage: OnceCell<DiskError>,
 }
 
 impl<'a> PageSource<'a> {
     pub(crate) fn new(dir: &'a Path, base: Offset) -> Self {
-        Self { dir, base, is_corrupt: Cell::new(false), is_incomplete: Cell::new(false) }
+        Self { dir, base, is_corrupt: Cell::new(false), shortage: OnceCell::new() }
     }
 
     /// Whether a page was corrupt or missing.
@@ -47,12 +53,20 @@ impl<'a> PageSource<'a> {
 
     /// Whether entries were skipped, because of corruption or a shortage of file descriptors.
     pub(crate) fn is_incomplete(&self) -> bool {
-        self.is_incomplete.get()
+        self.is_corrupt() || self.shortage.get().is_some()
+    }
+
+    /// Whether all pages were intact.
+    ///
+    /// # Errors
+    /// A page was skipped because of a shortage of file descriptors, so a later attempt may read it.
+    pub(crate) fn finish(self) -> Result<bool, DiskError> {
+        self.shortage.into_inner().map_or(Ok(!self.is_corrupt.get()), Err)
     }
 }
 
-/// Both indexes of one segment.
-#[derive(Debug)]
+/// Both indexes of one segment. A clone is a cheap snapshot for reading without the log's lock, and must not grow.
+#[derive(Clone, Debug)]
 pub(crate) struct PagedIndex {
     pub(crate) offsets: Paged<OffsetEntry>,
     pub(crate) times: Paged<TimeEntry>,
@@ -122,18 +136,17 @@ impl PagedIndex {
 pub(crate) type Around<E> = (Option<E>, Option<E>);
 
 /// The entries of one index.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Paged<E> {
-    pages: Option<Box<Pages<E>>>,
+    pages: Option<Arc<Pages<E>>>,
     /// The entries after the last page.
     tail: Vec<E>,
 }
 
 /// The entries that are on disk.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Pages<E> {
-    store: Arc<PageStore>,
-    id: u64,
+    lease: Arc<Lease>,
     /// The entries in a page. Only the last page of a stored index may have fewer.
     page_len: usize,
     /// The entries in all pages.
@@ -168,7 +181,7 @@ impl<E: Entry> Paged<E> {
             let mut pages = Pages::new(store, page_len);
             entries.chunks(page_len).for_each(|page| pages.push(page, &encode(page)));
             pages.in_file = pages.firsts.len();
-            pages
+            Arc::new(pages)
         });
         Self { pages, tail }
     }
@@ -192,6 +205,7 @@ impl<E: Entry> Paged<E> {
     fn heap_bytes(&self) -> usize {
         let of_pages = self.pages.as_ref().map_or(0, |pages| {
             size_of::<Pages<E>>()
+                + size_of::<Lease>()
                 + pages.firsts.capacity() * size_of::<E>()
                 + (pages.checksums.capacity() + pages.extents.capacity()) * size_of::<u32>()
         });
@@ -202,11 +216,16 @@ impl<E: Entry> Paged<E> {
         if self.tail.len() < Self::PAGE_LEN {
             return Ok(());
         }
-        let pages = self.pages.get_or_insert_with(|| Pages::new(&shared.index_pages, Self::PAGE_LEN));
+        let pages = self.pages.get_or_insert_with(|| Arc::new(Pages::new(&shared.index_pages, Self::PAGE_LEN)));
+        let pages = Arc::make_mut(pages);
         let (before, mut result) = (pages.len, Ok(true));
         for page in self.tail.chunks_exact(Self::PAGE_LEN) {
-            result = if shared.space.take(PAGE_BYTES as u64) { pages.spill(page) } else { Ok(false) };
+            if !shared.space.take(PAGE_BYTES as u64) {
+                break;
+            }
+            result = pages.spill(page);
             if !matches!(result, Ok(true)) {
+                shared.space.give_back(PAGE_BYTES as u64);
                 break;
             }
         }
@@ -267,15 +286,15 @@ impl<E: Entry> Paged<E> {
 }
 
 impl<E: Entry> Pages<E> {
-    fn new(store: &Arc<PageStore>, page_len: usize) -> Box<Self> {
+    fn new(store: &Arc<PageStore>, page_len: usize) -> Self {
         let (firsts, checksums, extents) = Default::default();
-        let (store, id) = (Arc::clone(store), store.new_id());
-        Box::new(Self { store, id, page_len, len: 0, last: None, firsts, checksums, in_file: 0, extents })
+        Self { lease: Lease::new(store), page_len, len: 0, last: None, firsts, checksums, in_file: 0, extents }
     }
 
     fn push(&mut self, page: &[E], bytes: &[u8]) {
         push_sparingly(&mut self.firsts, page[0]);
         push_sparingly(&mut self.checksums, crc32c::crc32c(bytes));
+        self.lease.pages.store(self.firsts.len(), Ordering::Relaxed);
         (self.len, self.last) = (self.len + page.len(), page.last().copied());
     }
 
@@ -283,10 +302,10 @@ impl<E: Entry> Pages<E> {
     fn spill(&mut self, page: &[E]) -> Result<bool, DiskError> {
         let number = self.firsts.len();
         if number - self.in_file == self.extents.len() * EXTENT_PAGES {
-            self.extents.push(self.store.allocate_extent());
+            self.extents.push(self.lease.allocate_extent());
         }
         let bytes = encode(page);
-        let is_written = self.store.spill(self.position(number), &bytes)?;
+        let is_written = self.lease.store.spill(self.position(number), &bytes)?;
         if is_written {
             self.push(page, &bytes);
         }
@@ -318,10 +337,10 @@ impl<E: Entry> Pages<E> {
 
     /// A page, from the cache if possible.
     fn page(&self, source: &PageSource<'_>, number: usize) -> Option<Arc<[u8]>> {
-        self.store.cached((self.id, number)).or_else(|| {
+        self.lease.store.cached((self.lease.id, number)).or_else(|| {
             let page = self.read(source, number..number + 1).pop()??;
             if page.len() <= PAGE_BYTES {
-                self.store.cache((self.id, number), Arc::clone(&page));
+                self.lease.store.cache((self.lease.id, number), Arc::clone(&page));
             }
             Some(page)
         })
@@ -335,28 +354,22 @@ impl<E: Entry> Pages<E> {
             at..at + self.size(number)
         };
         let mut bytes = vec![0; place(run.end - 1).end];
-        let read = match self.store.spill_file().filter(|_| run.start >= self.in_file) {
+        let read = match self.lease.store.spill_file().filter(|_| run.start >= self.in_file) {
             Some(file) => file.read_at(start, &mut bytes),
             None => {
-                let file = self.store.disk.open(&E::KIND.path(source.dir, source.base), Open::ReadOnly);
+                let file = self.lease.store.disk.open(&E::KIND.path(source.dir, source.base), Open::ReadOnly);
                 file.and_then(|file| file.read_at(start, &mut bytes))
             }
         };
-        let is_shortage = read.as_ref().is_err_and(DiskError::is_shortage);
-        bytes.truncate(read.unwrap_or(0));
+        bytes.truncate(read.as_ref().map_or(0, |len| *len));
         let verified = |number| bytes.get(place(number)).filter(|page| crc32c::crc32c(page) == self.checksums[number]);
         let pages: Vec<_> = run.map(|number| verified(number).map(Arc::from)).collect();
-        if pages.iter().any(Option::is_none) {
-            source.is_incomplete.set(true);
-            source.is_corrupt.set(source.is_corrupt() || !is_shortage);
+        match read {
+            Err(error) if error.is_shortage() => _ = source.shortage.set(error),
+            _ if pages.iter().any(Option::is_none) => source.is_corrupt.set(true),
+            _ => {}
         }
         pages
-    }
-}
-
-impl<E> Drop for Pages<E> {
-    fn drop(&mut self) {
-        self.store.release(self.id, self.firsts.len(), &self.extents);
     }
 }
 

@@ -400,7 +400,7 @@ impl Log {
         // `ensure_room` has promised that this append succeeds, and a new segment may find no room.
         let is_promised = size <= active.allocated;
         size > u64::from(config.segment_bytes)
-            || is_old && !is_promised
+            || (is_old || active.has_lost_page()) && !is_promised
             || offsets + group.batches.len() >= (entries_max / OFFSET_ENTRY_SIZE).max(1)
             || times + group.batches.len() + 1 >= (entries_max / TIME_ENTRY_SIZE).max(1)
     }

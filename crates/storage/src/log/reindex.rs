@@ -72,7 +72,7 @@ impl Reindex {
         }
         self.rebuilt.next = self.known.limit;
         self.rebuilt.aborted = Aborted::Held(self.aborted.values().copied().collect());
-        let files = self.rebuilt.index_files(&self.shared, &self.dir).expect("a rebuilt index is held");
+        let files = self.rebuilt.index_files(&self.shared, &self.dir)?.expect("a rebuilt index is held");
         let disk = &*self.shared.disk;
         for (path, bytes) in files.files(&self.dir, base) {
             let is_same = match read_file(disk, &path, SMALL_FILE_MAX) {
@@ -86,7 +86,7 @@ impl Reindex {
                 bytes.into_iter().try_for_each(|bytes| write_file(disk, &temporary, bytes)?.sync())?;
             }
         }
-        self.checksums = files.seal.checksums;
+        self.checksums = files.summary.seal.checksums;
         Ok(())
     }
 }

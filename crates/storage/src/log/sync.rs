@@ -24,7 +24,7 @@ use std::{
 use parking_lot::Mutex;
 use protocol::{
     bugs,
-    types::{Offset, Timestamp, TopicPartition},
+    types::{Offset, Timestamp, TopicPartition, Uuid},
 };
 
 use super::{AppendError, Log, listed::ListSync};
@@ -34,11 +34,12 @@ use crate::{
     checkpoint::Checkpoint,
     disk::{Disk, DiskError, DiskFile, Open, pass_missing, replace_file, temporary_path, wait_in_shortage, write_file},
     epochs,
+    index::PagedIndex,
     journal::{TAIL_BYTES_MAX, Tail},
     manifest::Change,
     names::Kind,
     producer_state::{OWN_FILE_NAME, OwnFile},
-    segment::IndexFiles,
+    segment::{Flags, IndexSnapshot, IndexSummary},
     segment_list,
     shared::Shared,
 };
@@ -147,7 +148,7 @@ pub struct SyncJob {
     active: Option<Arc<dyn DiskFile>>,
     epochs: Option<Vec<u8>>,
     producers: Option<Vec<u8>>,
-    index: Option<active_index::Part>,
+    index: Option<ActiveIndex>,
     list: Option<ListSync>,
     names_changed: bool,
     dir_made: bool,
@@ -159,7 +160,38 @@ struct SealedFiles {
     sealed: Sealed,
     /// Not open yet: after a kill, a log may have more of these than the process may open.
     file: Arc<Slot<Arc<dyn DiskFile>>>,
-    index: IndexFiles,
+    index: IndexSnapshot,
+    /// Set once the job has written the index files.
+    summary: Mutex<Option<IndexSummary>>,
+}
+
+/// A snapshot of the active segment's index, whose new entries a checkpoint saves.
+#[derive(Debug)]
+struct ActiveIndex {
+    lineage: Uuid,
+    base: Offset,
+    index: PagedIndex,
+    flags: Arc<Flags>,
+    before: Option<active_index::Written>,
+    /// Set once the job has written new entries.
+    after: Mutex<Option<active_index::Written>>,
+}
+
+impl ActiveIndex {
+    fn save(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+        *self.after.lock() = None;
+        match active_index::next_part(self.lineage, dir, self.base, &self.index, self.before) {
+            Ok(Some(part)) => {
+                let open = if part.position == 0 { Open::Empty } else { Open::OrCreate };
+                let file = disk.open(&dir.join(active_index::FILE_NAME), open)?;
+                file.write_at(part.position, &mut [IoSlice::new(&part.bytes)])?;
+                *self.after.lock() = Some(part.written);
+            }
+            Ok(None) => {}
+            Err(active_index::LostPage) => self.flags.has_lost_page.store(true, Ordering::Relaxed),
+        }
+        Ok(())
+    }
 }
 
 /// What [`Log::small_sync_job`] returns.
@@ -217,14 +249,18 @@ impl SyncJob {
 
     fn run_once(&self) -> Result<(), DiskError> {
         let disk = &*self.shared.disk;
-        for SealedFiles { sealed, file, index } in &self.sealed {
+        let mut seals = Vec::new();
+        for SealedFiles { sealed, file, index, summary } in &self.sealed {
             self.shared
                 .files
                 .get(file, || disk.open(&Kind::Log.path(&self.dir, sealed.base), Open::Existing))?
                 .sync()?;
+            let index = index.read(&self.dir)?;
             for (path, bytes) in index.files(&self.dir, sealed.base) {
                 put_index(disk, &path, bytes)?.iter().try_for_each(|file| file.sync())?;
             }
+            seals.push((sealed.base, index.summary.seal));
+            *summary.lock() = Some(index.summary);
             if let Some(producers) = &sealed.producers {
                 write_file(disk, &Kind::Snapshot.path(&self.dir, sealed.next), producers)?.sync()?;
             }
@@ -238,13 +274,11 @@ impl SyncJob {
         if let Some(producers) = &self.producers {
             replace_file(disk, &self.dir.join(OWN_FILE_NAME), producers)?;
         }
-        let index = self.dir.join(active_index::FILE_NAME);
         if !self.sealed.is_empty() {
-            pass_missing(disk.unlink(&index))?;
+            pass_missing(disk.unlink(&self.dir.join(active_index::FILE_NAME)))?;
         }
-        if let Some(part) = &self.index {
-            let file = disk.open(&index, if part.position == 0 { Open::Empty } else { Open::OrCreate })?;
-            file.write_at(part.position, &mut [IoSlice::new(&part.bytes)])?;
+        if let Some(index) = &self.index {
+            index.save(disk, &self.dir)?;
         }
         if (self.names_changed || !self.sealed.is_empty()) && !bugs::on("names-not-synced") {
             disk.sync_dir(&self.dir)?;
@@ -261,7 +295,7 @@ impl SyncJob {
             }
         }
         if let Some(list) = &self.list {
-            list.save(&self.shared, &self.dir, self.sealed.iter().map(|files| (files.sealed.base, files.index.seal)))?;
+            list.save(&self.shared, &self.dir, seals.into_iter())?;
         }
         Ok(())
     }
@@ -274,9 +308,21 @@ impl SyncJob {
 }
 
 /// Writes an index file of a segment, or deletes it if it must not exist when empty.
+///
+/// After a clean restart, the old file holds the only copy of the first pages. The new content begins with those pages,
+/// so overwriting in place keeps them available to readers, and to the retry after a failed write.
 fn put_index(disk: &dyn Disk, path: &Path, bytes: Option<&[u8]>) -> Result<Option<Arc<dyn DiskFile>>, DiskError> {
     match bytes {
-        Some(bytes) => write_file(disk, path, bytes).map(Some),
+        Some(bytes) => {
+            let file = disk.open(path, Open::OrCreate)?;
+            if !bytes.is_empty() {
+                file.write_at(0, &mut [IoSlice::new(bytes)])?;
+            }
+            if file.size()? > bytes.len() as u64 {
+                file.truncate(bytes.len() as u64)?;
+            }
+            Ok(Some(file))
+        }
         None => match disk.unlink(path) {
             Err(error) if !error.is_missing() => Err(error),
             _ => Ok(None),
@@ -410,8 +456,8 @@ impl Log {
         for seal in mem::take(&mut self.sync.sealed) {
             let Ok(at) = self.segments.binary_search_by_key(&seal.base, |segment| segment.base) else { continue };
             let file = self.segments[at].slot();
-            if let Some(index) = self.segments[at].index_files(&self.shared, &self.dir) {
-                sealed.push(SealedFiles { sealed: seal, file, index });
+            if let Some(index) = self.segments[at].index_snapshot() {
+                sealed.push(SealedFiles { sealed: seal, file, index, summary: Mutex::default() });
             }
         }
         // The state of producers in a sealed segment must be in our own file before the segment can be cleaned or
@@ -420,8 +466,14 @@ impl Log {
         let lineage = self.shared.lineage().filter(|_| grown || !sealed.is_empty());
         let index = match self.segments.last() {
             Some(active) if grown => lineage.and_then(|lineage| {
-                let written = self.sync.indexed.filter(|_| sealed.is_empty());
-                active_index::next_part(lineage, &self.dir, active.base, active.index_so_far()?, written)
+                Some(ActiveIndex {
+                    lineage,
+                    base: active.base,
+                    index: active.index_so_far()?.clone(),
+                    flags: Arc::clone(&active.flags),
+                    before: self.sync.indexed.filter(|_| sealed.is_empty()),
+                    after: Mutex::default(),
+                })
             }),
             _ => None,
         };
@@ -471,8 +523,8 @@ impl Log {
         let result = result.map_err(|error| self.shared.refusal(&error));
         if is_stale || result.as_ref().is_err_and(AppendError::may_pass) {
             self.take_back(job);
-        } else if let Some(part) = &job.index {
-            self.sync.indexed = Some(part.written);
+        } else if let Some(written) = job.index.as_ref().and_then(|index| *index.after.lock()) {
+            self.sync.indexed = Some(written);
         } else if !job.sealed.is_empty() {
             self.sync.indexed = None;
         }
@@ -486,6 +538,9 @@ impl Log {
             self.sync.durable = self.sync.durable.max(job.end);
             for files in &job.sealed {
                 if let Ok(at) = self.segments.binary_search_by_key(&files.sealed.base, |segment| segment.base) {
+                    if let Some(summary) = &*files.summary.lock() {
+                        self.segments[at].note_index_files(&self.shared, &self.dir, summary);
+                    }
                     self.segments[at].index_stored();
                 }
             }
@@ -614,7 +669,7 @@ impl Log {
             }
         }
         for segment in &mut self.segments {
-            if let Some(index) = segment.index_files(&shared, &dir) {
+            if let Some(index) = segment.index_files(&shared, &dir)? {
                 for (path, bytes) in index.files(&dir, segment.base) {
                     let is_there = put_index(&*shared.disk, &path, bytes)?.is_some();
                     stopped.unsynced.extend(is_there.then_some(path));

@@ -1,6 +1,9 @@
 //! Reads the indexes of a sealed segment from their files, and rebuilds those that are invalid.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+};
 
 use protocol::{records::legacy, types::Offset};
 
@@ -29,7 +32,13 @@ impl Segment {
     ) -> Result<T, DiskError> {
         let source = PageSource::new(dir, self.base);
         match &self.index {
-            Index::Held { index, .. } => Ok(search(index, &source)),
+            Index::Held { index, .. } => {
+                let found = search(index, &source);
+                if source.is_corrupt() {
+                    self.flags.has_lost_page.store(true, Ordering::Relaxed);
+                }
+                Ok(found)
+            }
             Index::Stored { slot, .. } => {
                 let load = || -> Result<_, DiskError> {
                     Ok(Arc::new(match load_index(shared, dir, self.base, self.size, self.checksums)? {

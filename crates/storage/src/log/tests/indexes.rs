@@ -100,8 +100,79 @@ fn an_index_file_that_is_corrupted_while_in_use_is_rebuilt() {
         sync(&mut log, SyncScope::Checkpoint);
         assert!(log.needs_reindex(), "sealed: {is_sealed}, deleted: {is_deleted}");
         reindex(&mut log);
-        assert_files_are_complete(&node, 1200);
+        // An active segment rolls as soon as it has lost a page.
+        assert_files_are_complete(&node, if is_sealed { 1200 } else { 1100 });
     }
+}
+
+/// A log after a clean restart, with the first pages of its index only in the index files.
+fn resumed(disk: &FaultDisk) -> (Node, Log) {
+    let mut node = Node::new(disk);
+    let mut log = node.open(dense(1800));
+    grow_to(&mut log, 1100);
+    node.stop(log);
+    let log = node.open(dense(1800));
+    (node, log)
+}
+
+#[test]
+fn a_resumed_index_survives_a_full_disk_or_a_shortage_at_any_step_of_sealing() {
+    for (step, is_full) in (0..8).flat_map(|step| [(step, true), (step, false)]) {
+        let disk = FaultDisk::new(step);
+        let (node, mut log) = resumed(&disk);
+        grow_to(&mut log, 1801);
+        if is_full {
+            disk.fill_after(step, 2)
+        } else {
+            disk.run_short(step, 0)
+        }
+        if let Ok(Some(job)) = log.sync_job(SyncScope::Records) {
+            let result = job.run();
+            _ = log.sync_done(&job, result);
+        }
+        disk.end_shortage();
+        disk.fill_after(0, 0);
+        assert_eq!(sync(&mut log, SyncScope::Records), log.end());
+        assert_files_are_complete(&node, 1800);
+        assert!(!log.needs_reindex(), "step {step}, full: {is_full}");
+    }
+}
+
+#[test]
+fn a_sync_reads_no_index_pages_under_the_lock() {
+    let disk = FaultDisk::new(1);
+    let (node, mut log) = resumed(&disk);
+    for end in [1700, 1801] {
+        grow_to(&mut log, end);
+        let before = disk.bytes_read();
+        let job = log.sync_job(SyncScope::Checkpoint).unwrap().unwrap();
+        assert_eq!(disk.bytes_read(), before);
+        grow_to(&mut log, end + 50);
+        let result = job.run();
+        assert!(disk.bytes_read() > before);
+        let before = disk.bytes_read();
+        log.sync_done(&job, result).unwrap();
+        assert_eq!(disk.bytes_read(), before);
+    }
+    assert_files_are_complete(&node, 1800);
+    assert!(log.segments[0].checksums().unwrap().match_files(&disk, &log.dir, Offset::ZERO).unwrap());
+}
+
+#[test]
+fn a_checkpoint_that_finds_a_lost_page_gets_the_index_rebuilt() {
+    let disk = FaultDisk::new(1);
+    let (node, mut log) = resumed(&disk);
+    disk.flip_bit(&node.path(INDEX), 100, 0);
+    for end in [1101, 1102] {
+        grow_to(&mut log, end);
+        sync(&mut log, SyncScope::Checkpoint);
+    }
+    assert_eq!(log.segments.len(), 2);
+    let mut job = log.reindex_job().unwrap().unwrap();
+    let result = job.run();
+    assert!(log.reindexed(job, result).unwrap() > 0, "the broker reports replaced files");
+    assert!(!log.needs_reindex());
+    assert_eq!(node.file(INDEX).len(), 1100 * crate::index::OFFSET_ENTRY_SIZE);
 }
 
 #[test]
