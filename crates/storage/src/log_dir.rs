@@ -65,9 +65,6 @@ const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// If there is less space than this, a start or a stop uses the reserve.
 const START_BYTES: u64 = 16 << 20;
 
-/// Enough for several thousand partitions with lagging consumers, because indexes are only cached in part.
-const INDEX_BYTES: usize = 48 << 20;
-
 /// How much a log directory may keep open or in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogDirLimits {
@@ -82,22 +79,22 @@ pub struct LogDirLimits {
 }
 
 impl LogDirLimits {
-    /// The share of each of `dirs` log directories.
+    /// The share of each of `dirs` log directories in the limits of a node.
     #[must_use]
-    pub fn share(limits: OpenFileLimits, dirs: usize) -> Self {
+    pub fn share(limits: OpenFileLimits, index_bytes: usize, dirs: usize) -> Self {
         let share = |all: usize| (all / dirs.max(1)).max(1);
         Self {
             open_files: share(limits.segments),
             files_of_readers: share(limits.responses),
             journal_segments: share(limits.journals).min(journal::SEGMENTS_MAX),
-            index_bytes: share(INDEX_BYTES),
+            index_bytes: share(index_bytes),
         }
     }
 }
 
 impl Default for LogDirLimits {
     fn default() -> Self {
-        Self::share(OpenFileLimits::of(usize::MAX), 1)
+        Self::share(OpenFileLimits::of(usize::MAX), 48 << 20, 1)
     }
 }
 

@@ -43,8 +43,6 @@ const CLEARLY_ENOUGH: u64 = 1 << 20;
 
 /// The approximate memory that a cache needs for a value, in addition to the value itself.
 const SLOT_BYTES: usize = 96;
-/// A transaction index is only cached as a whole. Capping its weight keeps a few large ones from evicting each other.
-const ABORTED_WEIGHT_MAX: usize = 32 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -177,9 +175,7 @@ impl Shared {
             files,
             indexes: Cache::new(limits.index_bytes / 2, |index| SLOT_BYTES + index.memory_bytes()),
             index_pages,
-            aborted: Cache::new(limits.index_bytes / 6, |list| {
-                SLOT_BYTES + size_of_val(&**list).min(ABORTED_WEIGHT_MAX)
-            }),
+            aborted: Cache::new(limits.index_bytes / 6, |list| SLOT_BYTES + size_of_val(&**list)),
             books: Mutex::default(),
             saving: Mutex::default(),
             syncing_manifest: Mutex::default(),

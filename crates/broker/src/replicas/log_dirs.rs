@@ -199,7 +199,8 @@ impl LogDirs {
         let mut unusable = SortedMap::new();
         check_ensemble(&**disk, config, random, &mut unusable)?;
         let all = config.all_log_dirs();
-        let limits = LogDirLimits::share(OpenFileLimits::of(disk.open_files_max()), all.len());
+        let open_files = OpenFileLimits::of(disk.open_files_max());
+        let limits = LogDirLimits::share(open_files, config.machine.index_cache_bytes(), all.len());
         let (mut opened, mut leftovers) = (SortedMap::new(), Vec::new());
         for &path in all.iter().filter(|path| !unusable.contains_key(**path)).collect::<Vec<_>>() {
             match LogDir::open(Arc::clone(disk), Path::new(path), BrokerId(config.node_id), None, limits) {

@@ -176,6 +176,23 @@ fn a_checkpoint_that_finds_a_lost_page_gets_the_index_rebuilt() {
 }
 
 #[test]
+fn cached_transaction_indexes_stay_within_their_budget() {
+    use crate::{cache::Slot, shared::Shared, txn_index::AbortedTxn};
+    let limits = LogDirLimits { index_bytes: 6 << 20, ..LogDirLimits::default() };
+    let shared = Shared::new(Arc::new(FaultDisk::new(1)), ROOT.into(), limits);
+    let entry = AbortedTxn {
+        producer_id: ProducerId(1),
+        first_offset: Offset::ZERO,
+        last_offset: Offset::ZERO,
+        last_stable_offset: Offset::ZERO,
+    };
+    let list: Arc<[AbortedTxn]> = vec![entry; (300 << 10) / size_of::<AbortedTxn>()].into();
+    let slots: Vec<_> = (0..10).map(|_| Slot::empty()).collect();
+    slots.iter().for_each(|slot| shared.aborted.put(slot, Arc::clone(&list)));
+    assert_eq!(slots.iter().filter(|slot| !slot.is_empty()).count(), 3);
+}
+
+#[test]
 fn an_index_stays_in_memory_while_it_cannot_be_spilled() {
     let disk = FaultDisk::new(1);
     let mut node = Node::new(&disk);
@@ -232,7 +249,7 @@ fn lagging_readers_read_as_little_beside_ten_times_the_partitions() {
         let disk = FaultDisk::new(1);
         Node::new(&disk);
         // With a share this small, 40 partitions stand for 640.
-        let limits = LogDirLimits::share(OpenFileLimits::of(1 << 20), 16);
+        let limits = LogDirLimits::share(OpenFileLimits::of(1 << 20), 48 << 20, 16);
         let dir = LogDir::open(Arc::new(disk.clone()), Path::new(ROOT), BrokerId(1), Some("c"), limits).unwrap();
         dir.begin(None, Uuid::ONE).unwrap();
         let filled = |number| {
