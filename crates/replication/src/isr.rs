@@ -450,6 +450,13 @@ impl Isr {
         true
     }
 
+    /// Whether time alone can change the result of [`shrink`](Self::shrink), which has just been called.
+    #[must_use]
+    pub fn has_lagging_follower(&self, leader_end: Offset) -> bool {
+        let counting = self.followers.iter().filter(|follower| follower.is_in_sync || follower.is_close);
+        counting.map(|follower| follower.log_end).any(|end| end.is_none_or(|end| end < leader_end))
+    }
+
     fn propose(&mut self, leader_epoch: LeaderEpoch, is_member: impl Fn(&Follower) -> bool) {
         let members = self.followers.iter().filter(|follower| is_member(follower));
         let followers = members.map(|follower| (follower.id, follower.broker_epoch.unwrap_or(NO_BROKER_EPOCH)));

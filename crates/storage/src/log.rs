@@ -53,6 +53,7 @@ use crate::{
 mod append;
 mod cleaning;
 mod cold;
+mod deadlines;
 mod future;
 mod holes;
 mod listed;

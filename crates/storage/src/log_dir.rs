@@ -675,7 +675,21 @@ impl LogDir {
         self.shared.save(kind)
     }
 
-    /// Writes the file of a checkpoint even if nothing has changed. This shows whether the directory is still writable.
+    /// Creates, syncs and deletes a small file, to find out whether the directory is still writable.
+    ///
+    /// # Errors
+    /// The disk failed, and the directory is now offline, unless only space or a descriptor was missing.
+    pub fn check_writable(&self) -> Result<(), DiskError> {
+        let (disk, path) = (&*self.shared.disk, self.shared.root.join("milena.probe.tmp"));
+        let written = write_file(disk, &path, b"\n").and_then(|file| file.sync());
+        written.and(crate::disk::pass_missing(disk.unlink(&path))).inspect_err(|error| {
+            if !error.is_full() && !error.is_shortage() {
+                self.shared.fail(error);
+            }
+        })
+    }
+
+    /// Writes the file of a checkpoint even if nothing has changed.
     ///
     /// # Errors
     /// The disk failed, and the directory is now offline, unless only space or a descriptor was missing.

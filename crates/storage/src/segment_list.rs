@@ -294,6 +294,11 @@ impl SegmentList {
         }
     }
 
+    /// Like [`take_corrupt`](Self::take_corrupt), without resetting the flag.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.is_corrupt.load(Ordering::Relaxed)
+    }
+
     /// Whether [`verify_files`](Self::verify_files) has found a difference since the last call.
     pub(crate) fn take_corrupt(&self) -> bool {
         self.is_corrupt.swap(false, Ordering::Relaxed)

@@ -64,6 +64,12 @@ pub struct DeletedDir {
 }
 
 impl DeletedDir {
+    /// The log directory that contains it.
+    #[must_use]
+    pub fn log_dir(&self) -> &Path {
+        &self.shared.root
+    }
+
     /// Renames the directory `from` to `dir`. If there is no space for that, deletes it at once and returns `None`.
     pub(crate) fn of(shared: &Arc<Shared>, from: &Path, dir: PathBuf) -> Result<Option<Self>, DiskError> {
         let disk = &*shared.disk;

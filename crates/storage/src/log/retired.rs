@@ -10,7 +10,7 @@
 //! Source: Kafka `LocalLog.deleteSegmentFiles`.
 
 use std::{
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Weak},
 };
 
@@ -92,6 +92,12 @@ impl Log {
 }
 
 impl RetiredSegments {
+    /// The log directory that contains them.
+    #[must_use]
+    pub fn log_dir(&self) -> &Path {
+        &self.files.shared.root
+    }
+
     pub(crate) fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>, delay_ms: u64) -> Self {
         Self { files: Arc::new(Files::new(shared, dir, bases)), delay_ms, reasons: Vec::new() }
     }

@@ -214,7 +214,7 @@ impl SyncJob {
         let jobs: Vec<_> = jobs.map(|job| (job, job.cancelled.lock())).collect();
         let mut results: Vec<_> = jobs.iter().map(|_| Ok(())).collect();
         let mut rest: Vec<_> = (0..jobs.len()).filter(|&at| !*jobs[at].1).collect();
-        // One log directory after the other.
+        // Callers batch by log directory, but a log may have moved to another one meanwhile.
         while let Some(&first) = rest.first() {
             let shared = &jobs[first].0.shared;
             let (here, others) = rest.into_iter().partition(|&at| Arc::ptr_eq(&jobs[at].0.shared, shared));
@@ -382,9 +382,7 @@ impl Log {
     pub fn sync_job(&mut self, scope: SyncScope) -> Result<Option<SyncJob>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         self.sync.epochs_changed |= self.list.take_corrupt();
-        let dirty = self.sync.durable < self.end || !self.sync.sealed.is_empty();
-        let state_dirty = (self.sync.epochs_changed || self.sync.list_changed) && !self.segments.is_empty();
-        if self.sync.running || self.moving.holds_syncs || !(dirty || state_dirty) {
+        if self.is_syncing() || !self.needs_sync() {
             return Ok(None);
         }
         self.job(scope).map(Some).map_err(|error| self.shared.refusal(&error))

@@ -35,6 +35,10 @@ struct First {
 pub(crate) struct Refused(SortedMap<ProducerId, First>);
 
 impl Refused {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Records the refused batch of a producer without state.
     pub(crate) fn note(&mut self, header: &BatchHeader, now: Timestamp) {
         let found = First { epoch: header.producer_epoch, sequence: header.base_sequence, since: now };

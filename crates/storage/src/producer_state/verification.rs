@@ -51,6 +51,10 @@ pub(crate) struct Verification {
 pub(crate) struct Verifications(SortedMap<ProducerId, Verification>);
 
 impl Verifications {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(crate) fn get(&self, producer: ProducerId) -> Option<&Verification> {
         self.0.get(&producer)
     }
