@@ -17,18 +17,20 @@ use std::sync::Arc;
 
 use metadata::config::ServerConfig;
 use parking_lot::Mutex;
-use protocol::types::{Now, Offset, Timestamp, TopicPartition, Uuid};
-use storage::{Checkpoint, DeletedDir, RetiredSegments};
+use protocol::types::{Now, Timestamp, Uuid};
+use storage::DeletedDir;
 
-use crate::{failures::FailureTracker, notify::Notify, published::Published, random::Random};
+use crate::{failures::FailureTracker, published::Published, random::Random};
 
 mod assigned;
 mod calls;
+pub mod changes;
 pub mod checks;
 pub mod cleaner;
 pub mod clock;
 mod deferred;
 pub mod dir_assignments;
+pub mod dir_work;
 pub mod fetcher;
 mod giving_way;
 pub(crate) mod leader_starts;
@@ -39,6 +41,7 @@ mod lost_ends;
 pub mod mover;
 mod opening;
 pub mod partition;
+mod ranking;
 pub mod remote;
 pub mod repair;
 mod retention;
@@ -56,6 +59,7 @@ use self::{
     clock::RetentionClock,
     deferred::Deferred,
     dir_assignments::DirAssignments,
+    dir_work::DirWork,
     fetcher::Fetchers,
     giving_way::GivingWay,
     led::Led,
@@ -69,10 +73,8 @@ use self::{
     repair::Repairs,
     retention::Urgent,
     scrubber::Scrubber,
-    sync_queue::SyncQueue,
     throttles::Throttles,
     topics::Topics,
-    trash::Trash,
 };
 
 /// The replicas of a node. See the [module](self).
@@ -84,12 +86,8 @@ pub struct Replicas {
     /// All topics, with the partitions that this node holds.
     pub topics: Topics,
     pub dirs: LogDirs,
-    /// Partitions whose logs need a sync.
-    pub syncs: SyncQueue,
-    /// Partitions with more to sync than the journal of their log directory takes.
-    pub large_syncs: SyncQueue,
-    /// Notified when a journal needs room.
-    pub full_journals: Notify,
+    /// The queues of each directory, in the order of [`LogDirs::all`].
+    pub dir_work: Vec<DirWork>,
     /// Log starts that DeleteRecords has moved, and that a checkpoint has yet to record.
     pub log_starts: LogStarts,
     /// Fetch from the leaders of partitions.
@@ -115,8 +113,6 @@ pub struct Replicas {
     pub dir_assignments: DirAssignments,
     /// Partitions that want to propose another ISR to the controller.
     proposing: Mutex<Vec<Arc<Partition>>>,
-    /// Files to remove later.
-    pub trash: Trash,
     /// Logs to open after the start.
     to_open: ToOpen,
     /// Partitions whose logs to open now, after the disk had no space for them.
@@ -150,17 +146,15 @@ impl Replicas {
     ) -> Self {
         let metadata = &dirs.metadata().log_dir;
         let remote = RemoteLogManager::new(metadata.disk(), &config, &metadata.meta().cluster_id);
-        Self {
+        let replicas = Self {
             remote: Arc::new(remote),
             scrubber: Scrubber::new(quorum, metadata),
             config,
             published,
             topics: Topics::default(),
+            dir_work: dirs.all().map(DirWork::new).collect(),
+            log_starts: LogStarts::new(&dirs),
             dirs,
-            syncs: SyncQueue::default(),
-            large_syncs: SyncQueue::default(),
-            full_journals: Notify::default(),
-            log_starts: LogStarts::default(),
             fetchers: Fetchers::default(),
             calls: Calls::default(),
             led: Led::default(),
@@ -179,9 +173,10 @@ impl Replicas {
             lost_ends: Arc::default(),
             urgent: Urgent::default(),
             random,
-            trash: Trash::new(leftovers, now),
             clock: Mutex::default(),
-        }
+        };
+        leftovers.into_iter().for_each(|dir| replicas.discard_leftover(dir, now));
+        replicas
     }
 
     /// Acts on the side effects of a call to a partition: queues a sync or an ISR proposal, and answers waiting
@@ -208,13 +203,6 @@ impl Replicas {
     #[must_use]
     pub fn take_proposing(&self) -> Vec<Arc<Partition>> {
         std::mem::take(&mut *self.proposing.lock())
-    }
-
-    /// Queues a sync, unless one is queued.
-    pub fn ask_for_sync(&self, partition: &Arc<Partition>) {
-        if partition.enter_sync_queue() {
-            self.syncs.push(Arc::clone(partition));
-        }
     }
 
     /// Opens one by one the logs that are not open yet, including those that the disk had no space for. A log is not
@@ -260,30 +248,6 @@ impl Replicas {
         self.clock.lock().ahead_ms()
     }
 
-    /// Queues the syncs that are due by `flush.ms`, and those of logs that should get a checkpoint.
-    pub fn flush(&self, is_checkpoint_due: impl Fn(&Partition) -> bool, now: Now) {
-        for partition in self.topics.responsive() {
-            let is_checkpoint = is_checkpoint_due(&partition);
-            if is_checkpoint {
-                partition.want_checkpoint();
-            }
-            if partition.tick(now) || is_checkpoint {
-                self.ask_for_sync(&partition);
-            }
-        }
-    }
-
-    /// Removes renamed segments after a delay, so that reads in progress can end.
-    pub fn discard(&self, retired: RetiredSegments, now: Now) {
-        self.trash.add_segments(retired, now);
-    }
-
-    /// Removes the directory of a moved or deleted log after a delay, so that reads in progress can end.
-    fn discard_dir(&self, dir: DeletedDir, partition: &Partition, now: Now) {
-        let delay_ms = partition.config().topic.file_delete_delay_ms.max(0) as u64;
-        self.trash.add_dir(dir, delay_ms, now);
-    }
-
     /// Notes where a partition is, for the controller.
     fn placed(&self, dir: &DataDir, topic_id: Uuid, index: i32) {
         self.dir_assignments.add(topic_id, index, dir.id);
@@ -316,48 +280,5 @@ impl Replicas {
             given_up.extend(here);
         }
         given_up
-    }
-
-    pub(crate) fn note_high_watermark(&self, partition: &Partition) {
-        let id = TopicPartition::new(partition.topic(), partition.index());
-        if partition.log_end() > Offset::ZERO
-            && let Some(dir) = partition.dir()
-        {
-            dir.log_dir.set_checkpoint(Checkpoint::HighWatermark, &id, partition.high_watermark());
-        }
-    }
-
-    /// Saves up to where all logs are committed and durable.
-    pub fn save_checkpoints(&self) {
-        self.topics.responsive().for_each(|partition| self.note_high_watermark(&partition));
-        for dir in self.dirs.all() {
-            Checkpoint::ALL.into_iter().for_each(|kind| dir.save_checkpoint(kind));
-        }
-    }
-
-    /// Starts every journal over, so that none gets old.
-    pub(crate) fn turn_journals(&self) {
-        for dir in self.dirs.all().filter(|dir| !dir.is_offline()) {
-            if let Err(error) = dir.log_dir.turn_journal() {
-                tracing::error!(%error, "cannot write a journal");
-            }
-        }
-        self.full_journals.notify_one();
-    }
-
-    /// Checks how much space each directory has, if the last check is long enough ago.
-    pub(crate) fn look_at_space(&self, now: Now) {
-        for dir in self.dirs.all().filter(|dir| !dir.is_offline()) {
-            let Some(before) = dir.space.begin_look(now) else { continue };
-            let image = self.published.image();
-            let reserve = self.published.layers(&image).long("milena.disk.reserve.bytes");
-            match dir.log_dir.look_at_space(u64::try_from(reserve).unwrap_or(0)) {
-                Ok(status) => dir.space.looked(before, status, dir.log_dir.path()),
-                Err(error) => dir.space.could_not_look(&error),
-            }
-            if dir.space.status().level >= storage::SpaceLevel::Backpressure {
-                self.trash.hurry(now);
-            }
-        }
     }
 }

@@ -18,7 +18,7 @@
 //! | `timer` | group and transaction timeouts | all group timers |
 //! | `markers` | transaction completions | all transactions that the node coordinates |
 //! | `errands`, or a broker's connection | transaction markers | that coordinator's other markers |
-//! | `logs`, `trash`, `log-starts` | checkpoints and deletions; `logs` also reads free space | retention and DeleteRecords |
+//! | `log-dir`, `trash`, `log-starts` | checkpoints and deletions | retention and DeleteRecords in that directory |
 //!
 //! - A request that was already past the stall check when the disk hung cannot time out.
 //! - A hung `__transaction_state` or `__share_group_state` partition can delay the node's other transactions or share

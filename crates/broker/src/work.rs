@@ -4,14 +4,14 @@
 //! threads from [`LIST`], the simulator makes events, and tests call the workers in turn. So tests run the same list as
 //! production, and neither can miss a worker.
 //!
-//! Anything that waits for the disk has a worker of its own, so that the timers of groups do not wait.
+//! Anything that waits for the disk has a worker of its own, so that the timers of groups do not wait. Syncs,
+//! retention and deletions have workers for each log directory, so that they do not wait for another disk.
 //!
 //! Source: Kafka's `KafkaScheduler` and its users.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
 
 use protocol::types::{Monotonic, Now};
-use storage::{DiskError, SyncJob};
 
 use crate::{
     node::Node,
@@ -19,7 +19,6 @@ use crate::{
     replicas::{
         checks::{DirectoryChecker, FollowerChecker, LogChecker},
         cleaner, fetcher, mover,
-        partition::Partition,
         remote::{copier, expirer, reader},
         repair::Repairer,
     },
@@ -36,24 +35,13 @@ mod metadata;
 mod opener;
 mod own;
 mod starting;
+mod syncing;
 #[cfg(test)]
 mod tests;
 
 use own::OwnRequests;
 
 pub use crate::pace::{Pace, Pay, Step};
-
-/// How many workers sync partitions one by one. They spend most of their time asleep in the kernel, and concurrent
-/// syncs share the file system's journal. With many partitions to sync, as when many groups commit, twice as many
-/// workers sync nearly twice as much, and each sync takes less CPU time. More workers than this gain little.
-const SYNCS: usize = 16;
-
-/// How many workers write to the journal of each log directory. With one, clients would wait for the running sync and
-/// then for their own. With more than two, fewer clients would share a sync.
-const JOURNAL_SYNCERS: usize = 2;
-
-/// The most partitions that one sync of the journal covers.
-const SMALL_SYNCS_MAX: usize = 256;
 
 /// How long to wait before asking again for the topic of the remote store, if it cannot be created.
 const NEW_TOPIC_REST_MS: u64 = 5_000;
@@ -82,6 +70,15 @@ impl Worker for Plain {
     }
 }
 
+/// The same for the log directory with an index in [`LogDirs::all`](crate::replicas::log_dirs::LogDirs::all).
+struct PerDir(usize, fn(&Node, usize, Now) -> Step);
+
+impl Worker for PerDir {
+    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+        self.1(node, self.0, now)
+    }
+}
+
 /// One kind of background work.
 pub struct Work {
     /// The name of the work and of its threads.
@@ -90,8 +87,8 @@ pub struct Work {
     workers: fn(&Node) -> usize,
     /// Creates the worker with this index.
     pub new: fn(usize) -> Box<dyn Worker>,
-    /// Wakes the workers.
-    pub notify: fn(&Node) -> &Notify,
+    /// Wakes the worker with this index. Workers that take from the same queue share one, and have adjacent indexes.
+    pub notify: fn(&Node, usize) -> &Notify,
 }
 
 impl Work {
@@ -123,175 +120,187 @@ pub const LIST: &[Work] = &[
         name: "raft",
         workers: |_| 1,
         new: |_| Box::<consensus::RaftDriver>::default(),
-        notify: |node| node.quorum.notify(),
+        notify: |node, _| node.quorum.notify(),
     },
     // Publishes and applies committed metadata, answers requests that waited for it, and runs the controller's timers.
     Work {
         name: "metadata",
         workers: |_| 1,
         new: |_| Box::new(Plain(Node::follow_metadata)),
-        notify: |node| &node.publisher.notify,
+        notify: |node, _| &node.publisher.notify,
     },
     // Runs the coordinators' timers. Never waits for a disk.
-    Work { name: "timer", workers: |_| 1, new: |_| Box::new(Plain(tick)), notify: |node| &node.notifies.timers },
+    Work { name: "timer", workers: |_| 1, new: |_| Box::new(Plain(tick)), notify: |node, _| &node.notifies.timers },
     // Loads the partitions of coordinators, and opens logs that had no space earlier.
-    Work { name: "loader", workers: |_| 1, new: |_| Box::new(Plain(load)), notify: |node| &node.notifies.loading },
+    Work { name: "loader", workers: |_| 1, new: |_| Box::new(Plain(load)), notify: |node, _| &node.notifies.loading },
     // Answers this node's requests to itself.
-    Work { name: "errands", workers: |_| 1, new: |_| Box::<OwnRequests>::default(), notify: |node| &node.errands },
+    Work { name: "errands", workers: |_| 1, new: |_| Box::<OwnRequests>::default(), notify: |node, _| &node.errands },
     // Asks transaction coordinators whether transactions are open.
-    Work { name: "verifier", workers: |_| 1, new: |_| Box::new(Plain(verify)), notify: |node| &node.verifier.notify },
+    Work {
+        name: "verifier",
+        workers: |_| 1,
+        new: |_| Box::new(Plain(verify)),
+        notify: |node, _| &node.verifier.notify,
+    },
     // Sends the markers that end transactions.
     Work {
         name: "markers",
         workers: |_| 1,
         new: |_| Box::new(Plain(mark)),
-        notify: |node| &node.transactions.markers.notify,
+        notify: |node, _| &node.transactions.markers.notify,
     },
     // Finds transactions that no coordinator will ever end.
-    Work { name: "hanging", workers: |_| 1, new: |_| Box::new(Plain(search)), notify: |node| &node.hanging.notify },
+    Work { name: "hanging", workers: |_| 1, new: |_| Box::new(Plain(search)), notify: |node, _| &node.hanging.notify },
     // Runs share groups' lock timers, reads and writes their stored state, and handles the coordinators' effects.
-    Work { name: "shares", workers: |_| 1, new: |_| Box::new(Plain(shares)), notify: |node| &node.shares.notify },
-    // Applies retention and `flush.ms`, writes checkpoints, and checks for directories that fail or fill up.
-    Work { name: "logs", workers: |_| 1, new: |_| Box::<logs::Logs>::default(), notify: |node| &node.stopping },
+    Work { name: "shares", workers: |_| 1, new: |_| Box::new(Plain(shares)), notify: |node, _| &node.shares.notify },
+    // Checks the free space of a log directory, applies retention and `flush.ms`, and writes checkpoints.
+    Work {
+        name: "log-dir",
+        workers: one_per_dir,
+        new: |index| Box::new(logs::LogDir::new(index)),
+        notify: |node, _| &node.stopping,
+    },
+    // Takes replicas offline if their directories fail or fill up, and brings them back.
+    Work { name: "logs", workers: |_| 1, new: |_| Box::<logs::Logs>::default(), notify: |node, _| &node.stopping },
     // Writes snapshots of the metadata, and repairs corrupt metadata files.
     Work {
         name: "snapshots",
         workers: |_| 1,
         new: |_| Box::new(Plain(snapshot)),
-        notify: |node| node.quorum.snapshots(),
+        notify: |node, _| node.quorum.snapshots(),
     },
     // Deletes files that were kept while clients still read them.
     Work {
         name: "trash",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(empty_trash)),
-        notify: |node| &node.replicas.trash.notify,
+        workers: one_per_dir,
+        new: |index| Box::new(PerDir(index, empty_trash)),
+        notify: |node, index| &node.replicas.dir_work[index].trash.notify,
     },
     // Syncs partitions whose acknowledgements wait for the disk, many at once. Leaves those with much to sync to
     // `sync`.
     Work {
         name: "journal",
-        workers: |node| JOURNAL_SYNCERS * node.replicas.dirs.all().count(),
-        new: |_| Box::<JournalSyncer>::default(),
-        notify: |node| &node.replicas.syncs.notify,
+        workers: syncing::journal_workers,
+        new: |index| Box::new(syncing::JournalSyncer::new(index)),
+        notify: |node, index| &syncing::journal_dir(node, index).syncs.notify,
     },
     // Syncs partitions one by one.
     Work {
         name: "sync",
-        workers: |_| SYNCS,
-        new: |_| Box::<Syncer>::default(),
-        notify: |node| &node.replicas.large_syncs.notify,
+        workers: syncing::sync_workers,
+        new: |index| Box::new(syncing::Syncer::new(index)),
+        notify: |node, index| &syncing::sync_dir(node, index).large_syncs.notify,
     },
     // Syncs segments, so that the journals can drop their records.
     Work {
         name: "release",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(release)),
-        notify: |node| &node.replicas.full_journals,
+        workers: one_per_dir,
+        new: |index| Box::new(PerDir(index, release)),
+        notify: |node, index| &node.replicas.dir_work[index].full_journal,
     },
     // Saves the log start offsets of partitions after DeleteRecords.
     Work {
         name: "log-starts",
-        workers: |node| node.replicas.dirs.all().count(),
-        new: |_| Box::new(Plain(save_log_starts)),
-        notify: |node| &node.replicas.log_starts.notify,
+        workers: one_per_dir,
+        new: |index| Box::new(PerDir(index, save_log_starts)),
+        notify: |node, index| node.replicas.log_starts.notify(index),
     },
     // Reports to the controller which log directories partitions are in.
     Work {
         name: "places",
         workers: |_| 1,
         new: |_| Box::new(Plain(tell_places)),
-        notify: |node| &node.replicas.dir_assignments.notify,
+        notify: |node, _| &node.replicas.dir_assignments.notify,
     },
     // Proposes to remove followers that lag for too long from the ISR.
-    Work { name: "isr", workers: |_| 1, new: |_| Box::<Lag>::default(), notify: |node| &node.stopping },
+    Work { name: "isr", workers: |_| 1, new: |_| Box::<Lag>::default(), notify: |node, _| &node.stopping },
     // Fetches from the leaders of partitions.
     Work {
         name: "fetcher",
         workers: |node| fetcher::workers(&node.replicas),
         new: |_| Box::new(Plain(fetch)),
-        notify: |node| &node.replicas.fetchers.notify,
+        notify: |node, _| &node.replicas.fetchers.notify,
     },
     // Moves partitions between log directories.
     Work {
         name: "mover",
         workers: |node| mover::workers(&node.replicas),
         new: |_| Box::new(Plain(|node, now| mover::step(&node.replicas, now))),
-        notify: |node| &node.replicas.mover.notify,
+        notify: |node, _| &node.replicas.mover.notify,
     },
     // Compacts logs.
     Work {
         name: cleaner::NAME,
         workers: |node| node.replicas.cleaner_config().threads,
         new: |index| Box::new(cleaner::Worker::new(index)),
-        notify: |node| &node.replicas.cleaner.notify,
+        notify: |node, _| &node.replicas.cleaner.notify,
     },
     // Reads and writes the topic that says which segments are in the remote store.
     Work {
         name: "remote-metadata",
         workers: |node| usize::from(node.replicas.remote.is_on()),
         new: |_| Box::new(Plain(follow_copies)),
-        notify: |node| &node.replicas.remote.metadata,
+        notify: |node, _| &node.replicas.remote.metadata,
     },
     // Copies segments to the remote store.
     Work {
         name: "remote-copier",
         workers: |node| node.replicas.remote.threads(&node.replicas, copier::WORKERS),
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.copy_next(&node.replicas, now))),
-        notify: |node| &node.replicas.remote.copying,
+        notify: |node, _| &node.replicas.remote.copying,
     },
     // Looks for copies in the remote store, before their segments leave the disk.
     Work {
         name: "remote-inspector",
         workers: |node| node.replicas.remote.threads(&node.replicas, copier::WORKERS),
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.inspect_next(&node.replicas, now))),
-        notify: |node| &node.replicas.remote.inspecting,
+        notify: |node, _| &node.replicas.remote.inspecting,
     },
     // Deletes copies that nobody needs any more.
     Work {
         name: "remote-expirer",
         workers: |node| node.replicas.remote.threads(&node.replicas, expirer::WORKERS),
         new: |_| Box::new(Plain(expire_copy)),
-        notify: |node| &node.replicas.remote.expiring,
+        notify: |node, _| &node.replicas.remote.expiring,
     },
     // Opens copies for readers.
     Work {
         name: "remote-opener",
         workers: |node| node.replicas.remote.threads(&node.replicas, reader::WORKERS),
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.open_next(&node.replicas, now))),
-        notify: |node| &node.replicas.remote.opening,
+        notify: |node, _| &node.replicas.remote.opening,
     },
     // Fills the holes of logs from other replicas and the remote store, and rebuilds index files.
     Work {
         name: "repair",
         workers: |_| 1,
         new: |_| Box::<Repairer>::default(),
-        notify: |node| &node.replicas.repairs.notify,
+        notify: |node, _| &node.replicas.repairs.notify,
     },
     // Reads the logs slowly, and verifies every checksum.
-    Work { name: "scrubber", workers: |_| 1, new: |_| Box::new(Plain(scrub)), notify: |node| &node.stopping },
+    Work { name: "scrubber", workers: |_| 1, new: |_| Box::new(Plain(scrub)), notify: |node, _| &node.stopping },
     // Opens the logs after a start. The first worker logs the progress.
-    Work { name: "opener", workers: opener::workers, new: opener::worker, notify: |node| &node.stopping },
+    Work { name: "opener", workers: opener::workers, new: opener::worker, notify: |node, _| &node.stopping },
     // Finds log directories that were deleted or are inaccessible, and restores a deleted `meta.properties`.
     Work {
         name: "dir-check",
         workers: |_| 1,
         new: |_| checks::worker(DirectoryChecker::check),
-        notify: |node| &node.stopping,
+        notify: |node, _| &node.stopping,
     },
     // Finds logs whose files were deleted or are inaccessible.
     Work {
         name: "log-check",
         workers: |_| 1,
         new: |_| checks::worker(LogChecker::check),
-        notify: |node| &node.stopping,
+        notify: |node, _| &node.stopping,
     },
     // Finds in-sync followers that have stopped fetching.
     Work {
         name: "follower-check",
         workers: |_| 1,
         new: |_| checks::worker(FollowerChecker::check),
-        notify: |node| &node.stopping,
+        notify: |node, _| &node.stopping,
     },
 ];
 
@@ -349,22 +358,28 @@ fn snapshot(node: &Node, now: Now) -> Step {
     Step::Rest(node.quorum.repair_if_due(&node.published, &node.replicas.failures, now))
 }
 
-fn empty_trash(node: &Node, now: Now) -> Step {
-    node.replicas.trash.empty(now);
-    node.replicas.trash.due().map_or(Step::Wait, Step::Rest)
+fn one_per_dir(node: &Node) -> usize {
+    node.replicas.dir_work.len()
 }
 
-fn release(node: &Node, _: Now) -> Step {
-    for dir in node.replicas.dirs.all().filter(|dir| !dir.is_offline()) {
-        if let Err(error) = dir.log_dir.release_journal() {
-            tracing::error!(%error, "cannot sync segments");
-        }
+fn empty_trash(node: &Node, dir: usize, now: Now) -> Step {
+    let trash = &node.replicas.dir_work[dir].trash;
+    trash.empty(now);
+    trash.due().map_or(Step::Wait, Step::Rest)
+}
+
+fn release(node: &Node, dir: usize, _: Now) -> Step {
+    let dir = &node.replicas.dir_work[dir].dir;
+    if !dir.is_offline()
+        && let Err(error) = dir.log_dir.release_journal()
+    {
+        tracing::error!(%error, "cannot sync segments");
     }
     Step::Wait
 }
 
-fn save_log_starts(node: &Node, _: Now) -> Step {
-    if node.replicas.log_starts.step(&node.replicas.fetchers) { Step::Again } else { Step::Wait }
+fn save_log_starts(node: &Node, dir: usize, _: Now) -> Step {
+    if node.replicas.log_starts.step(dir, &node.replicas.fetchers) { Step::Again } else { Step::Wait }
 }
 
 fn tell_places(node: &Node, _: Now) -> Step {
@@ -419,94 +434,5 @@ impl Worker for cleaner::Worker {
 
     fn leave(&mut self, node: &Node, _: Now) {
         self.give_up(&node.replicas);
-    }
-}
-
-/// The stages of a sync. Each is a step of its own, so that the simulator can append records, roll segments, and
-/// truncate or delete the log in between.
-#[derive(Debug, Default)]
-enum Stage {
-    #[default]
-    Nothing,
-    /// The log has decided what to sync.
-    Begun(SyncJob),
-    /// The disk has finished, or failed. The log does not know yet.
-    Run(SyncJob, Result<(), DiskError>),
-}
-
-/// Syncs many partitions with little to sync in one go.
-#[derive(Debug, Default)]
-struct JournalSyncer {
-    begun: Vec<(Arc<Partition>, Box<SyncJob>)>,
-    /// The results, once the syncs have run.
-    results: Option<Vec<Result<(), DiskError>>>,
-}
-
-impl Worker for JournalSyncer {
-    fn step(&mut self, node: &Node, _: Now, _: Pay<'_>) -> Step {
-        if let Some(results) = self.results.take() {
-            for ((partition, job), result) in self.begun.drain(..).zip(results) {
-                node.end_small_sync(&partition, job, result);
-            }
-        } else if self.begun.is_empty() {
-            // Each job keeps its segment open.
-            let count_max = SMALL_SYNCS_MAX.min(node.replicas.dirs.limits.journal_segments);
-            let partitions = node.replicas.syncs.take_up_to(count_max);
-            if partitions.is_empty() {
-                return Step::Wait;
-            }
-            let begin = |partition| Some((Arc::clone(&partition), node.begin_small_sync(&partition)?));
-            self.begun = partitions.into_iter().filter_map(begin).collect();
-        } else {
-            self.results = Some(SyncJob::run_together(self.begun.iter().map(|(_, job)| &**job)));
-            if node.replicas.dirs.all().any(|dir| dir.log_dir.journal_is_turned()) {
-                node.replicas.full_journals.notify_one();
-            }
-        }
-        Step::Again
-    }
-
-    fn leave(&mut self, node: &Node, now: Now) {
-        while !self.begun.is_empty() {
-            self.step(node, now, &mut |_, _, _| true);
-        }
-    }
-}
-
-/// Syncs one partition after the other.
-#[derive(Debug, Default)]
-struct Syncer {
-    partition: Option<Arc<Partition>>,
-    stage: Stage,
-}
-
-impl Worker for Syncer {
-    fn step(&mut self, node: &Node, _: Now, _: Pay<'_>) -> Step {
-        if self.partition.is_none() {
-            self.partition = node.replicas.large_syncs.take();
-        }
-        let Some(partition) = &self.partition else { return Step::Wait };
-        match std::mem::take(&mut self.stage) {
-            Stage::Nothing => match node.begin_sync(partition) {
-                Some(job) => self.stage = Stage::Begun(job),
-                None => self.partition = None,
-            },
-            Stage::Begun(job) => {
-                let result = job.run();
-                self.stage = Stage::Run(job, result);
-            }
-            Stage::Run(job, result) => {
-                tracing::debug!(?partition, end = %job.end(), ok = result.is_ok(), "a log was synced");
-                node.end_sync(partition, &job, result);
-                self.partition = None;
-            }
-        }
-        Step::Again
-    }
-
-    fn leave(&mut self, node: &Node, now: Now) {
-        while self.partition.is_some() {
-            self.step(node, now, &mut |_, _, _| true);
-        }
     }
 }

@@ -350,10 +350,12 @@ impl Host {
                     call: Call::Soon,
                 }));
             }
-            let asleep = self.hands.iter_mut().find(|hand| hand.kind == kind && hand.is_asleep());
-            if let Some(hand) = asleep
-                && (work.notify)(&node).take()
-            {
+        }
+        // A notification wakes the first of the sleeping workers that share it.
+        let mut previous = None;
+        for hand in self.hands.iter_mut().filter(|hand| hand.is_asleep()) {
+            let notify = (LIST[hand.kind].notify)(&node, hand.index);
+            if previous.replace(notify).is_none_or(|previous| !std::ptr::eq(previous, notify)) && notify.take() {
                 hand.call = Call::Soon;
             }
         }

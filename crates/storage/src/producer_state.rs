@@ -285,9 +285,11 @@ impl Marker {
 /// Batches that were checked but not written yet, with the resulting state of their producers.
 pub(crate) type Staged = Vec<(ProducerId, Producer)>;
 
+const PERIOD_BITS: u32 = 12;
+
 /// Rounds a timestamp down to about four seconds, so that a busy producer rarely moves in the order of expiry.
 const fn period(timestamp: Timestamp) -> i64 {
-    timestamp.0 >> 12
+    timestamp.0 >> PERIOD_BITS
 }
 
 /// The producers of one log.
@@ -465,6 +467,12 @@ impl ProducerStates {
         let open = self.open.keys().next();
         let decided = self.decided.keys().next();
         open.into_iter().chain(decided).min().copied()
+    }
+
+    /// A time that is not after the last write of any producer that can expire.
+    pub(crate) fn idle_since(&self) -> Option<Timestamp> {
+        let (_, id) = self.by_age.iter().find(|(_, id)| self.producers[id].transaction_start.is_none())?;
+        Some(Timestamp(period(self.producers[id].last_timestamp) << PERIOD_BITS))
     }
 
     /// Forgets producers without an open transaction that have been idle for `expiration_ms`.

@@ -224,8 +224,7 @@ impl Replicas {
             let opener: Opener = Box::new(move |config, term| opener.open(config, term));
             (dir, opener)
         });
-        let partition =
-            Arc::new(Partition::new(Arc::clone(&topic.name), index, topic.id, term, Arc::clone(config), log));
+        let partition = Partition::new(Arc::clone(&topic.name), index, topic.id, term, Arc::clone(config), log);
         if is_empty {
             partition.open();
         }
@@ -241,6 +240,8 @@ impl Replicas {
             return self.stalled.note_deletion(partition, code);
         };
         self.lost_ends.remove(partition.key());
+        self.cleaner.forget(partition.key());
+        self.dir_work.iter().for_each(|work| work.retention.lock().set(partition.key(), None));
         self.follow(partition, follows);
         match deleted {
             Ok(Some(dir)) => self.discard_dir(dir, partition, now),
@@ -282,7 +283,7 @@ impl Replicas {
     fn settle_moves(&self, image: &Image, now: Now) -> Vec<UnfinishedMove> {
         let dirs = self.dirs.online().map(|dir| &dir.log_dir).collect::<Vec<_>>();
         let settled = storage::settle_moves(&dirs, self.dirs.are_all_online(), |id| self.assigned(image, id));
-        settled.stale.into_iter().for_each(|dir| self.trash.add_dir(dir, 0, now));
+        settled.stale.into_iter().for_each(|dir| self.discard_leftover(dir, now));
         settled.unfinished
     }
 
@@ -314,6 +315,7 @@ impl Replicas {
         let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
         let topic = self.topic_config(image, name);
         let retention = self.update_schedule(id, &topic, now.mono);
+        self.topics.set_tiered(id, topic.remote_storage);
         let remote = topic.remote_storage.then(|| Arc::clone(&self.remote));
         if remote.as_ref().is_some_and(|remote| !remote.is_on()) {
             self.remote.activity.fails(

@@ -1,7 +1,7 @@
 //! The cleaner: decides which log to compact next and how fast, and records the result.
 //!
-//! Each worker looks at all compacted partitions, cleans the dirtiest one that is due, and looks again. With nothing to
-//! do, it rests for `log.cleaner.backoff.ms`. [`storage::compaction`] does the actual cleaning.
+//! Each worker cleans the dirtiest log that is due, and then [selects](selection) the next. With nothing to do, it
+//! rests for `log.cleaner.backoff.ms`. [`storage::compaction`] does the actual cleaning.
 //!
 //! A partition with a corrupt batch is compacted again once it has been repaired. If an intact batch cannot be decoded,
 //! the cleaner skips the partition until the node restarts, and the metrics show it with the reason.
@@ -22,7 +22,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Uuid},
 };
-use storage::{Checkpoint, CleanError, CleanJob, CleanLimits, Cleanable, SpaceLevel};
+use storage::{Checkpoint, CleanError, CleanJob, CleanLimits};
 
 use crate::{
     notify::Notify,
@@ -30,6 +30,10 @@ use crate::{
     replicas::{Replicas, log_dirs::DataDir, partition::Partition},
     stall::LockTimeout,
 };
+
+mod selection;
+
+use selection::Candidates;
 
 /// The name of this work.
 pub const NAME: &str = "cleaner";
@@ -109,7 +113,7 @@ struct State {
     too_large: SortedMap<Key, TooLarge>,
     failure: Option<CleanFailure>,
     last_run: Option<Monotonic>,
-    dirtiest_ratio: f64,
+    candidates: Candidates,
     last: SortedMap<usize, LastClean>,
 }
 
@@ -185,26 +189,25 @@ impl Cleaner {
     /// The current values of the metrics.
     #[must_use]
     pub fn status(&self, replicas: &Replicas, now: Now) -> CleanerStatus {
-        let (partitions, dead_threads) =
-            (replicas.topics.responsive().collect::<Vec<_>>(), self.dead.load(Ordering::Relaxed));
-        let uncleanable_keys: SortedSet<_> = self.state.lock().uncleanable.keys().copied().collect();
-        let bytes = partitions.iter().filter(|partition| uncleanable_keys.contains(&key(partition)));
+        let dead_threads = self.dead.load(Ordering::Relaxed);
+        let keys: Vec<_> = self.state.lock().uncleanable.keys().copied().collect();
         let mut uncleanable_bytes = SortedMap::new();
-        for partition in bytes {
-            if let Some(cleanable) = partition.cleanable(Now { wall: replicas.steady_now(now), ..now }) {
-                *uncleanable_bytes.entry(dir_name(partition)).or_default() += cleanable.dirty_bytes;
+        for partition in keys.iter().filter_map(|key| replicas.held(*key)) {
+            if !partition.is_stalled(LockTimeout::Long)
+                && let Some((cleanable, _)) = partition.cleanable(Now { wall: replicas.steady_now(now), ..now })
+            {
+                *uncleanable_bytes.entry(dir_name(&partition)).or_default() += cleanable.dirty_bytes;
             }
         }
         let mut state = self.state.lock();
-        let there: SortedSet<_> = partitions.iter().map(|partition| key(partition)).collect();
-        state.uncleanable.retain(|key, _| there.contains(key));
+        state.uncleanable.retain(|key, _| replicas.held(*key).is_some());
         let most = |of: fn(&LastClean) -> f64| state.last.values().map(of).fold(0.0, f64::max) as i64;
         let (read, kept) =
             state.last.values().fold((0, 0), |(read, kept), last| (read + last.bytes_read, kept + last.bytes_kept));
         CleanerStatus {
             uncleanable: state.uncleanable.values().cloned().collect(),
             uncleanable_bytes,
-            max_dirty_percent: (100.0 * state.dirtiest_ratio) as i64,
+            max_dirty_percent: (100.0 * state.candidates.dirtiest_ratio()) as i64,
             since_last_run_ms: state.last_run.map_or(0, |at| now.mono.since(at).as_millis() as i64),
             max_buffer_utilization_percent: most(|last| 100.0 * last.map_utilization),
             recopy_percent: (100 * kept).checked_div(read).unwrap_or(0) as i64,
@@ -366,48 +369,10 @@ impl Worker {
     }
 }
 
-/// The dirtiest of the logs that are due.
-///
-/// Source: Kafka `LogCleanerManager.grabFilthiestCompactedLog`.
+/// Begins to clean the dirtiest of the logs that are due.
 fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig) -> Option<Running> {
-    if !replicas.config.logs.cleaner_enable {
-        return None;
-    }
     let steady = Now { wall: replicas.steady_now(now), ..now };
-    let mut compacted = replicas.topics.partitions();
-    compacted
-        .retain(|one| one.config().topic.cleanup_compact && !one.is_offline() && !one.is_stalled(LockTimeout::Long));
-    {
-        let mut state = replicas.cleaner.state.lock();
-        state.last_run = Some(now.mono);
-        state.too_large.retain(|(topic_id, _), _| replicas.topics.by_id(*topic_id).is_some());
-        // Compaction needs space before it frees any.
-        compacted.retain(|one| {
-            let Some(space) = one.dir().map(|dir| dir.space.status()) else { return false };
-            let may_fit = |again: &TooLarge| space.free > again.free || now.mono >= again.until;
-            space.level != SpaceLevel::ReadOnly && state.too_large.get(&key(one)).is_none_or(may_fit)
-        });
-        compacted.retain(|one| !state.running.contains(&key(one)) && !state.uncleanable.contains_key(&key(one)));
-    }
-    let mut dirtiest_ratio: f64 = 0.0;
-    let mut chosen: Option<(Cleanable, Arc<Partition>)> = None;
-    for partition in compacted {
-        let Some(cleanable) = partition.cleanable(steady) else { continue };
-        dirtiest_ratio = dirtiest_ratio.max(cleanable.ratio());
-        let is_dirtier = chosen.as_ref().is_none_or(|(known, _)| cleanable.ratio() > known.ratio());
-        if !cleanable.is_due() {
-            replicas.cleaner.state.lock().too_large.remove(&key(&partition));
-        } else if is_dirtier {
-            chosen = Some((cleanable, partition));
-        }
-    }
-    let mut state = replicas.cleaner.state.lock();
-    state.dirtiest_ratio = dirtiest_ratio;
-    let (_, partition) = chosen?;
-    if !state.running.insert(key(&partition)) {
-        return None;
-    }
-    drop(state);
+    let partition = selection::claim_dirtiest(replicas, steady)?;
     let limits = CleanLimits {
         map_bytes_max: config.map_bytes_max,
         load_factor: config.load_factor,

@@ -50,7 +50,7 @@ use storage::{
 use crate::{
     failures::{Cause, FailureTracker, Operation},
     random::Random,
-    replicas::space::SpaceWatch,
+    replicas::{changes::Changes, space::SpaceWatch},
 };
 
 /// With this much free space, a directory has room for a new partition, however much others have. It is one segment.
@@ -66,6 +66,7 @@ pub struct DataDir {
     pub log_dir: LogDir,
     /// The free space of its disk, as last seen.
     pub space: SpaceWatch,
+    pub(super) changes: Changes,
     /// How many partitions are in it.
     partitions: AtomicUsize,
     /// Whether its partitions have been taken offline, after it failed.
@@ -94,6 +95,7 @@ impl DataDir {
             is_familiar: AtomicBool::new(false),
             log_dir,
             space: SpaceWatch::default(),
+            changes: Changes::default(),
             partitions: AtomicUsize::new(0),
             stalls: Stall::default(),
             is_given_up: AtomicBool::new(false),
@@ -146,6 +148,20 @@ impl DataDir {
             && let Err(error) = self.log_dir.save_checkpoint(kind)
         {
             tracing::error!(%error, "cannot write a checkpoint");
+        }
+    }
+
+    /// Writes a small file, because a directory without writes may have failed unnoticed. Apache Kafka notices when it
+    /// rewrites its checkpoints at each interval.
+    pub fn check_writable(&self, failures: &FailureTracker, now: Monotonic) {
+        if self.is_offline() {
+            return;
+        }
+        let operation = Operation::WriteCheckpoint(self.name.clone());
+        match self.log_dir.check_writable().inspect_err(|error| tracing::error!(%error, "cannot write a checkpoint")) {
+            Err(error) if error.is_shortage() => failures.record_failure(operation, Cause::storage(&error), now),
+            // Any other error shows as a full or offline directory.
+            _ => failures.clear(&operation),
         }
     }
 
@@ -274,6 +290,12 @@ impl LogDirs {
         self.data.iter().chain(is_apart.then_some(&self.metadata))
     }
 
+    /// How many directories of `log.dirs` the node opened. They come first in [`all`](Self::all).
+    #[must_use]
+    pub fn data_count(&self) -> usize {
+        self.data.len()
+    }
+
     /// The directories that can hold partitions.
     pub fn online(&self) -> impl Iterator<Item = &Arc<DataDir>> {
         self.data.iter().filter(|dir| !dir.is_offline())
@@ -352,20 +374,6 @@ impl LogDirs {
     pub fn take_failed(&self) -> Vec<Arc<DataDir>> {
         let failed = self.all().filter(|dir| dir.is_offline() && !dir.is_given_up.swap(true, Ordering::AcqRel));
         failed.cloned().collect()
-    }
-
-    /// Writes a checkpoint into each directory, because a directory without writes may have failed unnoticed. Apache
-    /// Kafka notices when it rewrites its checkpoints at each interval.
-    pub fn check_writable(&self, failures: &FailureTracker, now: Monotonic) {
-        for dir in self.all().filter(|dir| !dir.is_offline()) {
-            let operation = Operation::WriteCheckpoint(dir.name.clone());
-            let written = dir.log_dir.write_checkpoint(Checkpoint::HighWatermark);
-            match written.inspect_err(|error| tracing::error!(%error, "cannot write a checkpoint")) {
-                Err(error) if error.is_shortage() => failures.record_failure(operation, Cause::storage(&error), now),
-                // Any other error shows as a full or offline directory.
-                _ => failures.clear(&operation),
-            }
-        }
     }
 
     /// The broker epoch of the last run, if that run stopped cleanly in all of `log.dirs`. Otherwise it is -1, or

@@ -19,31 +19,47 @@ use storage::{Checkpoint, disk::wait_in_shortage};
 use crate::{
     answer::{Promise, Ticket, promise},
     notify::Notify,
-    replicas::{fetcher::Fetchers, log_dirs::DataDir, partition::Partition},
+    replicas::{
+        fetcher::Fetchers,
+        log_dirs::{DataDir, LogDirs},
+        partition::Partition,
+    },
 };
 
 /// The requests and followers that wait for the checkpoint of a log directory.
+#[derive(Default)]
 struct Waiting {
-    dir: Arc<DataDir>,
     requests: Vec<Promise<Result<(), ErrorCode>>>,
     followers: Vec<Arc<Partition>>,
 }
 
-/// See the [module](self).
-#[derive(Default)]
-pub struct LogStarts {
-    waiting: Mutex<Vec<Waiting>>,
-    /// Wakes the worker that writes the checkpoints.
-    pub notify: Notify,
+/// Each log directory has its own queue and worker.
+struct Queue {
+    dir: Arc<DataDir>,
+    waiting: Mutex<Waiting>,
+    notify: Notify,
 }
+
+/// See the [module](self).
+pub struct LogStarts(Vec<Queue>);
 
 impl std::fmt::Debug for LogStarts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LogStarts").field("dirs", &self.waiting.lock().len()).finish_non_exhaustive()
+        f.debug_struct("LogStarts").finish_non_exhaustive()
     }
 }
 
 impl LogStarts {
+    pub(super) fn new(dirs: &LogDirs) -> Self {
+        let queue = |dir| Queue { dir: Arc::clone(dir), waiting: Mutex::default(), notify: Notify::default() };
+        Self(dirs.all().map(queue).collect())
+    }
+
+    /// Wakes the worker of the directory with this index in [`LogDirs::all`].
+    pub(crate) fn notify(&self, dir: usize) -> &Notify {
+        &self.0[dir].notify
+    }
+
     /// Asks for the checkpoint of a directory. The ticket resolves once all log starts that have moved so far survive a
     /// restart.
     #[must_use]
@@ -61,25 +77,18 @@ impl LogStarts {
     }
 
     fn wait(&self, dir: &Arc<DataDir>, add: impl FnOnce(&mut Waiting)) {
-        let mut all = self.waiting.lock();
-        let at = all.iter().position(|waiting| Arc::ptr_eq(&waiting.dir, dir)).unwrap_or_else(|| {
-            all.push(Waiting { dir: Arc::clone(dir), requests: Vec::new(), followers: Vec::new() });
-            all.len() - 1
-        });
-        add(&mut all[at]);
-        drop(all);
-        self.notify.notify_one();
+        let queue = self.0.iter().find(|queue| Arc::ptr_eq(&queue.dir, dir)).expect("a directory of this node");
+        add(&mut queue.waiting.lock());
+        queue.notify.notify_one();
     }
 
-    /// Writes the checkpoint of the directory that has waited longest. Returns `false` if none waits.
-    pub(crate) fn step(&self, fetchers: &Fetchers) -> bool {
-        let Waiting { dir, requests, followers } = {
-            let mut waiting = self.waiting.lock();
-            if waiting.is_empty() {
-                return false;
-            }
-            waiting.remove(0)
-        };
+    /// Writes the checkpoint of the directory with this index. Returns `false` if nothing waits for it.
+    pub(crate) fn step(&self, dir: usize, fetchers: &Fetchers) -> bool {
+        let Queue { dir, waiting, .. } = &self.0[dir];
+        let Waiting { requests, followers } = std::mem::take(&mut *waiting.lock());
+        if requests.is_empty() && followers.is_empty() {
+            return false;
+        }
         let starts: Vec<_> = followers.iter().map(|partition| partition.log_start()).collect();
         // Followers report their starts also after a failure.
         let _waiting = wait_in_shortage();

@@ -20,8 +20,8 @@
 use std::{
     fmt,
     sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
+        Arc, Weak,
+        atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering},
     },
 };
 
@@ -30,7 +30,7 @@ use metadata::topic_name::has_state_of_brokers;
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode, bugs,
-    types::{LeaderEpoch, Now, Offset, ProducerId, TopicPartition, Uuid},
+    types::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
 };
 use storage::{
     Checkpoint, DeletedDir, Log, LogConfig, RetiredSegments, StoppedLog, SyncScope,
@@ -54,6 +54,7 @@ mod reading;
 mod repairing;
 mod role;
 mod room;
+mod scheduling;
 mod syncing;
 mod tiers;
 mod transactions;
@@ -172,6 +173,7 @@ struct Inner {
 }
 
 pub struct Partition {
+    this: Weak<Self>,
     topic: Arc<str>,
     index: i32,
     topic_id: Uuid,
@@ -183,6 +185,8 @@ pub struct Partition {
     left_dir: ArcSwapOption<DataDir>,
     state: DiskLock<State>,
     inbox: Mutex<locking::Inbox>,
+    /// The flags of the [tasks](super::changes) that have this partition in their queues.
+    scheduled: AtomicU8,
     /// Whether the inbox has changes to make.
     has_changes: AtomicBool,
     /// Whether the log is open, and its directory online.
@@ -224,13 +228,15 @@ impl Partition {
         term: Term,
         config: Arc<PartitionConfig>,
         log: Option<(Arc<DataDir>, Opener)>,
-    ) -> Self {
+    ) -> Arc<Self> {
         let inbox = Mutex::new(locking::Inbox::new(term.clone()));
         let (dir, state) = match log {
             Some((dir, opener)) => (Some(dir), State::Pending(opener, term)),
             None => (None, State::Failed),
         };
-        Self {
+        Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
+            scheduled: AtomicU8::new(0),
             topic,
             index,
             topic_id,
@@ -251,7 +257,7 @@ impl Partition {
             checkpoint_wanted: AtomicBool::new(false),
             last_size: AtomicU64::new(0),
             lag: AtomicI64::new(0),
-        }
+        })
     }
 
     /// Opens the log, unless it is open or the disk had no space for it. Other callers wait meanwhile: they can do
@@ -279,6 +285,8 @@ impl Partition {
                     self.last_size.store(log.size(), Ordering::Relaxed);
                     *state = State::Open(Box::new(self.begin(log, term.clone(), &config)));
                     self.is_open.store(true, Ordering::Release);
+                    // A task that ran meanwhile has skipped the log, because it was not open.
+                    self.schedule_all();
                 }
                 Err(NotOpened::NoSpace) => self.needs_space.store(true, Ordering::Release),
                 Err(NotOpened::Missing | NotOpened::LostEnd) => self.offline.store(true, Ordering::Release),
@@ -357,6 +365,11 @@ impl Partition {
     #[must_use]
     pub fn dir(&self) -> Option<Arc<DataDir>> {
         self.dir.load_full()
+    }
+
+    /// Whether its log is in `dir`.
+    pub(crate) fn is_in(&self, dir: &DataDir) -> bool {
+        self.dir.load().as_deref().is_some_and(|its| std::ptr::eq(its, dir))
     }
 
     /// The directory to report to clients, who may look for files there. While the log moves, that is the old one.
@@ -503,6 +516,15 @@ impl Partition {
         self.inner().role.high_watermark()
     }
 
+    /// Records the high watermark for the next checkpoint.
+    pub(crate) fn note_high_watermark(&self) {
+        if self.log_end() > Offset::ZERO
+            && let Some(dir) = self.dir()
+        {
+            dir.log_dir.set_checkpoint(Checkpoint::HighWatermark, &self.name(), self.high_watermark());
+        }
+    }
+
     /// The epoch of its leader, this node or another.
     #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
@@ -551,8 +573,11 @@ impl Partition {
     #[must_use = "the files stay until they are removed"]
     pub fn retire(&self, now: Now) -> (Option<RetiredSegments>, bool) {
         let is_crowded = self.dir().is_some_and(|dir| dir.space.is_crowded());
-        let mut inner = self.inner();
-        self.enforce_retention(&mut inner, now.mono);
+        let mut guard = self.inner();
+        let inner = guard.without_scheduling();
+        let extent = |log: &Log| (log.local_start(), log.segment_bases().len(), log.active_segment());
+        let before = extent(&inner.log);
+        self.enforce_retention(inner, now.mono);
         inner.log.expire_producers(now.wall);
         let high_watermark = inner.role.high_watermark();
         // Only where space is short: Kafka Streams deletes all records of some topics twice a minute.
@@ -561,6 +586,9 @@ impl Partition {
         let retired = inner.log.retire_segments(now.wall, high_watermark);
         let lacks_space = rolled.as_ref().is_err_and(storage::AppendError::may_pass);
         let is_more = lacks_space || inner.log.has_due_segments(now.wall, high_watermark);
+        if extent(&inner.log) != before || is_more || retired.is_err() {
+            self.schedule_all();
+        }
         match retired {
             Ok(retired) => {
                 if retired.is_some() {
@@ -571,7 +599,7 @@ impl Partition {
             Err(error) => {
                 // A full disk has a line of its own, and this is tried again every few seconds.
                 let may_pass = error.may_pass();
-                let error = self.failed(&mut inner, error);
+                let error = self.failed(inner, error);
                 if !may_pass {
                     let partition = format!("{}-{}", self.topic, self.index);
                     tracing::warn!(%partition, %error, "retention failed");
@@ -579,6 +607,11 @@ impl Partition {
                 (None, is_more)
             }
         }
+    }
+
+    /// When to call [`retire`](Self::retire) again if the partition does not change.
+    pub(super) fn retention_deadline(&self) -> Option<Timestamp> {
+        self.inner().log.retention_deadline()
     }
 
     /// Stops the log cleanly.

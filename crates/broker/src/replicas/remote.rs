@@ -337,7 +337,7 @@ impl Replicas {
 
     /// The open partitions of this node whose topics are tiered, without those that are stalled.
     fn tiered(&self) -> Vec<Arc<Partition>> {
-        let mut partitions = self.topics.partitions();
+        let mut partitions = self.topics.tiered_partitions();
         partitions.retain(|partition| partition.config().remote.is_some() && !partition.is_stalled(LockTimeout::Long));
         partitions
     }

@@ -1,4 +1,5 @@
-//! Applies retention to logs: to all of them at each check, and at once where a person waits for it.
+//! Applies retention to logs: at each check to those that have changed or reached their deadline, and at once where a
+//! person waits for it.
 //!
 //! | case | why it cannot wait for `log.retention.check.interval.ms` |
 //! |---|---|
@@ -17,12 +18,12 @@ use std::sync::Arc;
 use metadata::config::{TopicConfig, retention::RetentionSchedule};
 use parking_lot::Mutex;
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Uuid},
 };
 use replication::remote_log::PartitionKey;
 
-use super::{Replicas, partition::Partition};
+use super::{Replicas, changes::Task, dir_work::DirWork, partition::Partition};
 use crate::stall::LockTimeout;
 
 mod grace;
@@ -51,10 +52,10 @@ struct Wanted {
 #[derive(Debug, Default)]
 pub(super) struct Urgent {
     logs: Mutex<SortedMap<PartitionKey, Wanted>>,
-    /// When to add the logs of crowded disks again.
-    crowded_at: Mutex<Monotonic>,
     /// By topic id. Each partition's config has a copy.
     schedules: Mutex<SortedMap<Uuid, RetentionSchedule>>,
+    /// When grace periods end, with the topic ids.
+    grace_ends: Mutex<SortedSet<(Monotonic, Uuid)>>,
     pub(super) grace_clock: Arc<GraceClock>,
 }
 
@@ -91,20 +92,30 @@ impl Replicas {
         }
     }
 
-    /// Takes the segments that retention deletes out of all logs. Their files are removed later.
-    pub fn retire(&self, now: Now) {
+    /// Takes the segments that retention deletes out of the logs of a directory. Their files are removed later.
+    pub fn retire(&self, work: &DirWork, now: Now) {
         let steady = Now { wall: self.steady_now(now), ..now };
-        for partition in self.topics.responsive() {
-            if self.retire_one(&partition, steady) {
+        let due = work.retention.lock().take_up_to(steady.wall);
+        due.into_iter().filter_map(|key| self.held(key)).for_each(|partition| partition.schedule(Task::Retention));
+        for partition in work.dir.take_changed(Task::Retention) {
+            if partition.is_stalled(LockTimeout::Long) {
+                partition.schedule(Task::Retention);
+            } else if self.retire_one(work, &partition, steady) {
                 self.urgent.add(&partition);
             }
         }
     }
 
     /// Returns whether more segments are due, which have to wait for a sync or for space.
-    fn retire_one(&self, partition: &Partition, steady: Now) -> bool {
+    fn retire_one(&self, work: &DirWork, partition: &Partition, steady: Now) -> bool {
         let old_start = partition.local_start().0;
+        // A grace period ends on another clock, or as soon as the disk is nearly full, so a deadline cannot cover it.
+        if partition.config().is_in_grace_period(steady.mono) {
+            partition.schedule(Task::Retention);
+        }
         let (retired, is_more) = partition.retire(steady);
+        let deadline = partition.retention_deadline();
+        work.retention.lock().set(partition.key(), deadline);
         if let Some(retired) = retired {
             tracing::info!(
                 partition = %format_args!("{}-{}", partition.topic(), partition.index()),
@@ -123,8 +134,8 @@ impl Replicas {
         is_more
     }
 
-    /// Applies retention to the logs that do not wait for the next check. Call this every second.
-    pub(crate) fn retire_urgent(&self, now: Now) {
+    /// Applies retention to the logs of a directory that do not wait for the next check. Call this every second.
+    pub(crate) fn retire_urgent(&self, work: &DirWork, now: Now) {
         // A broker that was cut off is fenced in the metadata that it has missed, until it has caught up.
         if !self.published.image().cluster.is_active(self.published.broker_id()) {
             return;
@@ -132,41 +143,42 @@ impl Replicas {
         for topic in self.end_grace_periods(now.mono).into_iter().filter_map(|id| self.topics.by_id(id)) {
             topic.partitions().for_each(|partition| self.urgent.note_grace_end(partition));
         }
-        self.add_crowded_logs(now.mono);
+        self.add_crowded_logs(work, now.mono);
         let keys: Vec<_> = self.urgent.logs.lock().keys().copied().collect();
         for key in keys {
             let partition = self.held(key);
-            if partition.as_ref().is_some_and(|partition| partition.is_stalled(LockTimeout::Long)) {
+            if partition.as_ref().is_some_and(|it| !it.is_in(&work.dir) || it.is_stalled(LockTimeout::Long)) {
                 continue;
             }
             // Taken out before the look, so that news from meanwhile stay.
             let Some(mut wanted) = self.urgent.logs.lock().remove(&key) else { continue };
             let Some(partition) = partition else { continue };
-            if std::mem::take(&mut wanted.is_fresh) || now.mono < wanted.due || self.look(&partition, &mut wanted, now)
+            if std::mem::take(&mut wanted.is_fresh)
+                || now.mono < wanted.due
+                || self.look(work, &partition, &mut wanted, now)
             {
                 self.urgent.logs.lock().entry(key).or_insert(wanted);
             }
         }
     }
 
-    fn add_crowded_logs(&self, now: Monotonic) {
-        let mut due = self.urgent.crowded_at.lock();
-        if now < *due || !self.dirs.online().any(|dir| dir.space.is_crowded()) {
+    fn add_crowded_logs(&self, work: &DirWork, now: Monotonic) {
+        let (dir, mut due) = (&work.dir, work.crowded_at.lock());
+        if now < *due || dir.is_offline() || !dir.space.is_crowded() {
             return;
         }
         *due = now.plus_ms(REST_MS);
-        for partition in self.topics.responsive() {
-            let (config, Some(dir)) = (partition.config(), partition.dir()) else { continue };
-            let skips_grace =
-                dir.space.is_nearly_full() && config.retention.is_delayed(self.urgent.grace_clock.at(now));
-            if skips_grace || config.remote.is_some() && dir.space.is_crowded() {
-                self.urgent.add(&partition);
+        let mut partitions = self.topics.tiered_partitions();
+        if dir.space.is_nearly_full() {
+            for topic in self.topics_in_grace().into_iter().filter_map(|id| self.topics.by_id(id)) {
+                partitions.extend(topic.partitions().filter(|it| it.config().is_in_grace_period(now)).cloned());
             }
         }
+        partitions.iter().filter(|it| it.is_in(dir)).for_each(|partition| self.urgent.add(partition));
     }
 
     /// Returns whether to look again.
-    fn look(&self, partition: &Partition, wanted: &mut Wanted, now: Now) -> bool {
+    fn look(&self, work: &DirWork, partition: &Partition, wanted: &mut Wanted, now: Now) -> bool {
         let config = partition.config();
         if wanted.is_changed && wanted.looks == 0 && config.topic.cleanup_compact {
             self.cleaner.hurry();
@@ -177,7 +189,7 @@ impl Replicas {
         }
         wanted.looks = wanted.looks.saturating_add(1);
         wanted.due = if wanted.looks < QUICK_LOOKS { now.mono } else { now.mono.plus_ms(REST_MS) };
-        let is_more = self.retire_one(partition, Now { wall: self.steady_now(now), ..now });
+        let is_more = self.retire_one(work, partition, Now { wall: self.steady_now(now), ..now });
         is_more || is_tiered && wanted.looks < TIERED_LOOKS
     }
 }

@@ -35,6 +35,8 @@ const STEP_BYTES: u64 = 1 << 20;
 const IDLE_MS: u64 = 1000;
 /// How often a running pass saves its position.
 const SAVE_MS: u64 = 30_000;
+/// Measuring the rest of a pass visits each remaining partition, so a large node does it less often.
+const MEASURE_MS_PER_PARTITION: u64 = 2;
 
 /// The progress of the scrubbing.
 #[derive(Debug)]
@@ -169,7 +171,8 @@ impl Replicas {
             return None;
         };
         self.scrubber.bytes.add(bytes);
-        if state.measured_at.plus_ms(if pass.is_underestimated { IDLE_MS } else { SAVE_MS }) <= now.mono {
+        let interval_ms = if pass.is_underestimated { IDLE_MS } else { SAVE_MS };
+        if state.measured_at.plus_ms(interval_ms.max(pass.partitions_left() * MEASURE_MS_PER_PARTITION)) <= now.mono {
             pass.measure();
             state.measured_at = now.mono;
         }

@@ -13,12 +13,13 @@
 
 use std::sync::Arc;
 
-use indexmap::IndexMap;
+use indexmap::{IndexMap, IndexSet};
 use metadata::topic_name::LENGTH_MAX;
 use parking_lot::RwLock;
 use protocol::{
     ErrorCode,
     types::{Str, Uuid},
+    visits,
 };
 use replication::fetch_session::TopicKey;
 
@@ -57,10 +58,11 @@ impl Topic {
 
     /// The partitions that this node holds, by index.
     pub fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
-        self.held.iter().flatten()
+        self.held.iter().inspect(|_| visits::add(1)).flatten()
     }
 
     pub(super) fn table(&self) -> Vec<Option<Arc<Partition>>> {
+        visits::add(self.held.len());
         self.held.clone()
     }
 }
@@ -69,6 +71,7 @@ impl Topic {
 struct Table {
     by_name: Map<Arc<str>, Arc<Topic>>,
     by_id: Map<Uuid, Arc<Topic>>,
+    tiered: IndexSet<Uuid, foldhash::fast::FixedState>,
 }
 
 #[derive(Debug, Default)]
@@ -135,7 +138,28 @@ impl Topics {
     /// All topics, in no particular order.
     #[must_use]
     pub fn all(&self) -> Vec<Arc<Topic>> {
-        self.0.read().by_name.values().cloned().collect()
+        self.0.read().by_name.values().inspect(|_| visits::add(1)).cloned().collect()
+    }
+
+    /// The topic at a position, for a sweep in small steps. Deleting a topic moves the last one to its position.
+    pub(super) fn at(&self, position: usize) -> Option<Arc<Topic>> {
+        self.0.read().by_id.get_index(position).map(|(_, topic)| Arc::clone(topic))
+    }
+
+    /// The open partitions of tiered topics.
+    pub(super) fn tiered_partitions(&self) -> Vec<Arc<Partition>> {
+        let table = self.0.read();
+        let partitions = table.tiered.iter().filter_map(|id| table.by_id.get(id)).flat_map(|topic| topic.partitions());
+        partitions.filter(|partition| partition.is_open()).cloned().collect()
+    }
+
+    pub(super) fn set_tiered(&self, id: Uuid, is_tiered: bool) {
+        let tiered = &mut self.0.write().tiered;
+        if is_tiered {
+            tiered.insert(id);
+        } else {
+            tiered.swap_remove(&id);
+        }
     }
 
     /// All partitions whose log is open.
@@ -174,6 +198,7 @@ impl Topics {
 
     pub fn remove(&self, id: Uuid) -> Option<Arc<Topic>> {
         let mut table = self.0.write();
+        table.tiered.swap_remove(&id);
         let topic = table.by_id.swap_remove(&id)?;
         if table.by_name.get(&topic.name).is_some_and(|named| named.id == id) {
             table.by_name.swap_remove(&topic.name);

@@ -5,7 +5,10 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use protocol::types::{Monotonic, Now};
+use protocol::{
+    sorted::SortedMap,
+    types::{Monotonic, Now},
+};
 use storage::{DeletedDir, RetiredSegments};
 
 use crate::notify::Notify;
@@ -13,11 +16,11 @@ use crate::notify::Notify;
 /// Files that are overdue by this much go at once. On a busy disk, freeing them bit by bit is slower than the writers.
 const BEHIND_MS: u64 = 1000;
 
-/// Files to remove later.
+/// The files of one log directory to remove later.
 #[derive(Debug, Default)]
 pub struct Trash {
-    /// Each with the time from which it may be removed.
-    files: Mutex<Vec<(Monotonic, Files)>>,
+    /// By the time from which they may be removed.
+    files: Mutex<SortedMap<Monotonic, Vec<Files>>>,
     /// Whether a disk has asked for space since the worker last looked.
     is_hurried: AtomicBool,
     /// When the last files were added. It tells a worker that is still deleting others how late it is.
@@ -33,13 +36,6 @@ enum Files {
 }
 
 impl Trash {
-    /// Starts with the directories that an earlier run left for removal.
-    pub(super) fn new(leftovers: Vec<DeletedDir>, now: Now) -> Self {
-        let trash = Self::default();
-        leftovers.into_iter().for_each(|dir| trash.add_dir(dir, 0, now));
-        trash
-    }
-
     /// Adds the directory of a log, to be removed after `delay_ms`.
     pub(super) fn add_dir(&self, dir: DeletedDir, delay_ms: u64, now: Now) {
         self.add(Files::Dir(dir), delay_ms, now);
@@ -52,7 +48,7 @@ impl Trash {
     }
 
     fn add(&self, files: Files, delay_ms: u64, now: Now) {
-        self.files.lock().push((now.mono.plus_ms(delay_ms), files));
+        self.files.lock().entry(now.mono.plus_ms(delay_ms)).or_default().push(files);
         self.added_at.fetch_max(now.mono.0, Ordering::Relaxed);
         self.notify.notify_one();
     }
@@ -61,30 +57,33 @@ impl Trash {
     pub(super) fn hurry(&self, now: Now) {
         let mut files = self.files.lock();
         self.is_hurried.store(true, Ordering::Relaxed);
-        files.iter_mut().for_each(|(at, _)| *at = now.mono);
         if !files.is_empty() {
+            let all = std::mem::take(&mut *files).into_values().flatten().collect();
+            files.insert(now.mono, all);
             self.notify.notify_one();
         }
     }
 
     /// When the next files can be removed.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        self.files.lock().iter().map(|(at, _)| *at).min()
+        self.files.lock().first_key_value().map(|(at, _)| *at)
     }
 
     /// Removes the files that are due.
     pub(crate) fn empty(&self, now: Now) {
-        let due = {
-            let mut trash = self.files.lock();
-            let (due, later) = std::mem::take(&mut *trash).into_iter().partition(|(at, _)| *at <= now.mono);
-            *trash = later;
-            Vec::<(Monotonic, Files)>::from_iter(due)
+        let due: Vec<_> = {
+            let mut files = self.files.lock();
+            let next = || {
+                files.first_key_value().filter(|(at, _)| **at <= now.mono)?;
+                files.pop_first()
+            };
+            std::iter::from_fn(next).collect()
         };
         let was_hurried = self.is_hurried.swap(false, Ordering::Relaxed);
-        let Some(late_from) = due.iter().map(|(at, _)| at.plus_ms(BEHIND_MS)).min() else { return };
+        let Some(late_from) = due.first().map(|(at, _)| at.plus_ms(BEHIND_MS)) else { return };
         let is_behind = || late_from < now.mono.max(Monotonic(self.added_at.load(Ordering::Relaxed)));
         let has_time = || !is_behind() && !was_hurried && !self.is_hurried.load(Ordering::Relaxed);
-        for (_, files) in due {
+        for files in due.into_iter().flat_map(|(_, files)| files) {
             let removed = match files {
                 Files::Segments(segments) => segments.remove_gently(&has_time),
                 Files::Dir(dir) => dir.remove_gently(&has_time),

@@ -7,7 +7,7 @@
 
 use protocol::types::{Monotonic, Now};
 
-use super::{Pay, Stage, Step, Worker};
+use super::{Pay, Step, Worker, syncing::Stage};
 use crate::{node::Node, outbox::Destination};
 
 impl Node {

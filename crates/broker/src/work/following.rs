@@ -9,14 +9,14 @@ use storage::{DiskError, SmallSync, SyncJob};
 
 use crate::{
     node::Node,
-    replicas::{log_dirs::working_dir, partition::Partition},
+    replicas::{changes::Task, log_dirs::working_dir, partition::Partition},
     stall,
 };
 
 impl Node {
     /// Checks for followers that lag for too long.
     pub(super) fn look_at_followers(&self, now: Now) {
-        for partition in self.replicas.topics.partitions() {
+        for partition in self.replicas.take_changed(Task::Isr) {
             self.follow(&partition, partition.look_at_followers(now.mono));
         }
     }
@@ -28,7 +28,7 @@ impl Node {
         match begun {
             SmallSync::Job(job) => Some(job),
             SmallSync::Large => {
-                self.replicas.large_syncs.push(Arc::clone(partition));
+                self.replicas.work_of(partition).large_syncs.push(Arc::clone(partition));
                 None
             }
             SmallSync::Nothing => None,

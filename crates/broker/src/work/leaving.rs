@@ -125,7 +125,7 @@ impl Node {
             stopped.entry(dir.name.clone()).or_default().push(copy);
         }
         for partition in self.replicas.topics.partitions() {
-            self.replicas.note_high_watermark(&partition);
+            partition.note_high_watermark();
             let dir = self.replicas.dirs.all().find(|dir| partition.dir().is_some_and(|its| Arc::ptr_eq(&its, dir)));
             match (partition.stop(), dir) {
                 (Ok(log), Some(dir)) => stopped.entry(dir.name.clone()).or_default().push(log),

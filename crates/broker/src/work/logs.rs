@@ -1,5 +1,5 @@
-//! Periodic work on all logs: retention, checkpoints, syncs for `flush.ms`, checks of the log directories, and replicas
-//! that wait for disk space.
+//! Periodic work on logs. Each log directory has a worker for everything that waits for its disk: free space,
+//! retention, syncs for `flush.ms`, and checkpoints. One more handles failed directories and offline replicas.
 //!
 //! Source: Kafka `LogManager.startup`.
 
@@ -8,18 +8,34 @@ use protocol::types::{Monotonic, Now, Uuid};
 use super::{Pay, Step, Worker};
 use crate::{node::Node, replicas::leader_starts::LeaderStarts};
 
-/// How often to check whether `flush.ms` calls for a sync.
-const FLUSH_CHECK_MS: u64 = 1000;
+/// How often to check whether `flush.ms` calls for a sync, and whether offline replicas can return.
+const CHECK_MS: u64 = 1000;
 
-/// When each periodic job is due.
+/// The worker for failed directories and offline replicas.
 #[derive(Debug, Default)]
 pub(super) struct Logs {
+    check: Monotonic,
+    leader_starts: LeaderStarts,
+}
+
+/// The worker of one log directory, with the times at which its jobs are due.
+#[derive(Debug, Default)]
+pub(super) struct LogDir {
+    index: usize,
     retention: Monotonic,
     checkpoint: Monotonic,
     flush_check: Monotonic,
     /// When logs were last checked for syncs.
     checked: Monotonic,
-    leader_starts: LeaderStarts,
+}
+
+/// Whether a job is due. If so, sets its next time.
+fn is_due(at: &mut Monotonic, interval_ms: u64, now: Now) -> bool {
+    let is_due = *at <= now.mono;
+    if is_due {
+        *at = now.mono.plus_ms(interval_ms.max(1));
+    }
+    is_due
 }
 
 /// Whether a log gets a checkpoint between two times. Each has its own moment in the interval: with thousands at once,
@@ -38,48 +54,56 @@ impl Worker for Logs {
         node.follow_failures(now);
         node.quorum.wake();
         replicas.tell_damage();
-        replicas.look_at_space(now);
         replicas.give_way(now);
+        if replicas.may_open_late(now) {
+            node.notifies.loading.notify_one();
+        }
+        if is_due(&mut self.check, CHECK_MS, now) {
+            self.leader_starts.step(replicas, &node.outbox, now);
+            if replicas.resolve_lost_ends() {
+                // A coordinator may be waiting for its log.
+                node.notifies.loading.notify_one();
+            }
+        }
+        Step::Rest(self.check)
+    }
+}
+
+impl LogDir {
+    pub(super) fn new(index: usize) -> Self {
+        Self { index, ..Self::default() }
+    }
+}
+
+impl Worker for LogDir {
+    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+        let (replicas, logs) = (&node.replicas, &node.config.logs);
+        let work = &replicas.dir_work[self.index];
+        replicas.look_at_space(work, now);
         if node.quorum.is_alone() {
             // No other node can change the metadata.
             replicas.advance_grace_clock(Monotonic(u64::MAX));
         } else if node.broker.membership.is_in_touch(now.mono) {
             replicas.advance_grace_clock(now.mono);
         }
-        if replicas.may_open_late(now) {
-            node.notifies.loading.notify_one();
-        }
-        let is_due = |at: &mut Monotonic, interval_ms: u64| {
-            let is_due = *at <= now.mono;
-            if is_due {
-                *at = now.mono.plus_ms(interval_ms.max(1));
-            }
-            is_due
-        };
-        let logs = &node.config.logs;
-        let retention = is_due(&mut self.retention, logs.retention_check_interval_ms.max(0) as u64);
+        let retention = is_due(&mut self.retention, logs.retention_check_interval_ms.max(0) as u64, now);
         let interval_ms = logs.flush_offset_checkpoint_interval_ms.max(0) as u64;
-        let checkpoint = is_due(&mut self.checkpoint, interval_ms);
-        let flush_check = is_due(&mut self.flush_check, FLUSH_CHECK_MS);
+        let checkpoint = is_due(&mut self.checkpoint, interval_ms, now);
+        let flush_check = is_due(&mut self.flush_check, CHECK_MS, now);
         if flush_check {
-            self.leader_starts.step(replicas, &node.outbox, now);
-            if replicas.resolve_lost_ends() {
-                // A coordinator may be waiting for its log.
-                node.notifies.loading.notify_one();
-            }
-            replicas.retire_urgent(now);
+            replicas.retire_urgent(work, now);
         }
         if retention {
-            replicas.retire(now);
+            replicas.retire(work, now);
         }
         if checkpoint || flush_check {
             let since = std::mem::replace(&mut self.checked, now.mono);
-            replicas.flush(|partition| is_its_turn(partition.key(), since, now.mono, interval_ms), now);
+            replicas.flush(work, |partition| is_its_turn(partition.key(), since, now.mono, interval_ms), now);
         }
         if checkpoint {
-            replicas.save_checkpoints();
-            replicas.turn_journals();
-            replicas.dirs.check_writable(&replicas.failures, now.mono);
+            work.save_checkpoints();
+            work.turn_journal();
+            work.dir.check_writable(&replicas.failures, now.mono);
         }
         Step::Rest(self.retention.min(self.checkpoint).min(self.flush_check))
     }

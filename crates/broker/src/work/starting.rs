@@ -148,7 +148,7 @@ impl Node {
                 dir.log_dir.fail(&error);
             }
         }
-        self.replicas.look_at_space(now);
+        self.replicas.dir_work.iter().for_each(|work| self.replicas.look_at_space(work, now));
         self.replicas.begin(now)?;
         self.begin_coordinating();
         self.start.is_up.store(true, Ordering::Release);

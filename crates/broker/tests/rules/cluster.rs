@@ -370,8 +370,12 @@ impl Cluster {
                 {
                     continue;
                 }
-                let has_rung = (work.notify)(&node).take();
-                for hand in crew {
+                let (mut previous, mut has_rung) = (None, false);
+                for (index, hand) in crew.iter_mut().enumerate() {
+                    let notify = (work.notify)(&node, index);
+                    if previous.replace(notify).is_none_or(|previous| !std::ptr::eq(previous, notify)) {
+                        has_rung = notify.take();
+                    }
                     if has_rung || hand.is_due(self.now.mono) {
                         hand.wants = hand.worker.step(&node, now, &mut |_, _, _| true);
                         is_any |= hand.wants == Step::Again;

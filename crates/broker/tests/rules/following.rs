@@ -497,7 +497,8 @@ fn a_checkpoint_that_comes_during_a_sync_is_made_after_it() {
     assert_eq!(produce(&mut cluster, 0, -1, &["one"]), ErrorCode::NONE);
     let leader = replica(&cluster, 0);
     let job = leader.begin_sync().0.expect("there is something to sync");
-    cluster.node(0).replicas.flush(|_| true, cluster.now);
+    let replicas = &cluster.node(0).replicas;
+    replicas.flush(&replicas.dir_work[0], |_| true, cluster.now);
     assert!(leader.begin_sync().0.is_none());
     let result = job.run();
     assert!(leader.end_sync(&job, result).sync);

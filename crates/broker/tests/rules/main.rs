@@ -39,6 +39,7 @@ mod health_checks;
 mod held_decision;
 mod hostile;
 mod idempotence;
+mod idle;
 mod joining;
 mod kafkas_tiers;
 mod known_bugs;

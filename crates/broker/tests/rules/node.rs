@@ -30,7 +30,9 @@ use protocol::{
         list_offsets::ListOffsetsPartitionResponse,
         produce::PartitionProduceResponse,
     },
+    sorted::SortedMap,
     types::{Monotonic, Now, Timestamp, Uuid},
+    visits,
 };
 use storage::{Disk, disk::FaultDisk};
 
@@ -60,6 +62,8 @@ pub(crate) struct TestNode {
     pub(crate) keeps_own_requests: Cell<bool>,
     /// The workers of this name are left to the test.
     pub(crate) left_out: Cell<&'static str>,
+    /// How many entries each kind of worker has visited.
+    pub(crate) visited: RefCell<SortedMap<&'static str, usize>>,
     settings: Settings,
     pub(crate) peer: Peer,
     correlation_id: Cell<i32>,
@@ -143,6 +147,7 @@ impl TestNode {
             moves: Cell::new(usize::MAX),
             keeps_own_requests: Cell::new(false),
             left_out: Cell::new(""),
+            visited: RefCell::default(),
             settings,
             peer,
             correlation_id: Cell::new(0),
@@ -273,7 +278,12 @@ impl TestNode {
                 _ => name == self.left_out.get(),
             };
             for (name, worker) in workers.iter_mut().filter(|(name, _)| !is_left_out(name)) {
-                match worker.step(&self.node, now, &mut |_, _, _| true) {
+                let mut step = Step::Wait;
+                let visited = visits::count(|| step = worker.step(&self.node, now, &mut |_, _, _| true));
+                if visited > 0 {
+                    *self.visited.borrow_mut().entry(*name).or_default() += visited;
+                }
+                match step {
                     Step::Again => {
                         self.moves.set(self.moves.get() - usize::from(*name == "mover"));
                         continue 'again;
@@ -284,6 +294,12 @@ impl TestNode {
             }
             return;
         }
+    }
+
+    /// Sweeps all partitions for work that the periodic tasks would never find.
+    pub(crate) fn assert_no_missed_work(&self) {
+        let missed = self.node.replicas.missed_work(self.now.get());
+        assert!(missed.is_empty(), "{missed:?}");
     }
 
     /// Lets each of the node's threads do one step, if there is anything to do.

@@ -17,7 +17,7 @@ use super::Clock;
 use broker::{
     node::Node,
     replicas::cleaner,
-    work::{LIST, Pace, Step, Work, Worker},
+    work::{LIST, Pace, Step, Work},
 };
 
 /// A thread that runs one worker.
@@ -47,7 +47,7 @@ impl ThreadGroup {
             let index = self.threads.len();
             let leaves = Arc::new(AtomicBool::new(false));
             let (node, work, is_leaving) = (Arc::clone(node), self.work, Arc::clone(&leaves));
-            let body = move || run(&node, clock, work, &mut *(work.new)(index), &is_leaving);
+            let body = move || run(&node, clock, work, index, &is_leaving);
             let name = if wanted == 1 { work.name.to_owned() } else { format!("{}-{index}", work.name) };
             let handle = thread::Builder::new().name(name).spawn(body)?;
             self.threads.push(Thread { leaves, handle });
@@ -67,7 +67,7 @@ impl ThreadGroup {
 
     fn stop(&self, node: &Node) {
         self.threads.iter().for_each(|thread| thread.leaves.store(true, Ordering::Release));
-        (self.work.notify)(node).close();
+        (0..self.threads.len()).for_each(|index| (self.work.notify)(node, index).close());
     }
 
     fn join(self) {
@@ -80,9 +80,9 @@ impl ThreadGroup {
 }
 
 /// Runs a worker until its work is over, or the thread should end.
-fn run(node: &Node, clock: Clock, work: &Work, worker: &mut dyn Worker, leaves: &AtomicBool) {
+fn run(node: &Node, clock: Clock, work: &Work, index: usize, leaves: &AtomicBool) {
     let _registered = crate::net::pool::register_thread();
-    let notify = (work.notify)(node);
+    let (mut worker, notify) = ((work.new)(index), (work.notify)(node, index));
     let goes_on = || !leaves.load(Ordering::Acquire);
     let mut pay = |pace: &Pace, bytes: u64, bytes_per_second: f64| {
         if let Some(until) = pace.pay(bytes, bytes_per_second, clock.now().mono) {

@@ -79,12 +79,18 @@ impl Drop for Nodes {
 
 impl Nodes {
     fn new(count: i32) -> Self {
+        Self::with(count, &["logs"], &[])
+    }
+
+    fn with(count: i32, log_dirs: &[&str], more: &[(&'static str, &'static str)]) -> Self {
         let port = test_ports::reserve(2).expect("free ports");
         let host = |id: i32| format!("127.0.1.{id}");
         let dirs = (1..=count).map(|_| TempDir::new().expect("a temporary directory")).collect::<Vec<_>>();
         let configure = |(id, dir): (i32, &TempDir)| {
             let listeners = format!("PLAINTEXT://{0}:{port},CONTROLLER://{0}:{1}", host(id), port + 1);
-            let [logs, store] = ["logs", FILE_SERVER].map(|name| &*dir.path().join(name).display().to_string().leak());
+            let path = |name: &&str| dir.path().join(name).display().to_string();
+            let logs = &*log_dirs.iter().map(path).collect::<Vec<_>>().join(",").leak();
+            let store = &*path(&FILE_SERVER).leak();
             let settings = [
                 ("listeners", &*listeners.leak()),
                 ("log.dirs", logs),
@@ -100,7 +106,7 @@ impl Nodes {
                 ("replica.socket.timeout.ms", "3600000"),
                 ("broker.session.timeout.ms", "3600000"),
             ];
-            let mut config = config(&settings_in(dir, &settings));
+            let mut config = config(&settings_in(dir, &[&settings[..], more].concat()));
             config.node_id = id;
             config.quorum_bootstrap_servers.clear();
             let voter = |id| Voter { id, address: Address { host: host(id), port: port + 1 } };
@@ -253,6 +259,48 @@ fn while_a_write_hangs_all_others_go_on_and_its_partition_gets_the_changes_after
     assert!(nodes.write(SLOW, "last").0 > 1);
     let slow = nodes.servers[0].node().replicas.topics.by_name(SLOW).expect("it exists");
     assert_eq!(slow.partition(0).expect("it is here").config().topic.segment_ms, 77_777_777);
+}
+
+#[test]
+fn a_frozen_disk_delays_no_sync_or_deletion_on_another() {
+    let settings = [
+        ("milena.durability", "power-loss"),
+        ("log.flush.offset.checkpoint.interval.ms", "50"),
+        ("log.segment.delete.delay.ms", "0"),
+    ];
+    let nodes = Nodes::with(1, &["healthy", "frozen"], &settings);
+    let (node, freezer) = (nodes.servers[0].node(), &nodes.freezers[0]);
+    // New partitions alternate between the directories.
+    nodes.create("other", &[("internal.segment.bytes", "1"), ("retention.bytes", "1")]);
+    nodes.create("deleted", &[]);
+    nodes.write("deleted", "first");
+    let topic = CreatableTopic { name: SLOW.into(), num_partitions: 40, replication_factor: 1, ..Default::default() };
+    nodes.client().ask(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() });
+    until("the topic exists", || node.replicas.topics.by_name(SLOW).is_some());
+    let indexes = |topic: &str, dir: &str| -> Vec<i32> {
+        let topic = node.replicas.topics.by_name(topic).expect("it exists");
+        let there = topic.partitions().filter(|one| one.dir().is_some_and(|its| its.name.ends_with(dir)));
+        there.map(|one| one.index()).collect()
+    };
+    assert_eq!((indexes("other", "healthy"), indexes("deleted", "frozen")), (vec![0], vec![0]));
+
+    // Occupy the workers for checkpoints, deletions and syncs.
+    freezer.freeze_syncs("/frozen/");
+    let hanging = |work: &str| freezer.waiting().iter().filter(|thread| thread.starts_with(work)).count();
+    until("a checkpoint hangs", || hanging("log") > 0);
+    let topics = vec![DeleteTopicState { name: Some("deleted".into()), ..Default::default() }];
+    nodes.client().ask(6, &DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() });
+    let batches: Vec<_> = indexes(SLOW, "frozen").into_iter().map(|index| (SLOW, index, batch(&["waits"]))).collect();
+    let mut waiting = nodes.client();
+    waiting.request(9, &produce_request(-1, &batches));
+    until("many syncs hang", || hanging("sync") >= 16);
+
+    (0..3).for_each(|_| _ = nodes.write("other", "is synced"));
+    let log = std::path::Path::new(&nodes.configs[0].log_dirs[0]).join("other-0");
+    until("retention deletes the first segment", || {
+        let mut files = std::fs::read_dir(&log).expect("a log").flatten();
+        !files.any(|file| file.file_name().to_string_lossy().starts_with("00000000000000000000.log"))
+    });
 }
 
 #[test]

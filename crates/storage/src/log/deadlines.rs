@@ -37,9 +37,7 @@ impl Log {
         if is_all_deleted || !self.verifications.is_empty() || !self.refused.is_empty() {
             return Some(ALWAYS);
         }
-        let producers = self.producers.producers().values().filter(|producer| producer.transaction_start.is_none());
-        let oldest = producers.map(|producer| producer.last_timestamp).min();
-        let expiration = oldest.map(|oldest| after(oldest, self.config.producer_id_expiration_ms));
+        let expiration = self.producers.idle_since().map(|since| after(since, self.config.producer_id_expiration_ms));
         expiration.into_iter().chain(self.oldest_segment_deadline()).min()
     }
 

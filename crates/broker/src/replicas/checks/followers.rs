@@ -6,18 +6,23 @@
 //! - it lacks records and does not fetch that partition, for example because one of its disks hangs; or
 //! - it has fetched the partition before, and now sends no Fetch requests at all. Only that shows a stall of an idle
 //!   partition, because incremental fetch sessions omit those.
+//!
+//! A check visits the partitions that have changed, or had a late follower at the last check. Only when a follower
+//! falls silent does it visit all of that follower's partitions.
+
+use std::sync::Arc;
 
 use metadata::config::BrokerLayers;
 use parking_lot::{Mutex, RwLock};
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     status::{Bounded, StalledFollower},
     types::{BrokerId, Monotonic},
 };
 use replication::{isr::FetchState, remote_log::PartitionKey};
 
 use super::{INTERVAL_MS, millis};
-use crate::replicas::{Replicas, partition::Partition};
+use crate::replicas::{Replicas, changes::Task, partition::Partition};
 
 /// How late a fetch may be, on top of the follower's maximum wait and one backoff. By default, the sum is 3 seconds.
 const GRACE_MS: u64 = 1500;
@@ -47,6 +52,8 @@ impl LastFetches {
 pub(crate) struct FollowerChecker {
     /// Since when the followers that were late at the last check have been silent.
     late: SortedMap<(PartitionKey, BrokerId), Monotonic>,
+    /// The followers that were silent at the last check.
+    silent: SortedSet<BrokerId>,
     last_check: Monotonic,
     /// Since when the checks have run on time. Before that, this node may have been too slow to serve fetches.
     responsive_since: Monotonic,
@@ -67,8 +74,12 @@ impl FollowerChecker {
             fetches.iter_mut().map(|(id, last)| (*id, *last.get_mut())).collect::<SortedMap<_, _>>()
         };
         let (were_late, mut stalled) = (std::mem::take(&mut self.late), SortedMap::new());
-        for partition in replicas.topics.partitions() {
-            for (follower, state) in partition.follower_fetch_states() {
+        for partition in self.partitions(replicas, &fetches, now) {
+            let Some(states) = partition.follower_fetch_states() else {
+                partition.schedule(Task::FollowerCheck);
+                continue;
+            };
+            for (follower, state) in states {
                 let (key, fetch) = ((partition.key(), follower), fetches.get(&follower));
                 let last_request = fetch.map_or(now, |fetch| fetch.at);
                 let since = match state {
@@ -80,6 +91,9 @@ impl FollowerChecker {
                 if since.plus_ms(INTERVAL_MS) <= now || matches!(state, FetchState::NotStarted { .. }) {
                     self.late.insert(key, since);
                 }
+                if !matches!(state, FetchState::CaughtUp) || self.silent.contains(&follower) {
+                    partition.schedule(Task::FollowerCheck);
+                }
                 let timeout_ms = grace_ms + fetch.map_or(default_wait_ms, |fetch| fetch.max_wait_ms);
                 // Two checks must agree: until just now, the partition may have been waiting for this node's own disk.
                 if since.max(self.responsive_since).plus_ms(timeout_ms) <= now && were_late.contains_key(&key) {
@@ -88,6 +102,25 @@ impl FollowerChecker {
             }
         }
         *replicas.checks.stalled_followers.lock() = stalled.into_values().collect();
+    }
+
+    /// The partitions to check, in a stable order.
+    fn partitions(
+        &mut self,
+        replicas: &Replicas,
+        fetches: &SortedMap<BrokerId, LastFetch>,
+        now: Monotonic,
+    ) -> Vec<Arc<Partition>> {
+        // This is earlier than the timeout, because two checks must agree.
+        let silent = fetches.iter().filter(|(_, fetch)| fetch.at.plus_ms(fetch.max_wait_ms + INTERVAL_MS) <= now);
+        let were_silent = std::mem::replace(&mut self.silent, silent.map(|(id, _)| *id).collect());
+        let mut partitions = replicas.take_changed(Task::FollowerCheck);
+        for follower in self.silent.difference(&were_silent) {
+            partitions.extend(replicas.led.followed_by(*follower).into_iter().filter(|partition| partition.is_open()));
+        }
+        partitions.sort_by(|one, other| (one.topic(), one.index()).cmp(&(other.topic(), other.index())));
+        partitions.dedup_by_key(|partition| partition.key());
+        partitions
     }
 }
 

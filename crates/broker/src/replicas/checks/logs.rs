@@ -1,83 +1,160 @@
 //! Finds open logs whose files were deleted or cannot be opened, and hands those with holes to the repair worker.
 //!
 //! Such a replica stays in the ISR because it has the newest records, so the metadata does not show the fault.
+//!
+//! Only the files themselves show a fault. So one full pass follows the start, and afterwards each check continues
+//! through the logs with a fixed budget. A small node checks all logs every second, and a large one takes longer.
+
+use std::ops::Bound;
 
 use protocol::{
     sorted::SortedSet,
     status::{Bounded, LogCheck, LogFault, LogFaultKind},
     types::{Monotonic, Offset, TopicPartition},
+    visits,
 };
 use storage::DiskError;
 
-use super::{INTERVAL_MS, permissions};
+use super::permissions;
 use crate::{
     replicas::{Replicas, partition::Partition},
     stall::LockTimeout,
 };
 
-/// The interval grows with the cost of a pass.
-const MS_PER_PARTITION: u64 = 10;
-const SEGMENTS_PER_MS: u64 = 10;
+/// The cost of a file system call. Skipping a partition costs 1.
+const CALL_COST: usize = 20;
+/// The budget of one check: about a millisecond or two of CPU time.
+const BUDGET: usize = 500 * CALL_COST;
+/// The calls for each log, apart from one for each of its files.
+const CALLS_PER_LOG: usize = 3;
 
-/// The result of the last pass.
+/// The current result.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CheckedLogs {
     inaccessible: SortedSet<TopicPartition>,
-    /// Whether all logs were open before the pass.
+    /// Whether all logs have been opened and checked.
     is_complete: bool,
+}
+
+/// What has been spent. A log is checked as a whole, so a large one may use the budget of later checks too.
+#[derive(Debug, Default)]
+struct Spent(usize);
+
+impl Spent {
+    fn refill(&mut self) {
+        self.0 = self.0.saturating_sub(BUDGET);
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.0 >= BUDGET
+    }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct LogChecker {
     checked: CheckedLogs,
-    /// Logs that only the last pass has found inaccessible. A log that is being moved lacks its files for a moment.
+    /// Logs that only the last check has found inaccessible. A log that is being moved lacks its files for a moment.
     suspected: SortedSet<TopicPartition>,
-    next_pass: Monotonic,
+    /// The position of the next topic in the table, and the index of its next partition.
+    next: (usize, usize),
+    spent: Spent,
+    /// Inaccessible logs have their own round and budget, so that a fix shows quickly.
+    last_rechecked: Option<TopicPartition>,
+    spent_on_rechecks: Spent,
 }
 
 impl LogChecker {
-    /// Checks all logs if a pass is due, or if they have just been opened. Blocks on the disk.
-    pub(crate) fn check(&mut self, replicas: &Replicas, now: Monotonic) {
-        if now < self.next_pass && self.checked.is_complete {
-            return;
+    /// Checks the next logs, or all of them if they have just been opened. Blocks on the disk.
+    pub(crate) fn check(&mut self, replicas: &Replicas, _: Monotonic) {
+        self.spent.refill();
+        self.recheck_inaccessible(replicas);
+        self.confirm_suspected(replicas);
+        if !self.checked.is_complete && replicas.has_opened_logs() {
+            self.checked.is_complete = true;
+            for partition in replicas.topics.partitions() {
+                self.check_log(replicas, &partition);
+            }
+        } else {
+            self.continue_pass(replicas);
         }
-        // Read this first, so that the pass includes whatever opening the logs has found.
-        let is_complete = replicas.has_opened_logs();
-        if now < self.next_pass && !is_complete {
-            return;
-        }
-        let (before, suspected) = (std::mem::take(&mut self.checked), std::mem::take(&mut self.suspected));
-        let (mut partitions, mut segments) = (0, 0);
-        for partition in replicas.topics.responsive() {
-            partitions += 1;
-            let Some(DiskError { path, source: error, .. }) = check_files(replicas, &partition, &mut segments) else {
-                continue;
+        *replicas.checks.logs.lock() = self.checked.clone();
+    }
+
+    fn continue_pass(&mut self, replicas: &Replicas) {
+        while !self.spent.is_exhausted() {
+            let (position, index) = self.next;
+            let Some(topic) = replicas.topics.at(position) else {
+                self.next = (0, 0);
+                return;
             };
-            let name = partition.name();
-            if suspected.contains(&name) {
+            self.next = if index + 1 < topic.count() { (position, index + 1) } else { (position + 1, 0) };
+            visits::add(1);
+            let partition = i32::try_from(index).ok().and_then(|index| topic.partition(index));
+            let calls = partition.map_or(0, |partition| self.check_log(replicas, partition));
+            self.spent.0 += 1 + calls * CALL_COST;
+        }
+    }
+
+    /// Returns the number of file system calls.
+    fn check_log(&mut self, replicas: &Replicas, partition: &Partition) -> usize {
+        if !is_checkable(partition) {
+            self.checked.is_complete = false;
+            return 0;
+        }
+        let mut calls = 0;
+        if check_files(replicas, partition, &mut calls).is_some() {
+            self.suspected.extend(Some(partition.name()).filter(|name| !self.checked.inaccessible.contains(name)));
+        }
+        calls
+    }
+
+    fn confirm_suspected(&mut self, replicas: &Replicas) {
+        for name in std::mem::take(&mut self.suspected) {
+            if let Some(DiskError { path, source: error, .. }) = check_again(replicas, &name, &mut self.spent) {
                 // `cluster describe` tells operators to search for parts of this message, also in earlier releases.
                 tracing::error!(partition = %name, path = %path.display(), %error, "a file of an open log cannot be used");
-            } else if !before.inaccessible.contains(&name) {
-                self.suspected.insert(name);
-                continue;
+                self.checked.inaccessible.insert(name);
             }
-            self.checked.inaccessible.insert(name);
         }
-        let cost_ms = partitions * MS_PER_PARTITION + segments / SEGMENTS_PER_MS;
-        self.next_pass = now.plus_ms(INTERVAL_MS + if self.suspected.is_empty() { cost_ms } else { 0 });
-        self.checked.is_complete = is_complete;
-        *replicas.checks.logs.lock() = self.checked.clone();
+    }
+
+    fn recheck_inaccessible(&mut self, replicas: &Replicas) {
+        self.spent_on_rechecks.refill();
+        while !self.spent_on_rechecks.is_exhausted() {
+            let after = self.last_rechecked.take().map_or(Bound::Unbounded, Bound::Excluded);
+            let Some(name) = self.checked.inaccessible.range((after, Bound::Unbounded)).next().cloned() else { return };
+            if check_again(replicas, &name, &mut self.spent_on_rechecks).is_none() {
+                self.checked.inaccessible.remove(&name);
+            }
+            self.last_rechecked = Some(name);
+        }
     }
 }
 
-/// Returns the first file of a log that cannot be opened. Adds its segments to `segment_count`.
-fn check_files(replicas: &Replicas, partition: &Partition, segment_count: &mut u64) -> Option<DiskError> {
+/// Whether a log can be checked now, or will never have to be.
+fn is_checkable(log: &Partition) -> bool {
+    if log.is_open() { !log.is_stalled(LockTimeout::Long) } else { !log.needs_space() }
+}
+
+fn check_again(replicas: &Replicas, name: &TopicPartition, spent: &mut Spent) -> Option<DiskError> {
+    let topic = replicas.topics.by_name(&name.topic)?;
+    let partition = topic.partition(name.partition).filter(|partition| is_checkable(partition))?;
+    let mut calls = 0;
+    let error = check_files(replicas, partition, &mut calls);
+    spent.0 += calls * CALL_COST;
+    error
+}
+
+/// Returns the first file of a log that cannot be opened. Adds the number of file system calls to `calls`.
+fn check_files(replicas: &Replicas, partition: &Partition, calls: &mut usize) -> Option<DiskError> {
     let dir = partition.dir().filter(|dir| partition.is_open() && !dir.is_offline())?;
     // Ask the log before listing its files, because it may roll a new segment in between.
     let (expected, active) = (partition.segments().unwrap_or_default(), partition.active_segment());
-    *segment_count += expected.len() as u64;
     let path = dir.log_dir.path().join(partition.name().to_string());
     let files = dir.log_dir.disk().inspector().map(|disk| permissions::check_log(disk, &path));
+    let entries = files.as_ref().map_or(0, |files| files.count).max(expected.len());
+    visits::add(entries);
+    *calls += CALLS_PER_LOG + entries;
     let found = files.as_ref().and_then(|files| files.segments.as_ref());
     let is_any_missing = found.is_some_and(|found| expected.iter().any(|segment| !found.contains(&segment.start)));
     // Appends to a file that was truncated or replaced would go unnoticed until the next scrub.
@@ -95,9 +172,7 @@ impl Replicas {
     /// Whether all logs have been opened after the start. This blocks.
     fn has_opened_logs(&self) -> bool {
         let (open, all) = self.opened();
-        let is_checked =
-            |log: &Partition| if log.is_open() { !log.is_stalled(LockTimeout::Long) } else { !log.needs_space() };
-        open >= all && self.topics.all_partitions().iter().all(|log| is_checked(log))
+        open >= all && self.topics.all_partitions().iter().all(|log| is_checkable(log))
     }
 
     /// The faults of the logs, and the progress of repairs and scrubbing.

@@ -30,6 +30,8 @@ const IN_LOG_DIR: &[(&str, Access)] = &[
 pub(super) struct LogFiles {
     /// The base offsets of its segments; `None` if the directory cannot be listed.
     pub(super) segments: Option<SortedSet<Offset>>,
+    /// How many entries the directory has.
+    pub(super) count: usize,
     /// The first path that cannot be opened.
     pub(super) error: Option<DiskError>,
 }
@@ -46,11 +48,12 @@ pub(super) fn check_log(disk: &dyn Inspector, dir: &Path) -> LogFiles {
     let entries = match disk.entries(dir) {
         Ok(entries) => entries,
         Err(error) if error.is_missing() => Vec::new(),
-        Err(error) => return LogFiles { segments: None, error: Some(error).filter(is_persistent) },
+        Err(error) => return LogFiles { segments: None, count: 0, error: Some(error).filter(is_persistent) },
     };
     let segment_files = entries.iter().filter_map(|entry| parse_segment_file(&entry.name));
     LogFiles {
         segments: Some(segment_files.filter(|(_, extension)| *extension == "log").map(|(base, _)| base).collect()),
+        count: entries.len(),
         error: check(disk, dir, Permission::Directory)
             .or_else(|| entries.iter().find_map(|entry| check_log_entry(disk, dir, entry))),
     }

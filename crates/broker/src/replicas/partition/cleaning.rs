@@ -11,7 +11,7 @@
 
 use protocol::{
     sorted::SortedMap,
-    types::{BrokerId, Now, Offset},
+    types::{BrokerId, Now, Offset, Timestamp},
 };
 use storage::{
     CleanJob, CleanLimits, Cleanable, Cleaned, DiskError, Installed, RetiredSegments, compaction::CleanedGroup,
@@ -73,21 +73,28 @@ impl Inner {
 }
 
 impl Partition {
-    /// How much of the log could be compacted. `None` if the topic is not compacted, or a compaction is running.
+    /// How much of the log could be compacted, and when time alone may change that. `None` if the topic is not
+    /// compacted, or the log cannot be compacted now.
     #[must_use]
-    pub fn cleanable(&self, now: Now) -> Option<Cleanable> {
-        let mut inner = self.inner();
-        if !self.enforce_retention(&mut inner, now.mono).compacts() {
+    pub fn cleanable(&self, now: Now) -> Option<(Cleanable, Option<Timestamp>)> {
+        let mut guard = self.inner();
+        let inner = guard.without_scheduling();
+        if !self.enforce_retention(inner, now.mono).compacts() {
             return None;
         }
         let high_watermark = inner.role.high_watermark();
         match inner.log.cleanable(now.wall, high_watermark) {
-            Ok(cleanable) => cleanable,
+            Ok(cleanable) => cleanable.map(|what| (what, inner.log.compaction_deadline(&what))),
             Err(error) => {
-                self.failed(&mut inner, error);
+                self.failed(inner, error);
                 None
             }
         }
+    }
+
+    /// Whether the log has any segment, even an empty one.
+    pub(in crate::replicas) fn has_segments(&self) -> bool {
+        self.inner().log.active_segment().is_some()
     }
 
     /// Begins to compact the log. `None` if there is nothing to do.

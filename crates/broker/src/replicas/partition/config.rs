@@ -88,6 +88,11 @@ impl PartitionConfig {
         Self { topic, retention, grace_clock, rules, producer_id_expiration_ms, lag_max, remote }
     }
 
+    /// Whether a grace period delays a part of the configured retention.
+    pub(in crate::replicas) fn is_in_grace_period(&self, now: Monotonic) -> bool {
+        self.retention.is_delayed(self.grace_clock.at(now))
+    }
+
     /// Whether segments are copied to the remote store.
     #[must_use]
     pub fn copies(&self) -> bool {

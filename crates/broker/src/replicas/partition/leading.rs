@@ -20,7 +20,7 @@ use storage::{AppendOrigin, VerificationGuard};
 use super::{AppendError, Follows, Partition, Produced, Read, ReadError, ReadRequest, Role, State};
 use crate::{
     answer::{Ticket, promise},
-    replicas::log_dirs::DataDir,
+    replicas::{changes::Task, log_dirs::DataDir},
     stall::LockTimeout,
 };
 
@@ -286,23 +286,35 @@ impl Partition {
         inner.role.leader().filter(|leader| leader.epoch() == epoch).map(|leader| leader.high_watermark())
     }
 
-    /// Checks for followers that have lagged for too long. Call this regularly.
+    /// Checks for followers that have lagged for too long. Call this regularly while the partition is scheduled for
+    /// [`Task::Isr`].
     pub fn look_at_followers(&self, now: Monotonic) -> Follows {
         let lag_max = self.config.load().lag_max;
-        let Some(mut state) = self.try_lock(LockTimeout::Long) else { return Follows::default() };
-        state.tell_leader(|leader| leader.look_at_followers(now, lag_max))
+        let Some(mut state) = self.try_lock(LockTimeout::Long) else {
+            self.schedule(Task::Isr);
+            return Follows::default();
+        };
+        let State::Open(inner) = state.without_scheduling() else { return Follows::default() };
+        let end = inner.log.end();
+        let Some(leader) = inner.role.leader() else { return Follows::default() };
+        let (is_moved, proposes) = leader.look_at_followers(now, lag_max);
+        if is_moved || proposes {
+            self.schedule_all();
+        } else if leader.isr().has_lagging_follower(end) {
+            self.schedule(Task::Isr);
+        }
+        Follows { proposes, ..inner.after(is_moved) }
     }
 
-    /// The state of each in-sync follower. Empty unless this node is the leader, and is able to serve them.
-    pub(crate) fn follower_fetch_states(&self) -> Vec<(BrokerId, FetchState)> {
+    /// The state of each in-sync follower. Empty unless this node is the leader; `None` while the partition is stalled.
+    pub(crate) fn follower_fetch_states(&self) -> Option<Vec<(BrokerId, FetchState)>> {
         if self.is_offline() || !self.with_assigned(|term| term.is_leader && term.isr.len() > 1) {
-            return Vec::new();
+            return Some(Vec::new());
         }
-        let mut state = self.try_lock(LockTimeout::Long);
-        let Some(State::Open(inner)) = state.as_deref_mut() else { return Vec::new() };
-        let end = inner.log.end();
-        let Some(leader) = inner.role.leader() else { return Vec::new() };
-        leader.isr().fetch_states(leader.high_watermark(), end).collect()
+        let state = self.try_lock(LockTimeout::Long)?;
+        let State::Open(inner) = &*state else { return Some(Vec::new()) };
+        let Role::Leader(leader) = &inner.role else { return Some(Vec::new()) };
+        Some(leader.isr().fetch_states(leader.high_watermark(), inner.log.end()).collect())
     }
 
     /// Updates the leader after the metadata of some brokers changed.

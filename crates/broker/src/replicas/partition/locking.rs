@@ -4,8 +4,13 @@
 //! that sync the journal serve all partitions, so they leave their changes with one that is [stalled](crate::stall).
 //! The next holder of the lock applies them first. So the delay is invisible, except that their side effects
 //! wait for [`Replicas::catch_up`](crate::replicas::Replicas).
+//!
+//! The guard of the lock is also the one place that tells [periodic tasks](crate::replicas::changes) about changes.
 
-use std::sync::atomic::Ordering;
+use std::{
+    ops::{Deref, DerefMut},
+    sync::atomic::Ordering,
+};
 
 use parking_lot::{MappedMutexGuard, MutexGuard};
 
@@ -32,12 +37,48 @@ impl Inbox {
     }
 }
 
+/// The guard of a partition's lock. Any mutable access counts as a change.
+pub(super) struct Locked<'a, T> {
+    partition: &'a Partition,
+    guard: MappedMutexGuard<'a, T>,
+}
+
+impl<T> Locked<'_, T> {
+    /// Mutable access for the periodic tasks themselves, which would otherwise keep each other busy forever. The caller
+    /// has to [schedule](Partition::schedule_all) the partition if it changes anything that another task depends on.
+    pub(super) fn without_scheduling(&mut self) -> &mut T {
+        &mut self.guard
+    }
+}
+
+impl<'a> Locked<'a, State> {
+    fn into_inner(self) -> Locked<'a, Inner> {
+        let Self { partition, guard } = self;
+        Locked { partition, guard: MappedMutexGuard::map(guard, |state| partition.opened(state)) }
+    }
+}
+
+impl<T> Deref for Locked<'_, T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.guard
+    }
+}
+
+impl<T> DerefMut for Locked<'_, T> {
+    fn deref_mut(&mut self) -> &mut T {
+        self.partition.note_change();
+        &mut self.guard
+    }
+}
+
 impl Partition {
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> Locked<'_, State> {
         self.up_to_date(self.state.lock())
     }
 
-    pub(super) fn try_lock(&self, lock_timeout: LockTimeout) -> Option<MutexGuard<'_, State>> {
+    pub(super) fn try_lock(&self, lock_timeout: LockTimeout) -> Option<Locked<'_, State>> {
         let state = self.state.try_lock(lock_timeout);
         if state.is_none() && self.state.has_exhausted(LockTimeout::Long) && self.is_open() {
             self.report_stall();
@@ -59,13 +100,13 @@ impl Partition {
     /// # Panics
     /// If the log is not open. [`Topics`](crate::replicas::topics::Topics) opens logs before it returns their
     /// partitions.
-    pub(super) fn inner(&self) -> MappedMutexGuard<'_, Inner> {
-        MutexGuard::map(self.lock(), |state| self.opened(state))
+    pub(super) fn inner(&self) -> Locked<'_, Inner> {
+        self.lock().into_inner()
     }
 
     /// The same; `None` if the partition is stalled.
-    pub(super) fn try_inner(&self, lock_timeout: LockTimeout) -> Option<MappedMutexGuard<'_, Inner>> {
-        Some(MutexGuard::map(self.try_lock(lock_timeout)?, |state| self.opened(state)))
+    pub(super) fn try_inner(&self, lock_timeout: LockTimeout) -> Option<Locked<'_, Inner>> {
+        self.try_lock(lock_timeout).map(Locked::into_inner)
     }
 
     pub(super) fn opened<'a>(&self, state: &'a mut State) -> &'a mut Inner {
@@ -98,7 +139,8 @@ impl Partition {
         Some(std::mem::take(&mut self.inbox.lock().follows))
     }
 
-    fn up_to_date<'a>(&self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
+    fn up_to_date<'a>(&'a self, state: MutexGuard<'a, State>) -> Locked<'a, State> {
+        let mut state = Locked { partition: self, guard: MutexGuard::map(state, |state| state) };
         if self.has_changes.load(Ordering::Acquire) {
             let changes = {
                 let mut inbox = self.inbox.lock();

@@ -63,6 +63,7 @@ impl Partition {
         };
         self.left_dir.store(self.dir());
         let from = self.dir.swap(Some(Arc::clone(to)));
+        self.schedule_in_new_dir();
         drop(inner);
         from.inspect(|from| from.remove_partition());
         to.add_partition();

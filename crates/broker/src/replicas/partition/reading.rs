@@ -4,7 +4,6 @@
 
 use std::{fmt, sync::Arc};
 
-use parking_lot::MappedMutexGuard;
 use protocol::{
     ErrorCode, bugs,
     records::{BatchHeader, RecordBatch, TimestampType, batch::HEADER_SIZE},
@@ -17,7 +16,7 @@ use storage::{
     txn_index::AbortedTxn,
 };
 
-use super::{FetchWaiter, Inner, Partition, Role};
+use super::{FetchWaiter, Inner, Partition, Role, locking::Locked};
 use crate::{
     replicas::remote::{Searched, Wanted},
     stall::LockTimeout,
@@ -238,7 +237,7 @@ impl Partition {
         Ok(())
     }
 
-    fn inner_within(&self, lock_timeout: Option<LockTimeout>) -> Result<MappedMutexGuard<'_, Inner>, ReadError> {
+    fn inner_within(&self, lock_timeout: Option<LockTimeout>) -> Result<Locked<'_, Inner>, ReadError> {
         lock_timeout
             .map_or_else(|| Ok(self.inner()), |lock_timeout| self.try_inner(lock_timeout).ok_or(ReadError::Stalled))
     }
@@ -279,7 +278,7 @@ impl Partition {
     }
 
     /// Loads the index that a read needs, without the lock. Then locks the partition.
-    pub(super) fn warm(&self, request: &ReadRequest) -> Result<MappedMutexGuard<'_, Inner>, ReadError> {
+    pub(super) fn warm(&self, request: &ReadRequest) -> Result<Locked<'_, Inner>, ReadError> {
         let inner = self.inner_within(request.lock_timeout)?;
         let wanted = u64::try_from(request.max_bytes).unwrap_or(0);
         let Some(lookup) = inner.log.cold_lookup(request.offset, wanted) else { return Ok(inner) };

@@ -12,7 +12,7 @@ use protocol::types::{Now, Offset};
 use storage::{AppendError, DiskError, SmallSync, SyncJob, SyncScope};
 
 use super::{Follows, Inner, Partition};
-use crate::stall::LockTimeout;
+use crate::{replicas::changes::Task, stall::LockTimeout};
 
 impl Partition {
     /// Whether records need a sync before they count.
@@ -21,19 +21,32 @@ impl Partition {
         self.inner().role.wants_sync()
     }
 
-    /// Call this every second. Returns whether a sync is due, by `flush.ms` or because records need it to count.
+    /// Call this every second while the partition is scheduled for [`Task::Flush`]. Returns whether a sync is due: for
+    /// a checkpoint, by `flush.ms`, or because records need it to count.
     #[must_use]
-    pub fn tick(&self, now: Now) -> bool {
-        let mut inner = self.inner();
+    pub(in crate::replicas) fn tick(&self, is_checkpoint_due: bool, now: Now) -> bool {
+        let mut guard = self.inner();
+        let inner = guard.without_scheduling();
         inner.log.age_tail();
         self.last_size.store(inner.log.size(), Ordering::Relaxed);
+        if is_checkpoint_due && inner.log.needs_sync() {
+            self.want_checkpoint();
+        }
+        if inner.log.is_usable() && self.needs_tick(inner) {
+            self.schedule(Task::Flush);
+        }
         // Check the role too: the last sync may have found no space for what it writes beside the records, or no
         // descriptor.
-        inner.log.sync_due(now.wall) || self.must_sync_again(&inner)
+        inner.log.sync_due(now.wall) || self.must_sync_again(inner)
+    }
+
+    /// Whether a later [`tick`](Self::tick) has work, even if the partition does not change.
+    pub(super) fn needs_tick(&self, inner: &Inner) -> bool {
+        inner.log.has_fresh_tail() || inner.log.needs_sync() || self.must_sync_again(inner)
     }
 
     /// Lets the next sync write a checkpoint too, which makes the next start quick.
-    pub(in crate::replicas) fn want_checkpoint(&self) {
+    fn want_checkpoint(&self) {
         self.checkpoint_wanted.store(true, Ordering::Release);
     }
 

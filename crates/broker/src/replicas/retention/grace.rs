@@ -17,6 +17,7 @@ use metadata::{
 };
 use protocol::{
     bugs,
+    sorted::SortedSet,
     types::{Monotonic, Uuid},
 };
 
@@ -65,8 +66,17 @@ impl Replicas {
         } else {
             RetentionPolicy::KEEP_ALL
         });
+        let mut schedules = self.urgent.schedules.lock();
+        self.change_schedule(topic.id, &mut schedule, policy, now);
+        schedules.insert(topic.id, schedule);
+    }
+
+    fn change_schedule(&self, id: Uuid, schedule: &mut RetentionSchedule, policy: RetentionPolicy, now: Monotonic) {
+        let before = schedule.clone();
         schedule.change(policy, now, self.grace_ms());
-        self.urgent.schedules.lock().insert(topic.id, schedule);
+        if *schedule != before {
+            self.urgent.grace_ends.lock().insert((now.plus_ms(self.grace_ms()), id));
+        }
     }
 
     /// Updates a topic's schedule with its current configs, and returns it.
@@ -78,7 +88,7 @@ impl Replicas {
     ) -> RetentionSchedule {
         let mut schedules = self.urgent.schedules.lock();
         let schedule = schedules.entry(id).or_insert_with(|| RetentionSchedule::new(RetentionPolicy::KEEP_ALL));
-        schedule.change(RetentionPolicy::of(config), now, self.grace_ms());
+        self.change_schedule(id, schedule, RetentionPolicy::of(config), now);
         schedule.clone()
     }
 
@@ -90,6 +100,18 @@ impl Replicas {
     pub(super) fn end_grace_periods(&self, now: Monotonic) -> Vec<Uuid> {
         let now = self.urgent.grace_clock.at(now);
         let mut schedules = self.urgent.schedules.lock();
-        schedules.iter_mut().filter_map(|(id, schedule)| schedule.expire(now).then_some(*id)).collect()
+        let (mut ends, mut stricter) = (self.urgent.grace_ends.lock(), Vec::new());
+        while let Some(&(_, id)) = ends.first().filter(|(end, _)| *end <= now) {
+            ends.pop_first();
+            if schedules.get_mut(&id).is_some_and(|schedule| schedule.expire(now)) {
+                stricter.push(id);
+            }
+        }
+        stricter
+    }
+
+    /// The topics that may be in a grace period.
+    pub(super) fn topics_in_grace(&self) -> SortedSet<Uuid> {
+        self.urgent.grace_ends.lock().iter().map(|(_, id)| *id).collect()
     }
 }

@@ -8,13 +8,13 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use protocol::types::Offset;
+use protocol::{types::Offset, visits};
 use storage::ScrubCursor;
 
 use super::progress::Progress;
 use crate::{
     quorum::{MetadataCursor, Quorum},
-    replicas::{Replicas, partition::Partition},
+    replicas::{Replicas, changes::Task, partition::Partition},
 };
 
 /// A pass that is running.
@@ -53,9 +53,15 @@ impl Pass {
 
     /// Updates the size of what is left, because logs grow, shrink, and are opened late.
     pub(super) fn measure(&mut self) {
+        visits::add(self.left.len());
         let (open, closed): (Vec<_>, Vec<_>) = self.left.iter().filter_map(Weak::upgrade).partition(|it| it.is_open());
         self.bytes_left = open.iter().map(|partition| partition.recent_size()).sum();
         self.is_underestimated = !closed.is_empty();
+    }
+
+    /// How many partitions are left.
+    pub(super) fn partitions_left(&self) -> u64 {
+        self.left.len() as u64
     }
 
     /// The bytes of partitions that are left to read, and those of the whole pass.
@@ -116,6 +122,8 @@ impl Pass {
         let cursor = current.cursor;
         let mut scrub = partition.scrub(cursor).filter(|_| cursor.is_none_or(|at| at.offset() < current.end))?;
         let (bytes, next) = scrub.run(budget);
+        // The scrub may have found corrupt state files, which the next checkpoint rewrites.
+        partition.schedule(Task::Flush);
         if !scrub.is_clean() {
             partition.scrubbed(&scrub);
             replicas.tell_damage();

@@ -215,7 +215,8 @@ impl MeteredNode {
         loop {
             let (mut has_run, mut due) = (false, Monotonic(u64::MAX));
             for (work, workers) in LIST.iter().zip(&mut self.workers) {
-                let is_notified = (work.notify)(&self.node).take();
+                // With one log directory, all workers of a kind share their notification.
+                let is_notified = (work.notify)(&self.node, 0).take();
                 for (worker, last) in workers {
                     let is_due = match *last {
                         Step::Again => true,
