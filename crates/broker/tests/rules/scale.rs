@@ -40,6 +40,7 @@ struct Scenario {
     errors: SortedSet<i16>,
     waits: bool,
     lists_all: bool,
+    writes_checkpoints: bool,
 }
 
 fn scenarios() -> Vec<Scenario> {
@@ -52,6 +53,7 @@ fn scenarios() -> Vec<Scenario> {
                 ("send", request) => scenario.requests.push(request),
                 ("error", code) => _ = scenario.errors.insert(code.parse().expect("an error code")),
                 ("wait", "") => scenario.waits = true,
+                ("checkpoints", "") => scenario.writes_checkpoints = true,
                 ("exempt", reason) if !reason.is_empty() => scenario.lists_all = true,
                 _ => panic!("cannot parse {line}"),
             }
@@ -143,7 +145,10 @@ fn no_request_or_worker_does_more_work_beside_ten_times_the_state() {
     for scenario in scenarios() {
         let [small, large] = nodes.each_mut().map(|node| play(node, &scenario, &mut failures));
         assert_eq!(large.len(), LIST.len() + 1, "the handler and every worker are measured");
-        for (name, large) in large.into_iter().filter(|_| !scenario.lists_all) {
+        // `log-check` has a fixed budget, which the small node does not use up. `idle.rs` tests it.
+        let is_exempt =
+            |name: &str| scenario.lists_all || name == "log-check" || name == "log-dir" && scenario.writes_checkpoints;
+        for (name, large) in large.into_iter().filter(|(name, _)| !is_exempt(name)) {
             let small = small[&name];
             if !large.is_comparable_to(small, SMALL * (FACTOR - 1)) {
                 failures.insert(format!("{}, in {name}: {small} became {large}", scenario.title));
