@@ -55,6 +55,10 @@ pub(crate) struct LogChecker {
     checked: CheckedLogs,
     /// Logs that only the last check has found inaccessible. A log that is being moved lacks its files for a moment.
     suspected: SortedSet<TopicPartition>,
+    /// Whether the full pass after the start has been made.
+    has_full_pass: bool,
+    /// Logs that could not be checked when it was their turn.
+    skipped: SortedSet<TopicPartition>,
     /// The position of the next topic in the table, and the index of its next partition.
     next: (usize, usize),
     spent: Spent,
@@ -69,14 +73,16 @@ impl LogChecker {
         self.spent.refill();
         self.recheck_inaccessible(replicas);
         self.confirm_suspected(replicas);
-        if !self.checked.is_complete && replicas.has_opened_logs() {
-            self.checked.is_complete = true;
+        self.check_skipped(replicas);
+        if !self.has_full_pass && replicas.has_opened_logs() {
+            self.has_full_pass = true;
             for partition in replicas.topics.partitions() {
                 self.check_log(replicas, &partition);
             }
         } else {
             self.continue_pass(replicas);
         }
+        self.checked.is_complete = self.has_full_pass && self.skipped.is_empty();
         *replicas.checks.logs.lock() = self.checked.clone();
     }
 
@@ -98,7 +104,7 @@ impl LogChecker {
     /// Returns the number of file system calls.
     fn check_log(&mut self, replicas: &Replicas, partition: &Partition) -> usize {
         if !is_checkable(partition) {
-            self.checked.is_complete = false;
+            self.skipped.insert(partition.name());
             return 0;
         }
         let mut calls = 0;
@@ -106,6 +112,15 @@ impl LogChecker {
             self.suspected.extend(Some(partition.name()).filter(|name| !self.checked.inaccessible.contains(name)));
         }
         calls
+    }
+
+    fn check_skipped(&mut self, replicas: &Replicas) {
+        for name in std::mem::take(&mut self.skipped) {
+            let topic = replicas.topics.by_name(&name.topic);
+            if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(name.partition)) {
+                self.spent.0 += self.check_log(replicas, partition) * CALL_COST;
+            }
+        }
     }
 
     fn confirm_suspected(&mut self, replicas: &Replicas) {
@@ -169,10 +184,10 @@ fn check_files(replicas: &Replicas, partition: &Partition, calls: &mut usize) ->
 }
 
 impl Replicas {
-    /// Whether all logs have been opened after the start. This blocks.
+    /// Whether all logs have been opened after the start, or have failed to open.
     fn has_opened_logs(&self) -> bool {
         let (open, all) = self.opened();
-        open >= all && self.topics.all_partitions().iter().all(|log| is_checkable(log))
+        open >= all
     }
 
     /// The faults of the logs, and the progress of repairs and scrubbing.
