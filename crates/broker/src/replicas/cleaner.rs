@@ -120,6 +120,8 @@ struct State {
 /// The state that all workers share.
 #[derive(Debug, Default)]
 pub struct Cleaner {
+    /// Serializes selections, so that a stale assessment cannot replace a newer one.
+    selecting: Mutex<()>,
     state: Mutex<State>,
     pace: Pace,
     /// Wakes the workers.

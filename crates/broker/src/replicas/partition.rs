@@ -476,6 +476,8 @@ impl Partition {
     pub fn set_config(&self, config: Arc<PartitionConfig>, draw: u64) -> Follows {
         self.change(move |this, state| {
             this.config.store(Arc::clone(&config));
+            // The cleaner reads the config without the lock, and may have cleared its flag before this store.
+            this.schedule_all();
             let State::Open(inner) = state else { return Follows::default() };
             let headroom = has_state_of_brokers(&this.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });

@@ -60,6 +60,7 @@ impl Cleaner {
 /// The dirtiest of the logs that are due. It counts as running afterwards.
 pub(super) fn claim_dirtiest(replicas: &Replicas, now: Now) -> Option<Arc<Partition>> {
     let cleaner = &replicas.cleaner;
+    let _selecting = cleaner.selecting.lock();
     let due = cleaner.state.lock().candidates.deadlines.take_up_to(now.wall);
     due.into_iter().filter_map(|key| replicas.held(key)).for_each(|partition| partition.schedule(Task::Compaction));
     // Also without a cleaner, so that the queues do not keep deleted partitions.
