@@ -48,6 +48,11 @@ impl Changes {
     pub(super) fn push(&self, partition: &Weak<Partition>, flags: u8) {
         for (task, queue) in self.0.lock().iter_mut().enumerate() {
             if flags & (1 << task) != 0 {
+                // Retention may hardly ever run, and each entry keeps the memory of a deleted partition.
+                if queue.len() == queue.capacity() {
+                    queue.retain(|queued| queued.strong_count() > 0);
+                    queue.reserve(queue.len());
+                }
                 queue.push(Weak::clone(partition));
             }
         }

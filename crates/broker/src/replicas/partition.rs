@@ -613,7 +613,8 @@ impl Partition {
 
     /// When to call [`retire`](Self::retire) again if the partition does not change.
     pub(super) fn retention_deadline(&self) -> Option<Timestamp> {
-        self.inner().log.retention_deadline()
+        let inner = self.inner();
+        inner.log.retention_deadline().filter(|_| inner.log.is_usable())
     }
 
     /// Stops the log cleanly.
