@@ -139,6 +139,20 @@ fn a_resumed_index_survives_a_full_disk_or_a_shortage_at_any_step_of_sealing() {
 }
 
 #[test]
+fn a_resumed_index_stays_readable_while_its_files_are_rewritten() {
+    for name in [INDEX, TIME_INDEX] {
+        let disk = FaultDisk::new(1);
+        let (node, mut log) = resumed(&disk);
+        grow_to(&mut log, 1801);
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let (before, path, reader) = (node.file(name), node.path(name), disk.clone());
+        disk.before_write(name, move || sender.send(read_file(&reader, &path, u64::MAX).unwrap()).unwrap());
+        sync(&mut log, SyncScope::Records);
+        assert!(receiver.try_recv().unwrap() == before, "{name}");
+    }
+}
+
+#[test]
 fn a_sync_reads_no_index_pages_under_the_lock() {
     let disk = FaultDisk::new(1);
     let (node, mut log) = resumed(&disk);
