@@ -79,13 +79,14 @@ impl Worker for LogDir {
     fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
         let (replicas, logs) = (&node.replicas, &node.config.logs);
         let work = &replicas.dir_work[self.index];
-        replicas.look_at_space(work, now);
         if node.quorum.is_alone() {
             // No other node can change the metadata.
             replicas.advance_grace_clock(Monotonic(u64::MAX));
         } else if node.broker.membership.is_in_touch(now.mono) {
             replicas.advance_grace_clock(now.mono);
         }
+        // This can block, so it follows the grace clock, which all directories share.
+        replicas.look_at_space(work, now);
         let retention = is_due(&mut self.retention, logs.retention_check_interval_ms.max(0) as u64, now);
         let interval_ms = logs.flush_offset_checkpoint_interval_ms.max(0) as u64;
         let checkpoint = is_due(&mut self.checkpoint, interval_ms, now);
