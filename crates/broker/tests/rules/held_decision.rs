@@ -1,17 +1,16 @@
-//! Holds a controller in the middle of a decision, or a broker while it applies a metadata change.
+//! Holds a controller in the middle of a decision.
 
 use std::{sync::mpsc, time::Duration};
 
-use broker::{node::Node, work::LIST};
+use broker::node::Node;
 use metadata::{
     Controller, MetadataRecord, Outcome,
     controller::{Circumstances, Decide, Refuse},
 };
 use protocol::{ErrorCode, stored::metadata::NoOpRecord, types::Now};
-use storage::disk::FaultDisk;
 
 /// Ends the decision if the test itself is blocked behind it.
-const DEADLOCK: Duration = Duration::from_secs(120);
+pub(crate) const DEADLOCK: Duration = Duration::from_secs(120);
 
 struct Held {
     entered: mpsc::Sender<()>,
@@ -39,23 +38,4 @@ pub(crate) fn during_a_decision<R>(node: &Node, now: Now, test: impl FnOnce() ->
         scope.spawn(move || _ = node.controller.answer(&Held { entered, released }, now));
         has_entered.recv().ok().map(|()| test())
     })
-}
-
-/// Runs `test` while another thread applies the committed metadata, and hangs on renaming `path`.
-pub(crate) fn during_an_application(node: &Node, disk: &FaultDisk, path: &str, now: Now, test: impl FnOnce()) {
-    std::thread::scope(|scope| {
-        let ((entered, has_entered), (_release, released)) = (mpsc::channel(), mpsc::channel::<()>());
-        let finished = entered.clone();
-        disk.before_rename(path, move || {
-            entered.send(true).expect("the test is waiting");
-            assert_eq!(released.recv_timeout(DEADLOCK), Err(mpsc::RecvTimeoutError::Disconnected), "a deadlock");
-        });
-        let metadata = LIST.iter().find(|work| work.name == "metadata").expect("a worker applies the metadata");
-        scope.spawn(move || {
-            (metadata.new)(0).step(node, now, &mut |_, _, _| true);
-            _ = finished.send(false);
-        });
-        assert_eq!(has_entered.recv(), Ok(true), "the change renames {path}");
-        test();
-    });
 }

@@ -36,6 +36,7 @@ mod full_replicas;
 mod group_failover;
 mod groups;
 mod health_checks;
+mod held_application;
 mod held_decision;
 mod hostile;
 mod idempotence;

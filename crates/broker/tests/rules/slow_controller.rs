@@ -13,7 +13,8 @@ use protocol::{
 use crate::{
     batches::batch,
     cluster::{Cluster, is_agreed},
-    held_decision::{during_a_decision, during_an_application},
+    held_application::during_an_application,
+    held_decision::during_a_decision,
     requests::{only_produced, produce_request},
 };
 
