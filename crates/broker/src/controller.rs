@@ -28,7 +28,7 @@ use metadata::{
     },
     image::ControllerRegistration,
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use protocol::{
     ErrorCode,
     stored::metadata::NoOpRecord,
@@ -314,7 +314,7 @@ impl QuorumController {
     /// # Errors
     /// The controller stays inactive.
     pub(crate) fn lead(&self, epoch: LeaderEpoch, published: &Published, now: Now) -> Result<(), BeginError> {
-        if self.active.lock().as_ref().is_some_and(|active| active.epoch == epoch) {
+        if self.lock_active().as_ref().is_some_and(|active| active.epoch == epoch) {
             return Ok(());
         }
         let (mark, image) = published.latest();
@@ -352,14 +352,14 @@ impl QuorumController {
         let outcome = active.controller.register_controller(&self.registration);
         active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(BeginError::Append)?;
         tracing::info!(target: STATE, epoch = active.epoch.0, "this node is the active controller");
-        *self.active.lock() = Some(active);
+        *self.lock_active() = Some(active);
         self.quorum.wake();
         Ok(())
     }
 
     /// Becomes inactive, because this node no longer leads. Clients that wait have to ask the next controller.
     pub(crate) fn resign(&self, epoch: LeaderEpoch) {
-        let Some(active) = self.active.lock().take_if(|active| active.epoch <= epoch) else {
+        let Some(active) = self.lock_active().take_if(|active| active.epoch <= epoch) else {
             let what = "this node was elected, but did not become the active controller: a majority of the voters \
                  must be running and have free disk space";
             return tracing::warn!(target: STATE, %epoch, "{what}");
@@ -418,8 +418,7 @@ impl QuorumController {
     {
         let refuse = |(error, message)| Reply::Now(Ok(request.refuse(error, message)));
         let mut stopwatch = Stopwatch::start();
-        // A decision can take seconds, and heartbeats need a thread in the meantime.
-        let mut locked = storage::blocking::during(|| self.active.lock());
+        let mut locked = self.lock_active();
         // Raft may have moved on before the worker `metadata` could tell this controller.
         let status = self.quorum.status();
         let Some(active) = locked.as_mut().filter(|active| status.is_active && status.epoch == active.epoch) else {
@@ -479,7 +478,7 @@ impl QuorumController {
     /// Does what is due without a request, if this node leads: fences brokers that have been silent for too long, and
     /// elects leaders. Call this after deciding on the heartbeats that arrived before `now`.
     pub(crate) fn tick(&self, now: Now) {
-        let mut locked = self.active.lock();
+        let mut locked = self.lock_active();
         let Some(active) = &mut *locked else { return };
         self.heartbeats.extend(&mut active.sessions);
         // After a pause of the process, this thread may run before the one that sends this node's own heartbeat.
@@ -519,21 +518,26 @@ impl QuorumController {
         }
     }
 
+    /// Announces the wait, because a decision can take seconds, and heartbeats need a thread in the meantime.
+    fn lock_active(&self) -> MutexGuard<'_, Option<Active>> {
+        storage::blocking::during(|| self.active.lock())
+    }
+
     /// The metadata that the next decision builds on, committed or not. `None` while another node leads.
     #[must_use]
     pub fn image(&self) -> Option<Arc<Image>> {
-        self.active.lock().as_ref().map(|active| Arc::new(active.controller.image().clone()))
+        self.lock_active().as_ref().map(|active| Arc::new(active.controller.image().clone()))
     }
 
     /// Whether the controller is active.
     pub(crate) fn is_active(&self) -> bool {
-        self.active.lock().is_some()
+        self.lock_active().is_some()
     }
 
     /// Notes that the process of a broker seems to be dead, or turned out to be alive, and moves leadership
     /// accordingly. This does not affect its session, nor a process that has registered since `epoch`.
     fn note_refusing(&self, id: BrokerId, epoch: i64, refuses: bool, now: Now) {
-        let mut locked = self.active.lock();
+        let mut locked = self.lock_active();
         let Some(active) = locked.as_mut().filter(|active| active.is_registered(id, epoch)) else { return };
         active.controller.note_refusing(id, refuses);
         match active.doubt_changed(&self.quorum, id, "refuses connections", now) {
@@ -553,14 +557,14 @@ impl QuorumController {
 
     /// Notes that no process answers at the address of a broker whose place another process wants.
     fn note_vacated(&self, id: BrokerId, epoch: i64) {
-        if let Some(active) = self.active.lock().as_mut().filter(|active| active.is_registered(id, epoch)) {
+        if let Some(active) = self.lock_active().as_mut().filter(|active| active.is_registered(id, epoch)) {
             active.controller.note_vacated(id);
         }
     }
 
     /// Notes a heartbeat of a broker, and the address it came from. Returns whether that broker was thought dead.
     fn heard(&self, id: BrokerId, epoch: i64, from: SocketAddr, now: Now) -> bool {
-        let was_dead = match &*self.active.lock() {
+        let was_dead = match &*self.lock_active() {
             // The detector forgets a broker that is fenced, and so cannot say.
             Some(active) if active.is_registered(id, epoch) => active.controller.is_thought_dead(id),
             _ => return false,
@@ -574,7 +578,7 @@ impl QuorumController {
 
     /// When to call [`tick`](Self::tick) next, if no heartbeat arrives earlier. `None` while another node leads.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        let locked = self.active.lock();
+        let locked = self.lock_active();
         locked.as_ref().map(|active| active.controller.next_due(&active.sessions, &active.timetable))
     }
 
@@ -588,7 +592,7 @@ impl QuorumController {
         high_watermark: Offset,
         published: &Published,
     ) -> Result<(Vec<Committed>, Vec<Answerable>), LoadError> {
-        let mut locked = self.active.lock();
+        let mut locked = self.lock_active();
         let Some(active) = &mut *locked else {
             drop(locked);
             let committed = self.quorum.committed_since(published, high_watermark)?;

@@ -66,7 +66,7 @@ impl<T> Task<T> {
     /// # Errors
     /// That of the task, or it was [stopped](Tasks::stop).
     pub(crate) fn wait(self, operation: &'static str, path: &Path) -> Result<T> {
-        self.outcome.recv().unwrap_or_else(|_| {
+        storage::blocking::during(|| self.outcome.recv()).unwrap_or_else(|_| {
             let stopped = io::Error::new(io::ErrorKind::Interrupted, "the node is stopping");
             Err(DiskError::new(operation, path, stopped))
         })
