@@ -29,7 +29,7 @@
 //! - `read_committed` ends at the last stable offset. The answer includes aborted records below it, and a list of
 //!   aborted transactions by which the reader drops them.
 
-use std::sync::Arc;
+use std::{cell::RefCell, sync::Arc};
 
 use protocol::{
     messages::fetch::{FetchRequest, FetchResponse},
@@ -128,14 +128,19 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
             if standing.is_some() {
                 node.replicas.checks.follower_fetches.record(replica, request.max_wait_ms, now.mono);
             }
-            wait.attempt(&node.replicas, listens, now.mono, |partition, wanted, read| {
+            let noted = RefCell::new(Vec::new());
+            let attempt = wait.attempt(&node.replicas, listens, now.mono, |partition, wanted, read| {
                 let (offset, log_start) = (wanted.offset, wanted.log_start);
                 let fetched = Fetched { replica, offset, log_start, broker_epoch, at: now.mono };
                 let (read, follows) = partition.read_for_follower(read, &fetched, standing)?;
                 node.follow(partition, follows);
-                node.replicas.calls.note_fetch(replica, partition.key(), wanted.current_leader_epoch, now.mono);
+                if !node.replicas.calls.are_over(now.mono) {
+                    noted.borrow_mut().push((partition.key(), wanted.current_leader_epoch));
+                }
                 Ok(read)
-            })
+            });
+            node.replicas.calls.note_fetch(replica, &noted.into_inner());
+            attempt
         }
         None => wait.attempt(&node.replicas, listens, now.mono, |partition, _, read| partition.read(read)),
     };

@@ -97,16 +97,17 @@ impl Calls {
         waiters.iter().for_each(|waiter| waiter.end());
     }
 
-    /// Records that a follower has fetched a partition in leader epoch `epoch`.
-    pub(crate) fn note_fetch(&self, follower: BrokerId, key: PartitionKey, epoch: LeaderEpoch, now: Monotonic) {
-        if self.are_over(now) {
+    /// Records that a follower has fetched these partitions, each in a leader epoch.
+    pub(crate) fn note_fetch(&self, follower: BrokerId, fetched: &[(PartitionKey, LeaderEpoch)]) {
+        if fetched.is_empty() {
             return;
         }
         let mut state = self.state.lock();
-        if let Some(call) = state.calls.get_mut(&follower)
-            && call.partitions.get(&key) == Some(&Some(epoch))
-        {
-            call.partitions.remove(&key);
+        let Some(call) = state.calls.get_mut(&follower) else { return };
+        for (key, epoch) in fetched {
+            if call.partitions.get(key) == Some(&Some(*epoch)) {
+                call.partitions.remove(key);
+            }
         }
     }
 
@@ -117,7 +118,8 @@ impl Calls {
         if is_called { usual.min(now.plus_ms(WAIT_MS)) } else { usual }
     }
 
-    fn are_over(&self, now: Monotonic) -> bool {
+    /// Whether no follower is being called, so that fetches need not be noted.
+    pub(crate) fn are_over(&self, now: Monotonic) -> bool {
         self.until.load(Ordering::Acquire) <= now.0
     }
 }
