@@ -53,7 +53,7 @@ mod node_claim;
 mod schemas_topic;
 mod startup;
 
-pub use metering::{count_time, expects_no_answer, held_until};
+pub use metering::{count_time, expects_no_answer, held_until, partial_held_until};
 use startup::NotLoaded;
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already

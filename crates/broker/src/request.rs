@@ -75,6 +75,8 @@ pub struct Peer {
     pub(crate) instance: RefCell<Option<Instance>>,
     /// Whether its last Fetch was that of a follower.
     pub is_follower: Cell<bool>,
+    /// Whether its current Produce must fail instead of waiting for a stalled disk, because request memory is short.
+    pub avoids_stalled_disks: bool,
 }
 
 impl Peer {
@@ -94,6 +96,7 @@ impl Peer {
             tenant: RefCell::default(),
             instance: RefCell::default(),
             is_follower: Cell::default(),
+            avoids_stalled_disks: false,
         }
     }
 
@@ -125,7 +128,8 @@ impl Peer {
     }
 
     /// Whether it has proved that it is a node, and acts for itself.
-    pub(crate) fn is_node(&self) -> bool {
+    #[must_use]
+    pub fn is_node(&self) -> bool {
         matches!(self.origin, Origin::Node)
     }
 

@@ -88,12 +88,18 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<RequestHeader<'a>> {
 /// larger than its bucket, the first Produce of a connection waits for the difference. Then it is its turn.
 #[must_use]
 pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Monotonic> {
+    partial_held_until(node, peer, frame, frame.len(), now)
+}
+
+/// Like [`held_until`], for a request of `size` bytes of which only `start` has arrived.
+#[must_use]
+pub fn partial_held_until(node: &Node, peer: &mut Peer, start: &[u8], size: usize, now: Now) -> Option<Monotonic> {
     let (tenant, now) = (peer.tenant.get_mut(), now.mono);
     if tenant.first_produce_at.is_some_and(|at| at <= now) || !node.quotas.are_set() {
         tenant.reserved = None;
         return None;
     }
-    let client_id = header(&mut Reader::new(frame))?.client_id;
+    let client_id = header(&mut Reader::new(start))?.client_id;
     let client = (&*peer.principal.name, client_id.as_ref().map_or(&[][..], Str::as_bytes));
     let meter = node.quotas.meter(tenant, QuotaType::Produce, client, now);
     let is_node = |authorizer| Rights::new(authorizer, node.image(), peer, "Produce", now).is_node();
@@ -106,7 +112,7 @@ pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Optio
     });
     let due = now.plus_ms((seconds * 1000.0).min(i32::MAX.into()) as u64);
     let at = *tenant.first_produce_at.insert(tenant.first_produce_at.map_or(due, |at| at.min(due)));
-    let reserve = || meter.map(|meter| Reservation::new(meter, frame.len() as f64));
+    let reserve = || meter.map(|meter| Reservation::new(meter, size as f64));
     tenant.reserved = tenant.reserved.take().or_else(reserve).filter(|_| at > now);
     (at > now).then_some(at)
 }

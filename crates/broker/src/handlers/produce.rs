@@ -17,6 +17,8 @@
 //! - When a disk is getting full, producers are slowed down as by a quota: the answer names a throttle time of up to a
 //!   second, and the connection's next request waits that long. When it is full, batches get KAFKA_STORAGE_ERROR, which
 //!   clients retry (`milena.disk.reserve.bytes`).
+//! - If requests that wait for a stalled disk have used up the request memory, further batches for that disk get
+//!   KAFKA_STORAGE_ERROR at once.
 //! - Clients may not write to internal topics: INVALID_TOPIC_EXCEPTION, except for the client `__admin_client`.
 //! - With fewer replicas in sync than `min.insync.replicas`, acks=-1 is NOT_ENOUGH_REPLICAS. If they become too few
 //!   while a batch waits, nothing is committed until enough return, and the batch may get REQUEST_TIMED_OUT. Apache
@@ -81,6 +83,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ProduceRequest<'_>, now: N
         is_admin: cx.client_id.as_ref().is_some_and(|id| *id == "__admin_client"),
         transactional_id: request.transactional_id.as_ref(),
         rights: cx.rights.as_ref(),
+        avoids_stalled_disks: cx.peer.avoids_stalled_disks,
     };
     let mut answering = Answering { acks: asks.acks, ..Answering::default() };
     let (mut firsts, mut held) = (Vec::new(), Vec::new());
@@ -144,6 +147,7 @@ struct Asks<'a> {
     is_admin: bool,
     transactional_id: Option<&'a Str<'a>>,
     rights: Option<&'a Rights>,
+    avoids_stalled_disks: bool,
 }
 
 /// Up to this many partitions are compared with each other, which allocates nothing.
@@ -295,6 +299,9 @@ fn write(
 ) -> Result<Tried, Refusal> {
     if !matches!(asks.acks, -1..=1) {
         return Err(Refusal::Early(ErrorCode::INVALID_REQUIRED_ACKS));
+    }
+    if asks.avoids_stalled_disks && node.replicas.topics.held(topic, index).is_ok_and(|held| held.is_in_stalled_dir()) {
+        return Err(Refusal::Early(ErrorCode::KAFKA_STORAGE_ERROR));
     }
     let partition = super::find(&node.replicas, asks.rights, topic, index).map_err(Refusal::Early)?;
     if is_internal(partition.topic()) && !asks.is_admin {

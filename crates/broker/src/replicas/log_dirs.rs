@@ -130,7 +130,7 @@ impl DataDir {
     }
 
     /// Whether one of its partitions has been waiting for the disk for long.
-    fn is_stalled(&self) -> bool {
+    pub(super) fn is_stalled(&self) -> bool {
         Arc::strong_count(&self.stalls) > 1
     }
 
@@ -320,6 +320,12 @@ impl LogDirs {
     #[must_use]
     pub fn are_all_online(&self) -> bool {
         self.unusable.is_empty() && self.online().count() == self.data.len()
+    }
+
+    /// Whether a partition in any directory has been waiting for its disk for long.
+    #[must_use]
+    pub fn is_any_stalled(&self) -> bool {
+        self.all().any(|dir| dir.is_stalled())
     }
 
     /// The directory of the metadata log.

@@ -34,7 +34,7 @@ use super::{
     connection_quotas::QuotaPermit,
     output::{Output, Progress, bring_in},
     pool::Socket,
-    request_budget::Reservation,
+    request_budget::{Lane, Reservation},
     request_times::UnderWay,
     seats::Seat,
     tls::{Failure, Tls},
@@ -392,12 +392,15 @@ impl Connection {
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
                     let Shared { node, clock, requests, .. } = &*self.shared;
                     let now = clock.now();
-                    self.held_until = held_until(node, &mut self.peer, frame, now);
+                    // A request with a reservation has passed this check before it reserved, and must not wait now.
+                    let is_reserved = done == 0 && self.reservation.is_held();
+                    self.held_until = held_until(node, &mut self.peer, frame, now).filter(|_| !is_reserved);
                     if let Some(until) = self.held_until {
                         // The quota may be raised meanwhile.
                         self.pipeline.mute(until.min(now.mono.plus_ms(LONG_MUTE_MS)));
                         break;
                     }
+                    self.peer.avoids_stalled_disks = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
                     done += FRAME_SIZE_LEN + frame.len();
                     let answer = receive(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
                     count_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
@@ -530,7 +533,7 @@ impl Connection {
             {
                 return Poll::Ready(read);
             }
-            if self.reservation.blocks_others(self.buffer.len(), now.mono) {
+            if !self.has_request() && self.reservation.blocks_others(self.buffer.len(), now.mono) {
                 return Poll::Ready(Err(End::Closed(BLOCKS_OTHERS)));
             }
             let Some(deadline) = self.next_deadline() else { return Poll::Pending };
@@ -559,7 +562,7 @@ impl Connection {
         } else {
             self.pipeline.deadline()
         };
-        deadline.into_iter().chain(self.login_deadline()).chain(self.reservation.deadline()).min()
+        deadline.into_iter().chain(self.login_deadline()).chain(self.reservation_deadline()).min()
     }
 
     /// When the client must have logged in. A failed login only waits for its answer.

@@ -214,6 +214,12 @@ pub(crate) fn is_for_nodes(config: &ServerConfig, listener: &str) -> bool {
     config.listeners.len() > 1 && *listener == *config.inter_broker_listener_name
 }
 
+/// Whether this is the inter-broker listener, and clients have another one.
+pub(super) fn is_only_for_nodes(config: &ServerConfig, listener: &str) -> bool {
+    let is_for_clients = |name: &str| name != listener && *name != *config.controller_listener_name;
+    is_for_nodes(config, listener) && config.listeners.iter().any(|other| is_for_clients(&other.name))
+}
+
 async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
     let (outdated, is_controller) = (shared.outdated.notified(), peer.is_controller);
     let pool = if is_controller { &shared.controllers } else { &shared.clients };

@@ -7,6 +7,9 @@
 //! Each [`Lane`] has its own share of the budget and serves its waiters in order. A request that is larger than the
 //! share takes all of it, and exceeds the budget by the difference.
 //!
+//! A handler that is blocked on a disk cannot give its memory back. Once such handlers have filled a lane, other
+//! Produce requests use [`Lane::Overflow`].
+//!
 //! Source: KIP-72; Kafka `SimpleMemoryPool`.
 
 use std::{
@@ -19,7 +22,7 @@ use std::{
 };
 
 use protocol::{api::ApiKey, types::Monotonic};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, Semaphore};
 
 /// The largest request in [`Lane::Small`].
 const SMALL_MAX: usize = 64 * 1024;
@@ -27,8 +30,9 @@ const SMALL_MAX: usize = 64 * 1024;
 /// While others wait, a connection must receive a tenth of its request in this time, or lose its reservation.
 const STEP_MS: u64 = 10_000;
 
-/// How often a connection that missed that deadline checks whether others have started to wait.
-const RECHECK_MS: u64 = 1000;
+/// How often a connection that missed that deadline checks whether others have started to wait, and one that waits
+/// checks whether a disk has stalled.
+pub(super) const RECHECK_MS: u64 = 1000;
 
 /// Requests that wait only for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,35 +41,108 @@ pub(super) enum Lane {
     Small,
     /// Large Produce requests.
     Produce,
-    /// Other large requests, such as a follower's full fetch.
+    /// Produce requests that found their lane full while a disk is stalled. They never wait for that disk.
+    Overflow,
+    /// Large Fetch requests of consumers, and the first one of a follower that shares their listener.
+    Fetch,
+    /// Other large requests.
     Other,
+    /// Requests of other brokers, except Produce.
+    Broker,
     /// All requests to a controller listener.
     Controller,
 }
 
+/// Who is known to be at the other end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sender {
+    Client,
+    Broker,
+    /// Anybody on a controller listener.
+    ToController,
+}
+
 impl Lane {
     /// The lane of a request of `size` bytes that starts with `header`.
-    pub(super) fn of(is_controller: bool, header: &[u8], size: usize) -> Self {
-        match () {
-            () if is_controller => Self::Controller,
-            () if size <= SMALL_MAX => Self::Small,
-            () if header.starts_with(&ApiKey::PRODUCE.0.to_be_bytes()) => Self::Produce,
-            () => Self::Other,
+    pub(super) fn of(sender: Sender, header: &[u8], size: usize) -> Self {
+        match sender {
+            Sender::ToController => Self::Controller,
+            Sender::Broker if !has_key(header, ApiKey::PRODUCE) => Self::Broker,
+            _ if size <= SMALL_MAX => Self::Small,
+            _ if has_key(header, ApiKey::PRODUCE) => Self::Produce,
+            _ if has_key(header, ApiKey::FETCH) => Self::Fetch,
+            _ => Self::Other,
         }
     }
 }
 
+/// Whether a request that starts with `header` belongs to this API.
+pub(super) fn has_key(header: &[u8], key: ApiKey) -> bool {
+    header.starts_with(&key.0.to_be_bytes())
+}
+
 /// The share of each [`Lane`], in sixteenths of the budget.
-const LANE_SHARES: [usize; 4] = [2, 10, 1, 1];
+const LANE_SHARES: [(Lane, usize); 7] = [
+    (Lane::Small, 2),
+    (Lane::Produce, 7),
+    (Lane::Overflow, 1),
+    (Lane::Fetch, 1),
+    (Lane::Other, 1),
+    (Lane::Broker, 1),
+    (Lane::Controller, 1),
+];
 
 /// The remainder, for buffers without a reservation.
 const READ_AHEAD_SHARE: usize = 2;
 
+/// The memory of a lane. While nobody waits, it is reserved and released without a lock.
+///
+/// `free` and `waiters` are sequentially consistent: either a release sees a new waiter, or that waiter sees the bytes.
 #[derive(Debug)]
 struct Share {
+    lane: Lane,
     bytes: usize,
-    free: Arc<Semaphore>,
+    free: AtomicUsize,
     waiters: AtomicUsize,
+    /// The queue. Its only permit belongs to the first waiter.
+    turn: Semaphore,
+    /// Wakes the first waiter.
+    released: Notify,
+}
+
+impl Share {
+    fn has_waiters(&self) -> bool {
+        self.waiters.load(Ordering::SeqCst) > 0
+    }
+
+    fn take(self: &Arc<Self>, bytes: usize) -> Option<Permit> {
+        self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(bytes)).ok()?;
+        Some(Permit { share: Arc::clone(self), bytes })
+    }
+
+    async fn take_in_turn(self: Arc<Self>, bytes: usize) -> Permit {
+        let _turn = self.turn.acquire().await.expect("lanes are never closed");
+        loop {
+            if let Some(permit) = self.take(bytes) {
+                return permit;
+            }
+            self.released.notified().await;
+        }
+    }
+}
+
+struct Permit {
+    share: Arc<Share>,
+    bytes: usize,
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.share.free.fetch_add(self.bytes, Ordering::SeqCst);
+        if self.share.has_waiters() {
+            self.share.released.notify_one();
+        }
+    }
 }
 
 /// See the [module](self).
@@ -79,9 +156,10 @@ impl RequestBudget {
     /// A budget of `bytes` for all connections together.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
-        let share = |sixteenths: usize| {
-            let bytes = (bytes / 16 * sixteenths).clamp(1, Semaphore::MAX_PERMITS);
-            Arc::new(Share { bytes, free: Arc::new(Semaphore::new(bytes)), waiters: AtomicUsize::new(0) })
+        let share = |(lane, sixteenths): (Lane, usize)| {
+            let bytes = (bytes / 16 * sixteenths).max(1);
+            let (free, waiters) = (AtomicUsize::new(bytes), AtomicUsize::new(0));
+            Arc::new(Share { lane, bytes, free, waiters, turn: Semaphore::new(1), released: Notify::new() })
         };
         Self { lanes: LANE_SHARES.map(share), read_ahead_bytes: bytes / 16 * READ_AHEAD_SHARE }
     }
@@ -102,26 +180,24 @@ impl RequestBudget {
 /// A connection's place in the queue of a lane.
 struct Waiter {
     share: Arc<Share>,
-    permit: Pin<Box<dyn Future<Output = OwnedSemaphorePermit> + Send>>,
+    permit: Pin<Box<dyn Future<Output = Permit> + Send>>,
 }
 
 impl Waiter {
-    fn new(share: &Arc<Share>, permits: u32) -> Self {
-        share.waiters.fetch_add(1, Ordering::Relaxed);
-        let acquire = Arc::clone(&share.free).acquire_many_owned(permits);
-        Self { share: Arc::clone(share), permit: Box::pin(async { acquire.await.expect("lanes are never closed") }) }
+    fn new(share: &Arc<Share>, bytes: usize) -> Self {
+        share.waiters.fetch_add(1, Ordering::SeqCst);
+        Self { share: Arc::clone(share), permit: Box::pin(Arc::clone(share).take_in_turn(bytes)) }
     }
 }
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.share.waiters.fetch_sub(1, Ordering::Relaxed);
+        self.share.waiters.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
 struct Held {
-    share: Arc<Share>,
-    _permit: OwnedSemaphorePermit,
+    permit: Permit,
     size: usize,
     /// The number of received bytes that counts as the next step of progress, and the deadline for it.
     target: usize,
@@ -149,7 +225,16 @@ impl Reservation {
         matches!(self.0, State::Waiting(_))
     }
 
-    /// Reserves `size` bytes, or wakes the task when it is its turn.
+    /// The lane in which it waits or holds memory.
+    pub(super) fn lane(&self) -> Option<Lane> {
+        match &self.0 {
+            State::None => None,
+            State::Waiting(waiter) => Some(waiter.share.lane),
+            State::Held(held) => Some(held.permit.share.lane),
+        }
+    }
+
+    /// Reserves `size` bytes, or wakes the task when it is its turn. A waiter stays in the lane that it has joined.
     pub(super) fn poll_acquire(
         &mut self,
         cx: &mut Context<'_>,
@@ -158,20 +243,19 @@ impl Reservation {
         now: Monotonic,
     ) -> Poll<()> {
         let share = &budget.lanes[lane as usize];
-        let permits = u32::try_from(size.min(share.bytes)).expect("frame sizes have 31 bits");
+        let bytes = size.min(share.bytes);
         let permit = loop {
             match &mut self.0 {
                 State::Held(_) => return Poll::Ready(()),
                 State::Waiting(waiter) => break ready!(waiter.permit.as_mut().poll(cx)),
-                // This never overtakes a waiter, because the semaphore assigns released permits to the first of them.
-                State::None => match Arc::clone(&share.free).try_acquire_many_owned(permits) {
-                    Ok(permit) => break permit,
-                    Err(_) => self.0 = State::Waiting(Waiter::new(share, permits)),
+                State::None => match if share.has_waiters() { None } else { share.take(bytes) } {
+                    Some(permit) => break permit,
+                    None => self.0 = State::Waiting(Waiter::new(share, bytes)),
                 },
             }
         };
         let deadline = now.plus_ms(STEP_MS);
-        self.0 = State::Held(Held { share: Arc::clone(share), _permit: permit, size, target: 0, deadline });
+        self.0 = State::Held(Held { permit, size, target: 0, deadline });
         Poll::Ready(())
     }
 
@@ -197,7 +281,7 @@ impl Reservation {
             return false;
         }
         held.deadline = now.plus_ms(RECHECK_MS);
-        held.share.waiters.load(Ordering::Relaxed) > 0
+        held.permit.share.has_waiters()
     }
 }
 
@@ -232,14 +316,23 @@ mod tests {
     }
 
     #[test]
-    fn producers_delay_neither_small_requests_nor_followers_nor_controllers() {
-        assert_eq!(LANE_SHARES.iter().sum::<usize>() + READ_AHEAD_SHARE, 16);
-        let (budget, produce, fetch) = (RequestBudget::new(16 * MIB), [0, 0], [0, 1]);
-        let mut producer = Reservation::default();
-        assert!(acquires(&mut producer, &budget, Lane::of(false, &produce, 16 * MIB), 16 * MIB));
-        for (is_controller, header, size) in [(false, produce, 2000), (false, fetch, MIB), (true, fetch, MIB)] {
-            assert!(acquires(&mut Reservation::default(), &budget, Lane::of(is_controller, &header, size), size));
-        }
+    fn no_class_of_requests_delays_another() {
+        assert_eq!(LANE_SHARES.iter().map(|(_, share)| share).sum::<usize>() + READ_AHEAD_SHARE, 16);
+        assert!(LANE_SHARES.iter().enumerate().all(|(index, (lane, _))| *lane as usize == index));
+        let (budget, produce, fetch, metadata) = (RequestBudget::new(16 * MIB), [0, 0], [0, 1], [0, 3]);
+        let classes = [
+            (Sender::Client, produce, 16 * MIB),
+            (Sender::Client, metadata, 16 * MIB),
+            (Sender::Client, fetch, 16 * MIB),
+            (Sender::Client, produce, 2000),
+            (Sender::Broker, fetch, 16 * MIB),
+            (Sender::ToController, fetch, 16 * MIB),
+        ];
+        let _held = classes.map(|(sender, header, size)| {
+            let mut reservation = Reservation::default();
+            assert!(acquires(&mut reservation, &budget, Lane::of(sender, &header, size), size));
+            reservation
+        });
     }
 
     #[test]

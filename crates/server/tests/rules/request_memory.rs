@@ -9,18 +9,28 @@ use std::{
 };
 
 use broker::notify::Notify;
+use milena_server::runtime::Server;
 use protocol::{
     ErrorCode,
     api::request_frame,
-    messages::{fetch::FetchRequest, produce::ProduceRequest},
+    messages::{
+        create_topics::{CreatableTopic, CreateTopicsRequest},
+        fetch::FetchRequest,
+        produce::ProduceRequest,
+    },
 };
 use security::ssl::SslConfig;
+use storage::disk::OsDisk;
+use tempfile::TempDir;
 use tls::rustls::{ClientConnection, StreamOwned};
 
 use crate::{
     batches::batch,
-    requests::{decode_frame, fetch_partition, fetch_request, only_produced, produce_request},
-    server::{Client, TestServer, WAIT_TIMEOUT, eventually, make_topic},
+    freezer::Freezer,
+    requests::{
+        config, decode_frame, fetch_partition, fetch_request, format_dirs, only_produced, produce_request, quotas,
+    },
+    server::{Client, TestServer, WAIT_TIMEOUT, eventually, make_topic, settings_in},
 };
 
 const BUDGET: u64 = 1024 * 1024;
@@ -152,4 +162,76 @@ fn a_connection_that_waits_for_memory_is_not_idle_but_one_that_stalls_is_closed(
         }
         holder.assert_closed("it blocked others");
     });
+}
+
+#[test]
+fn a_client_that_stalls_in_a_large_request_does_not_delay_fetches() {
+    let server = server(&[]);
+    let mut staller = server.connect();
+    make_topic(&mut staller);
+    let mut start = vec![0; 200_000];
+    start[..4].copy_from_slice(&(LARGE as u32).to_be_bytes());
+    start[4..6].copy_from_slice(&protocol::api::ApiKey::METADATA.0.to_be_bytes());
+    staller.send(&start);
+    eventually("the request is buffered", || buffered(&server) >= start.len() as u64);
+    let partitions = (1..8000).map(|index| fetch_partition(index, 0)).collect::<Vec<_>>();
+    let mut fetcher = server.connect();
+    fetcher.ask(12, &fetch_request(&[("t", &partitions)]));
+    // The first connection would have been closed if it had blocked the fetch.
+    let connections = r#"kafka_server_socket_server_metrics_connection_count{listener="PLAINTEXT"}"#;
+    assert_eq!(server.metric(connections), 2);
+}
+
+#[test]
+fn throttled_producers_reserve_nothing_and_lose_no_records() {
+    let server = &server(&[]);
+    let mut admin = server.connect();
+    make_topic(&mut admin);
+    let mut set_quota = |limit: f64| {
+        let altered = admin.ask(1, &quotas("user", &[("producer_byte_rate", limit)]));
+        assert_eq!(altered.entries[0].error_code, ErrorCode::NONE);
+    };
+    set_quota(1.0);
+    produce(connect(server, 0), &[&produce_frame(10_000)]);
+    let large = produce_frame(LARGE);
+    thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| produce(connect(server, 0), &[&large]));
+        }
+        eventually("they have read ahead", || buffered(server) > 0);
+        Notify::default().pause(Duration::from_millis(300));
+        let (buffered, waiters) = (buffered(server), waiters(server));
+        set_quota(1e12);
+        assert!(buffered < LARGE as u64 && waiters == 0, "{buffered} bytes, {waiters} waiters");
+    });
+}
+
+#[test]
+fn producers_that_are_blocked_on_one_disk_do_not_stop_those_of_another() {
+    let dir = TempDir::new().unwrap();
+    let log_dirs = format!("{0}/a,{0}/b", dir.path().display()).leak();
+    let settings =
+        [("log.dirs", &*log_dirs), ("socket.request.max.bytes", "1048576"), ("queued.max.request.bytes", "1048576")];
+    let (config, freezer) = (config(&settings_in(&dir, &settings)), Arc::<Freezer>::default());
+    format_dirs(&OsDisk, &config);
+    let mut server = Server::start_behind(config, |_| freezer.disk()).unwrap();
+    assert_eq!(server.open().unwrap(), None);
+    let connect = || Client::to(server.listeners()[0].address);
+    let request = |partition, bytes| produce_request(1, &[("t", partition, batch(&["x".repeat(bytes).as_str()]))]);
+    let write = |partition, bytes| only_produced(connect().ask(9, &request(partition, bytes))).error_code;
+    let topic = CreatableTopic { name: "t".into(), num_partitions: 2, replication_factor: 1, ..Default::default() };
+    connect().ask(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() });
+    eventually("both partitions are open", || [0, 1].map(|partition| write(partition, 1)) == [ErrorCode::NONE; 2]);
+
+    freezer.freeze("/t-0/");
+    let mut blocked = [connect(), connect()];
+    blocked[0].request(9, &request(0, LARGE));
+    eventually("the write hangs", || !freezer.waiting().is_empty());
+    blocked[1].request(9, &request(0, 1));
+    let errors = [0, 1].map(|partition| write(partition, LARGE));
+    freezer.thaw();
+    assert_eq!(errors, [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NONE]);
+    blocked.iter_mut().for_each(|client| _ = client.next_answered());
+    assert_eq!(write(0, LARGE), ErrorCode::NONE);
+    server.stop().unwrap();
 }

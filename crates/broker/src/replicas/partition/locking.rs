@@ -79,6 +79,12 @@ impl Partition {
     }
 
     pub(super) fn try_lock(&self, lock_timeout: LockTimeout) -> Option<Locked<'_, State>> {
+        // Waiting in two steps reports a stall after a second, and not only when the request gives up.
+        if lock_timeout == LockTimeout::Request
+            && let Some(state) = self.try_lock(LockTimeout::Long)
+        {
+            return Some(state);
+        }
         let state = self.state.try_lock(lock_timeout);
         if state.is_none() && self.state.has_exhausted(LockTimeout::Long) && self.is_open() {
             self.report_stall();
@@ -120,6 +126,11 @@ impl Partition {
     #[must_use]
     pub fn is_stalled(&self, lock_timeout: LockTimeout) -> bool {
         self.try_lock(lock_timeout).is_none()
+    }
+
+    /// Whether any partition of its log directory is known to be stalled.
+    pub(crate) fn is_in_stalled_dir(&self) -> bool {
+        self.dir().is_some_and(|dir| dir.is_stalled())
     }
 
     /// Makes a change now or, if the partition is stalled, before the next access to it.

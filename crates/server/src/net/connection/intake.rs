@@ -2,15 +2,17 @@
 
 use std::task::{Context, Poll, ready};
 
+use broker::dispatch::partial_held_until;
 use protocol::{
-    api::{FRAME_SIZE_LEN, NextFrame, next_frame},
+    api::{ApiKey, FRAME_SIZE_LEN, NextFrame, next_frame},
     types::Monotonic,
 };
 
-use super::Connection;
+use super::{Connection, LONG_MUTE_MS};
 use crate::net::{
     buffers::READ_SIZE,
-    request_budget::{Lane, Reservation},
+    listener::is_only_for_nodes,
+    request_budget::{Lane, RECHECK_MS, Reservation, Sender, has_key},
 };
 
 /// How much is read at once from a client that has not authenticated. SASL requests are smaller.
@@ -81,7 +83,12 @@ impl Connection {
             return Poll::Ready(Ok(Some(Allowance { bytes: missing.max(LOGIN_SIZE), growth })));
         }
         let needs_reservation = self.reservation.is_waiting() || received >= READ_SIZE || ahead == 0;
-        if missing > 0 && needs_reservation && !self.reservation.is_held() && self.may_reserve() {
+        if missing > 0
+            && needs_reservation
+            && !self.reservation.is_held()
+            && self.may_reserve()
+            && !self.mute_for_debt(size)
+        {
             ready!(self.poll_reserve(cx, size, now));
         }
         // Read a large request exactly to its end, because any bytes after it would have to be moved.
@@ -93,9 +100,56 @@ impl Connection {
         }))
     }
 
+    /// Mutes the connection if the next request, of `size` bytes, has to wait for its client's quota. That wait must
+    /// come before the reservation, or throttled clients would hold the memory of all others.
+    fn mute_for_debt(&mut self, size: usize) -> bool {
+        let (now, start) = (self.shared.clock.now(), self.buffer.bytes().get(FRAME_SIZE_LEN..).unwrap_or_default());
+        let size = size.saturating_sub(FRAME_SIZE_LEN);
+        self.held_until = partial_held_until(&self.shared.node, &mut self.peer, start, size, now);
+        let Some(until) = self.held_until else { return false };
+        // The quota may be raised meanwhile.
+        self.pipeline.mute(until.min(now.mono.plus_ms(LONG_MUTE_MS)));
+        self.reservation.stop_waiting();
+        true
+    }
+
+    fn sender(&self) -> Sender {
+        let peer = &self.peer;
+        if peer.is_controller {
+            Sender::ToController
+        } else if peer.is_follower.get()
+            || peer.is_node()
+            || is_only_for_nodes(&self.shared.node.config, &peer.listener)
+        {
+            Sender::Broker
+        } else {
+            Sender::Client
+        }
+    }
+
+    /// Whether the next request may be waiting for memory that handlers hold while they are blocked on a disk.
+    fn should_overflow(&self) -> bool {
+        matches!(self.reservation.lane(), Some(Lane::Small | Lane::Produce))
+            && has_key(self.header(), ApiKey::PRODUCE)
+            && self.shared.node.replicas.dirs.is_any_stalled()
+    }
+
+    /// When to check the reservation again. A complete request cannot stall.
+    pub(super) fn reservation_deadline(&self) -> Option<Monotonic> {
+        if self.reservation.is_waiting() {
+            return Some(self.shared.clock.mono().plus_ms(RECHECK_MS));
+        }
+        self.reservation.deadline().filter(|_| !self.has_request())
+    }
+
     fn poll_reserve(&mut self, cx: &mut Context<'_>, size: usize, now: Monotonic) -> Poll<()> {
-        let lane = Lane::of(self.peer.is_controller, self.header(), size);
-        if self.reservation.poll_acquire(cx, &self.shared.request_budget, (lane, size), now).is_pending() {
+        let (lane, budget) = (Lane::of(self.sender(), self.header(), size), &self.shared.request_budget);
+        let mut acquired = self.reservation.poll_acquire(cx, budget, (lane, size), now);
+        if acquired.is_pending() && self.should_overflow() {
+            self.reservation.stop_waiting();
+            acquired = self.reservation.poll_acquire(cx, budget, (Lane::Overflow, size), now);
+        }
+        if acquired.is_pending() {
             // The client is waiting for the node, so its connection must not be replaced as idle.
             self.admitted.seat.note_request();
             self.settle();
