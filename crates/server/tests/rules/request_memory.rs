@@ -216,7 +216,8 @@ fn producers_that_are_blocked_on_one_disk_do_not_stop_those_of_another() {
     format_dirs(&OsDisk, &config);
     let mut server = Server::start_behind(config, |_| freezer.disk()).unwrap();
     assert_eq!(server.open().unwrap(), None);
-    let connect = || Client::to(server.listeners()[0].address);
+    let address = server.listeners()[0].address;
+    let connect = || Client::to(address);
     let request = |partition, bytes| produce_request(1, &[("t", partition, batch(&["x".repeat(bytes).as_str()]))]);
     let write = |partition, bytes| only_produced(connect().ask(9, &request(partition, bytes))).error_code;
     let topic = CreatableTopic { name: "t".into(), num_partitions: 2, replication_factor: 1, ..Default::default() };
@@ -228,8 +229,19 @@ fn producers_that_are_blocked_on_one_disk_do_not_stop_those_of_another() {
     blocked[0].request(9, &request(0, LARGE));
     eventually("the write hangs", || !freezer.waiting().is_empty());
     blocked[1].request(9, &request(0, 1));
-    let errors = [0, 1].map(|partition| write(partition, LARGE));
-    freezer.thaw();
+    let unacknowledged = produce_request(0, &[("t", 0, batch(&["x".repeat(LARGE).as_str()]))]);
+    let errors = thread::scope(|scope| {
+        // Rejecting the first request would close the connection.
+        scope.spawn(|| {
+            let mut client = connect();
+            client.send(&request_frame(&unacknowledged, 9, 0, None).unwrap());
+            assert_eq!(only_produced(client.ask(9, &request(1, 1))).error_code, ErrorCode::NONE);
+        });
+        let errors = [0, 1].map(|partition| write(partition, LARGE));
+        Notify::default().pause(Duration::from_millis(500));
+        freezer.thaw();
+        errors
+    });
     assert_eq!(errors, [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NONE]);
     blocked.iter_mut().for_each(|client| _ = client.next_answered());
     assert_eq!(write(0, LARGE), ErrorCode::NONE);

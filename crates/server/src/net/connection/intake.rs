@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, ready};
 
-use broker::dispatch::partial_held_until;
+use broker::dispatch::{expects_no_answer, partial_held_until};
 use protocol::{
     api::{ApiKey, FRAME_SIZE_LEN, NextFrame, next_frame},
     types::Monotonic,
@@ -132,6 +132,9 @@ impl Connection {
         matches!(self.reservation.lane(), Some(Lane::Small | Lane::Produce))
             && has_key(self.header(), ApiKey::PRODUCE)
             && self.shared.node.replicas.dirs.is_any_stalled()
+            // The overflow lane rejects batches for stalled disks, and a producer with acks=0 would never retry them.
+            && !self.is_without_acks
+            && !expects_no_answer(self.header())
     }
 
     /// When to check the reservation again. A complete request cannot stall.
