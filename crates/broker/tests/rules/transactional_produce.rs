@@ -381,7 +381,7 @@ fn a_transaction_that_no_coordinator_knows_is_found_after_a_crash() {
         found.iter().map(|found| (found.topic.clone(), found.partition, found.open.start.0)).collect::<Vec<_>>()
     };
     let node = node.kill();
-    (0..10).for_each(|_| node.pass_ms(10_000));
+    (0..100).for_each(|_| node.pass_ms(1000));
     assert_eq!(hanging(&node), [("t".to_owned(), 0, 0)]);
     assert_eq!(ended(&node, &marker("t", 0, 1, false)), ErrorCode::NONE);
     assert_eq!(hanging(&node), []);
