@@ -1,7 +1,8 @@
 //! Saves the index of the active segment: `milena.active-index`.
 //!
-//! That index does not survive the process. Without this file, a start after a kill would have to read all headers of the segment,
-//! although everything below the recovery point is known to be intact. So new entries are regularly appended here:
+//! That index does not survive the process. Without this file, a start after a kill would have to read all headers of
+//! the segment, although everything below the recovery point is known to be intact. So new entries are regularly
+//! appended here:
 //!
 //! ```text
 //! a part:  CRC-32C u32 of what follows │ lineage 16 bytes │ base of the segment i64 │ entries so far u32, u32

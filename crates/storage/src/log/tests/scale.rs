@@ -66,7 +66,7 @@ fn a_round_of_compaction_writes_each_checkpoint_once() {
     let mut logs: Vec<_> = (0..6).map(open).collect();
     let write = |log: &mut Log| {
         let mut builder = BatchBuilder::new(Compression::default());
-        (0..2).for_each(|_| _ = builder.append(NOW, Some(b"key"), Some(b"value"), &[]));
+        (0..2).for_each(|_| builder.append(NOW, Some(b"key"), Some(b"value"), &[]));
         append(log, &builder.build()).unwrap();
         sync(log, SyncScope::Records);
     };
