@@ -239,7 +239,10 @@ fn fill(site: &Site, mebibytes: usize) -> PathBuf {
 /// Writes to a topic until the disk of broker 2 is full, and the problem has these words.
 fn overflow(site: &Site, topic: &str, words: &str) -> Problem {
     site.until(|| {
-        site.run(&format!("produce {topic} --key-separator : --timeout 2"), &large_lines(40));
+        // A large batch can be rejected while too much is left to call the disk full.
+        for lines in [40, 1] {
+            site.run(&format!("produce {topic} --key-separator : --timeout 2"), &large_lines(lines));
+        }
         site.find("disk_full", words).filter(|problem| problem.text.contains("A disk on broker 2 is full"))
     })
 }
