@@ -185,11 +185,14 @@ pub(super) fn select(options: &Options) -> Result<Vec<Job>> {
                 jobs.push(Job { name, load: Download, needs: Vec::new(), after: Vec::new(), work });
             }
         }
+        // A new mount namespace copies the mounts of `power-cut`, which then cannot unmount its disks.
+        let conflict = jobs.iter().find(|job| check.name == "power-cut" && job.name == "full-disks");
+        let after = check.uses.iter().map(install).chain(conflict.map(|job| job.name.clone())).collect();
         jobs.push(Job {
             name: check.name.to_owned(),
             load: check.load,
             needs: if options.against == Against::Kafka { Vec::new() } else { check.needs.to_vec() },
-            after: check.uses.iter().map(install).collect(),
+            after,
             work: Work::Check(check.run),
         });
     }
