@@ -238,11 +238,11 @@ fn fill(site: &Site, mebibytes: usize) -> PathBuf {
 
 /// Writes to a topic until the disk of broker 2 is full, and the problem has these words.
 fn overflow(site: &Site, topic: &str, words: &str) -> Problem {
+    let padding = format!("/proc/{}/root{}", site.pid(2), site.path(2, "data/padding").display());
     site.until(|| {
-        // A large batch can be rejected while too much is left to call the disk full.
-        for lines in [40, 1] {
-            site.run(&format!("produce {topic} --key-separator : --timeout 2"), &large_lines(lines));
-        }
+        site.run(&format!("produce {topic} --key-separator : --timeout 2"), &large_lines(40));
+        // Large batches can be rejected while slightly too much is left to call the disk full.
+        _ = fs::File::options().create(true).append(true).open(&padding).and_then(|mut it| it.write_all(&[0; 8192]));
         site.find("disk_full", words).filter(|problem| problem.text.contains("A disk on broker 2 is full"))
     })
 }
