@@ -69,7 +69,7 @@ impl Plan<'_> {
     fn settings(&self) -> Vec<String> {
         let (expiry, nodes) = (self.expiry().as_millis(), self.nodes);
         let check = (expiry / 10).max(1000);
-        // Deduplication needs the producer's state, so it has to outlast a failover.
+        // Deduplication needs the producer's state, so it has to survive a failover.
         let producer_expiry = if nodes == 1 { expiry } else { 120_000 };
         let min_isr = nodes.min(2);
         let lines = format!(

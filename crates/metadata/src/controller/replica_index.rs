@@ -47,7 +47,7 @@ pub(super) struct Placement {
 
 impl Placement {
     fn of(partition: &PartitionImage) -> Self {
-        // An eligible leader may outlast its replica, and still has to be removed when its broker dies.
+        // A broker can stay in the ELR after losing its replica, and must still be removed when it fails.
         let roles = [&partition.replicas, &partition.isr, &partition.eligible_leader_replicas];
         let mut brokers: Vec<_> = roles.into_iter().flatten().copied().chain(partition.leader).collect();
         brokers.sort_unstable();
