@@ -91,6 +91,8 @@ pub const SQL_PYTHON: Dependency = Dependency::new(
 );
 pub const JDBC: Dependency = Dependency::new("sql-java", Source::Maven("org.postgresql:postgresql:42.7.15"));
 pub const PSQL: Dependency = Dependency::new("psql", Source::Program { package: "postgresql-client" });
+/// The server, which `sql/postgresql.py` starts.
+pub const POSTGRESQL: Dependency = Dependency::new("postgresql", Source::Debian(&["postgresql"]));
 
 /// DuckDB verifies the signatures of its extensions, and only this version has them all as Python packages.
 pub const TABLES_PYTHON: Dependency = Dependency::new(
