@@ -30,6 +30,7 @@ mod read;
 mod reshape;
 mod rest;
 mod retention;
+mod rewrite;
 mod serve;
 mod statistics;
 mod store;

@@ -16,15 +16,14 @@ use super::{
     Columns, Offsets, Route, Table, TableError, by_name,
     commit::Change,
     files::Files,
-    growth::{Bounds, grow},
+    growth::{Bounds, Types, grow},
     upkeep::Sizes,
 };
 use crate::{
     rows::{
-        Headers, Pushed, Rows,
+        Pushed, Rows,
         decode::{Decoder, Record},
         layout::{Layout, Values},
-        sample::Sample,
     },
     sql::{Access, SqlError, User},
 };
@@ -264,27 +263,4 @@ pub(super) fn of_loss(partition: i32, from: OffsetAndEpoch, to: OffsetAndEpoch) 
     };
     let doubt = ". If records before that offset were replaced, the table is missing the replacements";
     format!("warning: partition {partition} {what}{}", if to.epoch == from.epoch { "" } else { doubt })
-}
-
-/// The types of the table, with what some records have added.
-#[derive(Default)]
-struct Types {
-    values: Option<Values>,
-    has_grown: bool,
-}
-
-impl Types {
-    fn learn<'a>(
-        &mut self,
-        record: &Record<'a, impl Headers<'a>>,
-        decoder: &mut Decoder,
-        (own, bounds): (&Values, &Bounds),
-    ) {
-        if !matches!(own, Values::Decoded(_)) {
-            return;
-        }
-        let mut sample = Sample::new(&[]);
-        sample.push(record, decoder);
-        self.has_grown |= grow(self.values.get_or_insert_with(|| own.clone()), sample.finish(), bounds);
-    }
 }

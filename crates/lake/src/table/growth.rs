@@ -9,9 +9,11 @@
 use std::collections::BTreeSet;
 
 use crate::rows::{
+    Headers,
     columns::{DEPTH_MAX, FIELDS_MAX, Type},
+    decode::{Decoder, Record},
     layout::Values,
-    sample::KEYS_MAX,
+    sample::{KEYS_MAX, Sample},
 };
 
 /// A field with a longer name gets no column.
@@ -119,5 +121,28 @@ impl Growth<'_> {
         };
         self.has_changed |= new != *own;
         *own = new;
+    }
+}
+
+/// The types of the table, with what some records have added.
+#[derive(Default)]
+pub(super) struct Types {
+    pub(super) values: Option<Values>,
+    pub(super) has_grown: bool,
+}
+
+impl Types {
+    pub(super) fn learn<'a>(
+        &mut self,
+        record: &Record<'a, impl Headers<'a>>,
+        decoder: &mut Decoder,
+        (own, bounds): (&Values, &Bounds),
+    ) {
+        if !matches!(own, Values::Decoded(_)) {
+            return;
+        }
+        let mut sample = Sample::new(&[]);
+        sample.push(record, decoder);
+        self.has_grown |= grow(self.values.get_or_insert_with(|| own.clone()), sample.finish(), bounds);
     }
 }

@@ -79,15 +79,7 @@ pub(super) async fn merge(base: Base<'_>, now: i64, sizes: Sizes) -> Result<Opti
     Ok(Some(Change { joined: joined.unwrap_or_default(), ..change }))
 }
 
-/// Writes all files again, for columns that have got new ids.
-pub(super) async fn widen(base: Base<'_>, new: Columns, sizes: Sizes) -> Result<Change, TableError> {
-    let (files, old) = (base.manifests.files(base.table).await?, Columns::of(&base.table.metadata)?);
-    let groups = merge::by_partition(&files).into_iter().flat_map(merge::packed).collect::<Vec<_>>();
-    let change = rewritten(base.table, &groups, (&old, &new), sizes).await?;
-    Ok(Change { columns: Some(new), removes_all: true, ..change })
-}
-
-async fn rewritten(
+pub(super) async fn rewritten(
     table: &Table,
     groups: &[Vec<&Entry>],
     columns: (&Columns, &Columns),

@@ -13,7 +13,6 @@ use client::{
     Cluster,
     cluster::{ClusterError, Topic},
 };
-use iceberg::spec::DataContentType;
 use protocol::types::TopicPartition;
 use tokio::sync::{RwLock, Semaphore};
 use tools::human::{self, counted};
@@ -35,9 +34,6 @@ use crate::{
     rows::{decode::Decoder, layout::Values, sample::Sample},
     sql::{Log, Progress, SqlError, User, held_back, logs},
 };
-
-/// A larger table keeps its columns of integers, because a wider one needs all files written again.
-const WIDENED_BYTES_MAX: u64 = 1 << 30;
 
 /// How often unused files are looked for.
 const SWEPT_EVERY_MS: i64 = 3_600_000;
@@ -64,14 +60,14 @@ pub(super) struct Shared {
 
 #[derive(Debug)]
 pub(super) struct Writer {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     pub(super) topic: String,
     pub(super) name: String,
-    manifests: Manifests,
+    pub(super) manifests: Manifests,
     /// The rows that this process has committed.
     pub(super) added: AtomicI64,
     /// What a rewrite has found: integers that a double would round, or a file that it cannot read.
-    found: parking_lot::Mutex<Bounds>,
+    pub(super) found: parking_lot::Mutex<Bounds>,
     swept_at: AtomicI64,
     /// Whether it has warned of the open transaction that holds it back.
     is_held_back: AtomicBool,
@@ -84,7 +80,7 @@ impl Writer {
         Self { shared, topic, name, manifests, added, found, swept_at, is_held_back }
     }
 
-    fn base<'a>(&'a self, table: &'a Table) -> Base<'a> {
+    pub(super) fn base<'a>(&'a self, table: &'a Table) -> Base<'a> {
         Base { catalog: &*self.shared.catalog, manifests: &self.manifests, table }
     }
 
@@ -94,7 +90,7 @@ impl Writer {
         Ok(table)
     }
 
-    async fn commit(&self, table: &Table, change: &Change) -> Result<Option<Table>, TableError> {
+    pub(super) async fn commit(&self, table: &Table, change: &Change) -> Result<Option<Table>, TableError> {
         let _under_way = self.shared.commits.read().await;
         let committed = change.commit(self.base(table)).await?;
         if let Some(table) = &committed {
@@ -178,17 +174,6 @@ impl Writer {
         let table = self.load(topic).await?.ok_or_else(|| failure.unwrap_or_else(missing))?;
         log(&self.name, &format!("{verb} {}", table.location()));
         Ok(Some(table))
-    }
-
-    async fn bounds(&self, table: &Table) -> Result<Bounds, TableError> {
-        let (columns, files) = (Columns::of(&table.metadata)?, self.manifests.files(table).await?);
-        let sources = table.metadata.partition_specs_iter().flat_map(|spec| spec.fields());
-        let Bounds { mut fixed, keeps_integers } = self.found.lock().clone();
-        fixed.extend(sources.filter_map(|field| Some(columns.field_of(field.source_id)?.to_owned())));
-        let keeps_integers = keeps_integers
-            || files.iter().any(|file| file.content != DataContentType::Data)
-            || files.iter().map(|file| file.size).sum::<u64>() > WIDENED_BYTES_MAX;
-        Ok(Bounds { fixed, keeps_integers })
     }
 
     /// Commits until the table has these logs. One that cannot be read does not hold the others up.
@@ -295,38 +280,6 @@ impl Writer {
                 &self.name,
                 &format!("warning: the table is missing {missed}, deleted from the topic before being synced"),
             );
-        }
-    }
-
-    /// Replaces columns of integers by wider ones.
-    async fn widen(&self, table: &Table, values: Values) -> Result<Option<Table>, TableError> {
-        let _turn = self.shared.rewrites.acquire().await;
-        // The types have to grow from those that the table has now.
-        let now = self.shared.catalog.load(&self.name).await?;
-        let Some(table) = now.filter(|now| now.mark() == table.mark()) else { return Ok(None) };
-        let own = Columns::of(&table.metadata)?;
-        let mut grown = own.values.clone();
-        super::growth::grow(&mut grown, values, &self.bounds(&table).await?);
-        let columns = own.with(grown)?;
-        if !columns.needs_rewrite {
-            // The column that needs the wider type is not in the table yet.
-            let is_new = columns.schema != own.schema;
-            let change = Change { columns: Some(columns), ..Change::default() };
-            return if is_new { self.commit(&table, &change).await } else { Ok(Some(table)) };
-        }
-        log(&self.name, "an integer column requires a wider type; trying to rewrite all files");
-        match upkeep::widen(self.base(&table), columns, self.shared.sizes).await {
-            Err(error @ (TableError::Inexact(_) | TableError::Invalid(_))) => {
-                let column =
-                    if let TableError::Inexact(name) = &error { own.schema.field_id_by_name(name) } else { None };
-                match column.and_then(|id| own.field_of(id)) {
-                    Some(field) => _ = self.found.lock().fixed.insert(field.to_owned()),
-                    None => self.found.lock().keeps_integers = true,
-                }
-                log(&self.name, &format!("warning: {error}, so fractional values are stored in kafka_value"));
-                Ok(Some(table))
-            }
-            change => self.commit(&table, &change?).await,
         }
     }
 
