@@ -3,6 +3,7 @@
 //! - [`columns`]: the types of a topic's values, from schemas, and how they unite and widen.
 //! - [`sample`]: the same from plain JSON.
 //! - [`layout`]: the whole table, with the `kafka_` columns.
+//! - [`change`]: what a record does to a table with one row for each key. [`debezium`] finds the row in an event.
 //! - [`precision`]: whether a column preserves every digit. If not, the row keeps the original in `kafka_value`.
 //! - [`Rows`]: takes records and returns Arrow's batches. `builder` fills the arrays of a value, and `arrays` holds
 //!   them.
@@ -11,7 +12,9 @@
 
 mod arrays;
 mod builder;
+pub(crate) mod change;
 pub(crate) mod columns;
+pub(crate) mod debezium;
 pub(crate) mod decode;
 pub(crate) mod layout;
 mod numbers;
@@ -33,7 +36,9 @@ use schema::{Nested, Scalar, Sink as _};
 
 use self::{
     builder::Builder,
+    change::{Mode, UNDECODABLE_KEY},
     columns::{Type, Widening},
+    debezium::After,
     decode::{Decoder, Record},
     layout::{Column, Layout, Meta, Values},
 };
@@ -61,6 +66,7 @@ pub(crate) struct Rows {
     meta: Vec<(Meta, Builder)>,
     len: usize,
     text: String,
+    key_text: String,
 }
 
 impl Rows {
@@ -81,12 +87,13 @@ impl Rows {
             Values::Bytes => Some(Builder::whole(&Type::Bytes)),
         };
         let schema = Arc::new(layout.schema().project(projection)?);
-        Ok(Self { schema, layout, columns, value, meta, len: 0, text: String::new() })
+        Ok(Self { schema, layout, columns, value, meta, len: 0, text: String::new(), key_text: String::new() })
     }
 
     /// Whether it decodes this part of a record, and so needs the schema that it names.
     pub(crate) fn decodes(&self, part: Part) -> bool {
         match part {
+            Part::Key if self.layout.mode == Mode::Debezium => true,
             Part::Key => !self.layout.is_raw() && self.columns.contains(&Column::Meta(Meta::Key)),
             Part::Value => self.value.is_some() && self.layout.is_decoded(),
         }
@@ -101,15 +108,24 @@ impl Rows {
         self.value.iter().chain(self.meta.iter().map(|(_, builder)| builder)).map(Builder::bytes).sum()
     }
 
+    /// In a keyed mode, the caller passes only records that are a [`change::Change::Upsert`].
     pub(crate) fn push<'a>(&mut self, record: &Record<'a, impl Headers<'a>>, decoder: &mut Decoder) -> Pushed {
-        let pushed = self.push_value(record, decoder);
+        let mut pushed = self.push_value(record, decoder);
+        let key = self.layout.mode.key(record, decoder, &mut self.key_text);
+        if pushed == Pushed::Fits && key.as_ref().is_some_and(|key| key.is_undecodable) {
+            pushed = Pushed::Misfit(UNDECODABLE_KEY.to_owned());
+        }
         let error = match &pushed {
             Pushed::Fits => None,
             Pushed::Misfit(why) => Some(why.as_str()),
             Pushed::Needs(_) => Some("a number is too wide for its column"),
         };
         let (is_raw, text) = (self.layout.is_raw(), &mut self.text);
-        let keeps_value = is_raw || error.is_some() || self.value.as_ref().is_some_and(Builder::needs_original);
+        let keeps_value = is_raw
+            || error.is_some()
+            || self.value.as_ref().is_some_and(Builder::needs_original)
+            // Its columns would look like those of `{}`, but it deletes its key.
+            || change::is_json_null(record, decoder);
         for (meta, builder) in &mut self.meta {
             let bytes = |bytes: Option<&'a [u8]>| bytes.map_or(Scalar::Null, Scalar::Bytes);
             builder.begin_row(usize::MAX);
@@ -125,6 +141,7 @@ impl Rows {
                 Meta::Tombstone => builder.scalar(Scalar::Bool(record.value.is_none())),
                 Meta::Error => builder.scalar(error.map_or(Scalar::Null, Scalar::Text)),
                 Meta::Value => builder.scalar(bytes(record.value.filter(|_| keeps_value))),
+                Meta::KeyBytes => builder.scalar(key.as_ref().map_or(Scalar::Null, |key| Scalar::Bytes(key.bytes))),
             };
             builder.end_row();
         }
@@ -136,8 +153,13 @@ impl Rows {
         let Some(builder) = &mut self.value else { return Pushed::Fits };
         builder.begin_row(schema::DECODED_BYTES_MAX);
         let whole = |result: Result<(), schema::Full>| result.map_err(|_| "the value is too large".to_owned());
+        let mut incomplete = None;
         let decoded = match (record.value, &self.layout.values) {
             (None, _) => Ok(()),
+            (Some(bytes), _) if self.layout.mode == Mode::Debezium => {
+                let mut after = After::new(builder, &mut self.text);
+                decoder.value(bytes, record, &mut after).map(|()| incomplete = after.finish())
+            }
             (Some(bytes), Values::Bytes) => whole(builder.scalar(Scalar::Bytes(bytes))),
             (Some(bytes), Values::Text) => match str::from_utf8(bytes) {
                 Ok(text) => whole(builder.scalar(Scalar::Text(text))),
@@ -150,7 +172,10 @@ impl Rows {
             builder.end_row();
             return Pushed::Misfit(why);
         }
-        builder.end_row()
+        match (builder.end_row(), incomplete) {
+            (Pushed::Fits | Pushed::Misfit(_), Some(why)) => Pushed::Misfit(why),
+            (pushed, _) => pushed,
+        }
     }
 
     /// Returns the rows so far, and begins again.

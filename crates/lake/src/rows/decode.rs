@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use registry::codec::{Framed, Part, shown};
-use schema::{Format, Schema, framing::SchemaId};
+use schema::{Format, Schema, Sink, framing::SchemaId};
 
 use super::{Headers, builder::Builder};
 
@@ -36,6 +36,17 @@ impl<'a, H: Headers<'a>> Record<'a, H> {
         let bytes = if part == Part::Key { self.key } else { self.value }?;
         let header = self.headers.clone().filter(|header| header.key == part.header()).last();
         Framed::new(bytes, header.and_then(|header| header.value))
+    }
+}
+
+/// A sink that can start its value again, so that the decoder can try another format.
+pub(super) trait RowSink: Sink {
+    fn undo_row(&mut self);
+}
+
+impl RowSink for Builder {
+    fn undo_row(&mut self) {
+        Builder::undo_row(self);
     }
 }
 
@@ -96,7 +107,7 @@ impl Decoder {
         &mut self,
         bytes: &'a [u8],
         record: &Record<'a, impl Headers<'a>>,
-        builder: &mut Builder,
+        builder: &mut impl RowSink,
     ) -> Result<(), String> {
         let why = match record.framed(Part::Value) {
             Some(framed) => match self.open(Part::Value, framed) {
@@ -147,7 +158,7 @@ impl Decoder {
 }
 
 #[inline]
-fn json(bytes: &[u8], builder: &mut Builder) -> Result<(), String> {
+fn json(bytes: &[u8], builder: &mut impl Sink) -> Result<(), String> {
     schema::json::decode(bytes, builder).map_err(|why| why.to_string())
 }
 

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 
-use super::columns::{Type, Widening, arrow_fields};
+use super::{
+    change::Mode,
+    columns::{Type, Widening, arrow_fields},
+};
 
 /// How values become columns.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,7 +21,7 @@ pub(crate) enum Values {
     Decoded(Type),
 }
 
-/// A column that every table has.
+/// A column of the record itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Meta {
     Partition,
@@ -29,9 +32,12 @@ pub(crate) enum Meta {
     Tombstone,
     Error,
     Value,
+    /// The identity of a row within its partition. Only keyed tables have it.
+    KeyBytes,
 }
 
 impl Meta {
+    /// The columns that every table has.
     pub(crate) const ALL: [Self; 8] = [
         Self::Partition,
         Self::Offset,
@@ -43,6 +49,11 @@ impl Meta {
         Self::Value,
     ];
 
+    /// The columns of an Iceberg table in this mode.
+    pub(crate) fn of_table(mode: Mode) -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain(mode.is_keyed().then_some(Self::KeyBytes))
+    }
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Partition => "kafka_partition",
@@ -53,6 +64,7 @@ impl Meta {
             Self::Tombstone => "kafka_tombstone",
             Self::Error => "kafka_error",
             Self::Value => "kafka_value",
+            Self::KeyBytes => "kafka_key_bytes",
         }
     }
 }
@@ -65,23 +77,41 @@ pub(super) enum Column {
 
 #[derive(Debug)]
 pub(crate) struct Layout {
+    /// In Debezium mode, these are the fields of `after`.
     pub(crate) values: Values,
+    pub(crate) mode: Mode,
     meta: Vec<Meta>,
     schema: SchemaRef,
 }
 
 impl Layout {
+    /// One row for each record.
     pub(crate) fn new(values: Values) -> Self {
+        Self::of_view(Mode::Append, values)
+    }
+
+    /// The columns that SQL shows in this mode.
+    pub(crate) fn of_view(mode: Mode, values: Values) -> Self {
+        Self::with_meta(mode, values, Meta::ALL.to_vec())
+    }
+
+    /// The columns of an Iceberg table in this mode. `values` come from `Sample::for_mode`.
+    pub(crate) fn of_table(mode: Mode, values: Values) -> Self {
+        Self::with_meta(mode, values, Meta::of_table(mode).collect())
+    }
+
+    fn with_meta(mode: Mode, values: Values, mut meta: Vec<Meta>) -> Self {
+        let taken = meta.iter().map(|meta| meta.name()).collect::<Vec<_>>();
         let single = |of: &Type| vec![Field::new("value", of.arrow(), true)];
         let mut fields = match &values {
             Values::Raw => Vec::new(),
             Values::Text => single(&Type::Text),
             Values::Bytes => single(&Type::Bytes),
-            Values::Decoded(Type::Struct(fields)) => arrow_fields(fields, &Meta::ALL.map(Meta::name)),
+            Values::Decoded(Type::Struct(fields)) => arrow_fields(fields, &taken),
             Values::Decoded(other) => single(other),
         };
-        let meta = Meta::ALL.into_iter().filter(|meta| values != Values::Raw || *meta != Meta::Error).collect();
-        let mut layout = Self { values, meta, schema: Arc::new(Schema::empty()) };
+        meta.retain(|meta| values != Values::Raw || *meta != Meta::Error);
+        let mut layout = Self { values, mode, meta, schema: Arc::new(Schema::empty()) };
         fields.extend(layout.meta.iter().map(|meta| {
             let is_optional = !matches!(meta, Meta::Partition | Meta::Offset | Meta::Tombstone);
             Field::new(meta.name(), layout.type_of(*meta).arrow(), is_optional)
@@ -95,7 +125,7 @@ impl Layout {
         if let Values::Decoded(whole) = &mut values {
             widenings.iter().for_each(|Widening { path, to }| whole.widen(path, to));
         }
-        Self::new(values)
+        Self::with_meta(self.mode, values, self.meta.clone())
     }
 
     pub(crate) fn schema(&self) -> SchemaRef {
@@ -130,7 +160,7 @@ impl Layout {
             }
             Meta::Headers => Type::Map(Box::new(Type::Text)),
             Meta::Tombstone => Type::Bool,
-            Meta::Value => Type::Bytes,
+            Meta::Value | Meta::KeyBytes => Type::Bytes,
         }
     }
 }

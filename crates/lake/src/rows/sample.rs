@@ -8,7 +8,9 @@ use schema::{Format, Full, Nested, Scalar, Schema, Sink, framing::SchemaId};
 
 use super::{
     Headers,
+    change::Mode,
     columns::{DEPTH_MAX, FIELDS_MAX, Type},
+    debezium::After,
     decode::{Decoder, Record, is_like_an_object, text_of},
     layout::Values,
     numbers,
@@ -135,12 +137,19 @@ pub(crate) struct Sample {
     texts: u64,
     binaries: u64,
     has_json_schema: bool,
+    mode: Mode,
 }
 
 impl Sample {
     /// `versions` are those of the subject of the values, the oldest first.
     pub(crate) fn new(versions: &[Schema]) -> Self {
+        Self::for_mode(Mode::Append, versions)
+    }
+
+    /// In Debezium mode, it finds the fields of `after`.
+    pub(crate) fn for_mode(mode: Mode, versions: &[Schema]) -> Self {
         let mut sample = Self {
+            mode,
             records: Type::Unknown,
             others: Type::Unknown,
             seen: BTreeSet::new(),
@@ -186,6 +195,10 @@ impl Sample {
         // A damaged value must not add columns.
         let is_json = || schema::json::decode(bytes, &mut schema::Discard).is_ok();
         if is_like_an_object(bytes) {
+            if self.mode == Mode::Debezium {
+                let mut buffer = String::new();
+                return is_json() && schema::json::decode(bytes, &mut After::new(&mut self.json, &mut buffer)).is_ok();
+            }
             return is_json() && schema::json::decode(bytes, &mut self.json).is_ok();
         }
         self.has_json_schema && is_json()
@@ -197,10 +210,11 @@ impl Sample {
     }
 
     pub(crate) fn finish(self) -> Values {
-        if self.decoded < self.texts + self.binaries {
+        if self.decoded < self.texts + self.binaries && self.mode != Mode::Debezium {
             return if self.texts >= self.binaries { Values::Text } else { Values::Bytes };
         }
-        let whole = match (self.records.complete(self.json.type_of(0)), self.others) {
+        let (records, others) = (self.mode.row_type(self.records), self.mode.row_type(self.others));
+        let whole = match (records.complete(self.json.type_of(0)), others) {
             (Type::Unknown, Type::Unknown) => Type::Struct(IndexMap::default()),
             (Type::Unknown, other) | (other, _) => other,
         };

@@ -1,0 +1,256 @@
+//! What a record does to a table that has one row for each key.
+//!
+//! The writer of keyed tables and the SQL schemas `latest` and `debezium` all use [`Classifier`], so they agree. The
+//! result depends only on the record and its schemas, never on the columns of a table.
+
+use registry::codec::Part;
+use schema::{Full, Nested, Scalar, Sink};
+
+use super::{
+    Headers,
+    columns::Type,
+    debezium::AFTER,
+    decode::{Decoder, Record, RowSink},
+};
+
+/// How the records of a topic become rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Mode {
+    /// Each record is a row.
+    #[default]
+    Append,
+    /// The last value of each key is a row.
+    Upsert,
+    /// The field `after` of the last change event of each key is a row.
+    Debezium,
+}
+
+impl Mode {
+    pub(crate) const ALL: [Self; 3] = [Self::Append, Self::Upsert, Self::Debezium];
+
+    /// Its name in `--mode` and in the table property `milena.mode`.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Append => "append",
+            Self::Upsert => "upsert",
+            Self::Debezium => "debezium",
+        }
+    }
+
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|mode| mode.name() == name)
+    }
+
+    pub(crate) fn is_keyed(self) -> bool {
+        self != Self::Append
+    }
+
+    /// The type of a row, given the type of a whole value.
+    pub(crate) fn row_type(self, value: Type) -> Type {
+        match (self, value) {
+            (Self::Debezium, Type::Struct(mut fields)) => {
+                fields.swap_remove(AFTER).filter(|row| matches!(row, Type::Struct(_))).unwrap_or(Type::Unknown)
+            }
+            (Self::Debezium, _) => Type::Unknown,
+            (_, value) => value,
+        }
+    }
+
+    /// The identity of a record within its partition, or `None` if it has no key.
+    ///
+    /// Debezium changes the schema of a key when the primary key gets a wider type, so that mode leaves the schema out.
+    pub(super) fn key<'a: 'b, 'b>(
+        self,
+        record: &Record<'a, impl Headers<'a>>,
+        decoder: &mut Decoder,
+        text: &'b mut String,
+    ) -> Option<Key<'b>> {
+        let bytes = record.key?;
+        if self != Self::Debezium {
+            return Some(Key { bytes, is_undecodable: false });
+        }
+        Some(match decoder.decoded_key(record, text) {
+            Some(decoded) => Key { bytes: decoded.as_bytes(), is_undecodable: false },
+            None => Key { bytes, is_undecodable: record.framed(Part::Key).is_some() },
+        })
+    }
+}
+
+pub(super) struct Key<'a> {
+    /// What `kafka_key_bytes` stores.
+    pub(super) bytes: &'a [u8],
+    /// It names a schema that does not decode it, so it only matches keys with exactly the same bytes.
+    pub(super) is_undecodable: bool,
+}
+
+/// The explanation for [`Classifier::undecodable_keys`], and the `kafka_error` of such a row.
+pub(crate) const UNDECODABLE_KEY: &str =
+    "the key cannot be decoded with the schema that it names, so an older row of the same key may remain";
+
+/// The effect of a record. A key is what `kafka_key_bytes` stores, and is unique within its partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Change<'a> {
+    /// The row of this record replaces the row of the key. A value that cannot be decoded does so too, with
+    /// `kafka_error`, because the old row is no longer current.
+    Upsert(&'a [u8]),
+    Delete(&'a [u8]),
+    /// All earlier rows are deleted. Debezium sends one such event, without a key, to an arbitrary partition, so it
+    /// can only be applied if the topic has a single partition.
+    Truncate,
+    /// The record has no key, or is not a change event.
+    Skip,
+}
+
+/// The field `op` of a Debezium event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Upsert,
+    Delete,
+    Truncate,
+    /// A logical decoding message, or no change event at all.
+    Other,
+}
+
+impl Operation {
+    pub(crate) const FIELD: &str = "op";
+
+    pub(crate) fn parse(code: &str) -> Self {
+        match code {
+            "c" | "r" | "u" => Self::Upsert,
+            "d" => Self::Delete,
+            "t" => Self::Truncate,
+            _ => Self::Other,
+        }
+    }
+
+    fn on(self, key: Option<&[u8]>) -> Change<'_> {
+        match (self, key) {
+            (Self::Upsert, Some(key)) => Change::Upsert(key),
+            (Self::Delete, Some(key)) => Change::Delete(key),
+            (Self::Truncate, _) => Change::Truncate,
+            _ => Change::Skip,
+        }
+    }
+}
+
+/// Classifies the records of a topic in a keyed mode.
+#[derive(Debug)]
+pub(crate) struct Classifier {
+    mode: Mode,
+    text: String,
+    undecodable_keys: u64,
+}
+
+impl Classifier {
+    pub(crate) fn new(mode: Mode) -> Self {
+        assert!(mode.is_keyed(), "in append mode, every record is a row");
+        Self { mode, text: String::new(), undecodable_keys: 0 }
+    }
+
+    /// Whether [`Self::classify`] decodes this part of the record. If so, the decoder must know its schema first.
+    #[inline]
+    pub(crate) fn decodes<'a>(&self, record: &Record<'a, impl Headers<'a>>, part: Part) -> bool {
+        self.mode == Mode::Debezium || part == Part::Value && record.value.is_some_and(may_be_null)
+    }
+
+    #[inline]
+    pub(crate) fn classify<'a: 'b, 'b>(
+        &'b mut self,
+        record: &Record<'a, impl Headers<'a>>,
+        decoder: &mut Decoder,
+    ) -> Change<'b> {
+        let operation = self.operation(record, decoder);
+        let key = self.mode.key(record, decoder, &mut self.text);
+        let has_effect = matches!(operation, Operation::Upsert | Operation::Delete);
+        self.undecodable_keys += u64::from(has_effect && key.as_ref().is_some_and(|key| key.is_undecodable));
+        operation.on(key.map(|key| key.bytes))
+    }
+
+    /// How many changes had a key that could not be decoded. Callers warn about them with [`UNDECODABLE_KEY`].
+    pub(crate) fn undecodable_keys(&self) -> u64 {
+        self.undecodable_keys
+    }
+
+    /// The effect of the value alone.
+    pub(crate) fn operation<'a>(&self, record: &Record<'a, impl Headers<'a>>, decoder: &mut Decoder) -> Operation {
+        let Some(bytes) = record.value else { return Operation::Delete };
+        if self.mode == Mode::Upsert {
+            return if is_json_null(record, decoder) { Operation::Delete } else { Operation::Upsert };
+        }
+        let mut probe = Probe::default();
+        if bytes.trim_ascii() == NULL {
+            Operation::Delete
+        } else if decoder.value(bytes, record, &mut probe).is_err() {
+            Operation::Upsert
+        } else if probe.is_null {
+            Operation::Delete
+        } else {
+            probe.operation.unwrap_or(Operation::Other)
+        }
+    }
+}
+
+const NULL: &[u8] = b"null";
+
+/// Whether the value is JSON's `null`: bare, behind a schema ID, or as the payload of Connect's envelope.
+pub(super) fn is_json_null<'a>(record: &Record<'a, impl Headers<'a>>, decoder: &mut Decoder) -> bool {
+    let Some(bytes) = record.value.filter(|bytes| may_be_null(bytes)) else { return false };
+    let mut probe = Probe::default();
+    bytes.trim_ascii() == NULL || decoder.value(bytes, record, &mut probe).is_ok() && probe.is_null
+}
+
+/// Rules out nearly all values by their first and last bytes, so that `upsert` rarely decodes anything.
+#[inline]
+fn may_be_null(bytes: &[u8]) -> bool {
+    const PAYLOAD: &[u8] = b"\"payload\"";
+    let bytes = bytes.trim_ascii();
+    let Some(members) = bytes.strip_suffix(b"}") else { return bytes.ends_with(NULL) };
+    let last_name =
+        members.trim_ascii_end().strip_suffix(NULL).and_then(|rest| rest.trim_ascii_end().strip_suffix(b":"));
+    last_name.is_some_and(|name| name.trim_ascii_end().ends_with(PAYLOAD))
+        || members.strip_prefix(b"{").is_some_and(|first| first.trim_ascii_start().starts_with(PAYLOAD))
+}
+
+/// Looks at the top level of a value only, so the decoder skips the rest.
+#[derive(Default)]
+struct Probe {
+    depth: usize,
+    is_record: bool,
+    is_null: bool,
+    operation: Option<Operation>,
+}
+
+impl Sink for Probe {
+    fn scalar(&mut self, value: Scalar<'_>) -> Result<(), Full> {
+        match (self.depth, value) {
+            (0, Scalar::Null) => self.is_null = true,
+            (1, Scalar::Text(code)) if self.is_record => self.operation = Some(Operation::parse(code)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, nested: Nested) -> Result<(), Full> {
+        self.is_record |= self.depth == 0 && nested != Nested::List;
+        self.depth += 1;
+        Ok(())
+    }
+
+    fn field(&mut self, name: &str) -> Result<bool, Full> {
+        Ok(self.depth == 1 && name == Operation::FIELD)
+    }
+
+    fn end(&mut self, _: Nested) -> Result<(), Full> {
+        self.depth -= 1;
+        Ok(())
+    }
+}
+
+impl RowSink for Probe {
+    fn undo_row(&mut self) {
+        *self = Self::default();
+    }
+}
+
+#[cfg(test)]
+mod tests;
