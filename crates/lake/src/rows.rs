@@ -125,7 +125,7 @@ impl Rows {
             || error.is_some()
             || self.value.as_ref().is_some_and(Builder::needs_original)
             // Its columns would look like those of `{}`, but it deletes its key.
-            || change::is_json_null(record, decoder);
+            || key.is_some() && change::is_json_null(record, decoder);
         for (meta, builder) in &mut self.meta {
             let bytes = |bytes: Option<&'a [u8]>| bytes.map_or(Scalar::Null, Scalar::Bytes);
             builder.begin_row(usize::MAX);
