@@ -262,7 +262,7 @@ def troubles(site: Site) -> str:
         site.run("topic", "delete", "shop.b", "--yes")
         site.create("shop.b")
         write("shop.b", 1)
-        until("it stops at a new topic", lambda: any("table delete shop_b" in line for line in said))
+        until("it stops at a new topic", lambda: any("table resume shop_b" in line for line in said))
         expect("the old table", listed(site, "shop_b", *FOLDER)["rows"], 5)
         expect("a delete without consent", site.attempt("table", "delete", "shop_b", *FOLDER)[0], 2)
         site.run("table", "delete", "shop.b", "--yes", *FOLDER)

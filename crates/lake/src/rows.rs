@@ -133,6 +133,7 @@ impl Rows {
             _ = match meta {
                 Meta::Partition => builder.scalar(Scalar::Long(record.partition.into())),
                 Meta::Offset => builder.scalar(Scalar::Long(record.offset)),
+                Meta::Generation => builder.scalar(Scalar::Long(self.layout.generation.into())),
                 Meta::Timestamp => builder.scalar(timestamp(record.timestamp)),
                 Meta::Key if is_raw => builder.scalar(bytes(record.key)),
                 Meta::Key => builder.scalar(decoder.key(record, text).map_or(Scalar::Null, Scalar::Text)),

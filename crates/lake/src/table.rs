@@ -10,7 +10,7 @@
 //! - `files` writes Parquet, with `statistics`, and `read` reads it. `manifests` lists the files of a snapshot.
 //! - `commit`: one change, whatever fails. `append`: from the log to files. `upkeep`: merges, expiry and the sweep.
 //! - `writer`: one table. `sync`: all of them. `groups`: their lag.
-//! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`.
+//! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`. `resume`: `table resume`.
 
 mod append;
 mod catalog;
@@ -29,6 +29,7 @@ mod partitioning;
 mod read;
 mod reshape;
 mod rest;
+mod resume;
 mod retention;
 mod rewrite;
 mod serve;
@@ -57,11 +58,13 @@ pub(crate) use self::{
     offsets::{DROPPED_BEFORE, Offsets},
     read::{Deleted, Reader},
     reshape::{Route, by_name},
+    resume::Resumed,
 };
 
 pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Result<()> {
     let (TableAction::Sync(options::TableSync { place, .. })
     | TableAction::List { place }
+    | TableAction::Resume { place, .. }
     | TableAction::Delete { place, .. }) = &command.action;
     let timeout = matches!(command.action, TableAction::List { .. }).then_some(target.options.retry_for);
     let Some(catalog) = open(place, timeout).await? else {
@@ -75,6 +78,10 @@ pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Resul
                 place.warehouse.as_deref().map(|it| format!("{}/{}", it.trim_end_matches('/'), place.namespace));
             let shown = folder.unwrap_or_else(|| format!("namespace {}", place.namespace));
             list::list((tables.0, &client::escape::controls(&shown)), target, is_json).await
+        }
+        TableAction::Resume { name, yes, dry_run, .. } => {
+            let consent = list::Consent { yes: *yes, dry_run: *dry_run, is_json };
+            resume::run(&*catalog, &place.namespace, name, target, consent).await
         }
         TableAction::Delete { name, yes, dry_run, .. } => {
             list::delete(tables, name, target, list::Consent { yes: *yes, dry_run: *dry_run, is_json }).await

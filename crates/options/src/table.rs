@@ -30,6 +30,24 @@ pub enum TableAction {
         #[command(flatten)]
         place: Place,
     },
+    /// Continue a table after its topic was deleted and re-created
+    ///
+    /// The table keeps its rows, and `milena table sync` continues at the start of the new topic. Offsets start over,
+    /// so the table gets the column kafka_generation, which is null for the first topic and counts up from 1. The
+    /// command shows the plan and asks for confirmation.
+    #[command(after_help = format!("Examples:\n  milena table resume orders --warehouse ./lake\n\n{EXIT_CODES}"))]
+    Resume {
+        /// The name of the table, or of its topic
+        name: String,
+        #[command(flatten)]
+        place: Place,
+        /// Skip the confirmation prompt; required without a terminal
+        #[arg(short, long)]
+        yes: bool,
+        /// Show the plan without making changes
+        #[arg(long, conflicts_with = "yes")]
+        dry_run: bool,
+    },
     /// Delete a table and its files; the topic is not affected
     ///
     /// The command shows what it will delete and asks for confirmation. A running `milena table sync` rebuilds the

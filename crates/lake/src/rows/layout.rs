@@ -34,6 +34,8 @@ pub(crate) enum Meta {
     Value,
     /// The identity of a row within its partition. Only keyed tables have it.
     KeyBytes,
+    /// Only in tables that were resumed with a re-created topic.
+    Generation,
 }
 
 impl Meta {
@@ -65,6 +67,7 @@ impl Meta {
             Self::Error => "kafka_error",
             Self::Value => "kafka_value",
             Self::KeyBytes => "kafka_key_bytes",
+            Self::Generation => "kafka_generation",
         }
     }
 }
@@ -80,6 +83,8 @@ pub(crate) struct Layout {
     /// In Debezium mode, these are the fields of `after`.
     pub(crate) values: Values,
     pub(crate) mode: Mode,
+    /// The `kafka_generation` of the records. Without that column, it is 0.
+    pub(super) generation: i32,
     meta: Vec<Meta>,
     schema: SchemaRef,
 }
@@ -111,7 +116,7 @@ impl Layout {
             Values::Decoded(other) => single(other),
         };
         meta.retain(|meta| values != Values::Raw || *meta != Meta::Error);
-        let mut layout = Self { values, mode, meta, schema: Arc::new(Schema::empty()) };
+        let mut layout = Self { values, mode, generation: 0, meta, schema: Arc::new(Schema::empty()) };
         fields.extend(layout.meta.iter().map(|meta| {
             let is_optional = !matches!(meta, Meta::Partition | Meta::Offset | Meta::Tombstone);
             Field::new(meta.name(), layout.type_of(*meta).arrow(), is_optional)
@@ -125,7 +130,17 @@ impl Layout {
         if let Values::Decoded(whole) = &mut values {
             widenings.iter().for_each(|Widening { path, to }| whole.widen(path, to));
         }
-        Self::with_meta(self.mode, values, self.meta.clone())
+        Self { generation: self.generation, ..Self::with_meta(self.mode, values, self.meta.clone()) }
+    }
+
+    /// Adds `kafka_generation` as the last column, unless the generation is 0.
+    pub(crate) fn with_generation(mut self, generation: i32) -> Self {
+        assert_eq!(self.generation, 0, "the layout already has a generation");
+        if generation == 0 {
+            return self;
+        }
+        self.meta.push(Meta::Generation);
+        Self { generation, ..Self::with_meta(self.mode, self.values, self.meta) }
     }
 
     pub(crate) fn schema(&self) -> SchemaRef {
@@ -149,7 +164,7 @@ impl Layout {
 
     pub(crate) fn type_of(&self, meta: Meta) -> Type {
         match meta {
-            Meta::Partition => Type::Int,
+            Meta::Partition | Meta::Generation => Type::Int,
             Meta::Offset => Type::Long,
             Meta::Timestamp => Type::Timestamp { is_local: false },
             Meta::Key if self.is_raw() => Type::Bytes,

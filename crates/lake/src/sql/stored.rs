@@ -30,7 +30,8 @@ use super::{
 use crate::{
     rows::layout::Layout,
     table::{
-        Catalog, Columns, DROPPED_BEFORE, Deleted, Entry, Manifests, Offsets, Reader, Route, Table, by_name, name_of,
+        Catalog, Columns, DROPPED_BEFORE, Deleted, Entry, Manifests, Offsets, Reader, Resumed, Route, Table, by_name,
+        name_of,
     },
 };
 
@@ -82,12 +83,9 @@ impl Tables {
         let lease = run.user.lease().await?;
         check_right(&lease.cluster, topic).await?;
         lease.end();
-        let stored = match self.catalog.load(&name_of(&topic.name)).await?.map(|table| (table.check(topic), table)) {
-            Some((Ok(()), table)) => {
-                let (columns, offsets) = (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?);
-                let manifests = Arc::clone(self.manifests.lock().entry(topic.name.clone()).or_default());
-                Some(Arc::new(Stored { table, manifests, columns, offsets }))
-            }
+        let table = self.catalog.load(&name_of(&topic.name)).await?;
+        let stored = match table.map(|table| (table.check_name(&topic.name), table)) {
+            Some((Ok(()), table)) => Some(Arc::new(self.open(run, topic, table)?)),
             other => {
                 let why = other.and_then(|it| it.0.err()).map_or("it has no table".to_owned(), |why| why.to_string());
                 run.note(Some(format!("reading topic '{}' from the log only: {why}", topic.name)));
@@ -95,6 +93,24 @@ impl Tables {
             }
         };
         Ok(known.entry(topic.name.clone()).or_insert(stored).clone())
+    }
+
+    /// If the topic was re-created, the query sees the table as if it had been resumed.
+    fn open(&self, run: &Run, topic: &Topic, table: Table) -> Result<Stored, SqlError> {
+        let (columns, offsets) = match Resumed::plan(&table, topic)? {
+            Some(Resumed { columns, offsets }) => {
+                run.note(Some(format!(
+                    "table '{}' contains records from an earlier topic '{}' or from another cluster, and is no longer \
+                     updated; the result combines it with the current topic\nTo continue the table, run `milena table \
+                     resume {}`.",
+                    table.name, topic.name, table.name
+                )));
+                (columns, offsets)
+            }
+            None => (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?),
+        };
+        let manifests = Arc::clone(self.manifests.lock().entry(table.name.clone()).or_default());
+        Ok(Stored { table, manifests, columns, offsets })
     }
 }
 

@@ -122,7 +122,8 @@ impl Table {
                         Sample::new(&versions).finish(),
                         &table::Bounds { keeps_integers: true, ..Default::default() },
                     );
-                    let layout = user.widened(&topic.name, &Layout::new(values));
+                    let layout =
+                        user.widened(&topic.name, &Layout::new(values).with_generation(stored.offsets.generation()));
                     (Arc::new(layout), Decoder::new(versions.last().cloned()), access)
                 }
                 _ => {

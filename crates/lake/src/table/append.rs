@@ -70,8 +70,8 @@ pub(super) struct Append<'a> {
     bytes: usize,
 }
 
-fn builder(columns: &Columns) -> Result<(Rows, Route), TableError> {
-    let layout = Layout::new(columns.values.clone());
+fn builder(columns: &Columns, generation: i32) -> Result<(Rows, Route), TableError> {
+    let layout = Layout::new(columns.values.clone()).with_generation(generation);
     let route = Route::new(&columns.naming(&layout), columns.arrow()?.fields(), by_name);
     let all = (0..layout.schema().fields().len()).collect::<Vec<_>>();
     Ok((Rows::new(Arc::new(layout), &all)?, route))
@@ -85,7 +85,8 @@ impl<'a> Append<'a> {
         decoder: Decoder,
     ) -> Result<Self, TableError> {
         let (columns, offsets) = (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?);
-        let ((rows, route), files) = (builder(&columns)?, Files::new(table, &columns, sizes.row_group)?);
+        let ((rows, route), files) =
+            (builder(&columns, offsets.generation())?, Files::new(table, &columns, sizes.row_group)?);
         let change = Change { begun: super::now(), ..Change::default() };
         Ok(Self { source, table, bounds, sizes, decoder, columns, rows, route, files, change, offsets, bytes: 0 })
     }
@@ -105,7 +106,7 @@ impl<'a> Append<'a> {
             self.files.finish(&mut self.change.added).await?;
             self.files = Files::new(self.table, &columns, self.sizes.row_group)?;
         }
-        (self.rows, self.route) = builder(&columns)?;
+        (self.rows, self.route) = builder(&columns, self.offsets.generation())?;
         self.columns = columns;
         Ok(None)
     }

@@ -10,18 +10,18 @@ use iceberg::{
 };
 
 use super::{
-    TableError,
+    Offsets, TableError,
     store::{Listed, Store},
 };
 
-/// The properties that name the topic of a table.
+/// The properties that name the topic of a table. The ID is that of the first generation, and never changes.
 pub(super) const TOPIC: &str = "milena.topic";
 pub(super) const TOPIC_ID: &str = "milena.topic.id";
 
 /// A table as it was when it was loaded.
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
-    pub(super) name: String,
+    pub(crate) name: String,
     pub(crate) metadata: Arc<TableMetadata>,
     /// The URL of the metadata.
     pub(super) file: String,
@@ -85,16 +85,28 @@ impl Table {
         self.metadata.properties().get(TOPIC).map(String::as_str)
     }
 
-    /// Fails unless it has the records of this very topic.
+    /// The topic ID of each generation, oldest first.
+    pub(super) fn topic_ids<'a>(&'a self, offsets: &'a Offsets) -> impl Iterator<Item = &'a str> {
+        self.metadata.properties().get(TOPIC_ID).into_iter().chain(offsets.resumed_topics()).map(String::as_str)
+    }
+
+    /// Fails unless the table's offsets belong to this very topic.
     pub(crate) fn check(&self, topic: &Topic) -> Result<(), TableError> {
-        let (name, id) = (&self.name, self.metadata.properties().get(TOPIC_ID));
+        self.check_name(&topic.name)?;
+        let offsets = Offsets::of(&self.metadata)?;
+        if self.topic_ids(&offsets).last() == Some(topic.id.to_string().as_str()) {
+            return Ok(());
+        }
+        Err(TableError::Recreated { table: self.name.clone(), topic: topic.name.clone() })
+    }
+
+    /// Fails unless Milena can use the table for a topic with this name.
+    pub(crate) fn check_name(&self, topic: &str) -> Result<(), TableError> {
+        let name = &self.name;
         let why = match self.topic() {
             None => format!("table '{name}' already exists and was not created by Milena; use another --namespace"),
-            Some(other) if other != topic.name => {
-                format!("table '{name}' belongs to topic '{other}'; use another --namespace for topic '{}'", topic.name)
-            }
-            Some(_) if id != Some(&topic.id.to_string()) => {
-                return Err(TableError::Recreated { table: name.clone(), topic: topic.name.clone() });
+            Some(other) if other != topic => {
+                format!("table '{name}' belongs to topic '{other}'; use another --namespace for topic '{topic}'")
             }
             Some(_) if self.metadata.format_version() != FormatVersion::V2 => {
                 format!(

@@ -48,6 +48,8 @@ struct Notes {
     fields: BTreeMap<String, String>,
     /// The text is JSON.
     json: BTreeSet<String>,
+    /// Whether `kafka_generation` was added by `table resume`. Otherwise records may have a field with that name.
+    has_generation: bool,
 }
 
 fn below(path: &str, name: &str) -> String {
@@ -69,18 +71,23 @@ fn fields_of(values: &Values) -> Fields {
 }
 
 impl Notes {
+    /// Whether a top-level column holds record metadata rather than a field of the value.
+    fn is_meta(&self, name: &str) -> bool {
+        is_meta(name) || self.has_generation && name == Meta::Generation.name()
+    }
+
     fn field<'a>(&'a self, path: &str, column: &'a NestedField) -> &'a str {
         self.fields.get(&below(path, &column.name)).unwrap_or(&column.name)
     }
 
     /// The columns of a struct, by their names in records.
     fn by_field<'a>(&'a self, path: &str, columns: &'a [NestedFieldRef]) -> BTreeMap<&'a str, &'a NestedFieldRef> {
-        let own = columns.iter().filter(|column| !path.is_empty() || !is_meta(&column.name));
+        let own = columns.iter().filter(|column| !path.is_empty() || !self.is_meta(&column.name));
         own.map(|column| (self.field(path, column), column)).collect()
     }
 
     fn types(&self, path: &str, columns: &[NestedFieldRef]) -> Result<Fields, TableError> {
-        let own = columns.iter().filter(|column| !path.is_empty() || !is_meta(&column.name));
+        let own = columns.iter().filter(|column| !path.is_empty() || !self.is_meta(&column.name));
         own.map(|it| Ok((self.field(path, it).to_owned(), self.type_of(&below(path, &it.name), &it.field_type)?)))
             .collect()
     }
@@ -171,10 +178,11 @@ impl Columns {
         let noted = metadata.properties().get(COLUMNS).and_then(|text| serde_json::from_str::<Value>(text).ok());
         let mut noted = noted.filter(Value::is_object).ok_or_else(damaged)?;
         let fields = serde_json::from_value(noted["fields"].take()).map_err(|_| damaged())?;
-        let notes = Notes { fields, json: serde_json::from_value(noted["json"].take()).map_err(|_| damaged())? };
+        let json = serde_json::from_value(noted["json"].take()).map_err(|_| damaged())?;
+        let notes = Notes { fields, json, has_generation: noted["generation"] == true };
         let (schema, layout) = (Arc::clone(metadata.current_schema()), Layout::new(Values::Text));
         let gone = |name: &str| TableError::Invalid(format!("column '{name}' of the table was removed or changed"));
-        for meta in Meta::ALL {
+        for meta in Meta::ALL.into_iter().chain(notes.has_generation.then_some(Meta::Generation)) {
             let column = schema.as_struct().field_by_name(meta.name());
             if column.and_then(|it| notes.type_of("", &it.field_type).ok()) != Some(layout.type_of(meta)) {
                 return Err(gone(meta.name()));
@@ -200,15 +208,35 @@ impl Columns {
             Values::Text => "text",
             Values::Bytes | Values::Raw => "bytes",
         };
-        (
-            COLUMNS.to_owned(),
-            json!({ "values": values, "fields": self.notes.fields, "json": self.notes.json }).to_string(),
-        )
+        let mut noted = json!({ "values": values, "fields": self.notes.fields, "json": self.notes.json });
+        if self.notes.has_generation {
+            noted["generation"] = json!(true);
+        }
+        (COLUMNS.to_owned(), noted.to_string())
+    }
+
+    /// Adds `kafka_generation` as the last column, unless the table already has it.
+    pub(super) fn with_generation(mut self) -> Result<Self, TableError> {
+        if self.notes.has_generation {
+            return Ok(self);
+        }
+        let (name, mut columns) = (Meta::Generation.name(), self.schema.as_struct().fields().to_vec());
+        if columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
+            return Err(TableError::Invalid(format!(
+                "the table cannot be resumed because its records have a field '{name}'; sync the new topic to another \
+                 --namespace"
+            )));
+        }
+        columns.push(Arc::new(NestedField::optional(self.id(), name, PrimitiveType::Int.into())));
+        let schema = Schema::builder().with_identifier_field_ids(self.schema.identifier_field_ids());
+        self.schema = Arc::new(schema.with_schema_id(self.schema.schema_id()).with_fields(columns).build()?);
+        self.notes.has_generation = true;
+        Ok(self)
     }
 
     /// The name in records of a column of values at the top.
     pub(super) fn field_of(&self, id: i32) -> Option<&str> {
-        Some(self.notes.field("", self.schema.as_struct().field_by_id(id).filter(|it| !is_meta(&it.name))?))
+        Some(self.notes.field("", self.schema.as_struct().field_by_id(id).filter(|it| !self.notes.is_meta(&it.name))?))
     }
 
     /// The same, with columns for types that have grown from its own.

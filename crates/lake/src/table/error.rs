@@ -32,8 +32,8 @@ impl TableError {
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
             Self::Recreated { table, .. } => Some(format!(
-                "To rebuild the table, run `milena table delete {}` with the same --warehouse or --catalog. To keep \
-                 it, use another --namespace.",
+                "To keep its rows and continue with the new topic, run `milena table resume {}` with the same \
+                 --warehouse or --catalog, and the same --namespace.",
                 operands(&[table])
             )),
             Self::Read(error @ SqlError::Denied { .. }) => error.hint(),

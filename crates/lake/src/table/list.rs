@@ -24,7 +24,7 @@ const KEYS: [&str; 10] =
     ["name", "topic", "location", "rows", "rows_with_errors", "files", "bytes", "committed", "behind", "missed"];
 
 /// What the table itself tells. What is not known is null.
-async fn describe(table: &Table, into: &mut Value) -> Result<(), TableError> {
+pub(super) async fn describe(table: &Table, into: &mut Value) -> Result<(), TableError> {
     (into["topic"], into["location"]) = (json!(table.topic()), json!(table.location()));
     into["committed"] = json!(table.metadata.current_snapshot().map(|it| instant::show(Timestamp(it.timestamp_ms()))));
     let files = Manifests::default().files(table).await?;
@@ -83,8 +83,10 @@ pub(super) async fn list((catalog, place): (&dyn Catalog, &str), target: &Target
         match (table.await, &cluster) {
             (Ok(None), _) => continue,
             (Ok(Some(table)), Some(cluster)) => {
-                let compared = compare(&table, cluster, &mut one).await;
-                compared.unwrap_or_else(|error| warn(format!("cannot determine the lag of {name}: {}", why(&error))));
+                if let Err(error) = compare(&table, cluster, &mut one).await {
+                    let hint = error.hint().map(|hint| format!("\n{}", escape::with_program(&hint, &target.program())));
+                    warn(format!("cannot determine the lag of {name}: {}{}", why(&error), hint.unwrap_or_default()));
+                }
             }
             (Ok(_), None) => {}
             (Err::<_, TableError>(error), _) => {
@@ -144,7 +146,7 @@ pub(super) struct Consent {
 }
 
 impl Consent {
-    fn is_given(&self) -> Result<bool> {
+    pub(super) fn is_given(&self, prompt: &str) -> Result<bool> {
         if self.yes || self.dry_run {
             return Ok(self.yes);
         }
@@ -157,7 +159,7 @@ impl Consent {
         if !io::stdin().is_terminal() {
             bail!(Usage("no changes were made: --yes is required without a terminal".to_owned()));
         }
-        write!(io::stderr(), "Delete the table? [y/N] ")?;
+        write!(io::stderr(), "{prompt} [y/N] ")?;
         let mut answer = String::new();
         io::stdin().read_line(&mut answer)?;
         if !matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
@@ -202,7 +204,7 @@ pub(super) async fn delete(
             "This deletes table {name} with {rows}, at {place}. Records that are no longer in the topic will be lost."
         )?;
     }
-    let is_done = consent.is_given()?;
+    let is_done = consent.is_given("Delete the table?")?;
     if is_done {
         if let Some(why) = catalog.delete(&table).await? {
             warn(format!("the table's files remain at {}: {why}", table.location()));

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use client::consumer::OffsetAndEpoch;
 use iceberg::spec::{SnapshotRef, TableMetadata};
 use protocol::types::{LeaderEpoch, Offset};
+use serde::Deserialize;
 
 use super::TableError;
 
@@ -31,6 +32,20 @@ pub(crate) struct Offsets {
     leaders: BTreeMap<i32, i32>,
     /// How many offsets were deleted before they were read.
     pub(crate) missed: i64,
+    /// The IDs of the topics that the table was resumed with, oldest first. The offsets belong to the last one.
+    resumed_topics: Vec<String>,
+}
+
+/// The value of [`OFFSETS`].
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Encoded {
+    FirstGeneration(Vec<i64>),
+    /// Releases without generations cannot parse this, on purpose: any commit of theirs would drop the generation.
+    Resumed {
+        topics: Vec<String>,
+        offsets: Vec<i64>,
+    },
 }
 
 /// The snapshots of `main`, the newest first.
@@ -71,24 +86,52 @@ impl Offsets {
     }
 
     fn parse(texts: &HashMap<String, String>) -> Option<Self> {
-        let offsets = serde_json::from_str::<Vec<i64>>(texts.get(OFFSETS)?).ok()?;
+        let (resumed_topics, offsets) = match serde_json::from_str(texts.get(OFFSETS)?).ok()? {
+            Encoded::FirstGeneration(offsets) => (Vec::new(), offsets),
+            Encoded::Resumed { topics, offsets } => (topics, offsets),
+        };
         let epochs = texts.get(EPOCHS).map_or(Ok(Vec::new()), |text| serde_json::from_str::<Vec<i32>>(text)).ok()?;
         let epochs = epochs.into_iter().map(LeaderEpoch).chain(std::iter::repeat(LeaderEpoch::NONE));
         let next = offsets.iter().zip(epochs).map(|(offset, epoch)| OffsetAndEpoch { offset: Offset(*offset), epoch });
         let missed = texts.get(MISSED).map_or(Ok(0), |text| text.parse()).ok()?;
         let leaders = texts.get(LEADERS).map_or(Ok(BTreeMap::new()), |text| serde_json::from_str(text)).ok()?;
-        offsets.iter().all(|offset| *offset >= 0).then(|| Self { next: next.collect(), leaders, missed })
+        offsets.iter().all(|offset| *offset >= 0).then(|| Self {
+            next: next.collect(),
+            leaders,
+            missed,
+            resumed_topics,
+        })
     }
 
     pub(super) fn texts(&self) -> [(String, String); 4] {
-        let list = |of: fn(&OffsetAndEpoch) -> i64| self.next.iter().map(of).collect::<serde_json::Value>().to_string();
+        let list = |of: fn(&OffsetAndEpoch) -> i64| self.next.iter().map(of).collect::<serde_json::Value>();
+        let mut offsets = list(|it| it.offset.0);
+        if !self.resumed_topics.is_empty() {
+            offsets = serde_json::json!({ "topics": self.resumed_topics, "offsets": offsets });
+        }
         let texts = [
-            (OFFSETS, list(|it| it.offset.0)),
-            (EPOCHS, list(|it| it.epoch.0.into())),
+            (OFFSETS, offsets.to_string()),
+            (EPOCHS, list(|it| it.epoch.0.into()).to_string()),
             (LEADERS, serde_json::json!(self.leaders).to_string()),
             (MISSED, self.missed.to_string()),
         ];
         texts.map(|(key, text)| (key.to_owned(), text))
+    }
+
+    /// How often the table was resumed. These offsets say nothing about rows with a lower `kafka_generation`: those
+    /// come from an earlier topic, and are older than every record of the current one.
+    pub(crate) fn generation(&self) -> i32 {
+        self.resumed_topics.len() as i32
+    }
+
+    pub(super) fn resumed_topics(&self) -> &[String] {
+        &self.resumed_topics
+    }
+
+    /// Starts at offset 0 of another topic, so that records it has already deleted count as missed.
+    pub(super) fn next_generation(&self, topic_id: String) -> Self {
+        let resumed_topics = self.resumed_topics.iter().cloned().chain([topic_id]).collect();
+        Self { resumed_topics, missed: self.missed, ..Self::default() }
     }
 
     /// A partition that is newer than the table begins at 0.

@@ -186,6 +186,8 @@ impl Writer {
     ) -> Result<(), TableError> {
         let (user, mut failure, mut is_first, mut last) = (&self.shared.user, None, true, None);
         loop {
+            // The table is reloaded after each commit, and may have been resumed with another topic since.
+            table.check(topic)?;
             let offsets = Offsets::of(&table.metadata)?;
             self.shared.groups.note(&self.name, topic, &offsets);
             // One Fetch checks for lost records if the offset is past the end, or at it under a newer leader.
