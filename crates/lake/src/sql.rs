@@ -5,11 +5,13 @@
 //! - [`Answer`]: plans a statement and runs it. A [`run::Run`] is one attempt, with its fixed ends and its warnings.
 //! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads
 //!   that.
-//! - `latest`: the last record of each key. `stored`: what an Iceberg table has.
+//! - `latest`: the last record of each key. `stored`: what an Iceberg table has. `deleted`: tables that have
+//!   outlived their topic.
 //! - [`follow`]: a query on each range of new records.
 //! - `exact`: guards against wrong answers. `memory`: the share of each operator. `yielding`: their turns.
 
 mod answer;
+mod deleted;
 mod engine;
 mod error;
 mod exact;

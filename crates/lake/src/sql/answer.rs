@@ -303,7 +303,7 @@ async fn table(run: &Arc<Run>, reference: &TableReference) -> Result<Table, SqlE
     let view = reference.schema().map_or(Some(View::Public), View::of);
     let view = view.filter(|_| reference.catalog().is_none_or(|catalog| catalog == DATABASE));
     if let Some(view) = view
-        && let Some(topic) = run.user.topic(reference.table()).await?
+        && let Some(topic) = run.user.topic_or_table(reference.table()).await?
     {
         return Table::new(run, topic, view).await;
     }

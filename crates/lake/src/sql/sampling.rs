@@ -88,12 +88,16 @@ impl User {
 
     /// The last columns of a topic, however old they are.
     pub(crate) fn last_columns(&self, topic: &str) -> Option<Arc<Layout>> {
-        Some(Arc::clone(&self.columns.lock().get(topic)?.known.lock().0.as_ref()?.layout))
+        let sampled = || Some(Arc::clone(&self.columns.lock().get(topic)?.known.lock().0.as_ref()?.layout));
+        self.table_layouts.get(topic).or_else(sampled)
     }
 
     /// Gets the columns of a topic for [`Self::last_columns`].
-    pub(crate) async fn learn_columns(&self, topic: &str) -> Result<(), SqlError> {
-        let Some(topic) = self.topic(topic).await? else { return Ok(()) };
+    pub(crate) async fn learn_columns(self: &Arc<Self>, topic: &str) -> Result<(), SqlError> {
+        let Some(topic) = self.topic_or_table(topic).await? else { return Ok(()) };
+        if self.table_layouts.refresh(self, &topic).await? {
+            return Ok(());
+        }
         self.sampled(&topic, None, &Progress::default()).await.map(drop)
     }
 

@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, HashSet},
     ops::Range,
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 use client::{Cluster, cluster::Topic, consumer::RangeReader, instant};
@@ -23,7 +24,8 @@ use protocol::types::{Offset, Timestamp, TopicPartition};
 use tools::human::counted;
 
 use super::{
-    SqlError,
+    SqlError, User, View,
+    deleted::{Listing, is_deleted},
     run::{Log, Run},
     scan::{Output, Source},
 };
@@ -38,10 +40,13 @@ use crate::{
 /// A larger file is shared among the threads, by its row groups.
 const SHARED_BYTES: u64 = 2 << 20;
 
+const LAYOUT_TTL: Duration = Duration::from_secs(60);
+
 /// The tables of `--warehouse` or `--catalog`.
 #[derive(Debug)]
 pub(crate) struct Tables {
-    catalog: Arc<dyn Catalog>,
+    pub(super) catalog: Arc<dyn Catalog>,
+    pub(super) listing: tokio::sync::Mutex<Listing>,
     manifests: Mutex<BTreeMap<String, Arc<Manifests>>>,
 }
 
@@ -71,7 +76,7 @@ impl Part {
 
 impl Tables {
     pub(crate) fn new(catalog: Arc<dyn Catalog>) -> Self {
-        Self { catalog, manifests: Mutex::default() }
+        Self { catalog, listing: tokio::sync::Mutex::default(), manifests: Mutex::default() }
     }
 
     /// `None` if the topic has no table.
@@ -80,12 +85,10 @@ impl Tables {
         if let Some(stored) = known.get(&topic.name) {
             return Ok(stored.clone());
         }
-        let lease = run.user.lease().await?;
-        check_right(&lease.cluster, topic).await?;
-        lease.end();
+        authorize(&run.user, topic).await?;
         let table = self.catalog.load(&name_of(&topic.name)).await?;
         let stored = match table.map(|table| (table.check_name(&topic.name), table)) {
-            Some((Ok(()), table)) => Some(Arc::new(self.open(run, topic, table)?)),
+            Some((Ok(()), table)) => self.open(run, topic, table)?.map(Arc::new),
             other => {
                 let why = other.and_then(|it| it.0.err()).map_or("it has no table".to_owned(), |why| why.to_string());
                 run.note(Some(format!("reading topic '{}' from the log only: {why}", topic.name)));
@@ -95,33 +98,90 @@ impl Tables {
         Ok(known.entry(topic.name.clone()).or_insert(stored).clone())
     }
 
-    /// If the topic was re-created, the query sees the table as if it had been resumed.
-    fn open(&self, run: &Run, topic: &Topic, table: Table) -> Result<Stored, SqlError> {
-        let (columns, offsets) = match Resumed::plan(&table, topic)? {
-            Some(Resumed { columns, offsets }) => {
-                run.note(Some(format!(
-                    "table '{}' contains records from an earlier topic '{}' or from another cluster, and is no longer \
-                     updated; the result combines it with the current topic\nTo continue the table, run `milena table \
-                     resume {}`.",
-                    table.name, topic.name, table.name
-                )));
-                (columns, offsets)
+    /// If the topic was re-created, the query sees the table as if it had been resumed. `None` if the table cannot be
+    /// combined with this topic.
+    fn open(&self, run: &Run, topic: &Topic, table: Table) -> Result<Option<Stored>, SqlError> {
+        let (mut columns, mut offsets) = (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?);
+        if is_deleted(topic) {
+            run.note(Some(format!("topic '{}' does not exist, so the result has only its table's rows", topic.name)));
+        } else {
+            match Resumed::plan(&table, topic) {
+                Ok(None) => {}
+                Ok(Some(resumed)) => {
+                    run.note(Some(format!(
+                        "table '{0}' contains records from an earlier topic '{1}' or from another cluster, and is no \
+                         longer updated; the result combines it with the current topic\nTo continue the table, run \
+                         `milena table resume {0}`.",
+                        table.name, topic.name
+                    )));
+                    (columns, offsets) = (resumed.columns, resumed.offsets);
+                }
+                Err(why) => {
+                    run.note(Some(format!("reading topic '{}' from the log only: {why}", topic.name)));
+                    return Ok(None);
+                }
             }
-            None => (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?),
-        };
+        }
         let manifests = Arc::clone(self.manifests.lock().entry(table.name.clone()).or_default());
-        Ok(Stored { table, manifests, columns, offsets })
+        Ok(Some(Stored { table, manifests, columns, offsets }))
     }
 }
 
-/// The store does not know the user, and only a Fetch needs READ.
-async fn check_right(cluster: &Cluster, topic: &Topic) -> Result<(), SqlError> {
+/// The columns that a user's queries get from tables, for PostgreSQL's catalog. A sample of the log would lack the
+/// columns of the records that only the table still has.
+#[derive(Debug, Default)]
+pub(super) struct TableLayouts(Mutex<BTreeMap<String, CachedLayout>>);
+
+#[derive(Debug)]
+struct CachedLayout {
+    /// `None` if the topic has no table.
+    layout: Option<Arc<Layout>>,
+    loaded_at: Instant,
+}
+
+impl TableLayouts {
+    pub(super) fn get(&self, topic: &str) -> Option<Arc<Layout>> {
+        self.0.lock().get(topic)?.layout.clone()
+    }
+
+    /// Returns whether the topic's columns come from a table.
+    pub(super) async fn refresh(&self, user: &Arc<User>, topic: &Topic) -> Result<bool, SqlError> {
+        if user.engine.tables.is_none() {
+            return Ok(false);
+        }
+        let is_fresh = self.0.lock().get(&topic.name).is_some_and(|cached| cached.loaded_at.elapsed() < LAYOUT_TTL);
+        if !is_fresh {
+            let run = Arc::new(Run::new(Arc::clone(user), Arc::default()));
+            let source = match super::topics::Table::new(&run, topic.clone(), View::Public).await {
+                Ok(table) => table.source,
+                Err(error) => {
+                    // The user may have lost the permission.
+                    self.0.lock().remove(&topic.name);
+                    return Err(error);
+                }
+            };
+            let layout = source.stored.is_some().then(|| Arc::clone(&source.layout));
+            self.0.lock().insert(topic.name.clone(), CachedLayout { layout, loaded_at: Instant::now() });
+        }
+        Ok(self.get(&topic.name).is_some())
+    }
+}
+
+/// The store does not know the user, so the broker has to confirm READ. For a topic that exists, a Fetch does.
+async fn authorize(user: &User, topic: &Topic) -> Result<(), SqlError> {
+    if is_deleted(topic) {
+        let denied = || SqlError::Denied { topic: topic.name.clone() };
+        return user.may_read_name(&topic.name).await?.then_some(()).ok_or_else(denied);
+    }
+    let lease = user.lease().await?;
+    let cluster = &lease.cluster;
     let partition = topic.partitions.iter().find(|it| it.leader.is_some()).map_or(0, |it| it.index);
     for Log { offsets, .. } in super::run::logs(cluster, &topic.name, &[partition]).await? {
         let of = (TopicPartition::new(&topic.name, partition), topic.id);
         let mut reader = RangeReader::new(cluster, of, (offsets.end.into(), offsets.end), 1);
         reader.next().await.map_err(|error| SqlError::of_topic(&topic.name, error))?;
     }
+    lease.end();
     Ok(())
 }
 

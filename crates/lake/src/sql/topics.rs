@@ -107,6 +107,7 @@ impl Table {
             Some(tables) if view == View::Public => tables.of(run, &topic).await?,
             _ => None,
         };
+        super::deleted::check_view(&topic, view, stored.is_some())?;
         let (layout, decoder, access) =
             match (view, &stored) {
                 (View::Raw, _) => (Arc::new(Layout::new(Values::Raw)), Decoder::default(), Access::None),

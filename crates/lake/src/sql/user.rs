@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use protocol::ErrorCode;
 use tools::schemas::Urls;
 
-use super::{Engine, SqlError, sampling::Slot, schemas::Schemas};
+use super::{Engine, SqlError, sampling::Slot, schemas::Schemas, stored::TableLayouts};
 
 /// How many sets of connections wait for the next scan.
 const IDLE_MAX: usize = 4;
@@ -26,6 +26,7 @@ pub(crate) struct User {
     pub(crate) schemas: Schemas,
     /// By the name of the topic.
     pub(super) columns: Mutex<BTreeMap<String, Arc<Slot>>>,
+    pub(super) table_layouts: TableLayouts,
 }
 
 impl User {
@@ -39,7 +40,15 @@ impl User {
         let options = options.with_failover();
         let first = Cluster::connect(options.clone()).await?;
         let (known, idle) = (Mutex::new(first.apart()), Mutex::new(vec![first]));
-        Ok(Arc::new(Self { engine, options, idle, known, schemas, columns: Mutex::default() }))
+        Ok(Arc::new(Self {
+            engine,
+            options,
+            idle,
+            known,
+            schemas,
+            columns: Mutex::default(),
+            table_layouts: TableLayouts::default(),
+        }))
     }
 
     /// Lends connections that nobody else uses. After a failure they may still owe an answer, and are closed.
@@ -57,13 +66,16 @@ impl User {
         }
     }
 
-    /// The names of the topics that it may see, without those of the cluster itself.
+    /// The names of the topics that it may see, without those of the cluster itself. With a catalog, this includes
+    /// deleted topics that still have a table.
     pub(crate) async fn topics(&self) -> Result<Vec<String>, SqlError> {
         let lease = self.lease().await?;
         let topics = metadata(&lease.cluster, None).await?.topics.into_iter();
         lease.end();
         let is_own = |topic: &Topic| topic.internal || topic.name == registry::TOPIC || topic.name.starts_with("__");
         let mut names = topics.filter(|topic| !is_own(topic)).map(|topic| topic.name).collect::<Vec<_>>();
+        names.sort();
+        names.extend(self.deleted_topics(&names).await?);
         names.sort();
         Ok(names)
     }
