@@ -153,12 +153,16 @@ async fn once(shared: &Arc<Shared>, patterns: &[String], target: &Arc<Target>, i
             let sync = async {
                 check_name(&shared, &writer.topic, &all).await?;
                 let appended = writer.append().await;
-                if matches!(appended, Err(TableError::MetadataFull(_))) {
-                    // Expiration makes room for the next run.
-                    writer.keep_up().await?;
+                // Maintenance may free the space that the append lacked.
+                match (appended, writer.keep_up().await) {
+                    (Err(error), Err(also)) => {
+                        if also.to_string() != error.to_string() {
+                            log(&format!("maintenance of {}", writer.name), &format!("error: {also}"));
+                        }
+                        Err(error)
+                    }
+                    (appended, maintained) => maintained.and(appended),
                 }
-                let has_table = appended?;
-                writer.keep_up().await.map(|()| has_table)
             };
             (sync.await, writer)
         });
