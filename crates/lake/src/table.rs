@@ -9,7 +9,7 @@
 //! - `store`: folders and buckets. `catalog`: what makes a commit atomic, in a `warehouse` or by `rest`.
 //! - `files` writes Parquet, with `statistics`, and `read` reads it. `manifests` lists the files of a snapshot.
 //! - `commit`: one change, whatever fails. `append`: from the log to files. `upkeep`: merges, expiry and the sweep.
-//! - `writer`: one table. `sync`: all of them. `groups`: their lag.
+//! - `writer`: one table. `sync`: all of them. `groups`: their lag. `repartition`: a new partition spec.
 //! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`. `resume`: `table resume`.
 
 mod append;
@@ -27,6 +27,7 @@ mod merge;
 mod offsets;
 mod partitioning;
 mod read;
+mod repartition;
 mod reshape;
 mod rest;
 mod resume;

@@ -94,10 +94,11 @@ pub struct TableSync {
     /// Sync to the current end of each topic, merge small files, and exit
     #[arg(long)]
     pub once: bool,
-    /// How new tables are partitioned: none, or a list of COLUMN, year(COLUMN), month(COLUMN), day(COLUMN),
-    /// hour(COLUMN), bucket(N, COLUMN) and truncate(N, COLUMN)
-    #[arg(long, value_name = "LIST", default_value = "day(kafka_timestamp)")]
-    pub partition_by: String,
+    /// How new files are partitioned: none, or a list of COLUMN, year(COLUMN), month(COLUMN), day(COLUMN),
+    /// hour(COLUMN), bucket(N, COLUMN) and truncate(N, COLUMN) [default: as the table is; day(kafka_timestamp) for a new
+    /// table]
+    #[arg(long, value_name = "LIST")]
+    pub partition_by: Option<String>,
     /// Drop table partitions whose time range ended this long ago; the default unit is days [default: keep all]
     #[arg(long, value_name = "DAYS", value_parser = days)]
     pub keep: Option<Duration>,

@@ -132,7 +132,10 @@ impl Change {
         (base, first): (&Table, &Listing),
         (now, listing): (&Table, &Listing),
     ) -> Result<bool, TableError> {
-        let schema = |table: &Table| (table.metadata.current_schema_id(), table.metadata.last_column_id());
+        // A new partition field may depend on a column that this change replaces.
+        let schema = |Table { metadata, .. }: &Table| {
+            (metadata.current_schema_id(), metadata.last_column_id(), metadata.last_partition_id())
+        };
         let deletes = |listing: &Listing| {
             files(listing)
                 .filter(|file| file.content != DataContentType::Data)

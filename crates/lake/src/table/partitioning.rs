@@ -14,7 +14,10 @@ use datafusion::arrow::{
 };
 use iceberg::{
     arrow::arrow_primitive_to_literal,
-    spec::{Literal, PartitionSpec, PrimitiveLiteral, PrimitiveType, Schema, Struct, Transform, UnboundPartitionSpec},
+    spec::{
+        Literal, PartitionSpec, PrimitiveLiteral, PrimitiveType, Schema, Struct, Transform, UnboundPartitionField,
+        UnboundPartitionSpec,
+    },
     transform::create_transform_function,
 };
 use indexmap::IndexMap;
@@ -102,16 +105,23 @@ impl Partitioning {
         self.0.iter().any(|(transform, _)| is_time(*transform))
     }
 
+    /// The spec of a new table.
     pub(super) fn spec(&self, schema: &Arc<Schema>) -> Result<UnboundPartitionSpec, TableError> {
+        let spec = PartitionSpec::builder(Arc::clone(schema)).add_unbound_fields(self.fields(schema)?)?;
+        Ok(spec.build()?.into_unbound())
+    }
+
+    /// The partition fields, without IDs.
+    pub(super) fn fields(&self, schema: &Schema) -> Result<Vec<UnboundPartitionField>, TableError> {
         use PrimitiveType::{Boolean, Date, Decimal, Int, Long, String, Timestamp, Timestamptz};
-        let mut spec = PartitionSpec::builder(Arc::clone(schema));
+        let mut fields = Vec::new();
         for part @ (transform, name) in &self.0 {
             let invalid = |why: &str| TableError::Invalid(format!("--partition-by: column '{name}' {why}"));
             let is_nested = schema.field_by_name(name).is_some();
             let missing = if is_nested {
                 "is nested and cannot be used for partitioning"
             } else {
-                "is not in the topic's sample"
+                "is not among the table's columns"
             };
             let column = schema.as_struct().field_by_name(name).ok_or_else(|| invalid(missing))?;
             let fits = match (transform, column.field_type.as_primitive_type()) {
@@ -132,9 +142,10 @@ impl Partitioning {
                 };
                 return Err(invalid(&format!("has type {}; {takes}", column.field_type)));
             }
-            spec = spec.add_partition_field(name, name_of(part), *transform)?;
+            let (source_id, name) = (column.id, name_of(part));
+            fields.push(UnboundPartitionField { source_id, field_id: None, name, transform: *transform });
         }
-        Ok(spec.build()?.into_unbound())
+        Ok(fields)
     }
 }
 

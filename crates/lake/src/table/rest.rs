@@ -164,6 +164,12 @@ matches!(update, TableUpdate::AddSnapshot { snapshot } if snapshot.summary().ope
             TableRequirement::CurrentSchemaIdMatch { current_schema_id: metadata.current_schema_id() },
             TableRequirement::LastAssignedFieldIdMatch { last_assigned_field_id: metadata.last_column_id() },
         ];
+        if updates.iter().any(|update| matches!(update, TableUpdate::SetDefaultSpec { .. })) {
+            let (default_spec_id, last_assigned_partition_id) =
+                (metadata.default_partition_spec_id(), metadata.last_partition_id());
+            requirements.push(TableRequirement::DefaultSpecIdMatch { default_spec_id });
+            requirements.push(TableRequirement::LastAssignedPartitionIdMatch { last_assigned_partition_id });
+        }
         let expires = updates
             .iter()
             .any(|it| matches!(it, TableUpdate::RemoveSnapshots { .. } | TableUpdate::RemoveSnapshotRef { .. }));

@@ -95,8 +95,8 @@ pub(super) async fn run(
     target: &Arc<Target>,
     is_json: bool,
 ) -> Result<()> {
-    let partitioning =
-        options.partition_by.parse::<Partitioning>().map_err(|why| Usage(format!("--partition-by: {why}")))?;
+    let partition_by = options.partition_by.as_deref().unwrap_or("day(kafka_timestamp)");
+    let partitioning = partition_by.parse::<Partitioning>().map_err(|why| Usage(format!("--partition-by: {why}")))?;
     if options.keep.is_some() && !partitioning.has_time() {
         bail!(Usage(
             "--keep drops whole partitions, so --partition-by must include year, month, day or hour".to_owned()
@@ -112,6 +112,7 @@ pub(super) async fn run(
         catalog,
         groups: Groups::new(options.place.namespace.clone()),
         partitioning,
+        repartitions: options.partition_by.is_some(),
         keep: options.keep,
         has_upkeep: !options.no_upkeep,
         sizes,

@@ -25,6 +25,7 @@ use super::{
     groups::Groups,
     growth::Bounds,
     partitioning::Partitioning,
+    repartition::repartition,
     retention::{DELETE_OLD_VERSIONS, PREVIOUS_VERSIONS_MAX},
     sync::log,
     upkeep::{self, Sizes},
@@ -48,6 +49,8 @@ pub(super) struct Shared {
     pub(super) catalog: Arc<dyn Catalog>,
     pub(super) groups: Groups,
     pub(super) partitioning: Partitioning,
+    /// Whether `partitioning` was given explicitly, and therefore applies to existing tables too.
+    pub(super) repartitions: bool,
     pub(super) keep: Option<Duration>,
     pub(super) has_upkeep: bool,
     pub(super) sizes: Sizes,
@@ -119,7 +122,13 @@ impl Writer {
         };
         if let Some(table) = &table {
             self.shared.catalog.publish(table).await?;
-            self.fill(&lease.cluster, &topic, table.clone(), logs).await?;
+            // A partitioning that does not fit is reported, but the topic's records must still reach the table.
+            let repartitioned = match self.shared.repartitions {
+                true => repartition(&*self.shared.catalog, table, &self.shared.partitioning).await,
+                false => Ok(table.clone()),
+            };
+            self.fill(&lease.cluster, &topic, repartitioned.as_ref().unwrap_or(table).clone(), logs).await?;
+            repartitioned?;
         }
         lease.end();
         match others.first().map(|partition| TopicPartition::new(&topic.name, partition.index)) {
