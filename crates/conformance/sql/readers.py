@@ -115,6 +115,13 @@ def rights(outer: Site) -> str:
         code, _, said = app.attempt("table", "sync", "typed", "--once", *FOLDER)
         expect(f"without the group: {said}", (code, "cannot report the table's lag" in said), (0, True))
         expect("the rows", app.values("SELECT n FROM typed ORDER BY n", *FOLDER), [1, 2])
+
+        admin.run("topic", "delete", "typed", "--yes")
+        found, _ = app.answer("SELECT sum(n) AS n FROM typed; SHOW TABLES", *FOLDER)
+        expect("a deleted topic with READ", found, [{"n": 3}, {"topic": "typed"}])
+        admin.run("acl", "add", "User:app", "read", "topic", "typed", "--deny")
+        expect("the list with only DESCRIBE", app.rows("SHOW TABLES", *FOLDER), [])
+        app.refuses("SELECT n FROM typed", "topic 'typed' does not exist", *FOLDER)
     return "SQL needs READ, and a writer the schemas"
 
 

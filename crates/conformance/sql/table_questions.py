@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import history
 import readers
 import retention
 import tables
@@ -35,6 +36,8 @@ def main() -> None:
         "digits": tables.digits,
         "partitions": tables.partitions,
         "troubles": tables.troubles,
+        "re-created topic": history.recreated_topic,
+        "new partitioning": history.new_partitioning,
         "lost records": tables.lost_records,
         "a dead broker": tables.dead_broker,
         "its catalog": readers.own_catalog,

@@ -15,7 +15,7 @@ use crate::{
     process,
 };
 
-const QUESTIONS: [&str; 15] = [
+const QUESTIONS: [&str; 17] = [
     "killed writers",
     "S3",
     "new columns",
@@ -23,6 +23,8 @@ const QUESTIONS: [&str; 15] = [
     "digits",
     "partitions",
     "troubles",
+    "re-created topic",
+    "new partitioning",
     "lost records",
     "a dead broker",
     "its catalog",

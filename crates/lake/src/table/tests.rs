@@ -1,6 +1,7 @@
 //! Tables in a store in memory. `crates/conformance/sql/tables.py` has real stores, and other engines as judges.
 
 mod faults;
+mod history;
 mod memory;
 mod released;
 mod retention;
@@ -84,7 +85,10 @@ impl Process {
     async fn read(&self, table: &Table, count: i64) -> Result<Change, TableError> {
         let mut offsets = Offsets::of(&table.metadata)?;
         let (from, values) = (offsets.get(0).offset.0, with_fields(2 + (offsets.get(0).offset.0 + count) / 10));
-        let (columns, layout) = (Columns::of(&table.metadata)?.with(values.clone())?, Arc::new(Layout::new(values)));
+        let (columns, layout) = (
+            Columns::of(&table.metadata)?.with(values.clone())?,
+            Arc::new(Layout::new(values).with_generation(offsets.generation())),
+        );
         let mut rows = Rows::new(Arc::clone(&layout), &(0..layout.schema().fields().len()).collect::<Vec<_>>())?;
         for offset in from..from + count {
             let (value, headers) = (format!("{{\"f0\":{offset}}}"), std::iter::empty());

@@ -4,11 +4,12 @@ use std::{fs, process::Command, sync::Arc};
 
 use serde_json::{Value, json};
 
-use super::{Memory, Process, SIZES, finish};
+use super::{Memory, Process, SIZES, finish, history::topic};
 use crate::{
     output::values::{Cells, write_object},
     table::{
-        Catalog as _, Columns, Manifests, Offsets, Reader, Table, now, store::Store as _, upkeep, warehouse::Warehouse,
+        Catalog as _, Columns, Manifests, Offsets, Reader, Table, now, repartition::repartition, resume,
+        store::Store as _, upkeep, warehouse::Warehouse,
     },
 };
 
@@ -74,4 +75,24 @@ fn the_table_of_601674fe_is_read_appended_to_and_maintained() {
     assert!(finish(upkeep::expire(process.base(&load()), later)).unwrap());
     assert!(finish(upkeep::sweep(process.base(&load()), later)).unwrap() > 0);
     check(10);
+}
+
+#[test]
+fn the_table_of_601674fe_keeps_its_rows_through_a_resume_and_a_new_partition_spec() {
+    let catalog = Warehouse::new(Arc::new(unpack()), NAMESPACE.to_owned());
+    let process = Process { catalog, manifests: Manifests::default() };
+    let load = || finish(process.catalog.load("events")).unwrap().unwrap();
+    let mut expected = finish(rows(&load()));
+    for row in &mut expected {
+        // The append below adds `f1`.
+        (row["f1"], row["kafka_generation"]) = (Value::Null, Value::Null);
+    }
+
+    finish(resume::commit(&process.catalog, &load(), &topic("events", 1))).unwrap();
+    let table = finish(repartition(&process.catalog, &load(), &"bucket(2, f0)".parse().unwrap())).unwrap();
+    finish(finish(process.read(&table, 2)).unwrap().commit(process.base(&table))).unwrap().unwrap();
+
+    let (new, old): (Vec<_>, Vec<_>) = finish(rows(&load())).into_iter().partition(|row| row["kafka_generation"] == 1);
+    assert_eq!((old.len(), old), (8, expected));
+    assert_eq!(new.iter().map(|row| &row["kafka_offset"]).collect::<Vec<_>>(), [0, 1]);
 }

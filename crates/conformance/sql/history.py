@@ -1,0 +1,82 @@
+"""A table outlives its topic and its partition spec."""
+
+import json
+import time
+from pathlib import Path
+
+import catalog
+from engines import both_read, listed, sync
+from programs import Row, Site, expect, expect_in, plain
+from tables import DAY
+
+PLACE = ("--warehouse", "history")
+
+
+def recreated_topic(site: Site) -> str:
+    """The new topic has fewer partitions than the old one, and reuses its offsets."""
+    query = "SELECT n, kafka_generation FROM reborn ORDER BY kafka_generation NULLS FIRST, kafka_offset, n"
+    rows: list[Row] = [{"n": n, "kafka_generation": None if n < 3 else 1} for n in range(5)]
+
+    def resume(*options: str) -> Row:
+        plan = json.loads(site.run("table", "resume", "reborn", "-o", "json", *PLACE, *options))
+        return {key: plan[key] for key in ["generation", "needed", "done"]}
+
+    site.create("reborn", 2)
+    site.write("reborn", (plain({"n": n}, f"key {n}", n % 2) for n in range(3)))
+    sync(site, "reborn", *PLACE)
+    site.run("topic", "delete", "reborn", "--yes")
+    found, warnings = site.answer("SELECT sum(n) AS n FROM reborn; SHOW TABLES", *PLACE)
+    expect("a deleted topic", (found[0], {"topic": "reborn"} in found), ({"n": 3}, True))
+    expect_in("its warning", "only its table's rows", warnings)
+    site.refuses("SELECT * FROM raw.reborn", "the topic was deleted", *PLACE)
+
+    # This would fail if a query had created the topic.
+    site.create("reborn")
+    site.write("reborn", [plain({"n": 3}, "key 0")])
+    found, warnings = site.answer(query, *PLACE)
+    expect("before the resume", found, rows[:4])
+    expect_in("the query's warning", "table resume reborn", warnings)
+    expect_in("the list", "table resume reborn", site.attempt("table", "list", *PLACE)[2])
+    expect("a resume without consent", site.attempt("table", "resume", "reborn", *PLACE)[0], 2)
+    expect("a dry run", resume("--dry-run"), {"generation": 1, "needed": True, "done": False})
+    expect("the resume", resume("--yes"), {"generation": 1, "needed": True, "done": True})
+    expect("a second resume", resume("--yes"), {"generation": 1, "needed": False, "done": False})
+    sync(site, "reborn", *PLACE)
+    both_read(str(site.home / "history/kafka/reborn"), rows[:4])
+    site.write("reborn", [plain({"n": 4}, "key 4")])
+    expect("the table and the log", site.rows(query, *PLACE), rows)
+    return "deleted, re-created and resumed"
+
+
+def new_partitioning(site: Site) -> str:
+    """Uses a REST catalog, so that another implementation validates the new specs."""
+    home = site.home / "repartitioned"
+    home.mkdir()
+    backend, python = catalog.of_pyiceberg(home, home.as_uri())
+    place = ("--catalog", str(home / "catalog.properties"))
+    old = int(time.time() * 1000) - 10 * DAY
+    rows: list[Row] = []
+
+    def append(*options: str) -> tuple[int, str]:
+        rows.append({"n": len(rows)})
+        site.write("respec", [plain(rows[-1], None, 0, old)])
+        code, _, errors = site.attempt("table", "sync", "--once", "respec", *place, *options)
+        return code, errors
+
+    site.create("respec")
+    with catalog.serving(backend, Path(place[1])):
+        for options in [(), ("--partition-by", "bucket(2, n)"), (), ("--partition-by", "n, bucket(3, n)")]:
+            code, errors = append(*options)
+            expect(errors, code, 0)
+        code, errors = append("--partition-by", "missing")
+        expect(errors, (code, "column 'missing'" in errors), (1, True))
+        table = python.load_table("kafka.respec")
+        expect("the spec of each file", sorted(task.file.spec_id for task in table.scan().plan_files()), [0, 1, 2])
+        both_read(table.metadata_location, rows)
+
+        # The append fails without the topic, but maintenance still drops the only file that has a time partition.
+        sync(site, "respec", *place, "--partition-by", "day(kafka_timestamp)")
+        site.run("topic", "delete", "respec", "--yes")
+        code, _, errors = site.attempt("table", "sync", "--once", "respec", *place, "--keep", "1")
+        expect(errors, (code, "does not exist" in errors, listed(site, "respec", *place)["rows"]), (1, True, 4))
+    return "three specs, and maintenance after a failed append"
