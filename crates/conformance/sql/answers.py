@@ -648,7 +648,7 @@ def bad_records(site: Site) -> str:
     site.write("ids", (plain({"id": number}) for number in [2**53 + 1, 2**60, 10**18]))
     expect_in("rounded integers", "2 records of topic 'ids'", site.answer("SELECT id FROM ids")[1])
     expect("a field named user", site.values("SELECT min(user.name), max(ids.user.name) FROM ids"), ["n", "n"])
-    site.refuses("SELECT A FROM mixed", "Did you mean a?")
+    site.refuses('SELECT "A" FROM mixed', "Did you mean a?")
     site.create("shop.orders-v1")
     site.refuses("SELECT * FROM latest.shop.orders-v1", '"shop.orders-v1"')
     site.refuses("SELECT * FROM nothing", "topic 'nothing' does not exist")

@@ -121,6 +121,9 @@ impl Shell<'_> {
         let mut line = ProgressLine::new();
         let progress = Arc::clone(&line.progress);
         let mut answer = line.during(Answer::start(&self.user, &self.user.engine.state, statement, &progress)).await?;
+        if self.is_json || file.is_some() {
+            answer = answer.with_unique_names()?;
+        }
         let (mut printer, mut out, mut rows) = (Printer::new(self.is_json), BufWriter::new(io::stdout()), 0);
         match &mut file {
             Some(file) => file.begin(&answer.schema())?,
@@ -160,6 +163,9 @@ impl Shell<'_> {
         let mut warned = Vec::new();
         while follower.limit.is_none_or(|limit| rows < limit) {
             let mut answer = follower.next(&mut |warning| self.warn(&warning)).await?;
+            if self.is_json {
+                answer = answer.with_unique_names()?;
+            }
             let left = |rows| follower.limit.map_or(usize::MAX, |limit| limit - rows);
             if answer.held().any(|batch| batch.num_rows() > 0) {
                 printer.begin_again(&answer, &mut out).map_err(of_output)?;

@@ -7,11 +7,13 @@
 //!   that.
 //! - `latest`: the last record of each key. `stored`: what an Iceberg table has. `deleted`: tables that have
 //!   outlived their topic.
+//! - `dialect`: decimals, casts, the case of names, and PostgreSQL's rules.
 //! - [`follow`]: a query on each range of new records.
 //! - `exact`: guards against wrong answers. `memory`: the share of each operator. `yielding`: their turns.
 
 mod answer;
 mod deleted;
+mod dialect;
 mod engine;
 mod error;
 mod exact;

@@ -28,6 +28,9 @@ pub struct Sql {
     /// A properties file with the ssl.keystore.* configs for --listen
     #[arg(long, value_name = "FILE", requires = "listen")]
     pub listen_config: Option<PathBuf>,
+    /// The rules for division and for the names of result columns
+    #[arg(long, value_name = "NAME", default_value = "milena")]
+    pub dialect: Dialect,
     /// Which records to sample to infer the columns of a topic without a schema
     #[arg(long, value_name = "WHICH", default_value = "ends")]
     pub sample: Sample,
@@ -52,6 +55,15 @@ pub enum Sample {
     All,
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Dialect {
+    /// Division returns a double, and a column without an alias is named after its expression
+    #[default]
+    Milena,
+    /// As in PostgreSQL: integer division truncates, division by zero fails, and count(*) is named count
+    Postgres,
+}
+
 pub(crate) fn memory(text: &str) -> Result<u64, String> {
     let bytes = tools::units::size(text, 1).map_err(|error| error.to_string())?;
     if bytes < MEMORY_MIN { Err("expected a size of at least 256MiB".to_owned()) } else { Ok(bytes) }
@@ -69,6 +81,6 @@ Examples:
   milena sql \"DESCRIBE orders\"
   milena sql --follow \"SELECT id FROM orders WHERE amount > 400\"
   milena sql \"COPY (SELECT * FROM orders) TO 'orders.parquet'\"
-  milena sql --listen 127.0.0.1:5432
+  milena sql --listen 127.0.0.1:5432 --dialect postgres
 
 Requires the milena-lake executable, next to milena or in PATH.";

@@ -85,7 +85,11 @@ impl Session {
         match &statement {
             Statement::Query(query) => {
                 let schema = Arc::clone(self.plan(query).await?.schema().inner());
-                return Ok(Some(if self.server.catalog.is_about(query) { schema } else { sql::named(&schema, query) }));
+                return Ok(Some(if self.server.catalog.is_about(query) {
+                    schema
+                } else {
+                    sql::named(&schema, query, self.server.engine.dialect)
+                }));
             }
             Statement::Other(other)
                 if !matches!(**other, ast::Statement::ShowVariable { .. } | ast::Statement::Fetch { .. }) =>

@@ -23,11 +23,12 @@ use datafusion::{
     sql::{parser, planner::object_name_to_table_reference, sqlparser::ast},
 };
 use futures::StreamExt as _;
+use options::Dialect;
 
 use super::{
-    DATABASE, Progress, SqlError, User, View,
+    DATABASE, Progress, SqlError, User, View, dialect,
     engine::BATCH_ROWS,
-    exact, named, quoted,
+    exact, named, names, quoted,
     run::{Round, Run},
     statement::{Statement, only_reads},
     topics::Table,
@@ -127,7 +128,7 @@ impl Answer {
                 }
                 let stream = start(state.create_physical_plan(&shared.apply(plan)?).await?)?;
                 let is_plan = matches!(query, ast::Statement::Explain { .. });
-                let schema = named(&stream.schema(), query);
+                let schema = named(&stream.schema(), query, user.engine.dialect);
                 Self { schema, run: Some(Arc::clone(&run)), is_plan, ..Self::of_stream(stream) }.hold().await
             };
             // The engine fills its own batches by rows, so wide ones would take any amount of memory.
@@ -166,6 +167,17 @@ impl Answer {
 
     pub(crate) fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
+    }
+
+    /// Numbers the names that repeat, for formats that identify a column by its name.
+    pub(crate) fn with_unique_names(mut self) -> Result<Self, SqlError> {
+        self.schema = names::unique(&self.schema);
+        for batch in &mut self.held {
+            let options =
+                RecordBatchOptions::new().with_row_count(Some(batch.num_rows())).with_match_field_names(false);
+            *batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), batch.columns().to_vec(), &options)?;
+        }
+        Ok(self)
     }
 
     /// Whether it is that of `EXPLAIN`.
@@ -234,7 +246,7 @@ async fn plan_for(
         let mut run = Run::new(Arc::clone(user), Arc::clone(progress));
         (run.columns_since, run.round) = (columns_since, round.cloned());
         let run = Arc::new(run);
-        match plan_once(&run, state.clone(), query).await {
+        match plan_in_any_case(&run, state, query).await {
             // Kept columns may lack a new field.
             Err(SqlError::NoColumn { .. }) if columns_since.is_none() => columns_since = Some(begun),
             Err(SqlError::NoColumn { name, known, .. }) => {
@@ -246,15 +258,64 @@ async fn plan_for(
     }
 }
 
+/// Lets unquoted names match in any case. In Milena's dialect, a query whose names match exactly keeps that meaning.
+async fn plan_in_any_case(
+    run: &Arc<Run>,
+    state: &SessionState,
+    query: &ast::Statement,
+) -> Result<(SessionState, LogicalPlan), SqlError> {
+    use SqlError::{Invalid, NoColumn, NoTopic, Refused};
+    if run.user.engine.dialect == Dialect::Postgres {
+        return plan_once(run, state.clone(), &with_matching_case(run, state, query).await?).await;
+    }
+    let error = match plan_once(run, state.clone(), query).await {
+        Err(error @ (NoColumn { .. } | NoTopic { .. } | Invalid(_) | Refused(_))) => error,
+        planned => return planned,
+    };
+    let respelled = with_matching_case(run, state, query).await?;
+    if respelled == *query {
+        return Err(error);
+    }
+    match (plan_once(run, state.clone(), &respelled).await, &error) {
+        // The first error shows the name as it was written.
+        (Err(NoColumn { name, .. }), NoColumn { name: written, .. }) if name.eq_ignore_ascii_case(written) => {
+            Err(error)
+        }
+        (planned, _) => planned,
+    }
+}
+
+async fn with_matching_case(
+    run: &Arc<Run>,
+    state: &SessionState,
+    query: &ast::Statement,
+) -> Result<ast::Statement, SqlError> {
+    let mut query = query.clone();
+    dialect::match_relations(&mut query);
+    let mut topics = Vec::new();
+    for reference in state.resolve_table_references(&parser::Statement::Statement(Box::new(query.clone())))? {
+        if reference.schema().is_some() || !is_function(&query, reference.table()) {
+            topics.push((reference.table().to_owned(), table(run, &reference).await?.schema()));
+        }
+    }
+    dialect::match_columns(&mut query, &topics, run.user.engine.dialect);
+    Ok(query)
+}
+
 async fn plan_once(
     run: &Arc<Run>,
     mut state: SessionState,
     query: &ast::Statement,
 ) -> Result<(SessionState, LogicalPlan), SqlError> {
-    let mut prepared = query.clone();
+    let (mut prepared, dialect) = (query.clone(), run.user.engine.dialect);
+    if dialect == Dialect::Postgres {
+        dialect::rewrite_for_postgres(&mut prepared);
+    }
     super::spelling::respell(&mut prepared);
     exact::refine_types(&mut prepared);
     exact::check_statement(&prepared, &state)?;
+    dialect::classify_literals(&mut prepared, dialect);
+    state.config_mut().options_mut().sql_parser.parse_float_as_decimal = true;
     let statement = parser::Statement::Statement(Box::new(prepared));
     let catalog = MemoryCatalogProvider::new();
     for reference in state.resolve_table_references(&statement)? {
@@ -275,6 +336,7 @@ async fn plan_once(
     let plan = state.statement_to_plan(statement).await?;
     let reads = SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
     reads.verify_plan(&plan).map_err(|_| only_reads())?;
+    let plan = dialect::coerce(plan, dialect)?;
     exact::check_plan(&plan)?;
     Ok((state, plan))
 }

@@ -12,9 +12,9 @@ use datafusion::{
     },
     prelude::SessionConfig,
 };
-use options::Sample;
+use options::{Dialect, Sample};
 
-use super::{SqlError, exact, latest::Kept, memory::Pool, stored::Tables};
+use super::{SqlError, dialect, exact, latest::Kept, memory::Pool, stored::Tables};
 use crate::{rows::columns::UTC, table::Catalog};
 
 /// The name of the only database.
@@ -43,6 +43,7 @@ pub(super) struct Limits {
 #[derive(Debug)]
 pub(crate) struct Engine {
     pub(crate) state: SessionState,
+    pub(crate) dialect: Dialect,
     pub(super) limits: Limits,
     pub(super) sample: Sample,
     /// `None` in a process that runs a single query.
@@ -85,13 +86,27 @@ impl Engine {
             .with_optimizer_rules(exact::optimizer_rules())
             .with_physical_optimizer_rules(exact::physical_rules())
             .with_physical_optimizer_rule(Arc::new(super::yielding::Rule))
+            .with_physical_optimizer_rule(Arc::new(dialect::GuardDivisions))
             .build();
+        dialect::register(&mut state)?;
         exact::register(&mut state)?;
-        Ok(Self { state, limits, sample, kept: keeps_maps.then(Kept::default), tables: None, is_for_tables: false })
+        Ok(Self {
+            state,
+            dialect: Dialect::default(),
+            limits,
+            sample,
+            kept: keeps_maps.then(Kept::default),
+            tables: None,
+            is_for_tables: false,
+        })
     }
 
     pub(crate) fn with_tables(self, catalog: Option<Arc<dyn Catalog>>) -> Self {
         Self { tables: catalog.map(Tables::new), ..self }
+    }
+
+    pub(crate) fn with_dialect(self, dialect: Dialect) -> Self {
+        Self { dialect, ..self }
     }
 
     pub(crate) fn for_tables(self) -> Self {

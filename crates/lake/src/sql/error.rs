@@ -75,7 +75,7 @@ impl SqlError {
             Self::NoColumn { name, known, of_table } => {
                 let last = name.rsplit('.').next().unwrap_or(name);
                 if let Some(like) = known.iter().find(|known| known.eq_ignore_ascii_case(last) && *known != last) {
-                    return Some(format!("Column names are case-sensitive. Did you mean {}?", quoted(like)));
+                    return Some(format!("Quoted names are case-sensitive. Did you mean {}?", quoted(like)));
                 }
                 let more = if known.len() > LISTED_MAX { " and more" } else { "" };
                 let listed = known.iter().take(LISTED_MAX).map(|name| quoted(name)).collect::<Vec<_>>().join(", ");

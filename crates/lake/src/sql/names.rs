@@ -7,6 +7,9 @@ use datafusion::{
     arrow::datatypes::{Schema, SchemaRef},
     sql::sqlparser::ast::{self, AccessExpr, Expr, SelectItem, SetExpr},
 };
+use options::Dialect;
+
+use super::dialect::{column_name, with_double_literals};
 
 /// How much of an expression becomes a name.
 const NAME_MAX: usize = 100;
@@ -14,24 +17,44 @@ const NAME_MAX: usize = 100;
 /// An invisible character, which ends no name that a user gives.
 const PROVISIONAL: char = '\u{2063}';
 
-/// A column without `AS` gets the name of its field, or else its own text.
-pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
+/// In Milena's dialect, a column without `AS` gets the name of its field, or else its own text, and no name repeats.
+pub(crate) fn named(schema: &Schema, query: &ast::Statement, dialect: Dialect) -> SchemaRef {
     let items = if let ast::Statement::Query(query) = query { first_select(query) } else { &[] };
-    let mut names = schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();
+    let mut names = schema.fields().iter().map(|field| with_double_literals(field.name())).collect::<Vec<_>>();
     for (at, item) in items.iter().enumerate() {
-        let own = match item {
-            SelectItem::UnnamedExpr(expr) => name_of(expr),
-            SelectItem::ExprWithAlias { alias, .. } => alias.value.clone(),
-            _ => continue,
-        };
+        let Some(own) = written_name(item) else { continue };
         let hidden = [private(&own, at), provisional(&own, at)];
-        names.iter_mut().filter(|name| hidden.contains(name)).for_each(|name| name.clone_from(&own));
+        let is_hidden = |name: &&mut String| hidden.iter().any(|hidden| hidden.eq_ignore_ascii_case(name));
+        names.iter_mut().filter(is_hidden).for_each(|name| name.truncate(own.len()));
     }
+    let rename = |(name, item): (&mut String, &SelectItem)| {
+        let new = match dialect {
+            Dialect::Milena => written_name(item),
+            // A column such as `userId` keeps its case, however the query spells it.
+            Dialect::Postgres => column_name(item)
+                .filter(|new| matches!(item, SelectItem::ExprWithAlias { .. }) || !new.eq_ignore_ascii_case(name)),
+        };
+        if let Some(new) = new {
+            *name = new;
+        }
+    };
     names.iter_mut().zip(items.iter().take_while(|item| is_single(item))).for_each(rename);
     if !items.iter().all(is_single) {
         names.iter_mut().rev().zip(items.iter().rev().take_while(|item| is_single(item))).for_each(rename);
     }
-    let fields = schema.fields().iter().zip(settled(&names));
+    match dialect {
+        Dialect::Milena => with_names(schema, settled(&names)),
+        Dialect::Postgres => with_names(schema, names.iter().map(|name| meant_by(name).unwrap_or(name).to_owned())),
+    }
+}
+
+/// Numbers the names that repeat.
+pub(super) fn unique(schema: &Schema) -> SchemaRef {
+    with_names(schema, settled(&schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>()))
+}
+
+fn with_names(schema: &Schema, names: impl IntoIterator<Item = String>) -> SchemaRef {
+    let fields = schema.fields().iter().zip(names);
     let fields = fields.map(|(field, name)| field.as_ref().clone().with_name(name).with_nullable(true));
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
@@ -69,7 +92,7 @@ pub(super) fn is_single(item: &SelectItem) -> bool {
 }
 
 /// The list that gives the columns their order, if there is one.
-fn first_select(query: &ast::Query) -> &[SelectItem] {
+pub(super) fn first_select(query: &ast::Query) -> &[SelectItem] {
     use ast::SetQuantifier::{AllByName, ByName, DistinctByName};
     let mut body = &*query.body;
     loop {
@@ -84,9 +107,11 @@ fn first_select(query: &ast::Query) -> &[SelectItem] {
     }
 }
 
-fn rename((name, item): (&mut String, &SelectItem)) {
-    if let SelectItem::UnnamedExpr(expr) = item {
-        *name = name_of(expr);
+fn written_name(item: &SelectItem) -> Option<String> {
+    match item {
+        SelectItem::UnnamedExpr(expr) => Some(name_of(expr)),
+        SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
+        _ => None,
     }
 }
 
