@@ -71,7 +71,8 @@ def new_partitioning(site: Site) -> str:
         code, errors = append("--partition-by", "missing")
         expect(errors, (code, "column 'missing'" in errors), (1, True))
         table = python.load_table("kafka.respec")
-        expect("the spec of each file", sorted(task.file.spec_id for task in table.scan().plan_files()), [0, 1, 2])
+        specs = sorted(task.file.spec_id for task in table.scan().plan_files())
+        expect("the spec of each file", specs, [0, 1, 1, 2, 2])
         both_read(table.metadata_location, rows)
 
         # The append fails without the topic, but maintenance still drops the only file that has a time partition.
