@@ -8,6 +8,7 @@
 //! Acting:
 //! - `store`: folders and buckets. `catalog`: what makes a commit atomic, in a `warehouse` or by `rest`.
 //! - `files` writes Parquet, with `statistics`, and `read` reads it. `manifests` lists the files of a snapshot.
+//! - `deletes` reads and writes position delete files.
 //! - `commit`: one change, whatever fails. `append`: from the log to files. `upkeep`: merges, expiry and the sweep.
 //! - `writer`: one table. `sync`: all of them. `groups`: their lag. `repartition`: a new partition spec.
 //! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`. `resume`: `table resume`.
@@ -16,6 +17,7 @@ mod append;
 mod catalog;
 mod columns;
 mod commit;
+mod deletes;
 mod error;
 mod expire;
 mod files;
@@ -53,11 +55,12 @@ use tools::{error::Usage, target::Target};
 pub(crate) use self::{
     catalog::{Catalog, Table, name_of},
     columns::Columns,
+    deletes::Deleted,
     error::TableError,
     growth::{Bounds, grow},
     manifests::{Entry, Manifests},
     offsets::{DROPPED_BEFORE, Offsets},
-    read::{Deleted, Reader},
+    read::Reader,
     reshape::{Route, by_name},
     resume::Resumed,
 };

@@ -273,8 +273,8 @@ impl Stored {
         let (route, bytes) = (Route::new(stored.fields(), &naming, by_name), source.run.user.engine.limits.batch_bytes);
         source.run.progress.add_work(parts.iter().map(Part::rows).sum());
         for part @ Part { file, deleted, first, of } in parts {
-            let mut reader =
-                Reader::open(&self.table, (file, deleted.of_file(file)), (*first, *of), (&stored, bytes)).await?;
+            let positions = deleted.of_file(&self.table, file).await?;
+            let mut reader = Reader::open(&self.table, (file, &positions), (*first, *of), (&stored, bytes)).await?;
             while let Some(batch) = reader.next().await? {
                 out.send(route.batch(&batch, &schema)?, reader.batch_rows).await;
                 if out.is_done() {

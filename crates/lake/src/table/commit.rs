@@ -20,6 +20,7 @@ use iceberg::{
 use super::{
     Catalog, Columns, Entry, Manifests, Offsets, Table, TableError,
     catalog::CommitError,
+    deletes::DeleteFiles,
     files::Written,
     manifests::{self, Listing},
     offsets::{SEQUENCE, SNAPSHOT, ancestry},
@@ -37,10 +38,14 @@ const MANIFEST_BYTES_MAX: i64 = 2 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Change {
     pub(super) operation: Operation,
+    /// Data files and delete files.
     pub(super) added: Written,
+    /// The position delete files of a removed data file are removed with it.
     pub(super) removed: BTreeSet<Arc<str>>,
-    /// Whether `removed` has to be all files.
+    /// Whether `removed` has to be all data files.
     pub(super) removes_all: bool,
+    /// Whether it depends on the positions of existing rows, so that no file may be added or removed meanwhile.
+    pub(super) needs_same_files: bool,
     /// Manifests that become one.
     pub(super) joined: BTreeSet<String>,
     pub(super) columns: Option<Columns>,
@@ -136,20 +141,30 @@ impl Change {
         let schema = |Table { metadata, .. }: &Table| {
             (metadata.current_schema_id(), metadata.last_column_id(), metadata.last_partition_id())
         };
-        let deletes = |listing: &Listing| {
-            files(listing)
-                .filter(|file| file.content != DataContentType::Data)
-                .map(|file| Arc::clone(&file.path))
-                .collect::<BTreeSet<_>>()
+        let paths = |listing: &Listing, wanted: fn(&Entry) -> bool| {
+            files(listing).filter(|file| wanted(file)).map(|file| Arc::clone(&file.path)).collect::<BTreeSet<_>>()
         };
+        let has_same = |wanted: fn(&Entry) -> bool| paths(first, wanted) == paths(listing, wanted);
         let (removed, others) = files(listing).partition::<Vec<_>, _>(|file| self.removed.contains(&file.path));
         Ok(schema(base) == schema(now)
             && base.metadata.format_version() == now.metadata.format_version()
             && (self.offsets.is_none() || Offsets::of(&base.metadata)? == Offsets::of(&now.metadata)?)
             && removed.len() == self.removed.len()
-            && (!self.removes_all || others.is_empty())
+            && (!self.removes_all || !others.iter().any(|file| file.is_data()))
+            && (!self.needs_same_files || has_same(|_| true))
             // A merge would bring back rows that were deleted meanwhile.
-            && (self.removed.is_empty() || deletes(first) == deletes(listing)))
+            && (self.removed.is_empty() || has_same(|file| !file.is_data())))
+    }
+
+    /// The files that leave the table: `removed`, and the position delete files that no longer apply to anything.
+    fn removed_from(&self, listing: &Listing) -> BTreeSet<Arc<str>> {
+        let mut removed = self.removed.clone();
+        // Readers rely on an append to remove nothing.
+        if self.operation != Operation::Append {
+            let kept = files(listing).filter(|file| file.is_data() && !removed.contains(&file.path));
+            removed.extend(DeleteFiles::new(files(listing)).dangling(&kept.collect::<Vec<_>>()));
+        }
+        removed
     }
 
     /// Writes the manifests of a snapshot.
@@ -168,8 +183,12 @@ impl Change {
         properties.extend(offsets.clone());
         properties.insert(SEQUENCE.to_owned(), metadata.next_sequence_number().to_string());
         properties.insert(SNAPSHOT.to_owned(), id.to_string());
-        let manifests = self.manifests(table, listing, (id, &schema)).await?;
-        let additional_properties = self.counts(listing).into_iter().chain(offsets).collect();
+        let removed = self.removed_from(listing);
+        let mut manifests = Vec::new();
+        for content in [ManifestContentType::Data, ManifestContentType::Deletes] {
+            manifests.extend(self.manifests(table, listing, &removed, content, (id, &schema)).await?);
+        }
+        let additional_properties = self.counts(listing, &removed).into_iter().chain(offsets).collect();
         let snapshot = Snapshot::builder()
             .with_snapshot_id(id)
             .with_parent_snapshot_id(metadata.current_snapshot_id())
@@ -187,30 +206,36 @@ impl Change {
         Ok(updates)
     }
 
+    /// The snapshot's manifests of data files, or those of delete files.
     async fn manifests(
         &self,
         table: &Table,
         listing: &Listing,
+        removed: &BTreeSet<Arc<str>>,
+        content: ManifestContentType,
         (id, schema): (i64, &Arc<Schema>),
     ) -> Result<Vec<ManifestFile>, TableError> {
         let (mut all, mut touched) = (Vec::new(), BTreeMap::<_, Vec<Vec<&ManifestFile>>>::new());
-        for spec in self.added.iter().map(|(spec, _)| *spec).collect::<BTreeSet<_>>() {
-            let own = self
-                .added
-                .iter()
-                .filter(move |(own, _)| *own == spec)
-                .map(|(_, file)| file.clone())
-                .collect::<Vec<_>>();
+        let mut added = BTreeMap::<_, Vec<_>>::new();
+        for (spec, file) in &self.added {
+            if (file.content_type() == DataContentType::Data) == (content == ManifestContentType::Data) {
+                added.entry(*spec).or_default().push(file.clone());
+            }
+        }
+        for (spec, own) in added {
             // They inherit the sequence number of the snapshot.
             let fill = |writer: &mut iceberg::spec::ManifestWriter| {
                 own.into_iter().try_for_each(|file| writer.add_file(file, -1))
             };
-            all.push(manifests::write(table, (id, schema, spec), fill).await?);
+            all.push(manifests::write(table, (id, schema, spec), content, fill).await?);
         }
-        for (manifest, files) in listing.iter().filter(|(_, files)| !files.is_empty()) {
-            let is_touched = self.joined.contains(&manifest.manifest_path)
-                || files.iter().any(|file| self.removed.contains(&file.path));
-            if !is_touched || manifest.content != ManifestContentType::Data {
+        for (manifest, files) in listing {
+            if manifest.content != content || files.is_empty() {
+                continue;
+            }
+            let is_touched =
+                self.joined.contains(&manifest.manifest_path) || files.iter().any(|file| removed.contains(&file.path));
+            if !is_touched {
                 all.push(manifest.clone());
                 continue;
             }
@@ -225,16 +250,16 @@ impl Change {
         }
         for (spec, groups) in touched {
             for group in groups {
-                all.push(self.rewrite(table, &group, (id, schema, spec)).await?);
+                all.push(Self::rewrite(table, &group, removed, (id, schema, spec)).await?);
             }
         }
         Ok(all)
     }
 
     async fn rewrite(
-        &self,
         table: &Table,
         group: &[&ManifestFile],
+        removed: &BTreeSet<Arc<str>>,
         of: (i64, &Arc<Schema>, i32),
     ) -> Result<ManifestFile, TableError> {
         let mut entries = Vec::new();
@@ -244,7 +269,7 @@ impl Change {
         let fill = |writer: &mut iceberg::spec::ManifestWriter| {
             entries.into_iter().try_for_each(|entry| {
                 let (sequence, of_file) = (entry.sequence_number.unwrap_or(0), entry.file_sequence_number);
-                match self.removed.contains(entry.file_path()) {
+                match removed.contains(entry.file_path()) {
                     true => writer.add_delete_file(entry.data_file, sequence, of_file),
                     false => {
                         writer.add_existing_file(entry.data_file, entry.snapshot_id.unwrap_or(0), sequence, of_file)
@@ -252,39 +277,63 @@ impl Change {
                 }
             })
         };
-        manifests::write(table, of, fill).await
+        manifests::write(table, of, group[0].content, fill).await
     }
 
     /// The figures of a summary, under the names of Iceberg's specification.
-    fn counts(&self, listing: &Listing) -> Vec<(String, String)> {
-        fn sum(files: impl Iterator<Item = (u64, u64)>) -> [u64; 3] {
-            files.fold([0; 3], |[count, rows, bytes], file| [count + 1, rows + file.0, bytes + file.1])
-        }
-        let of = |content, is_removed| {
-            let own =
-                files(listing).filter(|it| it.content == content && self.removed.contains(&it.path) == is_removed);
-            sum(own.map(|file| (file.rows, file.size)))
-        };
-        let added = sum(self.added.iter().map(|(_, file)| (file.record_count(), file.file_size_in_bytes())));
-        let (removed, kept) = (of(DataContentType::Data, true), of(DataContentType::Data, false));
-        let (positions, equalities) =
-            (of(DataContentType::PositionDeletes, false), of(DataContentType::EqualityDeletes, false));
+    fn counts(&self, listing: &Listing, removed: &BTreeSet<Arc<str>>) -> Vec<(String, String)> {
+        let new = self.added.iter().map(|(spec, file)| Entry::uncommitted(*spec, file)).collect::<Vec<_>>();
+        let added = Counts::of(new.iter());
+        let total = Counts::of(files(listing).filter(|file| !removed.contains(&file.path)).chain(&new));
+        let removed = Counts::of(files(listing).filter(|file| removed.contains(&file.path)));
         let counts = [
-            ("added-data-files", added[0]),
-            ("added-records", added[1]),
-            ("added-files-size", added[2]),
-            ("deleted-data-files", removed[0]),
-            ("deleted-records", removed[1]),
-            ("removed-files-size", removed[2]),
-            ("total-data-files", kept[0] + added[0]),
-            ("total-records", kept[1] + added[1]),
-            ("total-files-size", kept[2] + added[2] + positions[2] + equalities[2]),
-            ("total-delete-files", positions[0] + equalities[0]),
-            ("total-position-deletes", positions[1]),
-            ("total-equality-deletes", equalities[1]),
+            ("added-data-files", added.data_files),
+            ("added-records", added.records),
+            ("added-files-size", added.bytes),
+            ("added-delete-files", added.delete_files),
+            ("added-position-delete-files", added.delete_files),
+            ("added-position-deletes", added.position_deletes),
+            ("deleted-data-files", removed.data_files),
+            ("deleted-records", removed.records),
+            ("removed-files-size", removed.bytes),
+            ("removed-delete-files", removed.delete_files),
+            ("removed-position-deletes", removed.position_deletes),
+            ("total-data-files", total.data_files),
+            ("total-records", total.records),
+            ("total-files-size", total.bytes),
+            ("total-delete-files", total.delete_files),
+            ("total-position-deletes", total.position_deletes),
+            ("total-equality-deletes", total.equality_deletes),
         ];
         let told = counts.into_iter().filter(|(name, count)| *count > 0 || name.starts_with("total-"));
         told.map(|(name, count)| (name.to_owned(), count.to_string())).collect()
+    }
+}
+
+#[derive(Default)]
+struct Counts {
+    data_files: u64,
+    records: u64,
+    delete_files: u64,
+    position_deletes: u64,
+    equality_deletes: u64,
+    bytes: u64,
+}
+
+impl Counts {
+    fn of<'a>(files: impl Iterator<Item = &'a Entry>) -> Self {
+        let mut counts = Self::default();
+        for file in files {
+            let (files, rows) = match file.content {
+                DataContentType::Data => (&mut counts.data_files, &mut counts.records),
+                DataContentType::PositionDeletes => (&mut counts.delete_files, &mut counts.position_deletes),
+                DataContentType::EqualityDeletes => (&mut counts.delete_files, &mut counts.equality_deletes),
+            };
+            *files += 1;
+            *rows += file.rows;
+            counts.bytes += file.size;
+        }
+        counts
     }
 }
 

@@ -6,8 +6,8 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use iceberg::{
     io::FileIO,
     spec::{
-        DataContentType, Datum, Manifest, ManifestEntry, ManifestFile, ManifestList, ManifestListWriter,
-        ManifestStatus, ManifestWriter, ManifestWriterBuilder, Schema, Snapshot, Struct,
+        DataContentType, DataFile, Datum, Manifest, ManifestContentType, ManifestEntry, ManifestFile, ManifestList,
+        ManifestListWriter, ManifestStatus, ManifestWriter, ManifestWriterBuilder, Schema, Snapshot, Struct,
     },
 };
 use parking_lot::Mutex;
@@ -30,8 +30,32 @@ pub(crate) struct Entry {
     pub(super) spec: i32,
     pub(super) partition: Struct,
     pub(super) sequence: i64,
+    /// The data file of a position delete file, if it has only one.
+    pub(super) target: Option<Arc<str>>,
     /// By the id of a column: the record's partition, offset and time, and what the table is partitioned by.
     pub(crate) bounds: Arc<[(i32, Datum, Datum)]>,
+}
+
+impl Entry {
+    pub(crate) fn is_data(&self) -> bool {
+        self.content == DataContentType::Data
+    }
+
+    /// A file that is not committed yet.
+    pub(super) fn uncommitted(spec: i32, file: &DataFile) -> Self {
+        Self {
+            path: file.file_path().into(),
+            content: file.content_type(),
+            size: file.file_size_in_bytes(),
+            rows: file.record_count(),
+            rows_with_errors: None,
+            spec,
+            partition: file.partition().clone(),
+            sequence: i64::MAX,
+            target: super::deletes::target_of(file),
+            bounds: Arc::new([]),
+        }
+    }
 }
 
 /// Manifests, each with the files that it has not deleted.
@@ -73,14 +97,8 @@ impl Manifests {
         bounded.sort_unstable();
         bounded.dedup();
         let entry = |ManifestEntry { data_file: file, sequence_number, .. }| Entry {
-            path: file.file_path().into(),
-            content: file.content_type(),
-            size: file.file_size_in_bytes(),
-            rows: file.record_count(),
             rows_with_errors: id(Meta::Error)
                 .and_then(|id| file.record_count().checked_sub(*file.null_value_counts().get(&id)?)),
-            spec: manifest.partition_spec_id,
-            partition: file.partition().clone(),
             sequence: sequence_number.unwrap_or(0),
             bounds: bounded
                 .iter()
@@ -88,6 +106,7 @@ impl Manifests {
                     Some((*id, file.lower_bounds().get(id)?.clone(), file.upper_bounds().get(id)?.clone()))
                 })
                 .collect(),
+            ..Entry::uncommitted(manifest.partition_spec_id, &file)
         };
         let files = entries(table, &manifest).await?.into_iter().map(entry).collect();
         Ok((manifest, files))
@@ -143,11 +162,15 @@ async fn store(table: &Table, scratch: &FileIO) -> Result<String, TableError> {
 pub(super) async fn write(
     table: &Table,
     (snapshot, schema, spec): (i64, &Arc<Schema>, i32),
+    content: ManifestContentType,
     fill: impl FnOnce(&mut ManifestWriter) -> iceberg::Result<()>,
 ) -> Result<ManifestFile, TableError> {
     let (scratch, spec) = (FileIO::new_with_memory(), table.spec(spec)?.as_ref().clone());
-    let mut writer = ManifestWriterBuilder::new(scratch.new_output(SCRATCH)?, Some(snapshot), Arc::clone(schema), spec)
-        .build_v2_data();
+    let builder = ManifestWriterBuilder::new(scratch.new_output(SCRATCH)?, Some(snapshot), Arc::clone(schema), spec);
+    let mut writer = match content {
+        ManifestContentType::Data => builder.build_v2_data(),
+        ManifestContentType::Deletes => builder.build_v2_deletes(),
+    };
     fill(&mut writer)?;
     let manifest = writer.write_manifest_file().await?;
     Ok(ManifestFile { manifest_path: store(table, &scratch).await?, ..manifest })

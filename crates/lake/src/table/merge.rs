@@ -5,7 +5,7 @@
 use iceberg::spec::DataContentType;
 use indexmap::IndexMap;
 
-use super::Entry;
+use super::{Entry, deletes::DeleteFiles};
 
 /// The size of a merged file, at most.
 pub(super) const BYTES_MAX: u64 = 256 << 20;
@@ -21,6 +21,9 @@ const FILES_MAX: usize = 1000;
 /// otherwise cost that whole file each time.
 const CHEAP_BYTES: u64 = 4 << 20;
 
+/// A file is rewritten once one in this many rows is deleted, so a table stores at most 1.25 times its live rows.
+const DELETED_ONE_IN: u64 = 5;
+
 /// The data files of each partition, the oldest first.
 pub(super) fn by_partition(files: &[Entry]) -> Vec<Vec<&Entry>> {
     let mut partitions = IndexMap::<_, Vec<_>>::new();
@@ -32,14 +35,11 @@ pub(super) fn by_partition(files: &[Entry]) -> Vec<Vec<&Entry>> {
 
 /// Groups of files, each for one new file. `is_finished` tells whether the partition of a file expects no more rows.
 pub(super) fn plan(files: &[Entry], is_finished: impl Fn(&Entry) -> bool) -> Vec<Vec<&Entry>> {
-    let deletes = files.iter().filter(|file| file.content != DataContentType::Data).collect::<Vec<_>>();
-    let has_deletes = |file: &Entry| {
-        let applies = |deletes: &&Entry| deletes.spec != file.spec || deletes.partition == file.partition;
-        deletes.iter().filter(|deletes| deletes.sequence >= file.sequence).any(applies)
-    };
-    let mut groups = Vec::new();
+    let (deletes, mut groups) = (DeleteFiles::new(files), rewrites(files, DELETED_ONE_IN));
     for mut own in by_partition(files) {
-        own.retain(|file| file.size < BYTES_MAX / 2 && !has_deletes(file));
+        own.retain(|file| {
+            file.size < BYTES_MAX / 2 && !deletes.has_equality_deletes(file) && !is_due(file, &deletes, DELETED_ONE_IN)
+        });
         let classes = (0..=class(BYTES_MAX))
             .map(|at| own.iter().copied().filter(|file| class(file.size) == at).collect::<Vec<_>>());
         let due = match own.first().is_some_and(|file| is_finished(file)) {
@@ -49,6 +49,20 @@ pub(super) fn plan(files: &[Entry], is_finished: impl Fn(&Entry) -> bool) -> Vec
         groups.extend(due.into_iter().flat_map(packed).filter(|group| group.len() > 1));
     }
     groups
+}
+
+/// Groups of the files in which at least one in `one_in` rows is deleted, each for one new file.
+pub(super) fn rewrites(files: &[Entry], one_in: u64) -> Vec<Vec<&Entry>> {
+    let (deletes, mut groups) = (DeleteFiles::new(files), Vec::new());
+    for mut own in by_partition(files) {
+        own.retain(|file| is_due(file, &deletes, one_in) && !deletes.has_equality_deletes(file));
+        groups.extend(packed(own));
+    }
+    groups
+}
+
+fn is_due(file: &Entry, deletes: &DeleteFiles, one_in: u64) -> bool {
+    deletes.deleted_rows(file).saturating_mul(one_in) >= file.rows.max(1)
 }
 
 fn class(size: u64) -> u32 {

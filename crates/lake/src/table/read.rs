@@ -1,19 +1,21 @@
 //! Reads the files of a table by the ids of their columns. The library cannot read a file from before a struct gained
 //! a field.
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use datafusion::{
     arrow::{
-        array::{AsArray as _, RecordBatch},
-        datatypes::{DataType, Field, Int64Type, Schema, SchemaRef},
+        array::{BooleanArray, BooleanBufferBuilder, RecordBatch},
+        buffer::BooleanBuffer,
+        compute::filter_record_batch,
+        datatypes::SchemaRef,
     },
     object_store::coalesce_ranges,
     parquet::{
         arrow::{
-            PARQUET_FIELD_ID_META_KEY, ParquetRecordBatchStreamBuilder, ProjectionMask,
-            arrow_reader::{ArrowReaderOptions, RowSelection},
+            ParquetRecordBatchStreamBuilder, ProjectionMask,
+            arrow_reader::ArrowReaderOptions,
             async_reader::{AsyncFileReader, ParquetRecordBatchStream},
         },
         errors::{ParquetError, Result as ParquetResult},
@@ -21,7 +23,7 @@ use datafusion::{
     },
 };
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture};
-use iceberg::spec::DataContentType;
+use roaring::RoaringBitmap;
 
 use super::{Entry, Route, Table, TableError, reshape::by_id, store::Store};
 
@@ -33,14 +35,16 @@ const GAP_BYTES: u64 = 64 << 10;
 
 const BATCH_ROWS: usize = 8192;
 
-/// The columns of a file of position deletes, with their ids from Iceberg's specification.
-const DELETED_COLUMNS: [(&str, DataType, i32); 2] =
-    [("file_path", DataType::Utf8, i32::MAX - 101), ("pos", DataType::Int64, i32::MAX - 102)];
+/// The size of a batch when only a few narrow columns are read.
+pub(super) const BATCH_BYTES: usize = 1 << 20;
 
 /// The rows of one file, in order.
 pub(crate) struct Reader {
     path: Arc<str>,
     batches: ParquetRecordBatchStream<Source>,
+    /// Which of the remaining rows are live, if any is deleted. Parquet's row selection would need far more memory and
+    /// time for scattered deletes.
+    live: Option<BooleanBuffer>,
     route: Route,
     schema: SchemaRef,
     pub(crate) batch_rows: usize,
@@ -60,12 +64,24 @@ fn damaged(path: &str) -> impl Fn(ParquetError) -> TableError {
     }
 }
 
+/// The schema for reading these top-level columns of a table.
+pub(super) fn columns(table: &Table, names: &[&str]) -> Result<SchemaRef, TableError> {
+    let all = iceberg::arrow::schema_to_arrow_schema(table.metadata.current_schema())?;
+    let indexes = names.iter().map(|name| all.index_of(name)).collect::<Result<Vec<_>, _>>()?;
+    Ok(Arc::new(all.project(&indexes)?))
+}
+
 impl Reader {
+    /// Reads a few columns of all rows, including deleted ones.
+    pub(super) async fn whole(table: &Table, file: &Entry, schema: &SchemaRef) -> Result<Self, TableError> {
+        Self::open(table, (file, &RoaringBitmap::new()), (0, 1), (schema, BATCH_BYTES)).await
+    }
+
     /// `schema` has the wanted columns, with their ids. Of `parts` readers, each gets other row groups. The rows at the
     /// positions `deleted` are left out.
     pub(crate) async fn open(
         table: &Table,
-        (file, deleted): (&Entry, &[usize]),
+        (file, deleted): (&Entry, &RoaringBitmap),
         (part, parts): (usize, usize),
         (schema, batch_bytes): (&SchemaRef, usize),
     ) -> Result<Self, TableError> {
@@ -91,18 +107,26 @@ impl Reader {
         let groups = (part..footer.num_row_groups()).step_by(parts).collect::<Vec<_>>();
         let widest = groups.iter().map(|index| row_bytes(footer.row_group(*index), &mask)).max().unwrap_or(1);
         let batch_rows = (batch_bytes / widest).clamp(1, BATCH_ROWS);
-        let mut builder = builder.with_batch_size(batch_rows).with_projection(mask);
-        if !deleted.is_empty() {
-            builder = builder.with_row_selection(without(&footer, &groups, deleted));
-        }
+        let builder = builder.with_batch_size(batch_rows).with_projection(mask);
+        let live =
+            if deleted.is_empty() { None } else { Some(live_rows(&footer, &groups, deleted).map_err(damaged(&path))?) };
         let batches = builder.with_row_groups(groups).build().map_err(damaged(&path))?;
-        Ok(Self { path, batches, route, schema: Arc::clone(schema), batch_rows })
+        Ok(Self { path, batches, live, route, schema: Arc::clone(schema), batch_rows })
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<RecordBatch>, TableError> {
         tokio::task::yield_now().await;
-        let batch = self.batches.next().await.transpose().map_err(damaged(&self.path))?;
-        batch.map(|batch| self.route.batch(&batch, &self.schema)).transpose()
+        while let Some(mut batch) = self.batches.next().await.transpose().map_err(damaged(&self.path))? {
+            if let Some(live) = &mut self.live {
+                let rows = batch.num_rows().min(live.len());
+                batch = filter_record_batch(&batch, &BooleanArray::new(live.slice(0, rows), None))?;
+                *live = live.slice(rows, live.len() - rows);
+            }
+            if batch.num_rows() > 0 {
+                return self.route.batch(&batch, &self.schema).map(Some);
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -117,23 +141,22 @@ fn row_bytes(group: &RowGroupMetaData, mask: &ProjectionMask) -> usize {
     usize::try_from(bytes.fold(0, i64::saturating_add) / group.num_rows().max(1)).unwrap_or(0).max(1)
 }
 
-/// The rows of some row groups, without those at sorted positions of the file.
-fn without(footer: &ParquetMetaData, groups: &[usize], deleted: &[usize]) -> RowSelection {
-    let (mut kept, mut first, mut chosen) = (Vec::new(), 0, 0);
-    for (index, rows) in footer.row_groups().iter().map(|group| group.num_rows() as usize).enumerate() {
+/// A bit for each row of some row groups, which is set unless its position in the file is deleted.
+fn live_rows(footer: &ParquetMetaData, groups: &[usize], deleted: &RoaringBitmap) -> ParquetResult<BooleanBuffer> {
+    let (mut live, mut start) = (BooleanBufferBuilder::new(0), 0_u32);
+    for (index, group) in footer.row_groups().iter().enumerate() {
+        let end = u32::try_from(group.num_rows()).ok().and_then(|rows| start.checked_add(rows));
+        let end = end.ok_or_else(|| ParquetError::General("it has too many rows to apply deletes".to_owned()))?;
         if groups.contains(&index) {
-            let own =
-                &deleted[deleted.partition_point(|at| *at < first)..deleted.partition_point(|at| *at < first + rows)];
-            let mut from = chosen;
-            for gone in own.iter().map(|at| at - first + chosen).chain([chosen + rows]) {
-                kept.extend((from < gone).then_some(from..gone));
-                from = gone + 1;
+            let first_bit = live.len();
+            live.append_n((end - start) as usize, true);
+            for position in deleted.range(start..end) {
+                live.set_bit(first_bit + (position - start) as usize, false);
             }
-            chosen += rows;
         }
-        first += rows;
+        start = end;
     }
-    RowSelection::from_consecutive_ranges(kept.into_iter(), chosen)
+    Ok(live.finish())
 }
 
 impl Source {
@@ -165,40 +188,5 @@ impl AsyncFileReader for Source {
     ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
         let (reader, size) = (ParquetMetaDataReader::new().with_prefetch_hint(Some(SMALL_BYTES as usize)), self.size);
         async move { reader.load_and_finish(self, size).await.map(Arc::new) }.boxed()
-    }
-}
-
-/// The rows that other engines have deleted from files, without writing these again.
-#[derive(Debug, Default)]
-pub(crate) struct Deleted(BTreeMap<String, Vec<usize>>);
-
-impl Deleted {
-    pub(crate) async fn of(table: &Table, files: &[Entry]) -> Result<Self, TableError> {
-        let column = |(name, of, id): (&str, DataType, i32)| {
-            Field::new(name, of, false).with_metadata([(PARQUET_FIELD_ID_META_KEY.to_owned(), id.to_string())].into())
-        };
-        let (schema, mut all) = (Arc::new(Schema::new(DELETED_COLUMNS.map(column).to_vec())), Self::default());
-        for file in files.iter().filter(|file| file.content != DataContentType::Data) {
-            if file.content == DataContentType::EqualityDeletes {
-                return Err(TableError::Invalid("it has equality deletes, which Milena does not support".to_owned()));
-            }
-            let mut reader = Reader::open(table, (file, &[]), (0, 1), (&schema, 1 << 20)).await?;
-            while let Some(batch) = reader.next().await? {
-                let positions = batch.column(1).as_primitive::<Int64Type>().values();
-                for (path, position) in batch.column(0).as_string::<i32>().iter().flatten().zip(positions) {
-                    all.0.entry(path.to_owned()).or_default().extend(usize::try_from(*position));
-                }
-            }
-        }
-        for positions in all.0.values_mut() {
-            positions.sort_unstable();
-            positions.dedup();
-        }
-        Ok(all)
-    }
-
-    /// Their positions, in order.
-    pub(crate) fn of_file(&self, file: &Entry) -> &[usize] {
-        self.0.get(&*file.path).map_or(&[], Vec::as_slice)
     }
 }

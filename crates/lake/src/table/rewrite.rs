@@ -65,6 +65,6 @@ impl Writer {
 async fn widen(base: Base<'_>, new: Columns, sizes: Sizes) -> Result<Change, TableError> {
     let (files, old) = (base.manifests.files(base.table).await?, Columns::of(&base.table.metadata)?);
     let groups = merge::by_partition(&files).into_iter().flat_map(merge::packed).collect::<Vec<_>>();
-    let change = rewritten(base.table, &groups, (&old, &new), sizes).await?;
+    let change = rewritten(base.table, &files, &groups, (&old, &new), sizes).await?;
     Ok(Change { columns: Some(new), removes_all: true, ..change })
 }

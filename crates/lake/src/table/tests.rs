@@ -117,7 +117,7 @@ impl Process {
         let (schema, mut all) = (Arc::new(Columns::of(&table.metadata)?.arrow()?.project(&[0])?), Vec::new());
         for manifest in manifests::list(table, snapshot).await? {
             for file in self.manifests.with_files(table, manifest).await?.1.iter() {
-                let mut reader = Reader::open(table, (file, &[]), (0, 1), (&schema, SIZES.batch)).await?;
+                let mut reader = Reader::whole(table, file, &schema).await?;
                 while let Some(batch) = reader.next().await? {
                     all.extend(batch.column(0).as_primitive::<Int64Type>().iter().map(|it| it.unwrap_or(-1)));
                 }

@@ -5,13 +5,14 @@ use std::{collections::BTreeSet, io, sync::Arc};
 use futures::{StreamExt as _, TryStreamExt as _};
 use iceberg::{
     TableUpdate,
-    spec::{DataContentType, ManifestContentType, Operation},
+    spec::{DataContentType, Operation},
 };
 
 use super::{
-    Columns, DROPPED_BEFORE, Entry, Reader, Route, Table, TableError, by_name,
+    Columns, DROPPED_BEFORE, Deleted, Entry, Reader, Route, Table, TableError, by_name,
     catalog::{CommitError, DATA, METADATA},
     commit::{Base, Change},
+    deletes::DeleteFiles,
     expire::{self, Expired},
     files::{Files, Written},
     manifests, merge, partitioning,
@@ -50,14 +51,29 @@ fn end_of(table: &Table, file: &Entry) -> Option<i64> {
     partitioning::end_of(table.metadata.partition_spec_by_id(file.spec)?, &file.partition)
 }
 
+fn is_finished(table: &Table, file: &Entry, now: i64) -> bool {
+    end_of(table, file).is_some_and(|end| end + FINISHED_AFTER_MS < now)
+}
+
 /// The next merge of files or manifests, with its files written. `None` if none is due.
 pub(super) async fn merge(base: Base<'_>, now: i64, sizes: Sizes) -> Result<Option<Change>, TableError> {
+    merge_with(base, sizes, |files| merge::plan(files, |file| is_finished(base.table, file, now))).await
+}
+
+/// The same, with `plan` choosing the groups of files.
+pub(super) async fn merge_with(
+    base: Base<'_>,
+    sizes: Sizes,
+    plan: impl FnOnce(&[Entry]) -> Vec<Vec<&Entry>>,
+) -> Result<Option<Change>, TableError> {
     let (table, listing) = (base.table, base.manifests.current(base.table).await?);
     let mut files = listing.iter().flat_map(|(_, files)| files.iter().cloned()).collect::<Vec<_>>();
+    let data = files.iter().filter(|file| file.is_data()).collect::<Vec<_>>();
+    let has_dangling = !DeleteFiles::new(&files).dangling(&data).is_empty();
     // Those of other engines may have any format.
     let mark = table.mark();
     files.retain(|file| file.content != DataContentType::Data || file.path.contains(&mark));
-    let mut groups = merge::plan(&files, |file| end_of(table, file).is_some_and(|end| end + FINISHED_AFTER_MS < now));
+    let mut groups = plan(&files);
     let (mut bytes, mut count) = (0, 0);
     groups.retain(|group| {
         let has_room = bytes < merge::BYTES_MAX && count < MERGED_FILES_MAX;
@@ -65,30 +81,31 @@ pub(super) async fn merge(base: Base<'_>, now: i64, sizes: Sizes) -> Result<Opti
         has_room
     });
     let small = listing.iter().map(|(manifest, _)| manifest).filter(|manifest| {
-        manifest.content == ManifestContentType::Data
-            && manifest.manifest_length < SMALL_MANIFEST_BYTES
+        manifest.manifest_length < SMALL_MANIFEST_BYTES
             && manifest.partition_spec_id == table.metadata.default_partition_spec_id()
     });
     let joined =
         Some(small.map(|it| it.manifest_path.clone()).collect::<BTreeSet<_>>()).filter(|all| all.len() > MANIFESTS_MAX);
-    if groups.is_empty() && joined.is_none() {
+    if groups.is_empty() && joined.is_none() && !has_dangling {
         return Ok(None);
     }
     let columns = Columns::of(&table.metadata)?;
-    let change = rewritten(table, &groups, (&columns, &columns), sizes).await?;
+    let change = rewritten(table, &files, &groups, (&columns, &columns), sizes).await?;
     Ok(Some(Change { joined: joined.unwrap_or_default(), ..change }))
 }
 
 pub(super) async fn rewritten(
     table: &Table,
+    files: &[Entry],
     groups: &[Vec<&Entry>],
     columns: (&Columns, &Columns),
     sizes: Sizes,
 ) -> Result<Change, TableError> {
+    let deleted = Deleted::of(table, files).await?;
     let removed = groups.iter().flatten().map(|file| Arc::clone(&file.path)).collect();
     let mut change = Change { operation: Operation::Replace, removed, begun: super::now(), ..Change::default() };
     for group in groups {
-        if let Err(error) = rewrite(table, group, columns, sizes, &mut change.added).await {
+        if let Err(error) = rewrite(table, group, &deleted, columns, sizes, &mut change.added).await {
             change.discard(table).await;
             return Err(error);
         }
@@ -99,6 +116,7 @@ pub(super) async fn rewritten(
 async fn rewrite(
     table: &Table,
     group: &[&Entry],
+    deleted: &Deleted,
     (old, new): (&Columns, &Columns),
     sizes: Sizes,
     written: &mut Written,
@@ -107,7 +125,8 @@ async fn rewrite(
     let mut files = Files::new(table, new, sizes.row_group)?.of_partition(spec, group[0].partition.clone());
     let route = Route::new(schema.fields(), files.arrow.fields(), by_name);
     for file in group {
-        let mut reader = Reader::open(table, (file, &[]), (0, 1), (&schema, sizes.batch)).await?;
+        let positions = deleted.of_file(table, file).await?;
+        let mut reader = Reader::open(table, (file, &positions), (0, 1), (&schema, sizes.batch)).await?;
         while let Some(batch) = reader.next().await? {
             files.write(route.batch(&batch, &files.arrow)?).await?;
         }

@@ -13,6 +13,7 @@ use client::{
     Cluster,
     cluster::{ClusterError, Topic},
 };
+use iceberg::spec::Operation;
 use protocol::types::TopicPartition;
 use tokio::sync::{RwLock, Semaphore};
 use tools::human::{self, counted};
@@ -320,14 +321,11 @@ impl Writer {
             if let Some(change) = change {
                 if self.commit(&table, &change).await?.is_some() && !change.removed.is_empty() {
                     let (from, to) = (counted(change.removed.len() as i64, "file"), change.added.len());
-                    log(
-                        &self.name,
-                        &if to > 0 {
-                            format!("merged {from} into {to}")
-                        } else {
-                            format!("dropped {from} because of --keep")
-                        },
-                    );
+                    let text = match change.operation {
+                        Operation::Delete => format!("dropped {from} because of --keep"),
+                        _ => format!("merged {from} into {to}"),
+                    };
+                    log(&self.name, &text);
                 }
             } else if has_upkeep && upkeep::expire(base, now).await? {
                 self.shared.catalog.publish(&self.shared.catalog.load(&self.name).await?.unwrap_or(table)).await?;

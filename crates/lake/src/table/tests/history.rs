@@ -60,7 +60,7 @@ fn positions(process: &Process) -> Vec<(i32, i64)> {
     let schema = Columns::of(&table.metadata).unwrap().arrow().unwrap();
     let mut all = Vec::new();
     for file in finish(process.manifests.files(&table)).unwrap() {
-        let mut reader = finish(Reader::open(&table, (&file, &[]), (0, 1), (&schema, SIZES.batch))).unwrap();
+        let mut reader = finish(Reader::whole(&table, &file, &schema)).unwrap();
         while let Some(batch) = finish(reader.next()).unwrap() {
             let generations = match batch.column_by_name("kafka_generation") {
                 Some(column) => column.as_primitive::<Int32Type>().iter().map(|it| it.unwrap_or(0)).collect(),

@@ -4,7 +4,7 @@ use std::{fs, process::Command, sync::Arc};
 
 use serde_json::{Value, json};
 
-use super::{Memory, Process, SIZES, finish, history::topic};
+use super::{Memory, Process, finish, history::topic};
 use crate::{
     output::values::{Cells, write_object},
     table::{
@@ -34,7 +34,7 @@ fn unpack() -> Memory {
 async fn rows(table: &Table) -> Vec<Value> {
     let (schema, mut rows) = (Columns::of(&table.metadata).unwrap().arrow().unwrap(), Vec::<Value>::new());
     for file in Manifests::default().files(table).await.unwrap() {
-        let mut reader = Reader::open(table, (&file, &[]), (0, 1), (&schema, SIZES.batch)).await.unwrap();
+        let mut reader = Reader::whole(table, &file, &schema).await.unwrap();
         while let Some(batch) = reader.next().await.unwrap() {
             let cells = Cells::of_batch(&batch).unwrap();
             for row in 0..batch.num_rows() {

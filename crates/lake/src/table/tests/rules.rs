@@ -117,16 +117,17 @@ fn a_partition_ends_with_its_hour_day_month_or_year() {
 }
 
 #[test]
-fn files_of_a_class_become_one_and_those_with_deletes_stay() {
+fn files_of_a_class_become_one_and_those_with_equality_deletes_stay() {
     let file = |(sequence, kib): (usize, &u64)| Entry {
         path: "".into(),
-        content: if *kib == 0 { DataContentType::PositionDeletes } else { DataContentType::Data },
+        content: if *kib == 0 { DataContentType::EqualityDeletes } else { DataContentType::Data },
         size: kib << 10,
         rows: 1,
         rows_with_errors: None,
         spec: 0,
         partition: Struct::empty(),
         sequence: sequence as i64,
+        target: None,
         bounds: Arc::new([]),
     };
     let plan = |sizes: &[u64], is_finished| {
