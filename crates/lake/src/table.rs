@@ -10,6 +10,7 @@
 //! - `files` writes Parquet, with `statistics`, and `read` reads it. `manifests` lists the files of a snapshot.
 //! - `deletes` reads and writes position delete files.
 //! - `commit`: one change, whatever fails. `append`: from the log to files. `upkeep`: merges, expiry and the sweep.
+//! - `keyed`: tables with one row for each key.
 //! - `writer`: one table. `sync`: all of them. `groups`: their lag. `repartition`: a new partition spec.
 //! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`. `resume`: `table resume`.
 
@@ -23,6 +24,7 @@ mod expire;
 mod files;
 mod groups;
 mod growth;
+mod keyed;
 mod list;
 mod manifests;
 mod merge;
@@ -58,6 +60,7 @@ pub(crate) use self::{
     deletes::Deleted,
     error::TableError,
     growth::{Bounds, grow},
+    keyed::table_name,
     manifests::{Entry, Manifests},
     offsets::{DROPPED_BEFORE, Offsets},
     read::Reader,

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
 use crate::{EXIT_CODES, Sample, Shared, sql::memory, units};
 
@@ -88,6 +88,9 @@ pub struct TableSync {
     pub topics: Vec<String>,
     #[command(flatten)]
     pub place: Place,
+    /// Which rows a table has; upsert and debezium write the table NAME_latest
+    #[arg(long, value_name = "MODE", default_value = "append")]
+    pub mode: TableMode,
     /// The minimum time between commits of new records to a table; the default unit is seconds
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = units::timeout, conflicts_with = "once")]
     pub interval: Duration,
@@ -95,8 +98,8 @@ pub struct TableSync {
     #[arg(long)]
     pub once: bool,
     /// How new files are partitioned: none, or a list of COLUMN, year(COLUMN), month(COLUMN), day(COLUMN),
-    /// hour(COLUMN), bucket(N, COLUMN) and truncate(N, COLUMN) [default: as the table is; day(kafka_timestamp) for a new
-    /// table]
+    /// hour(COLUMN), bucket(N, COLUMN) and truncate(N, COLUMN) [default: as the table is; for a new table,
+    /// day(kafka_timestamp) in append mode, and otherwise none]
     #[arg(long, value_name = "LIST")]
     pub partition_by: Option<String>,
     /// Drop table partitions whose time range ended this long ago; the default unit is days [default: keep all]
@@ -118,6 +121,16 @@ pub struct TableSync {
     /// --command-config]
     #[arg(long, value_name = "URL")]
     pub registry: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum TableMode {
+    /// One row for each record
+    Append,
+    /// One row for each key, with its latest value; a tombstone deletes the row
+    Upsert,
+    /// The current rows of the source table, from Debezium's change events
+    Debezium,
 }
 
 fn namespace(text: &str) -> Result<String, &'static str> {
@@ -151,4 +164,5 @@ const SYNC_HELP: &str = "\
 Examples:
   milena table sync orders --warehouse ./lake --once
   milena table sync orders 'shop.*' --warehouse s3://bucket/lake --keep 90
+  milena table sync 'shop.public.*' --warehouse ./lake --mode debezium
   milena table sync clicks --catalog rest.properties --partition-by 'hour(at)'";

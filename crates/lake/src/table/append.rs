@@ -17,11 +17,13 @@ use super::{
     commit::Change,
     files::Files,
     growth::{Bounds, Types, grow},
+    keyed::Changes,
     upkeep::Sizes,
 };
 use crate::{
     rows::{
         Pushed, Rows,
+        change::{self, Classifier},
         decode::{Decoder, Record},
         layout::{Layout, Values},
     },
@@ -52,6 +54,8 @@ pub(super) enum Stop {
     Rewound { from: OffsetAndEpoch, to: OffsetAndEpoch },
     /// The rows so far are good.
     Unreadable(SqlError),
+    /// The rows so far are good, but the table cannot apply the next record.
+    Blocked(TableError),
 }
 
 /// The work for one commit.
@@ -68,10 +72,11 @@ pub(super) struct Append<'a> {
     change: Change,
     pub(super) offsets: Offsets,
     bytes: usize,
+    keyed: Option<(Classifier, &'a mut Changes)>,
 }
 
 fn builder(columns: &Columns, generation: i32) -> Result<(Rows, Route), TableError> {
-    let layout = Layout::new(columns.values.clone()).with_generation(generation);
+    let layout = Layout::of_table(columns.mode(), columns.values.clone()).with_generation(generation);
     let route = Route::new(&columns.naming(&layout), columns.arrow()?.fields(), by_name);
     let all = (0..layout.schema().fields().len()).collect::<Vec<_>>();
     Ok((Rows::new(Arc::new(layout), &all)?, route))
@@ -83,12 +88,29 @@ impl<'a> Append<'a> {
         table: &'a Table,
         (bounds, sizes): (&'a Bounds, Sizes),
         decoder: Decoder,
+        changes: Option<&'a mut Changes>,
     ) -> Result<Self, TableError> {
         let (columns, offsets) = (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?);
         let ((rows, route), files) =
             (builder(&columns, offsets.generation())?, Files::new(table, &columns, sizes.row_group)?);
         let change = Change { begun: super::now(), ..Change::default() };
-        Ok(Self { source, table, bounds, sizes, decoder, columns, rows, route, files, change, offsets, bytes: 0 })
+        assert_eq!(changes.is_some(), columns.mode().is_keyed());
+        let keyed = changes.map(|changes| (Classifier::new(columns.mode()), changes));
+        Ok(Self {
+            source,
+            table,
+            bounds,
+            sizes,
+            decoder,
+            columns,
+            rows,
+            route,
+            files,
+            change,
+            offsets,
+            bytes: 0,
+            keyed,
+        })
     }
 
     /// Adds the columns for the types of a schema.
@@ -148,6 +170,7 @@ impl<'a> Append<'a> {
             }
             let stop = match self.take(partition, (&chunk, reader.position().epoch)).await {
                 Err(TableError::Read(error)) => Some(Stop::Unreadable(error)),
+                Err(error @ TableError::Truncate { .. }) => Some(Stop::Blocked(error)),
                 stop => stop?,
             };
             if stop.is_some() {
@@ -161,7 +184,9 @@ impl<'a> Append<'a> {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes >= COMMITTED_BYTES || self.change.added.len() + self.files.count() >= COMMITTED_FILES
+        self.bytes >= COMMITTED_BYTES
+            || self.change.added.len() + self.files.count() >= COMMITTED_FILES
+            || self.keyed.as_ref().is_some_and(|(_, changes)| changes.is_full())
     }
 
     /// The offset moves with each batch that goes to the files. The epoch is that of the chunk's last batch.
@@ -190,12 +215,15 @@ impl<'a> Append<'a> {
     ) -> Result<Option<Values>, TableError> {
         let Source { user, topic, access } = self.source;
         let failed = |error| SqlError::of_topic(&topic.name, error);
-        let mut types = Types::default();
+        let (mut types, mut records) = (Types::default(), 0);
+        if let Some((_, changes)) = &mut self.keyed {
+            changes.roll_back();
+        }
         for batch in chunk.batches().map_err(failed)? {
             let batch = batch.map_err(failed)?;
             for record in batch.records(left.clone()) {
                 let record = Record::new(partition, &record.map_err(failed)?);
-                if self.rows.len() >= BATCH_ROWS || self.rows.bytes() >= self.sizes.batch {
+                if records >= BATCH_ROWS || self.rows.bytes() >= self.sizes.batch {
                     if types.has_grown {
                         return Ok(types.values);
                     }
@@ -204,16 +232,35 @@ impl<'a> Append<'a> {
                     if self.is_full() {
                         return Ok(None);
                     }
+                    records = 0;
                 }
+                records += 1;
                 // A column of floats would round the doubles of a new schema without a word.
-                let is_new = self.rows.decodes(Part::Value) && self.decoder.lacks(&record, Part::Value).is_some();
+                let decodes = self.rows.decodes(Part::Value)
+                    || self.keyed.as_ref().is_some_and(|(classifier, _)| classifier.decodes(&record, Part::Value));
+                let is_new = decodes && self.decoder.lacks(&record, Part::Value).is_some();
                 if is_new || self.decoder.lacks(&record, Part::Key).is_some() {
                     for part in Part::BOTH.into_iter().filter(|part| is_new || *part == Part::Key) {
                         user.schemas.prepare((access, &topic.name), &record, part, &mut self.decoder).await?;
                     }
                 }
-                if self.rows.push(&record, &mut self.decoder) != Pushed::Fits || is_new {
-                    types.learn(&record, &mut self.decoder, (&self.columns.values, self.bounds));
+                let mut has_row = true;
+                if let Some((classifier, changes)) = &mut self.keyed {
+                    let change = classifier.classify(&record, &mut self.decoder);
+                    if change == change::Change::Truncate && topic.partitions.len() > 1 {
+                        if types.has_grown {
+                            return Ok(types.values);
+                        }
+                        if left.start.0 < record.offset {
+                            self.flush(partition, Offset(record.offset), batch.header.partition_leader_epoch).await?;
+                        }
+                        return Err(TableError::Truncate { partition, offset: record.offset });
+                    }
+                    has_row = matches!(change, change::Change::Upsert(_));
+                    changes.push(partition, record.offset, change);
+                }
+                if has_row && self.rows.push(&record, &mut self.decoder) != Pushed::Fits || is_new {
+                    types.learn(&record, &mut self.decoder, (&self.columns.values, self.bounds), self.columns.mode());
                 }
             }
         }
@@ -231,6 +278,10 @@ impl<'a> Append<'a> {
         self.bytes += self.rows.bytes();
         let batch = self.route.batch(&self.rows.finish()?, &self.files.arrow)?;
         self.files.write(batch).await?;
+        if let Some((classifier, changes)) = &mut self.keyed {
+            changes.confirm(partition, self.offsets.get(partition).offset.0..offset.0);
+            changes.has_undecodable_keys = classifier.undecodable_keys() > 0;
+        }
         self.offsets.set(partition, OffsetAndEpoch { offset, epoch });
         tokio::task::yield_now().await;
         Ok(())

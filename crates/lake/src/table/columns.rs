@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::TableError;
 use crate::rows::{
+    change::Mode,
     columns::{Fields, Type},
     layout::{Layout, Meta, Values},
 };
@@ -50,6 +51,8 @@ struct Notes {
     json: BTreeSet<String>,
     /// Whether `kafka_generation` was added by `table resume`. Otherwise records may have a field with that name.
     has_generation: bool,
+    /// From its own table property. A keyed table also has `kafka_key_bytes`.
+    mode: Mode,
 }
 
 fn below(path: &str, name: &str) -> String {
@@ -73,7 +76,8 @@ fn fields_of(values: &Values) -> Fields {
 impl Notes {
     /// Whether a top-level column holds record metadata rather than a field of the value.
     fn is_meta(&self, name: &str) -> bool {
-        is_meta(name) || self.has_generation && name == Meta::Generation.name()
+        Meta::of_table(self.mode).any(|meta| meta.name() == name)
+            || self.has_generation && name == Meta::Generation.name()
     }
 
     fn field<'a>(&'a self, path: &str, column: &'a NestedField) -> &'a str {
@@ -154,22 +158,28 @@ fn keeps_ids(column: &Iceberg, of: &Type) -> bool {
 }
 
 impl Columns {
-    /// Those of a new table.
+    #[cfg(test)]
     pub(super) fn new(values: Values, reserved: Vec<String>) -> Result<Self, TableError> {
+        Self::for_mode(Mode::Append, values, reserved)
+    }
+
+    /// Those of a new table.
+    pub(super) fn for_mode(mode: Mode, values: Values, reserved: Vec<String>) -> Result<Self, TableError> {
         let (layout, schema) = (Layout::new(Values::Text), Arc::new(Schema::builder().build()?));
         let mut new = Self {
             values: values.clone(),
             schema,
-            notes: Notes::default(),
+            notes: Notes { mode, ..Notes::default() },
             last_id: 0,
             reserved,
             needs_rewrite: false,
         };
-        let meta = Meta::ALL.map(|meta| {
+        let meta = Meta::of_table(mode).filter_map(|meta| {
             let of = new.adopt(meta.name(), None, &layout.type_of(meta))?;
             Some(Arc::new(NestedField::optional(new.id(), meta.name(), of)))
         });
-        new.schema = Arc::new(Schema::builder().with_fields(meta.into_iter().flatten()).build()?);
+        let meta = meta.collect::<Vec<_>>();
+        new.schema = Arc::new(Schema::builder().with_fields(meta).build()?);
         new.with(values)
     }
 
@@ -179,10 +189,11 @@ impl Columns {
         let mut noted = noted.filter(Value::is_object).ok_or_else(damaged)?;
         let fields = serde_json::from_value(noted["fields"].take()).map_err(|_| damaged())?;
         let json = serde_json::from_value(noted["json"].take()).map_err(|_| damaged())?;
-        let notes = Notes { fields, json, has_generation: noted["generation"] == true };
+        let mode = super::keyed::mode_of(metadata)?;
+        let notes = Notes { fields, json, mode, has_generation: noted["generation"] == true };
         let (schema, layout) = (Arc::clone(metadata.current_schema()), Layout::new(Values::Text));
         let gone = |name: &str| TableError::Invalid(format!("column '{name}' of the table was removed or changed"));
-        for meta in Meta::ALL.into_iter().chain(notes.has_generation.then_some(Meta::Generation)) {
+        for meta in Meta::of_table(mode).chain(notes.has_generation.then_some(Meta::Generation)) {
             let column = schema.as_struct().field_by_name(meta.name());
             if column.and_then(|it| notes.type_of("", &it.field_type).ok()) != Some(layout.type_of(meta)) {
                 return Err(gone(meta.name()));
@@ -199,6 +210,10 @@ impl Columns {
         let partitions = metadata.partition_specs_iter().flat_map(|spec| spec.fields());
         let reserved = partitions.map(|field| field.name.clone()).collect();
         Ok(Self { values, schema, notes, last_id: metadata.last_column_id(), reserved, needs_rewrite: false })
+    }
+
+    pub(crate) fn mode(&self) -> Mode {
+        self.notes.mode
     }
 
     pub(super) fn property(&self) -> (String, String) {

@@ -23,6 +23,8 @@ pub(crate) enum TableError {
     Gone,
     /// A double cannot hold an integer of this column.
     Inexact(String),
+    /// The next record is a truncate event, and the topic has several partitions.
+    Truncate { partition: i32, offset: i64 },
     /// Snapshots must expire before the next append.
     MetadataFull(String),
 }
@@ -36,6 +38,11 @@ impl TableError {
                  --warehouse or --catalog, and the same --namespace.",
                 operands(&[table])
             )),
+            Self::Truncate { .. } => Some(
+                "To rebuild the table, delete both the topic and the table, and let Debezium take a new snapshot. Give \
+                 the new topic one partition, or add t to Debezium's skipped.operations."
+                    .to_owned(),
+            ),
             Self::Read(error @ SqlError::Denied { .. }) => error.hint(),
             _ => None,
         }
@@ -51,6 +58,11 @@ impl fmt::Display for TableError {
             Self::Recreated { table, topic } => {
                 write!(f, "table '{table}' contains records from an earlier topic '{topic}' or from another cluster")
             }
+            Self::Truncate { partition, offset } => write!(
+                f,
+                "cannot apply the truncate event at offset {offset} of partition {partition}: the topic has several \
+                 partitions, so it is unknown which of their records came before it"
+            ),
             Self::Gone => f.write_str("the table was deleted or renamed during the write"),
             Self::Inexact(column) => {
                 write!(f, "column '{column}' contains an integer that a double cannot represent exactly")

@@ -50,7 +50,7 @@ pub(super) struct Files {
     written: Written,
 }
 
-fn temporary(error: impl Into<TableError>) -> TableError {
+pub(super) fn temporary(error: impl Into<TableError>) -> TableError {
     match error.into() {
         TableError::Store(error) => {
             let text =

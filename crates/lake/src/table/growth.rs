@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::rows::{
     Headers,
+    change::Mode,
     columns::{DEPTH_MAX, FIELDS_MAX, Type},
     decode::{Decoder, Record},
     layout::Values,
@@ -137,11 +138,12 @@ impl Types {
         record: &Record<'a, impl Headers<'a>>,
         decoder: &mut Decoder,
         (own, bounds): (&Values, &Bounds),
+        mode: Mode,
     ) {
         if !matches!(own, Values::Decoded(_)) {
             return;
         }
-        let mut sample = Sample::new(&[]);
+        let mut sample = Sample::for_mode(mode, &[]);
         sample.push(record, decoder);
         self.has_grown |= grow(self.values.get_or_insert_with(|| own.clone()), sample.finish(), bounds);
     }

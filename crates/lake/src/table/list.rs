@@ -1,38 +1,67 @@
 //! `milena table list` and `milena table delete`.
 
 use std::{
+    collections::BTreeSet,
     io::{self, IsTerminal as _, Write as _},
     sync::Arc,
 };
 
 use anyhow::{Result, bail};
 use client::{Admin, Cluster, escape, instant};
-use iceberg::spec::DataContentType;
 use protocol::types::Timestamp;
 use serde_json::{Value, json};
 use tools::{error::Usage, failure::Failure, human, target::Target};
 
-use super::{Catalog, Manifests, Offsets, Table, TableError, name_of};
+use super::{Catalog, Deleted, Entry, Manifests, Offsets, Table, TableError, name_of, table_name};
 use crate::{
     output::Printer,
+    rows::change::Mode,
     shell::warn,
     sql::{self, Answer, SqlError},
 };
 
 /// The keys in JSON, in their order.
-const KEYS: [&str; 10] =
-    ["name", "topic", "location", "rows", "rows_with_errors", "files", "bytes", "committed", "behind", "missed"];
+const KEYS: [&str; 13] = [
+    "name",
+    "topic",
+    "location",
+    "rows",
+    "rows_with_errors",
+    "files",
+    "bytes",
+    "committed",
+    "behind",
+    "missed",
+    "mode",
+    "skipped",
+    "deleted_rows",
+];
 
 /// What the table itself tells. What is not known is null.
 pub(super) async fn describe(table: &Table, into: &mut Value) -> Result<(), TableError> {
     (into["topic"], into["location"]) = (json!(table.topic()), json!(table.location()));
     into["committed"] = json!(table.metadata.current_snapshot().map(|it| instant::show(Timestamp(it.timestamp_ms()))));
+    let mode = table.mode()?;
+    into["mode"] = json!(mode.name());
+    into["skipped"] = match mode.is_keyed() {
+        true => json!(Offsets::of(&table.metadata)?.keyed.map(|progress| progress.skipped)),
+        false => json!(0),
+    };
     let files = Manifests::default().files(table).await?;
     (into["files"], into["bytes"]) = (json!(files.len()), json!(files.iter().map(|file| file.size).sum::<u64>()));
-    // Only a query knows how many rows the deletes of other engines leave.
-    if files.iter().all(|file| file.content == DataContentType::Data) {
-        into["rows"] = json!(files.iter().map(|file| file.rows).sum::<u64>());
-        into["rows_with_errors"] = json!(files.iter().map(|file| file.rows_with_errors).sum::<Option<u64>>());
+    // Milena deletes each row once. Only a query knows how many rows the deletes of other engines leave.
+    let ((data, deletes), mark) = (files.iter().partition::<Vec<_>, _>(|file| file.is_data()), table.mark());
+    if deletes.iter().all(|file| file.path.contains(&mark)) {
+        let paths = data.iter().map(|file| &file.path).collect::<BTreeSet<_>>();
+        let applies = |file: &&Entry| file.target.as_ref().is_some_and(|target| paths.contains(target));
+        let deleted_rows = deletes.into_iter().filter(applies).map(|file| file.rows).sum::<u64>();
+        into["rows"] = json!(data.iter().map(|file| file.rows).sum::<u64>().saturating_sub(deleted_rows));
+        into["deleted_rows"] = json!(deleted_rows);
+        let (deleted, mut errors) = (Deleted::of(table, &files).await?, Vec::new());
+        for file in data {
+            errors.push(deleted.rows_with_errors(table, file).await?);
+        }
+        into["rows_with_errors"] = json!(errors.into_iter().sum::<Option<u64>>());
     }
     Ok(())
 }
@@ -123,12 +152,14 @@ async fn print(tables: &[Value]) -> Result<()> {
     let mut answer = Answer::of_texts([
         ("TABLE", column("name")),
         ("TOPIC", column("topic")),
+        ("MODE", column("mode")),
         ("ROWS", column("rows")),
         ("WITH ERRORS", column("rows_with_errors")),
         ("FILES", column("files")),
         ("SIZE", column("bytes")),
         ("LAG", column("behind")),
         ("MISSED", column("missed")),
+        ("SKIPPED", column("skipped")),
         ("COMMITTED", column("committed")),
     ])?;
     let mut printer = Printer::new(false);
@@ -169,6 +200,16 @@ impl Consent {
     }
 }
 
+/// Names the keyed table of a topic, if it has one. The topic's name never selects that table, because repeating a
+/// command would then affect a second table.
+pub(super) async fn keyed_hint(catalog: &dyn Catalog, topic: &str) -> String {
+    let name = table_name(topic, Mode::Upsert);
+    match catalog.load(&name).await {
+        Ok(Some(table)) if table.topic() == Some(topic) => format!("; did you mean '{name}'?"),
+        _ => String::new(),
+    }
+}
+
 pub(super) async fn delete(
     (catalog, namespace): (&dyn Catalog, &str),
     typed: &str,
@@ -184,7 +225,7 @@ pub(super) async fn delete(
         } else {
             String::new()
         };
-        bail!("table '{name}' does not exist in namespace {namespace}{rest}");
+        bail!("table '{name}' does not exist in namespace {namespace}{rest}{}", keyed_hint(catalog, typed).await);
     };
     match table.topic() {
         None => bail!("cannot delete table '{name}': it was not created by Milena"),

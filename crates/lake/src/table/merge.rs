@@ -35,10 +35,18 @@ pub(super) fn by_partition(files: &[Entry]) -> Vec<Vec<&Entry>> {
 
 /// Groups of files, each for one new file. `is_finished` tells whether the partition of a file expects no more rows.
 pub(super) fn plan(files: &[Entry], is_finished: impl Fn(&Entry) -> bool) -> Vec<Vec<&Entry>> {
+    plan_up_to(files, u64::MAX, is_finished)
+}
+
+/// The same, but a file with more than `rows_max` rows is rewritten only because of its deletes.
+pub(super) fn plan_up_to(files: &[Entry], rows_max: u64, is_finished: impl Fn(&Entry) -> bool) -> Vec<Vec<&Entry>> {
     let (deletes, mut groups) = (DeleteFiles::new(files), rewrites(files, DELETED_ONE_IN));
     for mut own in by_partition(files) {
         own.retain(|file| {
-            file.size < BYTES_MAX / 2 && !deletes.has_equality_deletes(file) && !is_due(file, &deletes, DELETED_ONE_IN)
+            file.size < BYTES_MAX / 2
+                && file.rows <= rows_max
+                && !deletes.has_equality_deletes(file)
+                && !is_due(file, &deletes, DELETED_ONE_IN)
         });
         let classes = (0..=class(BYTES_MAX))
             .map(|at| own.iter().copied().filter(|file| class(file.size) == at).collect::<Vec<_>>());

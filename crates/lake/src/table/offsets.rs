@@ -9,7 +9,7 @@ use iceberg::spec::{SnapshotRef, TableMetadata};
 use protocol::types::{LeaderEpoch, Offset};
 use serde::Deserialize;
 
-use super::TableError;
+use super::{TableError, keyed::Progress};
 
 /// Keys in the summary of a snapshot, and in the properties of the table. The first two are lists by partition.
 pub(super) const OFFSETS: &str = "milena.offsets";
@@ -34,6 +34,8 @@ pub(crate) struct Offsets {
     pub(crate) missed: i64,
     /// The IDs of the topics that the table was resumed with, oldest first. The offsets belong to the last one.
     resumed_topics: Vec<String>,
+    /// Only in keyed tables.
+    pub(crate) keyed: Option<Progress>,
 }
 
 /// The value of [`OFFSETS`].
@@ -41,10 +43,12 @@ pub(crate) struct Offsets {
 #[serde(untagged)]
 enum Encoded {
     FirstGeneration(Vec<i64>),
-    /// Releases without generations cannot parse this, on purpose: any commit of theirs would drop the generation.
-    Resumed {
+    /// Earlier releases cannot parse this, on purpose: any commit of theirs would drop the generation, or append to a
+    /// keyed table.
+    Extended {
         topics: Vec<String>,
         offsets: Vec<i64>,
+        keyed: Option<Progress>,
     },
 }
 
@@ -86,9 +90,9 @@ impl Offsets {
     }
 
     fn parse(texts: &HashMap<String, String>) -> Option<Self> {
-        let (resumed_topics, offsets) = match serde_json::from_str(texts.get(OFFSETS)?).ok()? {
-            Encoded::FirstGeneration(offsets) => (Vec::new(), offsets),
-            Encoded::Resumed { topics, offsets } => (topics, offsets),
+        let (resumed_topics, offsets, keyed) = match serde_json::from_str(texts.get(OFFSETS)?).ok()? {
+            Encoded::FirstGeneration(offsets) => (Vec::new(), offsets, None),
+            Encoded::Extended { topics, offsets, keyed } => (topics, offsets, keyed),
         };
         let epochs = texts.get(EPOCHS).map_or(Ok(Vec::new()), |text| serde_json::from_str::<Vec<i32>>(text)).ok()?;
         let epochs = epochs.into_iter().map(LeaderEpoch).chain(std::iter::repeat(LeaderEpoch::NONE));
@@ -100,14 +104,18 @@ impl Offsets {
             leaders,
             missed,
             resumed_topics,
+            keyed,
         })
     }
 
     pub(super) fn texts(&self) -> [(String, String); 4] {
         let list = |of: fn(&OffsetAndEpoch) -> i64| self.next.iter().map(of).collect::<serde_json::Value>();
         let mut offsets = list(|it| it.offset.0);
-        if !self.resumed_topics.is_empty() {
+        if !self.resumed_topics.is_empty() || self.keyed.is_some() {
             offsets = serde_json::json!({ "topics": self.resumed_topics, "offsets": offsets });
+        }
+        if let Some(progress) = &self.keyed {
+            offsets["keyed"] = serde_json::json!(progress);
         }
         let texts = [
             (OFFSETS, offsets.to_string()),
@@ -131,7 +139,12 @@ impl Offsets {
     /// Starts at offset 0 of another topic, so that records it has already deleted count as missed.
     pub(super) fn next_generation(&self, topic_id: String) -> Self {
         let resumed_topics = self.resumed_topics.iter().cloned().chain([topic_id]).collect();
-        Self { resumed_topics, missed: self.missed, ..Self::default() }
+        Self {
+            resumed_topics,
+            missed: self.missed,
+            keyed: self.keyed.as_ref().map(Progress::resumed),
+            ..Self::default()
+        }
     }
 
     /// A partition that is newer than the table begins at 0.

@@ -92,7 +92,9 @@ pub(super) async fn run(
 ) -> Result<()> {
     let name = name_of(typed);
     let table = if name.is_empty() { None } else { catalog.load(&name).await? };
-    let Some(table) = table else { bail!("table '{name}' does not exist in namespace {namespace}") };
+    let Some(table) = table else {
+        bail!("table '{name}' does not exist in namespace {namespace}{}", list::keyed_hint(catalog, typed).await)
+    };
     let topic = match table.topic() {
         None => bail!("cannot resume table '{name}': it was not created by Milena"),
         Some(topic) if typed != name && typed != topic => {

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Result, bail};
 use client::instant;
-use options::TableSync;
+use options::{TableMode, TableSync};
 use serde_json::json;
 use tokio::{
     sync::{Notify, RwLock, Semaphore},
@@ -21,12 +21,14 @@ use tools::{error::Usage, failure::Failure, human::counted, target::Target};
 use super::{
     Catalog, TableError,
     groups::Groups,
-    name_of,
+    keyed::Resources,
     partitioning::Partitioning,
+    table_name,
     upkeep::Sizes,
     writer::{Shared, Writer},
 };
 use crate::{
+    rows::change::Mode,
     shell::note,
     sql::{Engine, User},
 };
@@ -79,8 +81,10 @@ fn described(error: &TableError, target: &Target) -> String {
 
 /// Of two topics with one name of a table, only one that has the table already goes on.
 async fn check_name(shared: &Shared, topic: &str, all: &BTreeSet<String>) -> Result<(), TableError> {
-    let name = name_of(topic);
-    let Some(other) = all.iter().find(|other| *other != topic && name_of(other) == name) else { return Ok(()) };
+    let name = table_name(topic, shared.mode);
+    let Some(other) = all.iter().find(|other| *other != topic && table_name(other, shared.mode) == name) else {
+        return Ok(());
+    };
     if shared.catalog.load(&name).await?.is_some() {
         return Ok(());
     }
@@ -95,7 +99,16 @@ pub(super) async fn run(
     target: &Arc<Target>,
     is_json: bool,
 ) -> Result<()> {
-    let partition_by = options.partition_by.as_deref().unwrap_or("day(kafka_timestamp)");
+    let mode = match options.mode {
+        TableMode::Append => Mode::Append,
+        TableMode::Upsert => Mode::Upsert,
+        TableMode::Debezium => Mode::Debezium,
+    };
+    if mode.is_keyed() && options.keep.is_some() {
+        bail!(Usage(format!("--keep cannot be used with --mode {}, because it would drop current rows", mode.name())));
+    }
+    let default = if mode.is_keyed() { "none" } else { "day(kafka_timestamp)" };
+    let partition_by = options.partition_by.as_deref().unwrap_or(default);
     let partitioning = partition_by.parse::<Partitioning>().map_err(|why| Usage(format!("--partition-by: {why}")))?;
     if options.keep.is_some() && !partitioning.has_time() {
         bail!(Usage(
@@ -105,12 +118,16 @@ pub(super) async fn run(
     let (stop, registry) = (crate::stopped()?, crate::registry(options.registry.as_deref())?);
     let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
     let sizes = Sizes { batch: (memory / 512).min(2 << 20), row_group: (memory / 32).min(32 << 20) };
-    let works = (memory - OWN_BYTES) / (sizes.row_group * ROW_GROUPS_PER_WORK);
+    let changes = if mode.is_keyed() { Resources::changes_bytes(sizes) } else { 0 };
+    let works = (memory - OWN_BYTES) / (sizes.row_group * ROW_GROUPS_PER_WORK + changes);
     let engine = Arc::new(Engine::new(options.memory, options.sample, false)?.for_tables());
     let shared = Arc::new(Shared {
         user: User::connect(engine, target.options.clone(), registry).await?,
         catalog,
         groups: Groups::new(options.place.namespace.clone()),
+        mode,
+        keyed: Resources::new(sizes),
+        is_once: options.once,
         partitioning,
         repartitions: options.partition_by.is_some(),
         keep: options.keep,
@@ -213,7 +230,7 @@ impl Trouble {
 
 async fn serve(shared: &Arc<Shared>, options: &TableSync, target: &Arc<Target>) -> Result<()> {
     // A wrong bucket or login shows now.
-    shared.catalog.load(&name_of(&options.topics[0])).await?;
+    shared.catalog.load(&table_name(&options.topics[0], shared.mode)).await?;
     let mut tasks = JoinSet::new();
     if let Some(address) = &options.listen {
         tasks.spawn(super::serve::listen(address, Arc::clone(&shared.catalog), options.place.namespace.clone()).await?);

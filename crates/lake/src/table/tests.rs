@@ -2,6 +2,7 @@
 
 mod faults;
 mod history;
+mod keyed;
 mod memory;
 mod released;
 mod retention;

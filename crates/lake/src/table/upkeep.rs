@@ -51,7 +51,7 @@ fn end_of(table: &Table, file: &Entry) -> Option<i64> {
     partitioning::end_of(table.metadata.partition_spec_by_id(file.spec)?, &file.partition)
 }
 
-fn is_finished(table: &Table, file: &Entry, now: i64) -> bool {
+pub(super) fn is_finished(table: &Table, file: &Entry, now: i64) -> bool {
     end_of(table, file).is_some_and(|end| end + FINISHED_AFTER_MS < now)
 }
 

@@ -13,7 +13,7 @@ use client::{
     Cluster,
     cluster::{ClusterError, Topic},
 };
-use iceberg::spec::Operation;
+use iceberg::spec::{DataContentType, Operation};
 use protocol::types::TopicPartition;
 use tokio::sync::{RwLock, Semaphore};
 use tools::human::{self, counted};
@@ -25,6 +25,7 @@ use super::{
     commit::{Base, Change},
     groups::Groups,
     growth::Bounds,
+    keyed::{self, Keyed, Resources, Round},
     partitioning::Partitioning,
     repartition::repartition,
     retention::{DELETE_OLD_VERSIONS, PREVIOUS_VERSIONS_MAX},
@@ -33,7 +34,7 @@ use super::{
     warehouse::VERSIONS_KEPT,
 };
 use crate::{
-    rows::{decode::Decoder, layout::Values, sample::Sample},
+    rows::{change::Mode, columns::Type, decode::Decoder, layout::Values, sample::Sample},
     sql::{Log, Progress, SqlError, User, held_back, logs},
 };
 
@@ -41,7 +42,7 @@ use crate::{
 const SWEPT_EVERY_MS: i64 = 3_600_000;
 
 /// How many commits one round of upkeep tries.
-const STEPS_MAX: usize = 10_000;
+pub(super) const STEPS_MAX: usize = 10_000;
 
 /// What all tables of a process share.
 #[derive(Debug)]
@@ -49,6 +50,9 @@ pub(super) struct Shared {
     pub(super) user: Arc<User>,
     pub(super) catalog: Arc<dyn Catalog>,
     pub(super) groups: Groups,
+    pub(super) mode: Mode,
+    pub(super) keyed: Resources,
+    pub(super) is_once: bool,
     pub(super) partitioning: Partitioning,
     /// Whether `partitioning` was given explicitly, and therefore applies to existing tables too.
     pub(super) repartitions: bool,
@@ -72,25 +76,43 @@ pub(super) struct Writer {
     pub(super) added: AtomicI64,
     /// What a rewrite has found: integers that a double would round, or a file that it cannot read.
     pub(super) found: parking_lot::Mutex<Bounds>,
+    /// `None` in append mode.
+    keyed: tokio::sync::Mutex<Option<Keyed>>,
     swept_at: AtomicI64,
     /// Whether it has warned of the open transaction that holds it back.
     is_held_back: AtomicBool,
 }
 
+/// The types of a row, given those of a whole value.
+fn row_values(mode: Mode, values: Values) -> Values {
+    if mode != Mode::Debezium {
+        return values;
+    }
+    let whole = if let Values::Decoded(whole) = values { whole } else { Type::Unknown };
+    Values::Decoded(match mode.row_type(whole) {
+        Type::Unknown => Type::Struct(Default::default()),
+        row => row,
+    })
+}
+
 impl Writer {
     pub(super) fn new(shared: Arc<Shared>, topic: String) -> Self {
-        let name = super::name_of(&topic);
+        let name = super::table_name(&topic, shared.mode);
+        let keyed = shared.mode.is_keyed().then(|| Keyed::new(shared.keyed.clone())).into();
         let (manifests, added, found, swept_at, is_held_back) = Default::default();
-        Self { shared, topic, name, manifests, added, found, swept_at, is_held_back }
+        Self { shared, topic, name, manifests, added, found, keyed, swept_at, is_held_back }
     }
 
     pub(super) fn base<'a>(&'a self, table: &'a Table) -> Base<'a> {
         Base { catalog: &*self.shared.catalog, manifests: &self.manifests, table }
     }
 
-    async fn load(&self, topic: &Topic) -> Result<Option<Table>, TableError> {
+    pub(super) async fn load(&self, topic: &Topic) -> Result<Option<Table>, TableError> {
         let table = self.shared.catalog.load(&self.name).await?;
-        table.as_ref().map(|table| table.check(topic)).transpose()?;
+        if let Some(table) = &table {
+            table.check(topic)?;
+            table.check_mode(self.shared.mode)?;
+        }
         Ok(table)
     }
 
@@ -109,7 +131,7 @@ impl Writer {
         let Some(topic) = user.topic(&self.topic).await? else {
             return Err(SqlError::NoTopic { name: self.topic.clone(), like: None }.into());
         };
-        let lease = user.lease().await?;
+        let (lease, started_at) = (user.lease().await?, super::now());
         let (led, others) = topic.partitions.iter().partition::<Vec<_>, _>(|partition| partition.leader.is_some());
         let logs = logs(&lease.cluster, &topic.name, &led.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
         let warning = held_back(&lease.cluster, &topic.name, &logs).await?;
@@ -128,7 +150,8 @@ impl Writer {
                 true => repartition(&*self.shared.catalog, table, &self.shared.partitioning).await,
                 false => Ok(table.clone()),
             };
-            self.fill(&lease.cluster, &topic, repartitioned.as_ref().unwrap_or(table).clone(), logs).await?;
+            let round = Round { cluster: &lease.cluster, topic: &topic, logs, started_at };
+            self.fill(&round, repartitioned.as_ref().unwrap_or(table).clone()).await?;
             repartitioned?;
         }
         lease.end();
@@ -144,7 +167,7 @@ impl Writer {
 
     /// `None` while nothing tells the columns.
     async fn create(&self, topic: &Topic, logs: &[Log]) -> Result<Option<Table>, TableError> {
-        let Shared { user, catalog, partitioning, .. } = &*self.shared;
+        let Shared { user, catalog, partitioning, mode, .. } = &*self.shared;
         let sampled = user.sampled(topic, Some(std::time::Instant::now()), &Progress::default()).await?;
         if sampled.is_empty && logs.iter().all(|log| log.offsets.is_empty()) {
             return Ok(None);
@@ -153,9 +176,10 @@ impl Writer {
             log(&self.name, &format!("warning: values are stored undecoded; one failed to decode because {why}"));
         }
         // The names of fields have the same limits as later.
-        let mut values = sampled.layout.values.clone();
+        let mut values = row_values(*mode, sampled.layout.values.clone());
         super::growth::bound(&mut values);
-        let (columns, mut offsets) = (Columns::new(values, partitioning.names())?, Offsets::default());
+        let (columns, mut offsets) = (Columns::for_mode(*mode, values, partitioning.names())?, Offsets::default());
+        offsets.keyed = mode.is_keyed().then(|| keyed::Progress::new(super::now()));
         for Log { partition, offsets: log } in logs {
             match topic.partitions.iter().find(|it| it.index == *partition && log.start.0 > 0) {
                 Some(trimmed) => offsets.seek(*partition, log.start.into(), trimmed.leader_epoch),
@@ -169,9 +193,9 @@ impl Writer {
             (PREVIOUS_VERSIONS_MAX, VERSIONS_KEPT.to_string()),
             (DELETE_OLD_VERSIONS, true.to_string()),
         ];
+        let fixed = fixed.into_iter().chain(mode.is_keyed().then(|| (keyed::MODE, mode.name().to_owned())));
         let fixed = fixed.map(|(key, value)| (key.to_owned(), value));
-        let properties =
-            fixed.into_iter().chain(offsets.texts()).chain([columns.property()]).collect::<HashMap<_, _>>();
+        let properties = fixed.chain(offsets.texts()).chain([columns.property()]).collect::<HashMap<_, _>>();
         let new = NewTable { spec: partitioning.spec(&columns.schema)?, schema: (*columns.schema).clone(), properties };
         let created = catalog.create(&self.name, new).await;
         let verb = if let Err(CommitError::Conflict(_)) = created { "found" } else { "created" };
@@ -187,13 +211,9 @@ impl Writer {
     }
 
     /// Commits until the table has these logs. One that cannot be read does not hold the others up.
-    async fn fill(
-        &self,
-        cluster: &Cluster,
-        topic: &Topic,
-        mut table: Table,
-        mut logs: Vec<Log>,
-    ) -> Result<(), TableError> {
+    async fn fill(&self, round: &Round<'_>, mut table: Table) -> Result<(), TableError> {
+        let (cluster, topic, mut logs) = (round.cluster, round.topic, round.logs.clone());
+        let mut keyed = self.keyed.lock().await;
         let (user, mut failure, mut is_first, mut last) = (&self.shared.user, None, true, None);
         loop {
             // The table is reloaded after each commit, and may have been resumed with another topic since.
@@ -212,22 +232,39 @@ impl Writer {
                 }
             });
             if logs.is_empty() {
-                return failure.map_or(Ok(()), Err);
+                let finished = match &mut *keyed {
+                    Some(keyed) => self.finish_round(keyed, round, table).await,
+                    None => Ok(()),
+                };
+                return failure.map_or(finished, Err);
+            }
+            if let Some(keyed) = keyed.as_ref().filter(|_| !is_first && failure.is_none()) {
+                let before = table.metadata.current_snapshot_id();
+                // Otherwise a long backlog would pile up deleted rows. A failure must not hold up the records.
+                failure = self.compact(keyed, topic, &mut table, true).await.err();
+                if table.metadata.current_snapshot_id() != before {
+                    continue;
+                }
             }
             is_first = false;
             // The ends are fixed, so the registry has the schemas of all these records.
             let access = user.schemas.access(cluster).await?;
             let (versions, bounds) = (user.schemas.versions(access, &topic.name).await?, self.bounds(&table).await?);
             let (source, decoder) = (Source { user, topic, access }, Decoder::new(versions.last().cloned()));
-            let mut append = Append::new(source, &table, (&bounds, self.shared.sizes), decoder)?;
-            let read = self.read(&mut append, cluster, Sample::new(&versions).finish(), &mut logs, &mut failure).await;
-            let (change, wider) = append.finish(read).await?;
+            let mut changes = keyed.is_some().then(|| self.shared.keyed.changes());
+            let mut append = Append::new(source, &table, (&bounds, self.shared.sizes), decoder, changes.as_mut())?;
+            let declared = Sample::for_mode(self.shared.mode, &versions).finish();
+            let read = self.read(&mut append, cluster, declared, &mut logs, &mut failure).await;
+            let (mut change, wider) = append.finish(read).await?;
             let state = Some((offsets.clone(), table.metadata.current_snapshot_id(), bounds, logs.len()));
             if change.offsets.as_ref() == Some(&offsets) && std::mem::replace(&mut last, state.clone()) == state {
                 return Err(TableError::Invalid("the sync is not making progress; this is a bug in Milena".to_owned()));
             }
             let mut next = Some(table.clone());
             if change.offsets.as_ref() != Some(&offsets) {
+                if let (Some(keyed), Some(changes)) = (&mut *keyed, changes) {
+                    self.add_deletes(keyed, round, &table, changes, &mut change).await?;
+                }
                 next = self.commit(&table, &change).await?;
                 next.iter().for_each(|_| self.tell(&change, &offsets, &logs));
             }
@@ -264,6 +301,10 @@ impl Writer {
                         continue;
                     }
                 }
+                Some(Stop::Blocked(error)) => {
+                    logs.clear();
+                    failure.get_or_insert(error);
+                }
                 Some(Stop::Unreadable(error)) => {
                     // Without the registry or the right, each other partition would fail too.
                     if !matches!(error, SqlError::Read(_)) {
@@ -280,18 +321,37 @@ impl Writer {
 
     fn tell(&self, change: &Change, before: &Offsets, logs: &[Log]) {
         let Some(after) = &change.offsets else { return };
-        let rows = change.added.iter().map(|(_, file)| file.record_count() as i64).sum();
+        let data = change.added.iter().filter(|(_, file)| file.content_type() == DataContentType::Data);
+        let rows = data.map(|(_, file)| file.record_count() as i64).sum();
         let bytes = human::size(change.added.iter().map(|(_, file)| file.file_size_in_bytes() as i64).sum());
         let left = logs.iter().map(|log| (log.offsets.end.0 - after.get(log.partition).offset.0).max(0)).sum();
         let left = if left > 0 { format!("; {} to go", counted(left, "offset")) } else { String::new() };
         self.added.fetch_add(rows, Relaxed);
         (rows > 0).then(|| log(&self.name, &format!("added {}, {bytes}{left}", counted(rows, "row"))));
+        let skipped = |offsets: &Offsets| offsets.keyed.as_ref().map_or(0, |progress| progress.skipped);
+        if skipped(before) == 0 && skipped(after) > 0 {
+            let why = if self.shared.mode == Mode::Debezium {
+                "have no key or are not Debezium change events"
+            } else {
+                "have no key"
+            };
+            log(&self.name, &format!("warning: skipping records that {why}; `milena table list` counts them"));
+        }
         if after.missed > before.missed {
             let missed = counted(after.missed - before.missed, "offset");
             log(
                 &self.name,
                 &format!("warning: the table is missing {missed}, deleted from the topic before being synced"),
             );
+        }
+    }
+
+    pub(super) fn log_removal(&self, change: &Change) {
+        let (from, to) = (counted(change.removed.len() as i64, "file"), change.added.len());
+        match change.operation {
+            _ if change.removed.is_empty() => {}
+            Operation::Delete => log(&self.name, &format!("dropped {from} because of --keep")),
+            _ => log(&self.name, &format!("merged {from} into {to}")),
         }
     }
 
@@ -302,7 +362,7 @@ impl Writer {
         for _ in 0..STEPS_MAX {
             let (_turn, now) = (self.shared.rewrites.acquire().await, super::now());
             let Some(table) = self.shared.catalog.load(&self.name).await? else { return Ok(()) };
-            if table.topic() != Some(&self.topic) {
+            if table.topic() != Some(&self.topic) || table.mode()? != self.shared.mode {
                 return Ok(());
             }
             let base = self.base(&table);
@@ -313,19 +373,15 @@ impl Writer {
                 }
                 None => None,
             };
-            if change.is_none() && has_upkeep && failure.is_none() {
+            // A keyed table is merged between its appends.
+            if change.is_none() && has_upkeep && failure.is_none() && !self.shared.mode.is_keyed() {
                 // On a full disk, the rest makes room.
                 change =
                     upkeep::merge(base, now, self.shared.sizes).await.map_err(|it| failure = Some(it)).unwrap_or(None);
             }
             if let Some(change) = change {
-                if self.commit(&table, &change).await?.is_some() && !change.removed.is_empty() {
-                    let (from, to) = (counted(change.removed.len() as i64, "file"), change.added.len());
-                    let text = match change.operation {
-                        Operation::Delete => format!("dropped {from} because of --keep"),
-                        _ => format!("merged {from} into {to}"),
-                    };
-                    log(&self.name, &text);
+                if self.commit(&table, &change).await?.is_some() {
+                    self.log_removal(&change);
                 }
             } else if has_upkeep && upkeep::expire(base, now).await? {
                 self.shared.catalog.publish(&self.shared.catalog.load(&self.name).await?.unwrap_or(table)).await?;

@@ -11,10 +11,11 @@ use iceberg::{
     spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention},
 };
 
-use super::{Memory, NAME, Process, SIZES, check, finish};
+use super::{Memory, NAME, Process, SIZES, check, finish, keyed};
 use crate::table::{Catalog as _, Offsets, TableError, now, upkeep, warehouse::VERSIONS_KEPT};
 
 const SEEDS: u64 = 10;
+const KEYED_SEEDS: u64 = 4;
 const DAY_MS: i64 = 86_400_000;
 const HINT: &str = "memory://lake/t/metadata/version-hint.text";
 
@@ -29,7 +30,18 @@ async fn keep_up(process: &Process, expires: bool) -> Result<(), TableError> {
     upkeep::sweep(process.base(&table), now()).await.map(drop)
 }
 
-fn actor(store: &Memory, role: usize) -> Pin<Box<dyn Future<Output = ()>>> {
+type Actor = Pin<Box<dyn Future<Output = ()>>>;
+
+/// What differs between append-only and keyed tables.
+struct Scenario {
+    actor: fn(&Memory, usize) -> Actor,
+    append: fn(&Memory) -> Result<(), TableError>,
+    check: fn(&Memory) -> Result<i64, String>,
+    /// The most steps that an actor takes in one turn, for a short, a medium and a long turn.
+    steps: [u64; 3],
+}
+
+fn actor(store: &Memory, role: usize) -> Actor {
     let store = store.clone();
     Box::pin(async move {
         let process = Process::new(&store);
@@ -40,14 +52,35 @@ fn actor(store: &Memory, role: usize) -> Pin<Box<dyn Future<Output = ()>>> {
     })
 }
 
-fn simulate(seed: u64) -> Result<(), String> {
+fn keyed_actor(store: &Memory, role: usize) -> Actor {
+    let store = store.clone();
+    Box::pin(async move {
+        let mut writer = keyed::Writer::partitioned(&store);
+        loop {
+            let choice = store.state.lock().draw(4);
+            _ = match (role, choice) {
+                (0 | 1, _) => writer.append(1 + 5 * choice as i64).await,
+                (_, 0) => {
+                    async {
+                        writer.table().await?;
+                        keep_up(&writer.process, true).await
+                    }
+                    .await
+                }
+                _ => writer.merge(choice == 1).await.map(drop),
+            };
+        }
+    })
+}
+
+fn simulate(seed: u64, &Scenario { actor, append, check, steps }: &Scenario) -> Result<(), String> {
     let store = Memory::failing(seed, 40);
     let mut actors = [0, 1, 2].map(|role| actor(&store, role));
     let draw = |bound| store.state.lock().draw(bound);
     let mut offset = 0;
     for turn in 0..120 {
         // The others are paused meanwhile.
-        let (role, longest) = (draw(3) as usize, [3, 30, 60][draw(3) as usize]);
+        let (role, longest) = (draw(3) as usize, steps[draw(3) as usize]);
         for _ in 0..=draw(longest) {
             _ = actors[role].as_mut().poll(&mut Context::from_waker(Waker::noop()));
         }
@@ -64,7 +97,7 @@ fn simulate(seed: u64) -> Result<(), String> {
     drop(actors);
     (0..100).for_each(|_| store.state.lock().arrive());
     let process = Process::new(&store.without_faults());
-    finish(process.append(1)).map_err(|error| error.to_string())?;
+    append(&store.without_faults()).map_err(|error| error.to_string())?;
     store.state.lock().ahead = 2 * DAY_MS;
     let table = finish(process.table()).map_err(|error| error.to_string())?;
     finish(upkeep::sweep(process.base(&table), now() + 2 * DAY_MS)).map_err(|error| error.to_string())?;
@@ -78,12 +111,23 @@ fn simulate(seed: u64) -> Result<(), String> {
 
 #[test]
 fn each_record_is_in_the_table_once_whatever_fails() {
+    let append = |store: &Memory| finish(Process::new(store).append(1));
+    for_each_seed(SEEDS, &Scenario { actor, append, check, steps: [3, 30, 60] });
+}
+
+#[test]
+fn each_snapshot_of_a_keyed_table_matches_the_log_whatever_fails() {
+    let append = |store: &Memory| finish(keyed::Writer::partitioned(store).append(1));
+    for_each_seed(KEYED_SEEDS, &Scenario { actor: keyed_actor, append, check: keyed::check, steps: [5, 60, 200] });
+}
+
+fn for_each_seed(count: u64, scenario: &Scenario) {
     let chosen = std::env::var("SEEDS").ok().and_then(|text| {
         let (first, end) = text.split_once("..")?;
         Some(first.parse().ok()?..end.parse().ok()?)
     });
-    for seed in chosen.unwrap_or(0..SEEDS) {
-        if let Err(why) = simulate(seed) {
+    for seed in chosen.unwrap_or(0..count) {
+        if let Err(why) = simulate(seed, scenario) {
             panic!("{why}\nSEEDS={seed}..{} cargo test -p milena-lake whatever_fails", seed + 1);
         }
     }

@@ -1,0 +1,327 @@
+//! Tables with one row for each key: `--mode upsert` and `--mode debezium`.
+//!
+//! Rows are written as in an append-only table. The same snapshot deletes, by position, the rows that they replace, so
+//! every snapshot has exactly the current rows up to its offsets. Everything kept here is a cache of immutable files.
+//!
+//! - `changes`: the keys that one commit changes. `index`: where a data file has them.
+//! - [`Keyed`] turns both into delete files. `writer` has the steps that a keyed table adds to a sync.
+//! - `tombstones` repairs a table whose writer was away for longer than the topic keeps its tombstones.
+
+mod changes;
+mod index;
+mod tombstones;
+mod writer;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::RandomState,
+    sync::Arc,
+};
+
+use datafusion::arrow::{
+    array::{Array as _, AsArray as _},
+    datatypes::{Int32Type, Int64Type},
+};
+use futures::StreamExt as _;
+use iceberg::spec::{Operation, TableMetadata};
+use roaring::RoaringBitmap;
+use serde::{Deserialize, Serialize};
+use tools::human::counted;
+
+pub(super) use self::{changes::Changes, tombstones::Retained, writer::Round};
+use self::{
+    changes::KeyHasher,
+    index::{Index, PageFile},
+};
+use super::{
+    Entry, Reader, Table, TableError,
+    commit::{Base, Change},
+    deletes::{self, DeleteFiles},
+    read,
+    sync::log,
+    upkeep::{Sizes, delete_all},
+};
+use crate::rows::{change::Mode, layout::Meta};
+
+/// The table property with the mode. An append-only table does not have it.
+pub(super) const MODE: &str = "milena.mode";
+
+/// A commit that would give a data file this many delete files joins them instead.
+const DELETE_FILES_MAX: usize = 8;
+
+const UPLOADS_AT_A_TIME: usize = 8;
+
+/// Indexing this many rows takes long enough to be logged.
+const LOGGED_ROWS: u64 = 2_000_000;
+
+/// The name of a topic's table in a mode. A keyed table can stand beside the history of the same topic.
+pub(crate) fn table_name(topic: &str, mode: Mode) -> String {
+    super::name_of(topic) + if mode.is_keyed() { "_latest" } else { "" }
+}
+
+pub(super) fn mode_of(metadata: &TableMetadata) -> Result<Mode, TableError> {
+    let Some(name) = metadata.properties().get(MODE) else { return Ok(Mode::Append) };
+    Mode::parse(name)
+        .ok_or_else(|| TableError::Invalid(format!("table property {MODE} has the unknown value '{name}'")))
+}
+
+impl Table {
+    pub(crate) fn mode(&self) -> Result<Mode, TableError> {
+        mode_of(&self.metadata)
+    }
+
+    pub(crate) fn check_mode(&self, wanted: Mode) -> Result<(), TableError> {
+        let (name, own) = (&self.name, self.mode()?);
+        if own == wanted {
+            return Ok(());
+        }
+        let (own, wanted) = (own.name(), wanted.name());
+        Err(TableError::Invalid(format!(
+            "table '{name}' was created with --mode {own}; use another --namespace for --mode {wanted}"
+        )))
+    }
+}
+
+/// What a keyed table commits together with its offsets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    /// Records without a key, and those that are not change events.
+    pub(crate) skipped: i64,
+    /// When the table last had all records of its topic, in milliseconds.
+    pub(super) current_at: i64,
+    /// The partitions that may have had tombstones which the writer never saw.
+    pub(super) unverified: BTreeSet<i32>,
+}
+
+impl Progress {
+    /// A new table has no rows, so it cannot have missed a tombstone.
+    pub(super) fn new(now: i64) -> Self {
+        Self { current_at: now, ..Self::default() }
+    }
+
+    /// For a re-created topic.
+    pub(super) fn resumed(&self) -> Self {
+        Self { unverified: BTreeSet::new(), ..self.clone() }
+    }
+}
+
+/// What all keyed tables of a process share.
+#[derive(Clone, Debug)]
+pub(super) struct Resources {
+    hasher: KeyHasher,
+    pages: Arc<PageFile>,
+    sizes: Sizes,
+}
+
+impl Resources {
+    pub(super) fn new(sizes: Sizes) -> Self {
+        Self { hasher: KeyHasher(RandomState::new()), pages: Arc::default(), sizes }
+    }
+
+    /// The memory that a keyed commit needs on top of its rows. It commits early rather than exceed this.
+    pub(super) fn changes_bytes(sizes: Sizes) -> usize {
+        (4 * sizes.row_group).min(32 << 20)
+    }
+
+    pub(super) fn changes(&self) -> Changes {
+        Changes::new(self.hasher.clone(), Self::changes_bytes(self.sizes))
+    }
+
+    #[cfg(test)]
+    pub(super) fn index_bytes(&self) -> u64 {
+        self.pages.bytes()
+    }
+}
+
+/// The union of some delete files of one data file.
+#[derive(Debug, Default)]
+struct KnownDeletes {
+    files: BTreeSet<Arc<str>>,
+    positions: RoaringBitmap,
+}
+
+/// What a writer knows about the data files of one table, by their paths.
+#[derive(Debug)]
+pub(super) struct Keyed {
+    resources: Resources,
+    indexes: BTreeMap<Arc<str>, Index>,
+    deletes: BTreeMap<Arc<str>, KnownDeletes>,
+    /// Whether a commit has left a key live in two partitions.
+    pub(super) has_duplicates: bool,
+    /// The last snapshot that needed no maintenance.
+    maintained: Option<i64>,
+    /// Those that were logged.
+    warnings: BTreeSet<String>,
+}
+
+impl Keyed {
+    pub(super) fn new(resources: Resources) -> Self {
+        let (indexes, deletes, warnings) = Default::default();
+        Self { resources, indexes, deletes, has_duplicates: false, maintained: None, warnings }
+    }
+
+    /// Forgets the files that have left the table, and indexes the new ones.
+    pub(super) async fn index(&mut self, table: &Table, files: &[Entry]) -> Result<(), TableError> {
+        let paths = files.iter().map(|file| &file.path).collect::<BTreeSet<_>>();
+        self.indexes.retain(|path, _| paths.contains(path));
+        self.deletes.retain(|path, _| paths.contains(path));
+        let missing = files.iter().filter(|file| file.is_data() && !self.indexes.contains_key(&file.path));
+        let missing = missing.collect::<Vec<_>>();
+        let rows = missing.iter().map(|file| file.rows).sum::<u64>();
+        if rows >= LOGGED_ROWS {
+            log(&table.name, &format!("indexing the keys of {}", counted(rows as i64, "row")));
+        }
+        let Resources { hasher, pages, sizes } = &self.resources;
+        for file in missing {
+            let index = Index::build(table, file, hasher, Arc::clone(pages), 2 * sizes.row_group).await?;
+            self.indexes.insert(Arc::clone(&file.path), index);
+        }
+        Ok(())
+    }
+
+    /// Adds the deletes to a change that has the new rows. After a failure, the caller discards the change.
+    pub(super) async fn apply(
+        &mut self,
+        base: Base<'_>,
+        changes: Changes,
+        change: &mut Change,
+    ) -> Result<(), TableError> {
+        let (table, latest, files) = (base.table, changes.finish(), base.manifests.files(base.table).await?);
+        let (existing, mut stale) = (DeleteFiles::new(&files), Vec::new());
+        self.has_duplicates |= latest.has_duplicates();
+        if latest.is_truncated {
+            change.removed.extend(files.iter().filter(|file| file.is_data()).map(|file| Arc::clone(&file.path)));
+        } else if !latest.is_empty() {
+            self.index(table, &files).await?;
+            for file in files.iter().filter(|file| file.is_data()) {
+                let affected = self.indexes[&file.path].find(&latest)?;
+                if !self.has_duplicates && !affected.duplicated.is_empty() {
+                    let known = self.known_deletes(table, file, &existing).await?;
+                    self.has_duplicates = !affected.duplicated.is_subset(&known.positions);
+                }
+                stale.push((file.clone(), affected.deleted));
+                tokio::task::yield_now().await;
+            }
+        }
+        if !latest.superseded.is_empty() {
+            let is_superseded = |partition, offset| latest.superseded.binary_search(&(partition, offset)).is_ok();
+            let new = change.added.iter().map(|(spec, file)| Entry::uncommitted(*spec, file)).collect::<Vec<_>>();
+            let mut found = 0;
+            for file in new {
+                let positions = positions_where(table, &file, 0, is_superseded).await?;
+                found += positions.len();
+                stale.push((file, positions));
+            }
+            assert_eq!(found, latest.superseded.len() as u64, "each upsert has exactly one row");
+        }
+        drop(latest);
+        self.delete(table, &existing, stale, change).await
+    }
+
+    /// The deleted rows of a data file. It reads only the delete files that it has not seen.
+    async fn known_deletes(
+        &mut self,
+        table: &Table,
+        file: &Entry,
+        existing: &DeleteFiles,
+    ) -> Result<&mut KnownDeletes, TableError> {
+        let (known, current) = (self.deletes.entry(Arc::clone(&file.path)).or_default(), existing.targeting(file));
+        // After a failed commit, a rollback, or a join by another writer.
+        if !known.files.iter().all(|path| current.iter().any(|deletes| deletes.path == *path)) {
+            *known = KnownDeletes::default();
+        }
+        for deletes in current {
+            if !known.files.contains(&deletes.path) {
+                let mut positions = deletes::read(table, deletes).await?;
+                positions.remove_range(index::row_count(file)?..);
+                known.positions |= positions;
+                known.files.insert(Arc::clone(&deletes.path));
+            }
+        }
+        Ok(known)
+    }
+
+    /// Deletes rows by position. It never lists a position twice, so the manifests alone give the number of live rows.
+    async fn delete(
+        &mut self,
+        table: &Table,
+        existing: &DeleteFiles,
+        stale: Vec<(Entry, RoaringBitmap)>,
+        change: &mut Change,
+    ) -> Result<(), TableError> {
+        let (mut planned, mut emptied) = (Vec::new(), Vec::new());
+        for (file, mut positions) in stale {
+            if positions.is_empty() {
+                continue;
+            }
+            let known = self.known_deletes(table, &file, existing).await?;
+            positions -= &known.positions;
+            if positions.is_empty() {
+                continue;
+            }
+            if positions.len() + known.positions.len() == file.rows {
+                match change.added.iter().position(|(_, new)| new.file_path() == &*file.path) {
+                    Some(index) => emptied.push(change.added.remove(index).1.file_path().to_owned()),
+                    None => _ = change.removed.insert(file.path),
+                }
+                continue;
+            }
+            if known.files.len() + 1 >= DELETE_FILES_MAX {
+                let joined = std::mem::take(known);
+                positions |= joined.positions;
+                change.removed.extend(joined.files);
+            }
+            planned.push((file, positions));
+        }
+        // No snapshot ever has these files, so the sweep gets any that remain.
+        _ = delete_all(&*table.store, &emptied).await;
+
+        let uploads = planned.iter().map(|(file, positions)| deletes::write(table, file, positions));
+        let uploads = futures::stream::iter(uploads.collect::<Vec<_>>()).buffered(UPLOADS_AT_A_TIME);
+        let (results, mut outcome) = (uploads.collect::<Vec<_>>().await, Ok(()));
+        change.needs_same_files = true;
+        if !planned.is_empty() || !change.removed.is_empty() {
+            change.operation = Operation::Overwrite;
+        }
+        for ((file, positions), result) in planned.into_iter().zip(results) {
+            match result {
+                Ok(written) => {
+                    let known = self.deletes.entry(file.path).or_default();
+                    known.positions |= positions;
+                    known.files.insert(written.file_path().into());
+                    change.added.push((file.spec, written));
+                }
+                Err(error) => outcome = Err(error),
+            }
+        }
+        outcome
+    }
+}
+
+/// The positions of the rows whose partition and offset meet a condition. With a `generation` above 0, it leaves out
+/// the rows of earlier topics.
+async fn positions_where(
+    table: &Table,
+    file: &Entry,
+    generation: i32,
+    condition: impl Fn(i32, i64) -> bool,
+) -> Result<RoaringBitmap, TableError> {
+    let mut names = vec![Meta::Partition.name(), Meta::Offset.name()];
+    names.extend((generation > 0).then_some(Meta::Generation.name()));
+    let mut reader = Reader::whole(table, file, &read::columns(table, &names)?).await?;
+    let (mut found, mut positions) = (RoaringBitmap::new(), 0..index::row_count(file)?);
+    while let Some(batch) = reader.next().await? {
+        let (partitions, offsets) =
+            (batch.column(0).as_primitive::<Int32Type>(), batch.column(1).as_primitive::<Int64Type>());
+        let generations = batch.columns().get(2).map(|column| column.as_primitive::<Int32Type>());
+        for ((row, place), position) in partitions.iter().zip(offsets).enumerate().zip(&mut positions) {
+            if let (Some(partition), Some(offset)) = place
+                && generations.is_none_or(|all| all.is_valid(row) && all.value(row) == generation)
+                && condition(partition, offset)
+            {
+                found.insert(position);
+            }
+        }
+    }
+    Ok(found)
+}

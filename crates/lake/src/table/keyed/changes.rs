@@ -1,0 +1,230 @@
+//! The keys that one commit changes.
+//!
+//! Offsets only order the records within a commit. A commit's changes replace all earlier rows of their keys, so the
+//! table stays correct when offsets go backward after log truncation or `table resume`.
+//!
+//! Pure: no IO, no clock, no randomness. The caller seeds the hasher.
+
+use std::{
+    collections::BTreeSet,
+    hash::{BuildHasher as _, Hasher as _, RandomState},
+    ops::Range,
+};
+
+use crate::rows::change::Change;
+
+/// Identifies a key within a partition. Rows are matched by these 128 bits alone: among a billion keys, the chance of
+/// any collision is below 1 in 10^20.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct KeyHash {
+    /// Independent of the partition, so that equal keys of different partitions sort next to each other.
+    pub(super) high: u64,
+    pub(super) low: u64,
+}
+
+impl KeyHash {
+    fn has_same_key(self, other: Self) -> bool {
+        self.high == other.high && self.low >> 32 == other.low >> 32
+    }
+}
+
+/// SipHash with a secret seed, because producers choose the keys and a collision would delete a row.
+#[derive(Clone, Debug)]
+pub(super) struct KeyHasher(pub(super) RandomState);
+
+impl KeyHasher {
+    pub(super) fn hash(&self, partition: i32, key: &[u8]) -> KeyHash {
+        let mut hasher = self.0.build_hasher();
+        hasher.write_usize(key.len());
+        hasher.write(key);
+        let high = hasher.finish();
+        hasher.write_u8(0);
+        KeyHash { high, low: hasher.finish() ^ u64::from(partition.cast_unsigned()) }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeyChange {
+    hash: KeyHash,
+    offset: i64,
+    partition: i32,
+    is_upsert: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Tally {
+    records: i64,
+    changes: usize,
+    skipped: i64,
+    truncated_at: Option<i64>,
+}
+
+/// Collects the changes of a commit. Like rows, they are provisional until their batch is written.
+#[derive(Debug)]
+pub(in crate::table) struct Changes {
+    hasher: KeyHasher,
+    changes: Vec<KeyChange>,
+    limit: usize,
+    confirmed: Tally,
+    provisional: Tally,
+    /// The partitions in which an offset had no record.
+    pub(super) gaps: BTreeSet<i32>,
+    pub(in crate::table) has_undecodable_keys: bool,
+}
+
+impl Changes {
+    pub(super) fn new(hasher: KeyHasher, bytes_max: usize) -> Self {
+        let (changes, confirmed, provisional, gaps) = Default::default();
+        let limit = bytes_max / size_of::<KeyChange>();
+        Self { hasher, changes, limit, confirmed, provisional, gaps, has_undecodable_keys: false }
+    }
+
+    /// The records of a partition must come in the order of their offsets.
+    pub(in crate::table) fn push(&mut self, partition: i32, offset: i64, change: Change<'_>) {
+        self.provisional.records += 1;
+        match change {
+            Change::Upsert(key) | Change::Delete(key) => {
+                let (hash, is_upsert) = (self.hasher.hash(partition, key), matches!(change, Change::Upsert(_)));
+                self.changes.push(KeyChange { hash, offset, partition, is_upsert });
+                self.provisional.changes += 1;
+            }
+            Change::Truncate => {
+                assert_eq!(partition, 0, "only a topic with one partition can be truncated");
+                self.provisional.truncated_at = Some(offset);
+            }
+            Change::Skip => self.provisional.skipped += 1,
+        }
+    }
+
+    /// Confirms the provisional changes, which are all records within these offsets.
+    pub(in crate::table) fn confirm(&mut self, partition: i32, offsets: Range<i64>) {
+        if self.provisional.records - self.confirmed.records < offsets.end - offsets.start {
+            self.gaps.insert(partition);
+        }
+        self.confirmed = self.provisional;
+    }
+
+    /// Forgets the provisional changes.
+    pub(in crate::table) fn roll_back(&mut self) {
+        self.provisional = self.confirmed;
+        self.changes.truncate(self.confirmed.changes);
+    }
+
+    pub(in crate::table) fn is_full(&self) -> bool {
+        self.changes.len() >= self.limit
+    }
+
+    pub(super) fn skipped(&self) -> i64 {
+        self.confirmed.skipped
+    }
+
+    pub(super) fn finish(mut self) -> Latest {
+        self.roll_back();
+        let (mut keys, truncated_at, mut superseded) = (self.changes, self.confirmed.truncated_at, Vec::new());
+        let mut supersede = |old: &KeyChange| superseded.extend(old.is_upsert.then_some((old.partition, old.offset)));
+        if let Some(offset) = truncated_at {
+            keys.extract_if(.., |change| change.offset < offset).for_each(|old| supersede(&old));
+        }
+        keys.sort_unstable_by_key(|change| (change.hash, std::cmp::Reverse(change.offset)));
+        keys.dedup_by(|old, new| {
+            let is_superseded = old.hash == new.hash;
+            if is_superseded {
+                assert!(old.offset < new.offset, "a commit reads each offset once");
+                supersede(old);
+            }
+            is_superseded
+        });
+        superseded.sort_unstable();
+        let filter = Filter::new(&keys);
+        Latest { keys, filter, superseded, is_truncated: truncated_at.is_some() }
+    }
+}
+
+/// The last change of each key in a commit.
+#[derive(Debug)]
+pub(super) struct Latest {
+    /// Sorted by hash.
+    keys: Vec<KeyChange>,
+    filter: Filter,
+    /// The sorted partitions and offsets of the commit's own rows that a later record replaces or deletes.
+    pub(super) superseded: Vec<(i32, i64)>,
+    /// Whether all rows of earlier commits are deleted.
+    pub(super) is_truncated: bool,
+}
+
+/// What a commit means for a row of an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Deleted,
+    /// It stays, and its key gets a row in another partition too.
+    Duplicated,
+}
+
+impl Latest {
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Whether the commit itself leaves a key live in two partitions.
+    pub(super) fn has_duplicates(&self) -> bool {
+        let mut same_key = self.keys.chunk_by(|one, other| one.hash.has_same_key(other.hash));
+        same_key.any(|changes| changes.iter().filter(|change| change.is_upsert).count() > 1)
+    }
+
+    /// The changes whose [`KeyHash::high`] is within these inclusive bounds, if there are any.
+    pub(super) fn between(&self, first: u64, last: u64) -> Option<Window<'_>> {
+        let keys = &self.keys[self.keys.partition_point(|change| change.hash.high < first)..];
+        let keys = &keys[..keys.partition_point(|change| change.hash.high <= last)];
+        (!keys.is_empty()).then_some(Window { keys, filter: &self.filter })
+    }
+}
+
+pub(super) struct Window<'a> {
+    keys: &'a [KeyChange],
+    filter: &'a Filter,
+}
+
+impl Window<'_> {
+    #[inline]
+    pub(super) fn effect_on(&self, row: KeyHash) -> Option<Effect> {
+        if !self.filter.may_contain(row) {
+            return None;
+        }
+        let first = self.keys.partition_point(|change| change.hash.high < row.high);
+        let mut effect = None;
+        for change in self.keys[first..].iter().take_while(|change| change.hash.high == row.high) {
+            if change.hash == row {
+                return Some(Effect::Deleted);
+            }
+            if change.is_upsert && change.hash.has_same_key(row) {
+                effect = Some(Effect::Duplicated);
+            }
+        }
+        effect
+    }
+}
+
+/// One bit for each prefix of a hash. It spares about 97% of the unchanged rows a binary search.
+#[derive(Debug)]
+struct Filter {
+    words: Vec<u64>,
+    shift: u32,
+}
+
+impl Filter {
+    fn new(keys: &[KeyChange]) -> Self {
+        let bits = (keys.len() * 32).next_power_of_two().max(64);
+        let (mut words, shift) = (vec![0; bits / 64], 64 - bits.ilog2());
+        for change in keys {
+            let bit = (change.hash.high >> shift) as usize;
+            words[bit / 64] |= 1 << (bit % 64);
+        }
+        Self { words, shift }
+    }
+
+    #[inline]
+    fn may_contain(&self, hash: KeyHash) -> bool {
+        let bit = (hash.high >> self.shift) as usize;
+        self.words[bit / 64] & 1 << (bit % 64) != 0
+    }
+}

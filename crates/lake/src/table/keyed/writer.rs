@@ -1,0 +1,202 @@
+//! The steps that a keyed table adds to a sync.
+//!
+//! Files are merged between appends, not beside them: the deletes of a busy table would invalidate every merge. A
+//! writer does not append again until no merge is due, so a second writer cannot starve the merges either.
+
+use std::collections::BTreeMap;
+
+use client::{Cluster, cluster::Topic};
+use tools::human::counted;
+
+use super::{Changes, Keyed, Retained, tombstones};
+use crate::{
+    rows::change::UNDECODABLE_KEY,
+    sql::Log,
+    table::{
+        Offsets, Table, TableError,
+        commit::{Base, Change},
+        deletes::DeleteFiles,
+        merge, now,
+        sync::log,
+        upkeep,
+        writer::{STEPS_MAX, Writer},
+    },
+};
+
+/// While more records are waiting, a file is rewritten only once half of it is deleted.
+const BACKLOG_DELETED_ONE_IN: u64 = 2;
+
+/// A file with this many rows is not merged just for being small, because it would also have to be indexed again.
+const LARGE_ROWS: u64 = 500_000;
+
+/// The ends of a topic that one round of a sync reads up to.
+#[derive(Debug)]
+pub(in crate::table) struct Round<'a> {
+    pub(in crate::table) cluster: &'a Cluster,
+    pub(in crate::table) topic: &'a Topic,
+    /// A partition without a leader is missing.
+    pub(in crate::table) logs: Vec<Log>,
+    /// A time before the ends were fetched.
+    pub(in crate::table) started_at: i64,
+}
+
+impl Round<'_> {
+    fn is_complete(&self, offsets: &Offsets) -> bool {
+        self.logs.len() == self.topic.partitions.len()
+            && self.logs.iter().all(|log| offsets.get(log.partition).offset >= log.offsets.end)
+    }
+}
+
+impl Keyed {
+    /// The next merge, with its files written. `None` if none is due.
+    pub(in crate::table) async fn merge(
+        &self,
+        base: Base<'_>,
+        has_backlog: bool,
+    ) -> Result<Option<Change>, TableError> {
+        let now = now();
+        upkeep::merge_with(base, self.resources.sizes, |files| {
+            if has_backlog {
+                return merge::rewrites(files, BACKLOG_DELETED_ONE_IN);
+            }
+            merge::plan_up_to(files, LARGE_ROWS, |file| upkeep::is_finished(base.table, file, now))
+        })
+        .await
+    }
+}
+
+impl Writer {
+    /// Completes a change that has the new rows, or discards it.
+    pub(in crate::table) async fn add_deletes(
+        &self,
+        keyed: &mut Keyed,
+        round: &Round<'_>,
+        table: &Table,
+        changes: Changes,
+        change: &mut Change,
+    ) -> Result<(), TableError> {
+        let offsets = change.offsets.as_mut().expect("an append has offsets");
+        let is_complete = round.is_complete(offsets);
+        let progress = offsets.keyed.get_or_insert_default();
+        progress.skipped += changes.skipped();
+        if !changes.gaps.is_subset(&progress.unverified) {
+            let (retention, failure) = tombstones::retention_ms(round.cluster, &round.topic.name).await;
+            if let Some(why) = failure {
+                let text = format!("cannot read the topic's delete.retention.ms, so one day is assumed: {why}");
+                self.warn_once(keyed, &text);
+            }
+            if retention.is_some_and(|retention| now() - progress.current_at > retention) {
+                progress.unverified.extend(&changes.gaps);
+            }
+        }
+        if is_complete {
+            progress.current_at = round.started_at;
+        }
+        if changes.has_undecodable_keys {
+            self.warn_once(keyed, UNDECODABLE_KEY);
+        }
+        if let Err(error) = keyed.apply(self.base(table), changes, change).await {
+            change.discard(table).await;
+            return Err(error);
+        }
+        if keyed.has_duplicates {
+            self.warn_once(
+                keyed,
+                "a key has rows in more than one partition, possibly because partitions were added to the topic. As \
+                 with compaction, a record replaces or deletes only the row in its own partition",
+            );
+        }
+        Ok(())
+    }
+
+    fn warn_once(&self, keyed: &mut Keyed, text: &str) {
+        if keyed.warnings.insert(text.to_owned()) {
+            log(&self.name, &format!("warning: {text}"));
+        }
+    }
+
+    /// Merges files until no merge is due.
+    pub(in crate::table) async fn compact(
+        &self,
+        keyed: &Keyed,
+        topic: &Topic,
+        table: &mut Table,
+        has_backlog: bool,
+    ) -> Result<(), TableError> {
+        if !self.shared.has_upkeep {
+            return Ok(());
+        }
+        for _ in 0..STEPS_MAX {
+            let Some(change) = keyed.merge(self.base(table), has_backlog).await? else { return Ok(()) };
+            if self.advance(topic, table, &change).await? {
+                self.log_removal(&change);
+            }
+        }
+        Err(TableError::Invalid("cannot merge files, because other writers keep changing the table".to_owned()))
+    }
+
+    /// Commits a change, or reloads the table if another change came first. Returns whether it has committed.
+    async fn advance(&self, topic: &Topic, table: &mut Table, change: &Change) -> Result<bool, TableError> {
+        let committed = self.commit(table, change).await?;
+        let is_committed = committed.is_some();
+        *table = match committed {
+            Some(table) => table,
+            None => self.load(topic).await?.ok_or(TableError::Gone)?,
+        };
+        table.check(topic).map(|()| is_committed)
+    }
+
+    /// Runs after the last append of a round.
+    pub(in crate::table) async fn finish_round(
+        &self,
+        keyed: &mut Keyed,
+        round: &Round<'_>,
+        mut table: Table,
+    ) -> Result<(), TableError> {
+        if keyed.maintained == table.metadata.current_snapshot_id() {
+            return Ok(());
+        }
+        let verified = self.verify(keyed, round, &mut table).await;
+        self.compact(keyed, round.topic, &mut table, false).await?;
+        if !self.shared.is_once {
+            // Now rather than during the next commit, which would delay its records.
+            keyed.index(&table, &self.manifests.files(&table).await?).await?;
+        }
+        if verified? {
+            keyed.maintained = table.metadata.current_snapshot_id();
+        }
+        Ok(())
+    }
+
+    /// Applies the deletes whose tombstones the writer may have missed. Returns whether all partitions are verified.
+    async fn verify(&self, keyed: &mut Keyed, round: &Round<'_>, table: &mut Table) -> Result<bool, TableError> {
+        let offsets = Offsets::of(&table.metadata)?;
+        let unverified = offsets.keyed.clone().unwrap_or_default().unverified;
+        // A record also disappears when a newer one replaces it, so the table must have the newer ones first.
+        if unverified.is_empty() || !round.is_complete(&offsets) {
+            return Ok(unverified.is_empty());
+        }
+        let partitions = counted(unverified.len() as i64, "partition");
+        log(&self.name, &format!("compaction may have removed unread tombstones; reading {partitions} again"));
+        let mut retained = BTreeMap::new();
+        for log in round.logs.iter().filter(|log| unverified.contains(&log.partition)) {
+            let read = Retained::read(round.cluster, round.topic, log, &offsets, self.shared.sizes.batch).await?;
+            retained.insert(log.partition, read);
+        }
+        let before = self.live_rows(table).await?;
+        let change = keyed.drop_compacted(self.base(table), &retained).await?;
+        let is_committed = self.advance(round.topic, table, &change).await?;
+        if is_committed {
+            let deleted = counted(before.saturating_sub(self.live_rows(table).await?) as i64, "row");
+            log(&self.name, &format!("deleted {deleted} that compaction removed from the topic"));
+        }
+        Ok(is_committed)
+    }
+
+    async fn live_rows(&self, table: &Table) -> Result<u64, TableError> {
+        let files = self.manifests.files(table).await?;
+        let deletes = DeleteFiles::new(&files);
+        let data = files.iter().filter(|file| file.is_data());
+        Ok(data.map(|file| file.rows.saturating_sub(deletes.deleted_rows(file))).sum())
+    }
+}
