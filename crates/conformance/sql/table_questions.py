@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import history
+import keyed
 import readers
 import retention
 import tables
@@ -38,6 +39,9 @@ def main() -> None:
         "troubles": tables.troubles,
         "re-created topic": history.recreated_topic,
         "new partitioning": history.new_partitioning,
+        "upserts": keyed.killed_writers,
+        "change events": keyed.change_events,
+        "missed tombstones": keyed.missed_tombstones,
         "lost records": tables.lost_records,
         "a dead broker": tables.dead_broker,
         "its catalog": readers.own_catalog,

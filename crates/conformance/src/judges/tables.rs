@@ -15,7 +15,7 @@ use crate::{
     process,
 };
 
-const QUESTIONS: [&str; 17] = [
+const QUESTIONS: [&str; 20] = [
     "killed writers",
     "S3",
     "new columns",
@@ -25,6 +25,9 @@ const QUESTIONS: [&str; 17] = [
     "troubles",
     "re-created topic",
     "new partitioning",
+    "upserts",
+    "change events",
+    "missed tombstones",
     "lost records",
     "a dead broker",
     "its catalog",
