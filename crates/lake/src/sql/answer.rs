@@ -13,7 +13,7 @@ use datafusion::{
     },
     catalog::{
         CatalogProvider as _, CatalogProviderList as _, MemoryCatalogProvider, MemoryCatalogProviderList,
-        MemorySchemaProvider, TableProvider as _,
+        MemorySchemaProvider, TableProvider,
     },
     common::TableReference,
     execution::{SendableRecordBatchStream, SessionState},
@@ -295,7 +295,7 @@ async fn with_matching_case(
     let mut topics = Vec::new();
     for reference in state.resolve_table_references(&parser::Statement::Statement(Box::new(query.clone())))? {
         if reference.schema().is_some() || !is_function(&query, reference.table()) {
-            topics.push((reference.table().to_owned(), table(run, &reference).await?.schema()));
+            topics.push((reference.table().to_owned(), provider(run, state, &reference).await?.schema()));
         }
     }
     dialect::match_columns(&mut query, &topics, run.user.engine.dialect);
@@ -325,7 +325,7 @@ async fn plan_once(
         let name = reference.schema().unwrap_or(View::Public.name());
         let schema = catalog.schema(name).unwrap_or_else(|| Arc::new(MemorySchemaProvider::new()));
         if reference.catalog().is_some_and(|catalog| catalog != DATABASE) || !schema.table_exist(reference.table()) {
-            schema.register_table(reference.table().to_owned(), Arc::new(table(run, &reference).await?))?;
+            schema.register_table(reference.table().to_owned(), provider(run, &state, &reference).await?)?;
         }
         catalog.register_schema(name, schema)?;
     }
@@ -359,6 +359,21 @@ fn is_function(query: &ast::Statement, name: &str) -> bool {
         }
     }
     ast::Visit::visit(query, &mut Finder(name)).is_continue()
+}
+
+/// A table that is registered in the session, as those of tests are, takes the place of a topic.
+async fn provider(
+    run: &Arc<Run>,
+    state: &SessionState,
+    reference: &TableReference,
+) -> Result<Arc<dyn TableProvider>, SqlError> {
+    let schema = state.schema_for_ref(reference.clone()).ok();
+    if let Some(schema) = schema
+        && let Some(registered) = schema.table(reference.table()).await?
+    {
+        return Ok(registered);
+    }
+    Ok(Arc::new(table(run, reference).await?))
 }
 
 async fn table(run: &Arc<Run>, reference: &TableReference) -> Result<Table, SqlError> {

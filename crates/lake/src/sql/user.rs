@@ -22,7 +22,7 @@ pub(crate) struct User {
     pub(super) options: ClusterOptions,
     idle: Mutex<Vec<Cluster>>,
     /// It never connects, and only knows the brokers that were there last.
-    known: Mutex<Cluster>,
+    known: Mutex<Option<Cluster>>,
     pub(crate) schemas: Schemas,
     /// By the name of the topic.
     pub(super) columns: Mutex<BTreeMap<String, Arc<Slot>>>,
@@ -36,19 +36,25 @@ impl User {
         options: ClusterOptions,
         registry: Option<Urls>,
     ) -> Result<Arc<Self>, SqlError> {
+        let user = Self::new(engine, options, registry);
+        let cluster = Cluster::connect(user.options.clone()).await?;
+        Lease { user: &user, cluster }.end();
+        Ok(Arc::new(user))
+    }
+
+    /// A user that connects only when a query needs the cluster.
+    pub(super) fn new(engine: Arc<Engine>, options: ClusterOptions, registry: Option<Urls>) -> Self {
         let schemas = Schemas::new(options.clone(), registry, engine.is_for_tables);
         let options = options.with_failover();
-        let first = Cluster::connect(options.clone()).await?;
-        let (known, idle) = (Mutex::new(first.apart()), Mutex::new(vec![first]));
-        Ok(Arc::new(Self {
+        Self {
             engine,
             options,
-            idle,
-            known,
+            idle: Mutex::default(),
+            known: Mutex::default(),
             schemas,
             columns: Mutex::default(),
             table_layouts: TableLayouts::default(),
-        }))
+        }
     }
 
     /// Lends connections that nobody else uses. After a failure they may still owe an answer, and are closed.
@@ -58,7 +64,11 @@ impl User {
         }
         let mut retry = client::cluster::Retry::within(self.options.retry_for);
         loop {
-            let cluster = self.known.lock().apart();
+            let known = self.known.lock().as_ref().map(Cluster::apart);
+            let cluster = match known {
+                Some(cluster) => cluster,
+                None => Cluster::connect(self.options.clone()).await?,
+            };
             match cluster.metadata(Some(&[]), false).await {
                 Err(error) if error.is_retriable() && retry.again().await => {}
                 answer => return Ok(answer.map(|_| Lease { user: self, cluster })?),
@@ -123,7 +133,7 @@ pub(crate) struct Lease<'a> {
 impl Lease<'_> {
     /// Gives the connections back.
     pub(crate) fn end(self) {
-        *self.user.known.lock() = self.cluster.apart();
+        *self.user.known.lock() = Some(self.cluster.apart());
         let mut idle = self.user.idle.lock();
         if idle.len() < IDLE_MAX {
             idle.push(self.cluster);
