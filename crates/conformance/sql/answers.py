@@ -486,7 +486,6 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT map_extract(kafka_headers, 'none') FROM orders",
         "SELECT trim(country, 'a', 'b') FROM orders",
         "SELECT * FROM unnest([1.5]) t(x INT)",
-        "SELECT array_agg(id LIMIT 2) FROM orders",
         "SELECT sum(2)(id) FROM orders",
         "SELECT count(o.*) FROM orders o",
         "SELECT * ILIKE 'id' FROM orders",

@@ -107,11 +107,7 @@ pub(super) fn of_table(factor: &TableFactor) -> Option<Refusal> {
 
 /// `is_scalar` is false for aggregate and window functions.
 pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> {
-    let is_known = |clause: &_| {
-        matches!(clause, FunctionArgumentClause::OrderBy(_) | FunctionArgumentClause::IgnoreOrRespectNulls(_))
-    };
     let FunctionArguments::List(list) = &call.args else { return None };
-    let has_others = !list.clauses.iter().all(is_known);
     let is_row = |arg: &_| matches!(arg, FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_)));
     let name = call.name.to_string().to_ascii_lowercase();
     let is_percentile = name.contains("percentile_cont") || name == "quantile_cont";
@@ -137,7 +133,6 @@ pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> 
         (list.args.iter().any(is_row), ("TABLE.* in a function call", "a column of that table")),
         (is_percentile && !list.clauses.is_empty(), ("ORDER BY within a percentile", "WITHIN GROUP (ORDER BY …)")),
         (ignores_null_treatment(call), ("IGNORE NULLS in this position", "it before OVER")),
-        (has_others, ("this clause in a function call", "only ORDER BY and IGNORE NULLS there")),
         (
             !matches!(call.parameters, FunctionArguments::None),
             ("a call with two argument lists", "a single argument list"),

@@ -9,7 +9,7 @@ use datafusion::{
 };
 use datafusion_functions_json::udfs::{json_as_text_udf, json_get_json_udf};
 
-use super::{expressions::hidden, refusals::Refusal};
+use super::refusals::Refusal;
 
 pub(super) fn member(RawBinaryExpr { op, left, right }: RawBinaryExpr, schema: &DFSchema) -> Result<Expr> {
     match left.get_type(schema) {
@@ -27,8 +27,7 @@ pub(super) fn member(RawBinaryExpr { op, left, right }: RawBinaryExpr, schema: &
     let right =
         if right.get_type(schema).is_ok_and(|of| of.is_numeric()) { cast(right, DataType::UInt64) } else { right };
     let function = if op == BinaryOperator::Arrow { json_get_json_udf() } else { json_as_text_udf() };
-    // Otherwise two steps would become one path, which does not lead into a string that holds JSON.
-    Ok(hidden(function.call(vec![left, right])))
+    Ok(function.call(vec![left, right]))
 }
 
 fn is_json(expr: &ast::Expr) -> bool {

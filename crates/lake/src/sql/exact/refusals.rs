@@ -235,7 +235,7 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         loses_zones |= matches!(plan, LogicalPlan::Values(it) if it.values.iter().flatten().any(drops_zone));
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
-        found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
+        found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_ordered_count(plan));
         found =
             found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan)).or_else(|| frames::of_ranges(plan));
         found = found.or_else(|| recursion::of_types(plan)).or_else(|| of_times_as_numbers(plan));
@@ -366,24 +366,11 @@ fn of_mixed_types(plan: &LogicalPlan) -> Option<Refusal> {
         .then_some(("a CASE or UNION of text and numbers or dates", "numbers without quotes, or a CAST"))
 }
 
-/// The engine would give all lists the first order, and count the keys of an order.
-fn of_orders(plan: &LogicalPlan) -> Option<Refusal> {
+/// The engine would count the sort keys as well.
+fn of_ordered_count(plan: &LogicalPlan) -> Option<Refusal> {
     let LogicalPlan::Aggregate(aggregate) = plan else { return None };
-    let calls = aggregate
-        .aggr_expr
-        .iter()
-        .filter_map(|it| if let Expr::AggregateFunction(call) = it { Some(call) } else { None });
-    let ordered = calls.filter(|call| !call.params.order_by.is_empty()).collect::<Vec<_>>();
-    let has_list = ordered.iter().any(|call| ["array_agg", "string_agg"].contains(&call.func.name()));
-    match () {
-        () if ordered.iter().any(|call| call.func.name() == "count") => {
-            Some(("ORDER BY in count", "count without ORDER BY"))
-        }
-        () if has_list && ordered.iter().any(|call| call.params.order_by != ordered[0].params.order_by) => {
-            Some(("mixing sort orders with array_agg or string_agg", "one order, array_reverse, or two queries"))
-        }
-        () => None,
-    }
+    let is_ordered_count = |expr: &Expr| matches!(expr, Expr::AggregateFunction(call) if call.func.name() == "count" && !call.params.order_by.is_empty());
+    aggregate.aggr_expr.iter().any(is_ordered_count).then_some(("ORDER BY in count", "count without ORDER BY"))
 }
 
 /// `lag` and `lead` cut their default to the type of the column.
