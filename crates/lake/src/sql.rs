@@ -9,7 +9,8 @@
 //!   outlived their topic.
 //! - `dialect`: decimals, casts, the case of names, and PostgreSQL's rules.
 //! - [`follow`]: a query on each range of new records.
-//! - `exact`: guards against wrong answers. `memory`: the share of each operator. `yielding`: their turns.
+//! - `exact`: Milena's dialect, and guards against wrong results. `workaround` names those that DataFusion's bugs need.
+//! - `memory`: the share of each operator. `yielding`: their turns.
 
 mod answer;
 mod deleted;
@@ -29,8 +30,11 @@ mod schemas;
 mod spelling;
 pub(crate) mod statement;
 mod stored;
+#[cfg(test)]
+mod tests;
 mod topics;
 mod user;
+mod workaround;
 mod yielding;
 
 pub(crate) use answer::{Answer, plan};
@@ -41,3 +45,4 @@ pub(crate) use run::{Log, Progress, held_back, logs};
 pub(crate) use schemas::Access;
 pub(crate) use topics::{View, quoted, type_name};
 pub(crate) use user::{User, topic};
+use workaround::Workaround;

@@ -14,7 +14,7 @@ use datafusion::{
 };
 use options::{Dialect, Sample};
 
-use super::{SqlError, dialect, exact, latest::Kept, memory::Pool, stored::Tables};
+use super::{SqlError, Workaround, dialect, exact, latest::Kept, memory::Pool, stored::Tables};
 use crate::{rows::columns::UTC, table::Catalog};
 
 /// The name of the only database.
@@ -132,13 +132,14 @@ fn config(limits: &Limits) -> SessionConfig {
     options.sql_parser.enable_ident_normalization = false;
     options.sql_parser.map_string_types_to_utf8view = false;
     options.sql_parser.enable_subquery_sort_elimination = false;
-    // The first drops groups whose aggregate is null. The others are as young, and save little over a scan of a log.
+    options.optimizer.enable_window_limits = !Workaround::WindowLimits.is_enabled();
+    // These optimizations save little, because a scan must decode its records anyway. The first two also have bugs
+    // (DataFusion issues 23440 and 25414), although no query is known to trigger them here.
     options.optimizer.enable_topk_aggregation = false;
-    options.optimizer.enable_window_limits = false;
+    options.optimizer.enable_leaf_expression_pushdown = false;
     options.optimizer.enable_topk_repartition = false;
     options.optimizer.enable_topk_dynamic_filter_pushdown = false;
     options.optimizer.enable_join_dynamic_filter_pushdown = false;
     options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
-    options.optimizer.enable_leaf_expression_pushdown = false;
     config
 }

@@ -1,21 +1,19 @@
-//! Keeps DataFusion from giving wrong answers without an error.
+//! Milena's SQL dialect on top of DataFusion, and guards against wrong results.
 //!
-//! - `sums`: a sum of integers is a decimal that is wide enough, as in Postgres.
-//! - `expressions`: arithmetic that overflows fails, a cast counts also in a comparison, and there is only one zero.
-//! - `nulls`: a test that is null stays null. `intervals`: they compare by their length.
-//! - `sliding`: a row that has left a frame leaves no trace. `keys`: those of a subquery do not stay unique.
-//! - `constants`: a column that was constant is sorted again once it may not be.
-//! - `rules`: the optimiser leaves some plans alone. `lists`: they keep their order. `zones`: `AT TIME ZONE`.
-//! - `digits`: a float equals the decimal that it prints as. `distinct`: `DISTINCT ON` as a window.
-//! - `correlation`: a subquery may depend on an outer value through a field. `pairs`: counting distinct structs.
-//! - `shared`: all uses of a query of `WITH` see the same rows. `texts`: a time as text.
-//! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
-//! - `refusals`: what it would answer wrongly, and has another way in SQL.
+//! Code that a [`Workaround`] enables corrects a bug or a gap in DataFusion, and goes when an upgrade makes it
+//! unnecessary. Everything else is Milena's dialect:
+//!
+//! - `sums`: a sum of integers is a decimal that is wide enough, as in PostgreSQL.
+//! - `expressions`: overflow is an error, and text keeps its time of day when it is compared with a date.
+//! - `planning`: division, `median`, `power` and `log` keep their fraction.
+//! - `texts`, `zones`: casts of text and `AT TIME ZONE` follow PostgreSQL. `json`: the operators for JSON text.
+//! - `refusals`, `patterns`: ambiguous constructs, such as a `UNION` of text and numbers, are rejected.
 //!
 //! These behaviors remain, in addition to those in `docs/reference/sql.md`:
 //!
 //! - `power`, `log` and `median` of integers and decimals return doubles. `avg` of a decimal is truncated after four
 //!   extra digits. `<<` drops bits. `percentile_cont` interpolates in millionths of the distance between two values.
+//! - `power(x, 0)`, `log(x, 1)` and `x # x` are constants, even if `x` is null.
 //! - Compared with a decimal, a float counts as its first 15 fractional digits, and text with excess digits fails.
 //! - `extract(second …)` has no fraction, and a cast to `TIMESTAMP(0)` truncates.
 //! - `regexp_replace` reads `$1` as a group, `regexp_match` omits unmatched groups, and `replace` matches an empty
@@ -69,6 +67,10 @@ use datafusion::{
 };
 use datafusion_functions_json::udfs;
 
+use crate::sql::Workaround;
+
+#[cfg(test)]
+pub(super) use self::shared::rows::Table as MaterializedTable;
 pub(super) use self::{
     expressions::within_precision,
     planning::{Finer, refine_types},
@@ -92,9 +94,13 @@ pub(super) fn register(state: &mut SessionState) -> Result<()> {
         state.register_udaf(Arc::new(sums::Wide::new(state.udaf(name)?).into()))?;
     }
     // Its own code for groups loses the digits of large values.
-    state.register_udaf(Arc::new(sliding::Sliding(state.udaf("corr")?).into()))?;
-    for name in ["array_agg", "string_agg"] {
-        state.register_udaf(Arc::new(lists::Forward(state.udaf(name)?).into()))?;
+    if Workaround::GroupedCorrelation.is_enabled() {
+        state.register_udaf(Arc::new(sliding::Sliding(state.udaf("corr")?).into()))?;
+    }
+    if Workaround::ReversedListAggregates.is_enabled() {
+        for name in ["array_agg", "string_agg"] {
+            state.register_udaf(Arc::new(lists::Forward(state.udaf(name)?).into()))?;
+        }
     }
     state.register_udf(Arc::new(AtZone::new().into()))?;
     state.register_function_rewrite(Arc::new(planning::Operands))?;

@@ -20,6 +20,7 @@ pub(super) use self::{
     named::Named,
     selects::{by_name, may_miss},
 };
+use super::Workaround;
 
 pub(super) fn respell(statement: &mut ast::Statement) {
     _ = statement.visit(&mut Speller { depth: 0 });
@@ -66,22 +67,24 @@ impl VisitorMut for Speller {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
-        fetch_as_limit(query);
+        Workaround::FetchFirst.run(|| fetch_as_limit(query));
         if let Some(ast::With { recursive, cte_tables, .. }) = &mut query.with {
-            cte_tables.iter_mut().for_each(|cte| name_columns_inside(cte, *recursive));
+            for cte in cte_tables {
+                Workaround::CteColumnAliases.run(|| name_columns_inside(cte, *recursive));
+            }
         }
         order::spell_all(query);
         let is_answer = self.depth == 0 && matches!(*query.body, SetExpr::Select(_)) && query.pipe_operators.is_empty();
         let mut order = query.order_by.as_mut().filter(|_| matches!(*query.body, SetExpr::Select(_)));
         for select in selects_of(&mut query.body) {
             selects::name_fields(select, order.as_deref_mut());
-            selects::spell_sets(select);
+            Workaround::GroupingSetPositions.run(|| selects::spell_sets(select));
             selects::tell_apart(&mut select.projection, is_answer);
-            selects::expand_wildcard(select);
-            selects::qualify_keys(select);
-            order::spell_distinct_on(select, order.take());
+            Workaround::UsingWildcard.run(|| selects::expand_wildcard(select));
+            Workaround::UsingKeyInWhere.run(|| selects::qualify_keys(select));
+            Workaround::DistinctOnKeys.run(|| order::spell_distinct_on(select, order.take()));
         }
-        order::unshadow(query, is_answer);
+        Workaround::OrderByExpressions.run(|| order::unshadow(query, is_answer));
         self.depth += 1;
         ControlFlow::Continue(())
     }
@@ -89,30 +92,32 @@ impl VisitorMut for Speller {
     fn post_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
         self.depth -= 1;
         for select in selects_of(&mut query.body) {
-            selects::resolve_windows(select, query.order_by.as_mut());
+            Workaround::NamedWindowInheritance.run(|| selects::resolve_windows(select, query.order_by.as_mut()));
         }
         ControlFlow::Continue(())
     }
 
     fn pre_visit_table_factor(&mut self, factor: &mut ast::TableFactor) -> ControlFlow<()> {
         if let ast::TableFactor::Derived { lateral: true, subquery, .. } = factor {
-            order::drop_unused(subquery);
+            Workaround::SortInCorrelatedSubquery.run(|| order::drop_unused(subquery));
         }
         ControlFlow::Continue(())
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        spell_operator(expr);
+        Workaround::MissingFunctions.run(|| spell_operator(expr));
         spell_null_treatment(expr);
         if let Expr::Cast { data_type, .. } = expr
             && let ast::DataType::Float(ast::ExactNumberInfo::Precision(25..)) = data_type
+            && Workaround::FloatPrecision.is_enabled()
         {
             *data_type = ast::DataType::DoublePrecision;
         }
         if let Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } = expr {
-            order::drop_unused(subquery);
+            Workaround::SortInCorrelatedSubquery.run(|| order::drop_unused(subquery));
             if let (SetExpr::Select(select), None, None, []) =
                 (&mut *subquery.body, &subquery.limit_clause, &subquery.fetch, &subquery.pipe_operators[..])
+                && Workaround::CorrelatedFilterPullUp.is_enabled()
             {
                 select.distinct.take_if(|it| matches!(it, ast::Distinct::Distinct));
             }
@@ -122,14 +127,16 @@ impl VisitorMut for Speller {
 
     fn post_visit_table_factor(&mut self, factor: &mut ast::TableFactor) -> ControlFlow<()> {
         if let ast::TableFactor::Table { name, args: Some(args), .. } = factor {
-            spell_series(name, &mut args.args);
+            Workaround::TimestampSeries.run(|| spell_series(name, &mut args.args));
         }
         ControlFlow::Continue(())
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         match expr {
-            Expr::CompoundFieldAccess { root, access_chain } => spell_path(root, access_chain),
+            Expr::CompoundFieldAccess { root, access_chain } => {
+                Workaround::FieldPaths.run(|| spell_path(root, access_chain))
+            }
             Expr::TypedString(ast::TypedString { data_type, value, .. }) => spell_time(data_type, &value.value),
             Expr::Cast { data_type, expr: inner, .. } if let Expr::Value(value) = &**inner => {
                 spell_time(data_type, &value.value);
@@ -138,7 +145,8 @@ impl VisitorMut for Speller {
             Expr::Cast { .. } => named::name_cast(expr),
             // The frame of a window takes it only as text.
             Expr::Interval(ast::Interval { value, leading_field: Some(_), .. })
-                if let Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(digits, _), .. }) = &**value =>
+                if let Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(digits, _), .. }) = &**value
+                    && Workaround::NumericIntervalInFrame.is_enabled() =>
             {
                 **value = Expr::value(ast::Value::SingleQuotedString(digits.clone()));
             }
@@ -147,27 +155,27 @@ impl VisitorMut for Speller {
                 *expr = (**timestamp).clone();
                 wrap(expr, super::exact::AtZone::NAME, [zone]);
             }
-            Expr::Array(_) => spell_array(expr),
-            Expr::Subquery(_) => named::name_subquery(expr),
+            Expr::Array(_) => Workaround::CteInArray.run(|| spell_array(expr)),
+            Expr::Subquery(_) => Workaround::ScalarSubqueryFields.run(|| named::name_subquery(expr)),
             Expr::AllOp { right, .. } => named::unname_subquery(right),
             Expr::AnyOp { right, .. } => {
                 named::unname_subquery(right);
-                spell_any(expr);
+                Workaround::AnyWithNulls.run(|| spell_any(expr));
             }
             Expr::Function(ast::Function { name, args: FunctionArguments::List(list), .. }) => {
                 let other = match (&*name.to_string().to_ascii_lowercase(), list.args.len()) {
                     // That one takes a fraction, which `/` gives.
                     ("from_unixtime", 1) => Some("to_timestamp"),
                     // These turn times into text, and decimals into doubles.
-                    ("ifnull" | "nvl", 2) => Some("coalesce"),
-                    ("sign", 1) => Some("signum"),
+                    ("ifnull" | "nvl", 2) if Workaround::IfNullCoercion.is_enabled() => Some("coalesce"),
+                    ("sign", 1) if Workaround::MissingFunctions.is_enabled() => Some("signum"),
                     _ => None,
                 };
                 other.into_iter().for_each(|other| *name = vec![Ident::new(other)].into());
-                spell_series(name, &mut list.args);
-                list.args.iter_mut().for_each(spell_row);
+                Workaround::TimestampSeries.run(|| spell_series(name, &mut list.args));
+                Workaround::RowArgument.run(|| list.args.iter_mut().for_each(spell_row));
             }
-            _ => conditions::regroup(expr),
+            _ => Workaround::DistinctFromPrecedence.run(|| conditions::regroup(expr)),
         }
         ControlFlow::Continue(())
     }
@@ -226,6 +234,7 @@ fn spell_any(any: &mut Expr) {
 fn spell_time(of: &mut ast::DataType, value: &ast::Value) {
     if let (ast::DataType::Timestamp(digits @ None, _), ast::Value::SingleQuotedString(text)) = (of, value)
         && !("1678".."2262").contains(&text.trim())
+        && Workaround::TimestampLiteralRange.is_enabled()
     {
         *digits = Some(6);
     }
@@ -335,7 +344,7 @@ pub(super) fn ignores_null_treatment(call: &ast::Function) -> bool {
     call.null_treatment.is_some() && call.over.is_none() && !is_aggregate
 }
 
-/// The engine sees `IGNORE NULLS` only behind the parentheses.
+/// Moves `IGNORE NULLS` behind the parentheses, so that the checks of a call find it in one place.
 fn spell_null_treatment(expr: &mut Expr) {
     let Expr::Function(ast::Function { args: FunctionArguments::List(list), null_treatment, .. }) = expr else {
         return;
@@ -348,6 +357,7 @@ fn spell_null_treatment(expr: &mut Expr) {
     // The parser gives it to the preceding call.
     if let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Function(inner)))) = list.args.last_mut()
         && ignores_null_treatment(inner)
+        && Workaround::NullTreatmentAfterCall.is_enabled()
     {
         *null_treatment = inner.null_treatment.take();
     }

@@ -15,7 +15,7 @@ use datafusion::sql::{
 };
 
 use self::dialect::Lenient;
-use super::{SqlError, User, quoted};
+use super::{SqlError, User, Workaround, quoted};
 
 /// The size of the text of statements.
 pub(crate) const BYTES_MAX: usize = 1 << 20;
@@ -62,7 +62,9 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Statement>, SqlError> {
 
 /// The engine cannot read `1_000`.
 fn without_underscores(mut token: TokenWithSpan) -> TokenWithSpan {
-    if let Token::Number(digits, _) = &mut token.token {
+    if let Token::Number(digits, _) = &mut token.token
+        && Workaround::NumberUnderscores.is_enabled()
+    {
         digits.retain(|digit| digit != '_');
     }
     token
@@ -71,7 +73,7 @@ fn without_underscores(mut token: TokenWithSpan) -> TokenWithSpan {
 /// The tokenizer takes the `>-` of `id>-1` for one operator.
 fn without_sign(whole: TokenWithSpan) -> Vec<TokenWithSpan> {
     let Token::CustomBinaryOperator(text) = &whole.token else { return vec![whole] };
-    let comparison = match text.strip_suffix('-') {
+    let comparison = match text.strip_suffix('-').filter(|_| Workaround::ComparisonBeforeMinus.is_enabled()) {
         Some(">") => Token::Gt,
         Some(">=") => Token::GtEq,
         Some("<=") => Token::LtEq,

@@ -25,6 +25,8 @@ use datafusion::{
     },
 };
 
+use crate::sql::Workaround;
+
 /// It has to be the first rule.
 #[derive(Debug)]
 pub(in crate::sql) struct Rule;
@@ -39,20 +41,25 @@ impl PhysicalOptimizerRule for Rule {
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
+        let forgets = Workaround::StaleConstants.is_enabled();
         plan.transform_up(|plan| {
             let join = plan.downcast_ref::<HashJoinExec>().map(HashJoinExec::join_type);
             let join = join.or_else(|| plan.downcast_ref::<NestedLoopJoinExec>().map(NestedLoopJoinExec::join_type));
             // Also, a projection that moves into a mark join picks other columns.
-            if join.is_some_and(|it| *it != JoinType::Inner) || plan.is::<UnnestExec>() {
+            if forgets && (join.is_some_and(|it| *it != JoinType::Inner) || plan.is::<UnnestExec>()) {
                 return Ok(Transformed::yes(Forget::above(plan)));
             }
-            if plan.is::<GlobalLimitExec>() || plan.is::<LocalLimitExec>() || plan.is::<ScalarSubqueryExec>() {
+            let is_limit = plan.is::<GlobalLimitExec>() || plan.is::<LocalLimitExec>();
+            if is_limit && Workaround::SortBelowOffset.is_enabled()
+                || plan.is::<ScalarSubqueryExec>() && Workaround::SortBesideScalarSubquery.is_enabled()
+            {
                 return plan.map_children(keep_order);
             }
             let groups = plan.downcast_ref::<AggregateExec>().is_some_and(|it| {
                 matches!(it.mode(), AggregateMode::Partial | AggregateMode::Single | AggregateMode::SinglePartitioned)
             });
-            if !(groups || plan.is::<SortExec>() || plan.is::<WindowAggExec>() || plan.is::<BoundedWindowAggExec>()) {
+            let is_window = plan.is::<WindowAggExec>() || plan.is::<BoundedWindowAggExec>();
+            if !(forgets && (groups || is_window || plan.is::<SortExec>())) {
                 return Ok(Transformed::no(plan));
             }
             let sets = plan.downcast_ref::<AggregateExec>().is_some_and(|it| it.group_expr().has_grouping_set());

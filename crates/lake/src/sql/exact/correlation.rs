@@ -9,6 +9,8 @@ use datafusion::{
     },
 };
 
+use crate::sql::Workaround;
+
 pub(super) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let LogicalPlan::Filter(filter) = &plan else { return Ok(plan) };
     let mut keys = Vec::new();
@@ -24,7 +26,7 @@ pub(super) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
         }
         test
     };
-    if !filter.predicate.contains_outer() {
+    if !filter.predicate.contains_outer() || !Workaround::CorrelatedExpressionKey.is_enabled() {
         return Ok(plan);
     }
     let tests = conjunction(split_conjunction_owned(filter.predicate.clone()).into_iter().map(&mut on_column));

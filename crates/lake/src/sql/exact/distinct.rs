@@ -8,9 +8,14 @@ use datafusion::{
     },
 };
 
+use crate::sql::Workaround;
+
 const RANK: &str = "rank:on";
 
 pub(super) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+    if !Workaround::DistinctOnAggregate.is_enabled() {
+        return Ok(plan);
+    }
     let LogicalPlan::Distinct(Distinct::On(DistinctOn { on_expr, select_expr, sort_expr, input, schema })) = plan
     else {
         return Ok(plan);

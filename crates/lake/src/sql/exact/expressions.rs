@@ -26,7 +26,10 @@ use datafusion::{
 };
 
 use super::{intervals, sliding};
-use crate::{rows::columns::UTC, sql::spelling::Named};
+use crate::{
+    rows::columns::UTC,
+    sql::{Workaround, spelling::Named},
+};
 
 #[derive(Debug)]
 pub(super) struct Rule;
@@ -88,12 +91,15 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         }
         Expr::ScalarFunction(call)
             if ![Named::CAST, "concat", "concat_ws"].contains(&call.name())
-                && call.args.iter().any(|arg| is_spelled_out(arg, schema)) =>
+                && call.args.iter().any(|arg| is_spelled_out(arg, schema))
+                && Workaround::NestedValueAsText.is_enabled() =>
         {
             return plan_err!("{} requires text; use cardinality(list) to count the items in a list", call.name());
         }
         Expr::ScalarFunction(call)
-            if call.name() == "to_char" && matches!(call.args[0].get_type(schema)?, DataType::Duration(_)) =>
+            if call.name() == "to_char"
+                && matches!(call.args[0].get_type(schema)?, DataType::Duration(_))
+                && Workaround::DurationToChar.is_enabled() =>
         {
             return plan_err!("to_char ignores its pattern for an interval; use extract");
         }
@@ -114,13 +120,17 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             if let DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) = field.data_type()
                 && inner.get_type(schema)?.is_string()
                 && !super::texts::is_prepared(inner)
+                && Workaround::TextComparedWithDecimal.is_enabled()
             {
                 **inner = super::texts::for_digits((**inner).clone(), *scale);
             }
             if field.data_type().is_numeric() && inner.get_type(schema)?.is_string() && !super::texts::is_plain(inner) {
                 **inner = super::texts::for_number((**inner).clone(), field.data_type());
             }
-            if field.data_type().is_decimal() && inner.get_type(schema)?.is_floating() {
+            if field.data_type().is_decimal()
+                && inner.get_type(schema)?.is_floating()
+                && Workaround::FloatToDecimal.is_enabled()
+            {
                 **inner = super::digits::of((**inner).clone());
                 return Ok(Transformed::yes(hidden(expr)));
             }
@@ -146,6 +156,7 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     };
     // A decimal gets more digits from each operation, until it has all that there are.
     let is_full = matches!(result, DataType::Decimal128(38, _) | DataType::Decimal256(76, _));
+    let may_be_null_struct = matches!(result, DataType::Struct(_)) && Workaround::FieldOfNullStruct.is_enabled();
     match expr {
         Expr::BinaryExpr(BinaryExpr { left, op: op @ (Plus | Minus | Multiply), right })
             if result.is_integer() && left.get_type(schema)?.is_integer() =>
@@ -159,13 +170,16 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             call(Some(Minus), vec![lit(ScalarValue::new_zero(&result)?), *operand])
         }
         // The engine cannot order a window by a negation.
-        Expr::Negative(operand) if result.is_floating() || result.is_decimal() => {
+        Expr::Negative(operand)
+            if (result.is_floating() || result.is_decimal()) && Workaround::Negation.is_enabled() =>
+        {
             call(None, vec![cast(lit(ScalarValue::new_zero(&result)?) - *operand, result.clone())])
         }
         // It multiplies floats, which misses the microsecond, and knows no overflow.
         Expr::ScalarFunction(ref it)
             if let ("to_timestamp", [seconds]) = (it.name(), &it.args[..])
-                && seconds.get_type(schema).is_ok_and(|of| of.is_floating() || of.is_decimal()) =>
+                && seconds.get_type(schema).is_ok_and(|of| of.is_floating() || of.is_decimal())
+                && Workaround::FractionalEpochSeconds.is_enabled() =>
         {
             let seconds = cast(super::digits::of(seconds.clone()), DataType::Decimal128(27, 6));
             let nanos = hidden(seconds) * lit(ScalarValue::Decimal128(Some(1_000_000_000), 10, 0));
@@ -181,19 +195,26 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         {
             call(None, vec![cast(cast(*inner, DataType::Utf8), DataType::Float64)])
         }
-        Expr::Cast(Cast { expr: ref inner, .. }) if changes_values(&inner.get_type(schema)?, &result) => {
+        Expr::Cast(Cast { expr: ref inner, .. })
+            if changes_values(&inner.get_type(schema)?, &result) && Workaround::CastInComparison.is_enabled() =>
+        {
             call(None, vec![expr])
         }
-        Expr::TryCast(_) => call(None, vec![expr]),
+        Expr::TryCast(_) if Workaround::TryCastInComparison.is_enabled() => call(None, vec![expr]),
         // The optimiser would turn a year into nanoseconds, which do not reach far.
-        Expr::ScalarFunction(ref it) if it.name() == "date_part" => call(None, vec![expr]),
+        Expr::ScalarFunction(ref it) if it.name() == "date_part" && Workaround::YearComparison.is_enabled() => {
+            call(None, vec![expr])
+        }
         // It takes `% 1` for 0.
-        Expr::BinaryExpr(BinaryExpr { left, op: Modulo, right }) if result.is_decimal() => {
+        Expr::BinaryExpr(BinaryExpr { left, op: Modulo, right })
+            if result.is_decimal() && Workaround::DecimalModuloOne.is_enabled() =>
+        {
             call(Some(Modulo), vec![*left, *right])
         }
         // Of a column of text, these promise a time with a zone and give one without.
         Expr::ScalarFunction(it)
             if it.name().starts_with("to_timestamp")
+                && Workaround::ToTimestampZone.is_enabled()
                 && it.args.first().is_some_and(|text| text.get_type(schema).is_ok_and(|of| of.is_string()))
                 && let Some(without_zone) = it.func.inner().with_updated_config(&ConfigOptions::default()) =>
         {
@@ -207,12 +228,10 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
                 Ok(Transformed::yes(cast(value, time.clone())))
             })
         }
-        Expr::Case(_) if matches!(result, DataType::Struct(_)) => call(None, vec![expr]),
-        Expr::ScalarFunction(ref it) if matches!(result, DataType::Struct(_)) && it.name() != "get_field" => {
-            call(None, vec![expr])
-        }
+        Expr::Case(_) if may_be_null_struct => call(None, vec![expr]),
+        Expr::ScalarFunction(ref it) if may_be_null_struct && it.name() != "get_field" => call(None, vec![expr]),
         Expr::BinaryExpr(BinaryExpr { op: Multiply | Divide | Modulo, .. }) | Expr::ScalarFunction(_)
-            if result.is_floating() =>
+            if result.is_floating() && Workaround::NegativeZero.is_enabled() =>
         {
             call(None, vec![expr])
         }

@@ -6,7 +6,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::refusals::Refusal;
-use crate::sql::spelling::ignores_null_treatment;
+use crate::sql::{Workaround, spelling::ignores_null_treatment};
 
 fn first<const N: usize>(all: [(bool, Refusal); N]) -> Option<Refusal> {
     all.into_iter().find_map(|(is_there, refusal)| is_there.then_some(refusal))
@@ -70,7 +70,10 @@ pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
         (has_pattern, ("ILIKE after *", "explicit column names")),
         (select.flavor == ast::SelectFlavor::FromFirstNoSelect, ("FROM without SELECT", "SELECT *")),
         (!modifiers.is_empty(), ("a modifier after the GROUP BY keys", "GROUP BY ROLLUP (a, b), or CUBE (a, b)")),
-        (has_position, ("this position in ROLLUP, CUBE or GROUPING SETS", "the column name")),
+        (
+            has_position && Workaround::GroupingSetPositions.is_enabled(),
+            ("this position in ROLLUP, CUBE or GROUPING SETS", "the column name"),
+        ),
         (select.into.is_some(), ("SELECT INTO", "a plain query, or COPY to write a file")),
         (select.prewhere.is_some(), ("PREWHERE", "WHERE")),
         (!select.connect_by.is_empty(), ("CONNECT BY", "WITH RECURSIVE")),
@@ -132,7 +135,10 @@ pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> 
         (name == "count" && list.args.len() > 1 && !is_distinct, ("count of several columns", "one count per column")),
         (list.args.iter().any(is_row), ("TABLE.* in a function call", "a column of that table")),
         (is_percentile && !list.clauses.is_empty(), ("ORDER BY within a percentile", "WITHIN GROUP (ORDER BY …)")),
-        (ignores_null_treatment(call), ("IGNORE NULLS in this position", "it before OVER")),
+        (
+            ignores_null_treatment(call) && Workaround::NullTreatmentAfterCall.is_enabled(),
+            ("IGNORE NULLS in this position", "it before OVER"),
+        ),
         (
             !matches!(call.parameters, FunctionArguments::None),
             ("a call with two argument lists", "a single argument list"),

@@ -21,12 +21,14 @@ use datafusion::{
     physical_expr_common::datum,
 };
 
+use crate::sql::Workaround;
+
 pub(super) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const DAY_NANOS: i128 = 86_400_000_000_000;
 
 /// An interval as days and less than a day. Anything else stays.
 pub(super) fn by_length(expr: Expr, schema: &DFSchema) -> Expr {
-    in_days(expr, schema, false)
+    if Workaround::IntervalComparison.is_enabled() { in_days(expr, schema, false) } else { expr }
 }
 
 fn in_days(expr: Expr, schema: &DFSchema, is_result: bool) -> Expr {
@@ -41,6 +43,7 @@ pub(super) fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
     use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
     if let Expr::AggregateFunction(call) = &mut expr {
         if call.params.distinct
+            && Workaround::IntervalComparison.is_enabled()
             && call.params.order_by.iter().any(|key| key.expr.get_type(schema).ok() == Some(INTERVAL))
         {
             return plan_err!("DISTINCT with ORDER BY an interval is not supported; use DISTINCT in a subquery");
@@ -58,11 +61,13 @@ pub(super) fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
         Expr::Between(_) | Expr::InList(_) => true,
         Expr::AggregateFunction(call) => orders(call.func.name()),
         Expr::WindowFunction(call) => orders(call.fun.name()),
-        Expr::ScalarFunction(call) if call.name() == "date_part" => return Ok(part(expr, schema)),
+        Expr::ScalarFunction(call) if call.name() == "date_part" && Workaround::DurationParts.is_enabled() => {
+            return Ok(part(expr, schema));
+        }
         Expr::ScalarFunction(call) => orders(call.name()),
         _ => false,
     };
-    if !compares {
+    if !compares || !Workaround::IntervalComparison.is_enabled() {
         return Ok(expr);
     }
     let is_result = !matches!(expr, Expr::BinaryExpr(_) | Expr::Between(_) | Expr::InList(_));

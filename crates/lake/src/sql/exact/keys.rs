@@ -17,7 +17,7 @@ use datafusion::{
 };
 
 use super::expressions::hidden;
-use crate::sql::names;
+use crate::sql::{Workaround, names};
 
 thread_local! {
     /// The engine asks again about the relation that it is asked to plan.
@@ -36,10 +36,11 @@ impl RelationPlanner for Subqueries {
         if IS_ASKED_AGAIN.take() || !matches!(relation, TableFactor::Table { .. } | TableFactor::Derived { .. }) {
             return Ok(RelationPlanning::Original(Box::new(relation)));
         }
-        let call = matches!(relation, TableFactor::Table { args: Some(_), .. }).then(|| relation.to_string());
+        let is_call = matches!(relation, TableFactor::Table { args: Some(_), .. });
+        let call = (is_call && Workaround::TableFunctionIdentity.is_enabled()).then(|| relation.to_string());
         let names = match &mut relation {
             TableFactor::Table { alias, .. } | TableFactor::Derived { alias, .. } => {
-                alias.take_if(|alias| !alias.columns.is_empty())
+                alias.take_if(|alias| !alias.columns.is_empty() && Workaround::ColumnAliasCase.is_enabled())
             }
             _ => None,
         };
@@ -59,7 +60,10 @@ impl RelationPlanner for Subqueries {
             plan => Ok(matches!(plan, LogicalPlan::Distinct(_) | LogicalPlan::Limit(_) | LogicalPlan::Window(_))),
         };
         // A lateral one has to show the columns of its condition.
-        if plan.exists(has_keys)? && !plan.exists(|it| Ok(it.contains_outer_reference()))? {
+        if Workaround::StaleUniqueKeys.is_enabled()
+            && plan.exists(has_keys)?
+            && !plan.exists(|it| Ok(it.contains_outer_reference()))?
+        {
             let columns = plan.schema().iter().map(|(table, field)| {
                 let column = Expr::Column(Column::from((table, field)));
                 hidden(column).alias_qualified(table.cloned(), field.name())

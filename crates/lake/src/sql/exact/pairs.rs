@@ -15,10 +15,13 @@ use datafusion::{
     },
 };
 
+use crate::sql::Workaround;
+
 pub(super) fn pack(call: &mut AggregateFunction, schema: &DFSchema) {
     if let ([value], "count", true) = (&mut call.params.args[..], call.func.name(), call.params.distinct)
         && let Ok(of) = value.get_type(schema)
         && of.is_nested()
+        && Workaround::CountDistinctNested.is_enabled()
         && RowConverter::supports_fields(&[SortField::new(of)])
     {
         *value = ScalarUDF::from(Packed(Signature::any(1, Volatility::Immutable))).call(vec![value.clone()]);

@@ -3,6 +3,7 @@
 use datafusion::sql::sqlparser::ast::{self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
 
 use super::refusals::Refusal;
+use crate::sql::Workaround;
 
 pub(super) fn of_call(call: &ast::Function) -> Option<Refusal> {
     let FunctionArguments::List(list) = &call.args else { return None };
@@ -35,7 +36,7 @@ fn of_parsing(pattern: &str) -> Option<Refusal> {
         // It would count nanoseconds, so that `.5` is five of them.
         () if has("f") => Some(("%f in a pattern", "%.f instead of .%f")),
         // It would give midnight.
-        () if has("HkIlMSpP") && !is_whole => Some((
+        () if has("HkIlMSpP") && !is_whole && Workaround::IncompleteTimePattern.is_enabled() => Some((
             "a pattern with an incomplete time",
             "both %H and %M, or %I, %M and %p; add ':00' to the text for %M",
         )),

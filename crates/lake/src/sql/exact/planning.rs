@@ -23,7 +23,10 @@ use datafusion::{
 };
 
 use super::intervals;
-use crate::{rows::columns::UTC, sql::spelling::wrap};
+use crate::{
+    rows::columns::UTC,
+    sql::{Workaround, spelling::wrap},
+};
 
 /// These would give their result the type of their argument, and so lose digits.
 const KEEPING_TYPES: [&str; 4] = ["median", "power", "pow", "log"];
@@ -44,11 +47,14 @@ impl ExprPlanner for Operators {
         let is_span =
             |operand: &Expr| matches!(operand.get_type(schema), Ok(DataType::Interval(_) | DataType::Duration(_)));
         let is_number = |operand: &Expr| operand.get_type(schema).is_ok_and(|of| of.is_numeric());
+        let scales = Workaround::IntervalScaling.is_enabled();
         match expr.op {
-            BinaryOperator::Multiply if is_number(&expr.left) && is_span(&expr.right) => {
+            BinaryOperator::Multiply if scales && is_number(&expr.left) && is_span(&expr.right) => {
                 return Ok(PlannerResult::Planned(intervals::scaled(expr.right, expr.left, false)));
             }
-            BinaryOperator::Multiply | BinaryOperator::Divide if is_span(&expr.left) && is_number(&expr.right) => {
+            BinaryOperator::Multiply | BinaryOperator::Divide
+                if scales && is_span(&expr.left) && is_number(&expr.right) =>
+            {
                 let divides = expr.op == BinaryOperator::Divide;
                 return Ok(PlannerResult::Planned(intervals::scaled(expr.left, expr.right, divides)));
             }
@@ -63,21 +69,27 @@ impl ExprPlanner for Operators {
             }
             BinaryOperator::Plus | BinaryOperator::Minus => {
                 let time = DataType::Timestamp(TimeUnit::Microsecond, None);
+                let keeps_hours = Workaround::DatePlusInterval.is_enabled();
+                let wraps = Workaround::TimePlusInterval.is_enabled();
                 match (expr.left.get_type(schema), expr.right.get_type(schema)) {
-                    (Ok(DataType::Date32), Ok(DataType::Interval(_))) => expr.left = cast(expr.left, time),
-                    (Ok(DataType::Interval(_)), Ok(DataType::Date32)) => expr.right = cast(expr.right, time),
+                    (Ok(DataType::Date32), Ok(DataType::Interval(_))) if keeps_hours => {
+                        expr.left = cast(expr.left, time)
+                    }
+                    (Ok(DataType::Interval(_)), Ok(DataType::Date32)) if keeps_hours => {
+                        expr.right = cast(expr.right, time)
+                    }
                     // The engine would give an interval, which does not wrap at midnight.
-                    (Ok(DataType::Time32(_) | DataType::Time64(_)), _) if is_span(&expr.right) => {
+                    (Ok(DataType::Time32(_) | DataType::Time64(_)), _) if wraps && is_span(&expr.right) => {
                         let is_plus = expr.op == BinaryOperator::Plus;
                         return Ok(PlannerResult::Planned(shifted(expr.left, expr.right, is_plus)));
                     }
                     (_, Ok(DataType::Time32(_) | DataType::Time64(_)))
-                        if is_span(&expr.left) && expr.op == BinaryOperator::Plus =>
+                        if wraps && is_span(&expr.left) && expr.op == BinaryOperator::Plus =>
                     {
                         return Ok(PlannerResult::Planned(shifted(expr.right, expr.left, true)));
                     }
                     // These are ranks, whose difference may be negative.
-                    (Ok(DataType::UInt64), Ok(DataType::UInt64)) => {
+                    (Ok(DataType::UInt64), Ok(DataType::UInt64)) if Workaround::UnsignedRanks.is_enabled() => {
                         (expr.left, expr.right) = (cast(expr.left, DataType::Int64), cast(expr.right, DataType::Int64));
                     }
                     _ => {}
@@ -104,15 +116,17 @@ fn shifted(time: Expr, by: Expr, is_later: bool) -> Expr {
 /// A function whose result may have a fraction gets a double.
 pub(in crate::sql) fn refine_types(statement: &mut ast::Statement) {
     _ = ast::visit_expressions_mut(statement, |expr| {
-        if may_be_coarse(expr) {
+        if may_be_coarse(expr) && Workaround::CoarseTimestamps.is_enabled() {
             wrap(expr, Finer::TIME, []);
         }
         if matches!(expr, ast::Expr::Function(call) if LENGTHS.contains(&&*call.name.to_string().to_ascii_lowercase()))
+            && Workaround::UnsignedLengths.is_enabled()
         {
             wrap(expr, Finer::SIGNED, []);
         }
         if let ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr: operand } = expr
             && !matches!(**operand, ast::Expr::Value(_) | ast::Expr::Interval(_))
+            && Workaround::UnsignedRanks.is_enabled()
         {
             wrap(operand, Finer::SIGNED, []);
         }
@@ -132,6 +146,7 @@ pub(in crate::sql) fn refine_types(statement: &mut ast::Statement) {
 /// Whether Arrow's cast to a double may miss the nearest one, as 2364.9999999999995 for 2365. That of text does not.
 pub(super) fn rounds_twice(of: &DataType) -> bool {
     matches!(*of, DataType::Decimal128(digits, scale) | DataType::Decimal256(digits, scale) if digits > 15 && scale > 0)
+        && Workaround::DecimalToDouble.is_enabled()
 }
 
 fn may_be_coarse(expr: &ast::Expr) -> bool {
@@ -241,7 +256,11 @@ impl Operands {
                 [&*it.left, &*it.right]
             }
             Expr::Between(it) => [&*it.expr; 2],
-            Expr::InList(it) if !it.list.iter().all(is_constant) && !it.expr.is_volatile() => {
+            Expr::InList(it)
+                if !it.list.iter().all(is_constant)
+                    && !it.expr.is_volatile()
+                    && Workaround::CaseInList.is_enabled() =>
+            {
                 let tests = compared(it.clone()).transform_up(|test| Self::typed(test, schema))?;
                 return Ok(Transformed::yes(tests.data));
             }
@@ -249,8 +268,10 @@ impl Operands {
             _ => return Ok(Transformed::no(expr)),
         };
         let of = operands.iter().find_map(|operand| match operand.get_type(schema).ok()? {
-            DataType::Duration(_) => Some(intervals::INTERVAL),
-            DataType::Timestamp(_, zone) => Some(DataType::Timestamp(TimeUnit::Microsecond, zone)),
+            DataType::Duration(_) if Workaround::DurationComparedWithText.is_enabled() => Some(intervals::INTERVAL),
+            DataType::Timestamp(_, zone) if Workaround::TimestampTextRange.is_enabled() => {
+                Some(DataType::Timestamp(TimeUnit::Microsecond, zone))
+            }
             _ => None,
         });
         let Some(of) = of else { return Ok(Transformed::no(expr)) };

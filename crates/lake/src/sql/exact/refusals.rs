@@ -18,7 +18,7 @@ use datafusion::{
 
 use super::{AtZone, frames, ignored, json, patterns, recursion};
 use crate::sql::{
-    SqlError,
+    SqlError, Workaround,
     names::{is_single, meant_by},
     spelling::{by_name, may_miss},
 };
@@ -49,8 +49,10 @@ fn stop_at(refusal: Option<Refusal>) -> ControlFlow<Refusal> {
 
 /// The engine takes a key from one table only.
 fn of_joins(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
-    stop_at(from.joins.iter().find_map(ignored::of_join))?;
-    match from.joins.iter().filter_map(by_name).any(|(_, _, keeps_right)| keeps_right) {
+    stop_at(Workaround::JoinWithoutCondition.check(|| from.joins.iter().find_map(ignored::of_join)))?;
+    match from.joins.iter().filter_map(by_name).any(|(_, _, keeps_right)| keeps_right)
+        && Workaround::OuterJoinUsing.is_enabled()
+    {
         true => {
             ControlFlow::Break(("USING or NATURAL in a RIGHT or FULL JOIN", "ON, and coalesce(a.id, b.id) for the key"))
         }
@@ -65,7 +67,9 @@ fn of_wildcard(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
             of_wildcard(table_with_joins)?;
         }
     }
-    match from.joins.iter().filter_map(by_name).any(|(_, keeps_left, keeps_right)| keeps_left && !keeps_right) {
+    match from.joins.iter().filter_map(by_name).any(|(_, keeps_left, keeps_right)| keeps_left && !keeps_right)
+        && Workaround::UsingWildcard.is_enabled()
+    {
         true => ControlFlow::Break(("* over this LEFT JOIN with USING or NATURAL", "explicit column names, or ON")),
         false => ControlFlow::Continue(()),
     }
@@ -118,11 +122,17 @@ fn of_window(function: &ast::Function, window: &ast::WindowSpec) -> ControlFlow<
             )
     });
     ControlFlow::Break(match () {
-        () if window.window_name.is_some() => ("a reference to an undefined window", "a name from the WINDOW clause"),
-        () if may_be_empty => {
+        () if window.window_name.is_some() && Workaround::NamedWindowInheritance.is_enabled() => {
+            ("a reference to an undefined window", "a name from the WINDOW clause")
+        }
+        () if may_be_empty && Workaround::EmptyRangeFrame.is_enabled() => {
             ("a RANGE that excludes the current row", "a frame up to CURRENT ROW and subtract, or a join")
         }
-        () if ignores && count > 1 && ["lead", "lag"].contains(&&*name) => {
+        () if ignores
+            && count > 1
+            && ["lead", "lag"].contains(&&*name)
+            && Workaround::OffsetWithIgnoreNulls.is_enabled() =>
+        {
             ("an offset with IGNORE NULLS", "WHERE … IS NOT NULL in a subquery")
         }
         () => return ControlFlow::Continue(()),
@@ -134,11 +144,15 @@ impl Visitor for Clauses<'_> {
 
     fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Refusal> {
         stop_at(of_names(query))?;
-        stop_at(recursion::of_clauses(query).or_else(|| ignored::of_query(query)))?;
+        stop_at(Workaround::RecursiveUnionClauses.check(|| recursion::of_clauses(query)))?;
+        stop_at(Workaround::IgnoredQueryClauses.check(|| ignored::of_query(query)))?;
         let mut bodies = vec![&*query.body];
         while let Some(body) = bodies.pop() {
             if let SetExpr::SetOperation { left, op, set_quantifier, right } = body {
-                if *op != SetOperator::Union && *set_quantifier == SetQuantifier::All {
+                if *op != SetOperator::Union
+                    && *set_quantifier == SetQuantifier::All
+                    && Workaround::ExceptIntersectAll.is_enabled()
+                {
                     return ControlFlow::Break(("ALL with EXCEPT or INTERSECT", "them without ALL, or count the rows"));
                 }
                 bodies.extend([&**left, &**right]);
@@ -148,9 +162,10 @@ impl Visitor for Clauses<'_> {
                 select.from.iter().try_for_each(of_wildcard)?;
             }
             select.from.iter().try_for_each(of_joins)?;
-            stop_at(ignored::of_select(select))?;
+            stop_at(Workaround::IgnoredSelectClauses.check(|| ignored::of_select(select)))?;
             if let Some(ast::Distinct::On(keys)) = &select.distinct
                 && !select.projection.iter().all(is_single)
+                && Workaround::DistinctOnKeys.is_enabled()
                 && keys.iter().any(|key| matches!(key, ast::Expr::Value(_)))
             {
                 return ControlFlow::Break(("a position in DISTINCT ON combined with *", "the column name"));
@@ -160,13 +175,16 @@ impl Visitor for Clauses<'_> {
     }
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Refusal> {
-        stop_at(ignored::of_table(factor))?;
+        stop_at(Workaround::IgnoredTableClauses.check(|| ignored::of_table(factor)))?;
         match factor {
-            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
+            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. }
+                if Workaround::TableSample.is_enabled() =>
+            {
                 ControlFlow::Break(("TABLESAMPLE", "WHERE random() < 0.1"))
             }
             TableFactor::Derived { lateral: true, subquery, .. }
-                if subquery.body.as_select().is_some_and(|it| it.having.is_some()) =>
+                if subquery.body.as_select().is_some_and(|it| it.having.is_some())
+                    && Workaround::LateralHaving.is_enabled() =>
             {
                 ControlFlow::Break(("HAVING in a LATERAL subquery", "WHERE outside the subquery"))
             }
@@ -184,11 +202,14 @@ impl Visitor for Clauses<'_> {
         use ast::BinaryOperator::{BitwiseXor, Gt, GtEq, Lt, LtEq, NotEq, PGExp};
         stop_at(json::of_expr(expr))?;
         match expr {
-            ast::Expr::Function(call) if let Some(refusal) = ignored::of_call(call, self.is_scalar(call)) => {
+            ast::Expr::Function(call)
+                if let Some(refusal) = ignored::of_call(call, self.is_scalar(call))
+                    && Workaround::IgnoredCallClauses.is_enabled() =>
+            {
                 ControlFlow::Break(refusal)
             }
             ast::Expr::BinaryOp { left, op: Lt | LtEq | Gt | GtEq | NotEq, .. }
-                if matches!(**left, ast::Expr::Tuple(_)) =>
+                if matches!(**left, ast::Expr::Tuple(_)) && Workaround::RowComparison.is_enabled() =>
             {
                 ControlFlow::Break(("a row comparison", "one comparison per column, as in a < 1 OR a = 1 AND b < 2"))
             }
@@ -199,15 +220,20 @@ impl Visitor for Clauses<'_> {
                 of_window(call, window)
             }
             ast::Expr::Function(call) if let Some(refusal) = patterns::of_call(call) => ControlFlow::Break(refusal),
-            ast::Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("nvl2") => {
+            ast::Expr::Function(call)
+                if call.name.to_string().eq_ignore_ascii_case("nvl2") && Workaround::Nvl2Coercion.is_enabled() =>
+            {
                 ControlFlow::Break(("nvl2", "CASE"))
             }
             ast::Expr::Function(call)
-                if ["map_extract", "element_at"].contains(&&*call.name.to_string().to_lowercase()) =>
+                if ["map_extract", "element_at"].contains(&&*call.name.to_string().to_lowercase())
+                    && Workaround::MapExtract.is_enabled() =>
             {
                 ControlFlow::Break(("map_extract or element_at", "map['key']"))
             }
-            ast::Expr::Trim { trim_characters: Some(all), .. } if all.len() > 1 => {
+            ast::Expr::Trim { trim_characters: Some(all), .. }
+                if all.len() > 1 && Workaround::TrimArguments.is_enabled() =>
+            {
                 ControlFlow::Break(("trim with three arguments", "one string with all the characters"))
             }
             ast::Expr::Substring { substring_from: Some(from), .. }
@@ -216,7 +242,9 @@ impl Visitor for Clauses<'_> {
             {
                 ControlFlow::Break(("substring with a pattern", "regexp_match(text, pattern)[1]"))
             }
-            ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
+            ast::Expr::SimilarTo { .. } if Workaround::SimilarTo.is_enabled() => {
+                ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression"))
+            }
             _ => ControlFlow::Continue(()),
         }
     }
@@ -234,11 +262,16 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         });
         loses_zones |= matches!(plan, LogicalPlan::Values(it) if it.values.iter().flatten().any(drops_zone));
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
-        found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
-        found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_ordered_count(plan));
-        found =
-            found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan)).or_else(|| frames::of_ranges(plan));
-        found = found.or_else(|| recursion::of_types(plan)).or_else(|| of_times_as_numbers(plan));
+        found = found
+            .or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)))
+            .or_else(|| Workaround::LagDefaultTruncation.check(|| of_defaults(plan)))
+            .or_else(|| of_mixed_types(plan))
+            .or_else(|| Workaround::OrderedCount.check(|| of_ordered_count(plan)))
+            .or_else(|| Workaround::CorrelatedFilterPullUp.check(|| of_outer_columns(plan)))
+            .or_else(|| of_cut_times(plan))
+            .or_else(|| Workaround::RangeFrameOffsets.check(|| frames::of_ranges(plan)))
+            .or_else(|| Workaround::RecursiveTermNarrowing.check(|| recursion::of_types(plan)))
+            .or_else(|| of_times_as_numbers(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     let of_zones = ("a mix of dates and times in a query with AT TIME ZONE", "a CAST of the date to TIMESTAMPTZ");
@@ -410,17 +443,22 @@ enum Place {
 
 fn of_subqueries(expr: &Expr, place: Place) -> Option<Refusal> {
     let inner = match expr {
-        Expr::SetComparison(_) => {
+        Expr::SetComparison(_) if Workaround::QuantifiedSubquery.is_enabled() => {
             return Some(("ANY or ALL with a subquery", "IN, or compare with its min() or max()"));
         }
-        Expr::InSubquery(within) if place == Place::Value || within.negated && place == Place::Or => {
+        Expr::InSubquery(within)
+            if (place == Place::Value || within.negated && place == Place::Or)
+                && Workaround::InSubqueryNulls.is_enabled() =>
+        {
             return Some((
                 "IN with a subquery as a value, or NOT IN inside OR,",
                 "EXISTS in WHERE, or (SELECT count(*) …) > 0",
             ));
         }
         Expr::InSubquery(within)
-            if within.negated && !(within.subquery.outer_ref_columns.is_empty() && within.expr.any_column_refs()) =>
+            if within.negated
+                && !(within.subquery.outer_ref_columns.is_empty() && within.expr.any_column_refs())
+                && Workaround::CorrelatedNotIn.is_enabled() =>
         {
             return Some(("NOT IN with a correlated subquery, or after a constant,", "NOT EXISTS"));
         }
@@ -441,6 +479,9 @@ fn of_subqueries(expr: &Expr, place: Place) -> Option<Refusal> {
 
 /// Such a subquery becomes a join, which has no row where nothing matches, and no limit for each outer row.
 fn of_correlated(Subquery { subquery, outer_ref_columns, .. }: &Subquery, is_test: bool) -> Option<Refusal> {
+    if !Workaround::SubqueryDecorrelation.is_enabled() {
+        return None;
+    }
     let mut found = None;
     _ = subquery.apply(|plan| {
         found = found.or(match plan {

@@ -11,22 +11,28 @@ use datafusion::{
     optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule},
 };
 
+use crate::sql::Workaround;
+
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
 
 pub(in crate::sql) fn optimizer_rules() -> Vec<Rule> {
     let limit = |rule: Rule| -> Option<Rule> {
         let skips = match rule.name() {
             // It gives a row for no rows.
-            "eliminate_group_by_constant" => return None,
+            "eliminate_group_by_constant" if Workaround::GroupByConstant.is_enabled() => return None,
             // It adds sums up twice, which would make their type wider than the plan says.
-            "single_distinct_aggregation_to_group_by" => has_sum,
+            "single_distinct_aggregation_to_group_by" if Workaround::SumBesideDistinct.is_enabled() => has_sum,
             // It drops the keys of a sort behind one that was unique before an `unnest`.
-            "eliminate_duplicated_expr" => |plan: &LogicalPlan| matches!(plan, LogicalPlan::Sort(_)),
+            "eliminate_duplicated_expr" if Workaround::SortKeyElimination.is_enabled() => {
+                |plan: &LogicalPlan| matches!(plan, LogicalPlan::Sort(_))
+            }
             // It moves a condition without columns below an aggregate that gives a row for no rows.
-            "push_down_filter" => filters_total,
+            "push_down_filter" if Workaround::FilterBelowGlobalAggregate.is_enabled() => filters_total,
             // It takes from a recursion the columns that only its next round needs.
-            "optimize_projections" => has_recursion,
-            "decorrelate_lateral_join" => return Some(Arc::new(SameColumns(rule))),
+            "optimize_projections" if Workaround::RecursionProjections.is_enabled() => has_recursion,
+            "decorrelate_lateral_join" if Workaround::LateralJoinColumns.is_enabled() => {
+                return Some(Arc::new(SameColumns(rule)));
+            }
             _ => return Some(rule),
         };
         Some(Arc::new(Limited { rule, skips }))

@@ -14,7 +14,9 @@ use datafusion::{
     sql::sqlparser::ast::{self, Visit as _},
 };
 
-mod rows;
+use crate::sql::Workaround;
+
+pub(super) mod rows;
 
 /// A query of `WITH`.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -51,7 +53,8 @@ impl Shared {
     pub(in crate::sql) fn find(statement: &ast::Statement, plan: &LogicalPlan) -> Result<Vec<Definition>> {
         let mut names = Names(Vec::new());
         _ = statement.visit(&mut names);
-        if names.0.is_empty() || matches!(statement, ast::Statement::Explain { .. }) {
+        let is_explain = matches!(statement, ast::Statement::Explain { .. });
+        if names.0.is_empty() || is_explain || !Workaround::RepeatedCte.is_enabled() {
             return Ok(Vec::new());
         }
         let candidate = |plan: &LogicalPlan| {

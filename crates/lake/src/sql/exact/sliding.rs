@@ -16,6 +16,8 @@ use datafusion::{
     },
 };
 
+use crate::sql::Workaround;
+
 /// Those with a small state that two parts of a frame can merge.
 const NAMES: [&str; 9] = ["min", "max", "bit_", "bool_", "var", "stddev", "covar", "corr", "regr_"];
 
@@ -23,6 +25,7 @@ pub(super) fn replace(window: &mut WindowFunction) {
     if let WindowFunctionDefinition::AggregateUDF(function) = &mut window.fun
         && !window.params.window_frame.is_ever_expanding()
         && NAMES.iter().any(|name| function.name().starts_with(name))
+        && Workaround::SlidingAggregates.is_enabled()
     {
         *function = Arc::new(Sliding(Arc::clone(function)).into());
     }

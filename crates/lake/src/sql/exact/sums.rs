@@ -16,6 +16,7 @@ use datafusion::{
 };
 
 use super::durations::{self, Total};
+use crate::sql::Workaround;
 
 /// A decimal of 128 bits with at most this many digits can be added up for 10^10 rows, whatever their values are.
 const NARROW_DIGITS: u8 = 28;
@@ -31,6 +32,10 @@ impl Wide {
     pub(super) fn new(inner: Arc<AggregateUDF>) -> Self {
         Self { inner, signature: Signature::user_defined(Volatility::Immutable) }
     }
+}
+
+fn adds_durations(result: &DataType) -> bool {
+    *result == durations::RESULT && Workaround::DurationSumOverflow.is_enabled()
 }
 
 impl AggregateUDFImpl for Wide {
@@ -74,21 +79,24 @@ impl AggregateUDFImpl for Wide {
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        if let [DataType::Duration(_)] = types { Ok(durations::RESULT) } else { self.inner.return_type(types) }
-    }
-
-    fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        match *args.return_type() {
-            durations::RESULT if args.is_distinct => {
-                plan_err!("DISTINCT intervals are not supported here; use a subquery")
-            }
-            durations::RESULT => Ok(Box::new(Total::new(self.name() != "sum"))),
-            _ => self.inner.accumulator(args),
+        match types {
+            [DataType::Duration(_)] if Workaround::DurationSumOverflow.is_enabled() => Ok(durations::RESULT),
+            _ => self.inner.return_type(types),
         }
     }
 
+    fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
+        if !adds_durations(args.return_type()) {
+            return self.inner.accumulator(args);
+        }
+        if args.is_distinct {
+            return plan_err!("DISTINCT intervals are not supported here; use a subquery");
+        }
+        Ok(Box::new(Total::new(self.name() != "sum")))
+    }
+
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        if *args.return_type() == durations::RESULT {
+        if adds_durations(args.return_type()) {
             Ok(Total::state_fields(args.name))
         } else {
             self.inner.state_fields(args)
@@ -96,7 +104,7 @@ impl AggregateUDFImpl for Wide {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
-        *args.return_type() != durations::RESULT && self.inner.groups_accumulator_supported(args)
+        !adds_durations(args.return_type()) && self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
@@ -104,10 +112,10 @@ impl AggregateUDFImpl for Wide {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        if *args.return_type() == durations::RESULT {
+        if adds_durations(args.return_type()) {
             return self.accumulator(args);
         }
-        if *args.return_type() == DataType::Float64 && !args.is_distinct {
+        if *args.return_type() == DataType::Float64 && !args.is_distinct && Workaround::SlidingFloatSum.is_enabled() {
             return Ok(Box::new(Sliding { is_mean: self.name() != "sum", ..Sliding::default() }));
         }
         if args.is_distinct {

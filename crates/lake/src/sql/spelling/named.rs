@@ -13,11 +13,16 @@ use datafusion::{
     sql::sqlparser::ast,
 };
 
+use crate::sql::Workaround;
+
 const SYNONYMS: [(&str, &str); 4] =
     [("integer", "int"), ("varchar", "text"), ("double precision", "double"), ("float8", "double")];
 
 /// A constant needs no name, and some clauses take nothing else. But only a user's cast may round text to a decimal.
 pub(super) fn name_cast(expr: &mut ast::Expr) {
+    if !Workaround::CastNames.is_enabled() {
+        return;
+    }
     let ast::Expr::Cast { expr: inner, data_type, kind, .. } = expr else { return };
     use ast::DataType::{Dec, Decimal, Numeric};
     if !matches!(**inner, ast::Expr::Value(_)) || matches!(data_type, Decimal(_) | Numeric(_) | Dec(_)) {

@@ -36,10 +36,10 @@ struct Rows {
 }
 
 #[derive(Debug)]
-pub(super) struct Table(Arc<Rows>);
+pub(in crate::sql) struct Table(Arc<Rows>);
 
 impl Table {
-    pub(super) async fn collect(mut stream: SendableRecordBatchStream, context: &TaskContext) -> Result<Self> {
+    pub(in crate::sql) async fn collect(mut stream: SendableRecordBatchStream, context: &TaskContext) -> Result<Self> {
         let fields =
             stream.schema().fields().iter().map(|field| (**field).clone().with_nullable(true)).collect::<Vec<_>>();
         let (schema, metrics) = (Arc::new(Schema::new(fields)), SpillMetrics::new(&ExecutionPlanMetricsSet::new(), 0));
