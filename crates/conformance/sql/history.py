@@ -1,6 +1,7 @@
 """A table outlives its topic and its partition spec."""
 
 import json
+import os
 import time
 from pathlib import Path
 
@@ -81,3 +82,30 @@ def new_partitioning(site: Site) -> str:
         code, _, errors = site.attempt("table", "sync", "--once", "respec", *place, "--keep", "1")
         expect(errors, (code, "does not exist" in errors, listed(site, "respec", *place)["rows"]), (1, True, 4))
     return "three specs, and maintenance after a failed append"
+
+
+def failing_commits(site: Site) -> str:
+    """As on a full disk, where deleting unused files is the only way to free space."""
+    home = site.home / "read-only"
+    home.mkdir()
+    backend, _ = catalog.of_pyiceberg(home, home.as_uri())
+    place = ("--catalog", str(home / "catalog.properties"))
+    is_full = False
+
+    def unless_full(method: str, path: list[str], text: str) -> catalog.Answer:
+        return catalog.error(400, "disk full") if is_full and method == "POST" else backend(method, path, text)
+
+    site.create("full")
+    site.write("full", [plain({"n": 1}, None, 0, DAY)])
+    with catalog.serving(unless_full, Path(place[1])) as front:
+        front.loses_commits = False
+        sync(site, "full", *place)
+        used = next(home.rglob("*.parquet"))
+        orphan = used.with_suffix(".orphan.parquet")
+        orphan.touch()
+        os.utime(orphan, (0, 0))
+        is_full = True
+        site.write("full", [plain({"n": 2})])
+        code, _, errors = site.attempt("table", "sync", "--once", "full", *place, "--keep", "1")
+        expect(errors, (code, orphan.exists(), used.exists()), (1, False, True))
+    return "unused files are still deleted"

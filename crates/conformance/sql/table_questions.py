@@ -42,6 +42,7 @@ def main() -> None:
         "upserts": keyed.killed_writers,
         "change events": keyed.change_events,
         "missed tombstones": keyed.missed_tombstones,
+        "failing commits": history.failing_commits,
         "lost records": tables.lost_records,
         "a dead broker": tables.dead_broker,
         "its catalog": readers.own_catalog,

@@ -15,7 +15,7 @@ use crate::{
     process,
 };
 
-const QUESTIONS: [&str; 20] = [
+const QUESTIONS: [&str; 21] = [
     "killed writers",
     "S3",
     "new columns",
@@ -28,6 +28,7 @@ const QUESTIONS: [&str; 20] = [
     "upserts",
     "change events",
     "missed tombstones",
+    "failing commits",
     "lost records",
     "a dead broker",
     "its catalog",

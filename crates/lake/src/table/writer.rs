@@ -355,16 +355,39 @@ impl Writer {
         }
     }
 
-    /// Drops, merges, expires and sweeps, until nothing is due.
+    /// Runs table maintenance. On a full disk every commit fails, but deleting unused files can still free space.
     pub(super) async fn keep_up(&self) -> Result<(), TableError> {
+        let committed = self.commit_maintenance().await;
+        committed.and(self.sweep().await)
+    }
+
+    /// The table, unless its name belongs to another topic or mode.
+    async fn own_table(&self) -> Result<Option<Table>, TableError> {
+        let Some(table) = self.shared.catalog.load(&self.name).await? else { return Ok(None) };
+        Ok((table.topic() == Some(&self.topic) && table.mode()? == self.shared.mode).then_some(table))
+    }
+
+    async fn sweep(&self) -> Result<(), TableError> {
+        if !self.shared.has_upkeep || super::now() - self.swept_at.load(Relaxed) <= SWEPT_EVERY_MS {
+            return Ok(());
+        }
+        let (_turn, now) = (self.shared.rewrites.acquire().await, super::now());
+        let Some(table) = self.own_table().await? else { return Ok(()) };
+        self.swept_at.store(now, Relaxed);
+        let count = upkeep::sweep(self.base(&table), now).await? as i64;
+        if count > 0 {
+            log(&self.name, &format!("deleted {}", counted(count, "unused file")));
+        }
+        Ok(())
+    }
+
+    /// Drops, merges and expires, until nothing is due.
+    async fn commit_maintenance(&self) -> Result<(), TableError> {
         let (Shared { keep, has_upkeep, .. }, mut failure) = (&*self.shared, None);
         let (keep, has_upkeep, mut kept) = (*keep, *has_upkeep, Ok(()));
         for _ in 0..STEPS_MAX {
             let (_turn, now) = (self.shared.rewrites.acquire().await, super::now());
-            let Some(table) = self.shared.catalog.load(&self.name).await? else { return Ok(()) };
-            if table.topic() != Some(&self.topic) || table.mode()? != self.shared.mode {
-                return Ok(());
-            }
+            let Some(table) = self.own_table().await? else { return Ok(()) };
             let base = self.base(&table);
             let mut change = match keep.filter(|_| kept.is_ok()) {
                 Some(keep) => {
@@ -386,11 +409,6 @@ impl Writer {
             } else if has_upkeep && upkeep::expire(base, now).await? {
                 self.shared.catalog.publish(&self.shared.catalog.load(&self.name).await?.unwrap_or(table)).await?;
             } else {
-                if has_upkeep && now - self.swept_at.load(Relaxed) > SWEPT_EVERY_MS {
-                    self.swept_at.store(now, Relaxed);
-                    let count = upkeep::sweep(base, now).await? as i64;
-                    (count > 0).then(|| log(&self.name, &format!("deleted {}", counted(count, "unused file"))));
-                }
                 return failure.map_or(kept, Err);
             }
         }
