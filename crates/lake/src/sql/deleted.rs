@@ -21,8 +21,9 @@ use protocol::{
 
 use super::{SqlError, User, View, quoted};
 use crate::{
+    rows::change::Mode,
     shell::warn,
-    table::{Catalog, TableError, name_of},
+    table::{Catalog, TableError, table_name},
 };
 
 /// READ in a set of authorized operations (KIP-430).
@@ -102,8 +103,9 @@ impl User {
         if !self.may_read_name(name).await? {
             return Ok(None);
         }
-        for table_name in [name_of(name), format!("{}_latest", name_of(name))] {
-            if tables.catalog.load(&table_name).await?.is_some_and(|table| table.topic() == Some(name)) {
+        // Both keyed modes use the same table name.
+        for mode in [Mode::Append, Mode::Upsert] {
+            if tables.catalog.load(&table_name(name, mode)).await?.is_some_and(|table| table.topic() == Some(name)) {
                 return Ok(Some(placeholder(name)));
             }
         }

@@ -108,11 +108,14 @@ pub(super) async fn run(
     list::describe(&table, &mut described).await?;
     if is_needed && !consent.is_json {
         let rows = described["rows"].as_i64().map_or("rows".to_owned(), |rows| human::counted(rows, "row"));
+        let caveat = match table.mode()?.is_keyed() {
+            true => "An old row stays until its key is written to the same partition of the new topic.",
+            false => "If the new topic has copies of old records, the table will have them twice.",
+        };
         writeln!(
             io::stdout(),
             "Table {name} keeps its {rows} and continues at the start of the new topic {}. New rows have \
-             kafka_generation {generation} and count as newer. Records that were copied from the old topic are read \
-             again.",
+             kafka_generation {generation} and count as newer. {caveat}",
             topic.name
         )?;
     }
