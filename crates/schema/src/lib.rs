@@ -25,14 +25,14 @@ mod protobuf;
 mod schema;
 mod shape;
 mod sink;
-mod time;
+pub mod time;
 
 pub use change::{Change, Direction, Policy};
 pub use decimal::compare_numbers;
 pub use error::{Invalid, Undecodable, Unfit};
 pub use plain::{JsonKey, PlainJson};
 pub use schema::{Dialect, Format, Schema};
-pub use shape::{Field, Shape};
+pub use shape::{Annotation, Field, Shape};
 pub use sink::{Discard, Full, Nested, Scalar, Sink};
 
 /// How deep the types of a schema may nest in its text.

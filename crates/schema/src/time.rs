@@ -67,7 +67,8 @@ fn number(text: &str, lengths: std::ops::RangeInclusive<usize>) -> Option<i64> {
 }
 
 /// Days since 1970.
-pub(crate) fn parse_date(text: &str) -> Option<i64> {
+#[must_use]
+pub fn parse_date(text: &str) -> Option<i64> {
     let mut parts = text.rsplitn(3, '-');
     let (day, month, year) = (number(parts.next()?, 2..=2)?, number(parts.next()?, 2..=2)?, parts.next()?);
     let year = match year.split_at_checked(1)? {
@@ -80,7 +81,8 @@ pub(crate) fn parse_date(text: &str) -> Option<i64> {
 }
 
 /// Nanoseconds since midnight.
-pub(crate) fn parse_time(text: &str) -> Option<u64> {
+#[must_use]
+pub fn parse_time(text: &str) -> Option<u64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let mut parts = whole.split(':');
     let mut part = |end| number(parts.next()?, 2..=2).filter(|part| *part < end);
@@ -90,7 +92,8 @@ pub(crate) fn parse_time(text: &str) -> Option<u64> {
 }
 
 /// Seconds and nanoseconds since 1970. A local time has no offset, and any other needs one.
-pub(crate) fn parse_timestamp(text: &str, is_local: bool) -> Option<(i64, u32)> {
+#[must_use]
+pub fn parse_timestamp(text: &str, is_local: bool) -> Option<(i64, u32)> {
     let (date, rest) = text.split_once(['T', 't', ' '])?;
     let (time, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-']).unwrap_or(rest.len()));
     let offset = match (zone, is_local) {

@@ -13,20 +13,25 @@ const VALUES_PER_BYTE: usize = 64;
 
 impl Schema {
     pub(crate) fn decode<S: Sink + ?Sized>(&self, bytes: &[u8], sink: &mut S) -> Result<(), Undecodable> {
-        let values_left = bytes.len().saturating_mul(VALUES_PER_BYTE).saturating_add(VALUES_FREE);
-        let mut decoder = Decoder { input: Input(bytes), sink, values_left, text: String::new() };
-        let decoded = decoder.value(self.root(), 0).and_then(|()| match decoder.input.0 {
-            [] => Ok(()),
-            _ => Err("the value ends before the record does".into()),
-        });
-        decoded.map_err(|fault| match *fault.0 {
-            Cause::Malformed(unfit) => {
-                let read = bytes.len() - decoder.input.0.len();
-                Undecodable::Malformed(format!("{unfit}, after {read} of {} bytes", bytes.len()))
-            }
-            Cause::Limit(limit) => limit,
-        })
+        value(self.root(), bytes, sink)
     }
+}
+
+#[inline]
+pub(super) fn value<S: Sink + ?Sized>(ty: Ty<'_>, bytes: &[u8], sink: &mut S) -> Result<(), Undecodable> {
+    let values_left = bytes.len().saturating_mul(VALUES_PER_BYTE).saturating_add(VALUES_FREE);
+    let mut decoder = Decoder { input: Input(bytes), sink, values_left, text: String::new() };
+    let decoded = decoder.value(ty, 0).and_then(|()| match decoder.input.0 {
+        [] => Ok(()),
+        _ => Err("the value ends before the record does".into()),
+    });
+    decoded.map_err(|fault| match *fault.0 {
+        Cause::Malformed(unfit) => {
+            let read = bytes.len() - decoder.input.0.len();
+            Undecodable::Malformed(format!("{unfit}, after {read} of {} bytes", bytes.len()))
+        }
+        Cause::Limit(limit) => limit,
+    })
 }
 
 /// Boxed, so that a result fits into registers.

@@ -39,6 +39,23 @@ impl Schema {
     }
 }
 
+/// The encoding of a field's default, if it is valid and takes no more than `steps_left`.
+pub(super) fn default<'a>(ty: Ty<'a>, value: &'a Node, steps_left: &mut usize) -> Option<Vec<u8>> {
+    let mut out = Vec::new();
+    let mut encoder = Encoder {
+        charged: 0,
+        dialect: Dialect::Avro,
+        out: &mut out,
+        end: DECODED_BYTES_MAX,
+        steps_left: *steps_left,
+        limit: None,
+        tried: Map::default(),
+    };
+    let is_valid = encoder.value(ty, value, Place { depth: 0, is_default: true }).is_ok() && encoder.limit.is_none();
+    *steps_left = encoder.steps_left;
+    is_valid.then_some(out)
+}
+
 /// What a value costs without its parts.
 fn steps(value: &Node) -> usize {
     1 + value.text().or(value.number()).map_or(0, str::len) / 16

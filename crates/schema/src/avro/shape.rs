@@ -5,11 +5,14 @@ use super::{
     logical::Logical,
     types::{Kind, Record, Ty},
 };
-use crate::{Field, Shape, VALUE_DEPTH_MAX, shape::FIELDS_MAX};
+use crate::{Annotation, Field, PlainJson, Shape, VALUE_DEPTH_MAX, json::Node, shape::FIELDS_MAX};
+
+/// The work for all defaults and aliases of a shape, in bytes or steps. A type counts each time that it is used.
+const WORK_MAX: usize = 1 << 20;
 
 impl Schema {
     pub(crate) fn shape(&self) -> Shape {
-        Shaper { open: Vec::new(), fields_left: FIELDS_MAX }.any(self.root())
+        Shaper { open: Vec::new(), fields_left: FIELDS_MAX, work_left: WORK_MAX }.any(self.root())
     }
 }
 
@@ -17,6 +20,7 @@ struct Shaper<'a> {
     /// The types around the current one.
     open: Vec<Ty<'a>>,
     fields_left: usize,
+    work_left: usize,
 }
 
 impl<'a> Shaper<'a> {
@@ -47,7 +51,7 @@ impl<'a> Shaper<'a> {
             (Kind::Record(record), _) => self.record(ty, record),
         };
         self.open.pop();
-        shape
+        shape.annotated(annotation(ty))
     }
 
     fn record(&mut self, ty: Ty<'a>, record: &Record) -> Shape {
@@ -59,10 +63,39 @@ impl<'a> Shaper<'a> {
                 Kind::Union(union) => union.branches.contains_key("null"),
                 kind => matches!(kind, Kind::Null),
             };
-            Field { name: name.clone(), shape: self.any(ty), is_optional }
+            let aliases = field.aliases.iter().map_while(|alias| self.spend(alias.len() + 1).map(|()| alias.clone()));
+            let aliases = aliases.collect();
+            let default = field.default.as_ref().and_then(|default| self.default(ty, default));
+            Field { aliases, default, ..Field::new(name, self.any(ty), is_optional) }
         });
         Shape::Record(fields.collect())
     }
+
+    fn spend(&mut self, work: usize) -> Option<()> {
+        self.work_left = self.work_left.saturating_sub(work);
+        (self.work_left > 0).then_some(())
+    }
+
+    /// `None` if it is null, or no value of the type.
+    fn default(&mut self, ty: Ty<'a>, default: &'a Node) -> Option<String> {
+        let convert = || {
+            let (bytes, mut json) = (super::encode::default(ty, default, &mut self.work_left)?, String::new());
+            let decoded = super::decode::value(ty, &bytes, &mut PlainJson::new(&mut json));
+            self.spend(json.len())?;
+            (decoded.is_ok() && json != "null").then_some(json)
+        };
+        budget::measure(convert).ok()?.0
+    }
+}
+
+fn annotation(ty: Ty<'_>) -> Option<Annotation> {
+    let attribute = |name: &str| ty.ty.attributes.iter().find(|(key, _)| key == name).map(|(_, node)| node);
+    let name = match ty.logical {
+        None => attribute("connect.name"),
+        Some(Logical::Time { .. } | Logical::Timestamp { .. }) => attribute("logicalType"),
+        Some(_) => None,
+    };
+    Annotation::new(name.and_then(Node::text), attribute("connect.parameters"))
 }
 
 fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {

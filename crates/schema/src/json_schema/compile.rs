@@ -9,7 +9,7 @@ use super::{
     uri,
 };
 use crate::{
-    Invalid, Map, Set,
+    Annotation, Invalid, Map, Set,
     error::excerpt,
     json::{Json, Node},
 };
@@ -94,6 +94,13 @@ impl<'a> Keywords<'a> {
     /// A keyword as `read` takes it, which returns `None` for anything but what is `expected`.
     fn read<T>(self, keyword: &str, expected: &str, read: impl Fn(&'a Node) -> Option<T>) -> Compiled<'a, Option<T>> {
         self.get(keyword).map(|node| read(node).ok_or_else(|| self.wrong(node, keyword, expected))).transpose()
+    }
+
+    /// Confluent's converter puts the name of a Kafka Connect schema into `title`. Such a name has dots.
+    fn annotation(self) -> Option<Annotation> {
+        let text = |keyword| self.get(keyword).and_then(Node::text);
+        let names = [text("title").filter(|title| title.contains('.')), text("format"), text("connect.type")];
+        Annotation::new(names.into_iter().flatten(), self.get("connect.parameters"))
     }
 
     fn members(self, keyword: &str) -> Compiled<'a, &'a [(String, Node)]> {
@@ -193,6 +200,7 @@ impl<'a> Compiler<'a> {
             return Ok(rule);
         }
         rule.name = of.read("title", "a string", Node::text)?.map(excerpt);
+        rule.annotation = of.annotation().map(Box::new);
         rule.checks = of.checks()?;
         rule.checks.pattern = of.read("pattern", "a string", Node::text)?.map(|source| self.pattern(source));
         rule.all.extend(self.list(of, "allOf")?.unwrap_or_default());

@@ -41,6 +41,11 @@ impl Rules {
 
     /// These rules and all that they include, each once, without those that say nothing themselves.
     pub(super) fn flattened(&self, ids: &[Id], work: &mut usize) -> Vec<Id> {
+        self.included(ids, work).into_iter().filter(|id| !self[*id].only_includes()).collect()
+    }
+
+    /// These rules and all that they include.
+    pub(super) fn included(&self, ids: &[Id], work: &mut usize) -> Set<Id> {
         let (mut found, mut left) = (Set::default(), ids.iter().rev().copied().collect::<Vec<_>>());
         while let Some(id) = left.pop() {
             *work = work.saturating_sub(1);
@@ -48,7 +53,7 @@ impl Rules {
                 left.extend(self[id].all.iter().rev());
             }
         }
-        found.into_iter().filter(|id| !self[*id].only_includes()).collect()
+        found
     }
 }
 
@@ -73,6 +78,7 @@ pub(super) struct Rule {
     pub(super) has_default: bool,
     /// The title, or the name under which it is referred to.
     pub(super) name: Option<String>,
+    pub(super) annotation: Option<Box<crate::Annotation>>,
 }
 
 impl Rule {

@@ -1,7 +1,7 @@
 //! The shape of the records of a schema. A union has one only if it is a single type, or that and null.
 
 use super::rule::{Id, ROOT, Rules, Types};
-use crate::{Field, Map, SCHEMA_DEPTH_MAX, Set, Shape, shape::FIELDS_MAX};
+use crate::{Annotation, Field, Map, SCHEMA_DEPTH_MAX, Set, Shape, shape::FIELDS_MAX};
 
 const WORK_MAX: usize = 1_000_000;
 
@@ -23,18 +23,25 @@ impl Shaper<'_> {
     }
 
     fn shape(&mut self, ids: &[Id]) -> Shape {
-        match self.types(ids).without(Types::NULL) {
-            Types::NONE => Shape::Null,
-            Types::BOOLEAN => Shape::Bool,
+        let types = self.types(ids).without(Types::NULL);
+        let shape = match types {
+            Types::NONE => return Shape::Null,
+            Types::BOOLEAN => return Shape::Bool,
             Types::STRING => Shape::Text,
             Types::INTEGER => Shape::Long,
             types if Types::NUMBER.covers(types) => Shape::Double,
-            types @ (Types::ARRAY | Types::OBJECT) => self.nested(ids, types).unwrap_or(Shape::Any),
-            _ => Shape::Any,
-        }
+            Types::ARRAY | Types::OBJECT => return self.nested(ids, types).unwrap_or(Shape::Any),
+            _ => return Shape::Any,
+        };
+        shape.annotated(self.parts(ids, types).and_then(|parts| self.annotation(&parts)))
     }
 
-    fn nested(&mut self, ids: &[Id], types: Types) -> Option<Shape> {
+    fn annotation(&self, parts: &Set<Id>) -> Option<Annotation> {
+        parts.iter().find_map(|id| self.rules[*id].annotation.as_deref().cloned())
+    }
+
+    /// The rules that apply to every value of these types.
+    fn parts(&mut self, ids: &[Id], types: Types) -> Option<Set<Id>> {
         let rules = self.rules;
         let mut parts = Set::default();
         let mut left = vec![ids.to_vec()];
@@ -42,7 +49,7 @@ impl Shaper<'_> {
             if self.work == 0 {
                 return None;
             }
-            for id in rules.flattened(&ids, &mut self.work) {
+            for id in rules.included(&ids, &mut self.work) {
                 if let (true, Some(union)) = (parts.insert(id), &rules[id].union) {
                     self.work = self.work.saturating_sub(union.branches.len());
                     let fitting = union.branches.iter().copied().filter(|id| rules[*id].possible.meets(types));
@@ -50,14 +57,21 @@ impl Shaper<'_> {
                 }
             }
         }
-        let parts = parts.into_iter().filter(|id| rules[*id].union.is_none()).collect::<Vec<_>>();
+        Some(parts)
+    }
+
+    fn nested(&mut self, ids: &[Id], types: Types) -> Option<Shape> {
+        let (rules, parts) = (self.rules, self.parts(ids, types)?);
+        let annotation = self.annotation(&parts);
+        let parts = parts.into_iter().filter(|id| rules[*id].union.is_none() && !rules[*id].only_includes());
+        let parts = parts.collect::<Vec<_>>();
         if self.outer.len() == SCHEMA_DEPTH_MAX || self.outer.contains(&parts) {
             return None;
         }
         self.outer.push(parts.clone());
         let shape = if types == Types::ARRAY { Some(self.list(&parts)) } else { self.record(&parts) };
         self.outer.pop();
-        shape
+        Some(shape?.annotated(annotation))
     }
 
     fn list(&mut self, parts: &[Id]) -> Shape {
@@ -77,10 +91,9 @@ impl Shaper<'_> {
         }
         self.fields_left = self.fields_left.checked_sub(properties.len()).filter(|_| !properties.is_empty())?;
         let required = objects().flat_map(|object| &object.required).map(String::as_str).collect::<Set<_>>();
-        let field = |(name, ids): (&str, Vec<Id>)| Field {
-            name: name.to_owned(),
-            is_optional: !required.contains(name) || self.types(&ids).meets(Types::NULL),
-            shape: self.shape(&ids),
+        let field = |(name, ids): (&str, Vec<Id>)| {
+            let is_optional = !required.contains(name) || self.types(&ids).meets(Types::NULL);
+            Field::new(name, self.shape(&ids), is_optional)
         };
         Some(Shape::Record(properties.into_iter().map(field).collect()))
     }

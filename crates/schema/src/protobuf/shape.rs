@@ -43,7 +43,8 @@ impl<'a> Shaper<'a> {
             let fields = message.fields.iter().map(|field| {
                 let shape = self.field(message, field);
                 let is_absent = field.has_presence && field.label != Label::Required;
-                crate::Field { name: field.name.clone(), is_optional: is_absent || shape == Shape::Null, shape }
+                let is_optional = is_absent || shape == Shape::Null;
+                crate::Field { number: Some(field.number), ..crate::Field::new(&field.name, shape, is_optional) }
             });
             Shape::Record(fields.collect())
         };

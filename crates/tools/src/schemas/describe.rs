@@ -168,6 +168,7 @@ pub fn fields(schema: &Schema) -> Vec<(String, String)> {
         match shape {
             Shape::List(item) => format!("list of {}", named(item)),
             Shape::Map(value) => format!("map of {}", named(value)),
+            Shape::Annotated(inner, _) => named(inner),
             Shape::Record(_) => "record".to_owned(),
             Shape::Decimal { precision, scale } => format!("decimal({precision},{scale})"),
             Shape::Timestamp { is_local } => if *is_local { "local timestamp" } else { "timestamp" }.to_owned(),
@@ -177,7 +178,7 @@ pub fn fields(schema: &Schema) -> Vec<(String, String)> {
     }
     fn add(path: &str, shape: &Shape, all: &mut Vec<(String, String)>) {
         match shape {
-            Shape::List(item) => add(path, item, all),
+            Shape::List(item) | Shape::Annotated(item, _) => add(path, item, all),
             Shape::Record(fields) => {
                 for field in fields {
                     let own = format!("{path}{}", field.name);

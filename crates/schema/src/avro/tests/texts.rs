@@ -165,6 +165,6 @@ fn a_shape_has_one_type_for_each_field_or_any() {
         ("f {'type':'fixed','name':'F','size':1,'logicalType':'decimal','precision':3}", Shape::Bytes, false),
     ];
     let schema = parse(&record("R", &fields.each_ref().map(|field| field.0)));
-    let fields = fields.map(|(text, shape, is_optional)| Field { name: text[..1].to_owned(), shape, is_optional });
+    let fields = fields.map(|(text, shape, is_optional)| Field::new(&text[..1], shape, is_optional));
     assert_eq!(schema.shape(&[]), Some(Shape::Record(fields.into())));
 }

@@ -71,7 +71,7 @@ fn a_shape_looks_through_references_and_nullable_unions() {
     let text = "{'type':'object','required':['id','note'],'allOf':[{'properties':{'id':{'type':'integer'}}}],
         'properties':{'note':{'type':['string','null']},'next':{'$ref':'#'},'any':{'type':['string','number']},
         'rates':{'oneOf':[{'type':'null'},{'type':'array','items':{'type':'number'}}]}}}";
-    let field = |name: &str, shape, is_optional| Field { name: name.to_owned(), shape, is_optional };
+    let field = Field::new;
     let fields = vec![
         field("note", Shape::Text, true),
         field("next", Shape::Any, true),

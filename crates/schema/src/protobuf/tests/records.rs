@@ -185,12 +185,13 @@ fn shapes_are_those_of_the_events() {
         repeated google.protobuf.Timestamp c = 3; confluent.type.Decimal d = 4 [(confluent.field_meta) = {{
         params: [{{ key: 'precision', value: '9' }}, {{ key: 'scale', value: '2' }}] }}]; }}"
     ));
-    let field = |name: &str, shape, is_optional| Field { name: name.to_owned(), shape, is_optional };
+    let field =
+        |name, number, shape, is_optional| Field { number: Some(number), ..Field::new(name, shape, is_optional) };
     let fields = vec![
-        field("a", Shape::Any, true),
-        field("b", Shape::Map(Box::new(Shape::Long)), false),
-        field("c", Shape::List(Box::new(Shape::Timestamp { is_local: false })), false),
-        field("d", Shape::Decimal { precision: 9, scale: 2 }, true),
+        field("a", 1, Shape::Any, true),
+        field("b", 2, Shape::Map(Box::new(Shape::Long)), false),
+        field("c", 3, Shape::List(Box::new(Shape::Timestamp { is_local: false })), false),
+        field("d", 4, Shape::Decimal { precision: 9, scale: 2 }, true),
     ];
     assert_eq!(schema.shape(&[0]), Some(Shape::Record(fields)));
     assert!(decode(&schema, &encode(&schema, r#"{"d":5}"#).unwrap()).unwrap().ends_with(r#""d":5.00}"#));
