@@ -1,7 +1,8 @@
 //! From records to rows: each record is one row, whatever its bytes are.
 //!
 //! - [`columns`]: the types of a topic's values, from schemas, and how they unite and widen.
-//! - [`sample`]: the same from plain JSON.
+//! - [`declared`]: logical types, renamed fields and defaults. `connect` finds the schema in Kafka Connect's JSON.
+//! - [`sample`]: the types of a topic from its schemas and its plain JSON.
 //! - [`layout`]: the whole table, with the `kafka_` columns.
 //! - [`change`]: what a record does to a table with one row for each key. [`debezium`] finds the row in an event.
 //! - [`precision`]: whether a column preserves every digit. If not, the row keeps the original in `kafka_value`.
@@ -14,7 +15,9 @@ mod arrays;
 mod builder;
 pub(crate) mod change;
 pub(crate) mod columns;
+mod connect;
 pub(crate) mod debezium;
+pub(crate) mod declared;
 pub(crate) mod decode;
 pub(crate) mod layout;
 mod numbers;
@@ -22,6 +25,7 @@ pub(crate) mod precision;
 pub(crate) mod sample;
 #[cfg(test)]
 mod tests;
+mod times;
 
 use std::sync::Arc;
 

@@ -16,6 +16,7 @@ mod answer;
 mod deleted;
 mod dialect;
 mod engine;
+mod envelopes;
 mod error;
 mod exact;
 pub(crate) mod follow;

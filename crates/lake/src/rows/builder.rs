@@ -15,6 +15,7 @@ use super::{
     columns::{Fields, Type, Widening},
     numbers,
     precision::Precision,
+    times,
 };
 
 /// How much of a field's name an error repeats.
@@ -250,8 +251,11 @@ impl Builder {
             (Some(to), _) => self.pushed = Pushed::Needs(Widening { path: node.path.clone(), to }),
             (None, Pushed::Fits) => {
                 let place = if node.path.is_empty() { "the value".to_owned() } else { shown(&node.path, None) };
+                let is_time = matches!(node.of, Type::Date | Type::Time | Type::Timestamp { .. });
+                let may_be_time = is_time && matches!(found, Type::Long | Type::Text);
                 let (found, due) = (kind(&found), kind(&node.of));
                 self.pushed = Pushed::Misfit(match found == due {
+                    _ if may_be_time => format!("{place} is {found}, not {due} that its column can hold"),
                     true => format!("{place} is {found} that its column cannot hold"),
                     false => format!("{place} is {found}, not {due}"),
                 });
@@ -305,6 +309,12 @@ impl Sink for Builder {
             return self.check_aside();
         }
         let Some(id) = self.place()? else { return Ok(()) };
+        let value = match (value, &self.arrays.0[id].of) {
+            (Scalar::Text(text), of @ (Type::Date | Type::Time | Type::Timestamp { .. })) => {
+                times::parse(text, of).unwrap_or(value)
+            }
+            _ => value,
+        };
         if matches!(value, Scalar::Null) {
             self.arrays.resize(id, self.arrays.len(id) + 1);
         } else if !self.push(id, value)? {

@@ -54,11 +54,19 @@ pub(crate) struct Widening {
     pub(crate) to: Type,
 }
 
+impl Widening {
+    /// Whether it is the whole type of a schema, rather than a type for one place.
+    pub(crate) fn is_declared(&self) -> bool {
+        matches!(self.to, Type::Struct(_))
+    }
+}
+
 impl Type {
     pub(crate) const BIG_INTEGER: Self = Self::Decimal { precision: PRECISION_MAX, scale: 0 };
 
     pub(crate) fn of_shape(shape: &Shape) -> Self {
         match shape {
+            Shape::Annotated(inner, _) => Self::of_shape(inner),
             Shape::Any => Self::Json,
             Shape::Null => Self::Unknown,
             Shape::Bool => Self::Bool,
@@ -82,7 +90,7 @@ impl Type {
     }
 
     /// JSON text keeps a number exact that has too many digits.
-    fn decimal(before_point: u32, scale: u32) -> Self {
+    pub(super) fn decimal(before_point: u32, scale: u32) -> Self {
         match u8::try_from(before_point.saturating_add(scale).max(1)) {
             Ok(precision @ ..=PRECISION_MAX) => Self::Decimal { precision, scale: scale as u8 },
             _ => Self::Json,
@@ -101,6 +109,15 @@ impl Type {
 
     pub(super) fn is_number(&self) -> bool {
         self.digits().is_some() || matches!(self, Self::Float | Self::Double)
+    }
+
+    /// The number of its fields, at all levels together.
+    pub(super) fn field_count(&self) -> usize {
+        match self {
+            Self::List(inner) | Self::Map(inner) => inner.field_count(),
+            Self::Struct(fields) => fields.len() + fields.values().map(Self::field_count).sum::<usize>(),
+            _ => 0,
+        }
     }
 
     /// A type that holds the values of both.
@@ -141,6 +158,7 @@ impl Type {
             (Self::Struct(fields), [name, rest @ ..]) => {
                 fields.get_mut(name).into_iter().for_each(|field| field.widen(rest, to));
             }
+            (Self::Struct(_), []) if matches!(to, Self::Struct(_)) => *self = self.clone().unite(to.clone()).bounded(),
             (Self::Unknown, []) => *self = to.clone(),
             (Self::Int | Self::Long | Self::Decimal { scale: 0, .. }, []) if to.is_number() => {
                 *self = self.clone().unite(to.clone());

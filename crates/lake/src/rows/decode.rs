@@ -1,11 +1,18 @@
-//! Chooses how a key or value is decoded: by the schema that it names, as JSON, or by the last schema of its subject.
+//! Chooses how a key or value is decoded: by the schema that it names or carries, as JSON, or by the last schema of
+//! its subject.
 
-use std::{collections::BTreeMap, fmt::Write as _};
+use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
 use registry::codec::{Framed, Part, shown};
-use schema::{Format, Schema, Sink, framing::SchemaId};
+use schema::{Format, PlainJson, Schema, Sink, Undecodable, framing::SchemaId};
 
-use super::{Headers, builder::Builder};
+use super::{
+    Headers,
+    builder::Builder,
+    columns::Type,
+    connect::Envelopes,
+    declared::{Encoded, Reading, Rename, Subject, Typing},
+};
 
 /// How many ids a decoder keeps. Bytes that begin like an id by chance can name millions.
 const IDS_MAX: usize = 10_000;
@@ -53,18 +60,56 @@ impl RowSink for Builder {
 /// A schema, or why the registry does not have it for this user.
 pub(crate) type Found = Result<Schema, String>;
 
-/// The schemas of one topic, as far as its records have named them.
+/// A value without its schema ID or envelope.
+#[derive(Clone, Copy)]
+pub(super) struct Payload<'a> {
+    pub(super) encoded: Encoded<'a>,
+    /// `None` if nothing declares its types.
+    pub(super) reading: Option<&'a Reading>,
+    pub(super) is_enveloped: bool,
+}
+
+impl Payload<'_> {
+    #[inline]
+    pub(super) fn decode(self, sink: &mut impl Sink) -> Result<(), Undecodable> {
+        match self.reading {
+            Some(reading) => reading.decode(self.encoded, sink),
+            None => self.encoded.decode(sink),
+        }
+    }
+}
+
+/// The schemas of one topic, as far as its records have named or carried them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Decoder {
+    subject: Arc<Subject>,
     known: BTreeMap<(Part, SchemaId), Found>,
-    /// The last version of the subject of the values.
-    last: Option<Schema>,
+    /// For the schemas of values, by the path to a message.
+    readings: BTreeMap<SchemaId, BTreeMap<Vec<u32>, Arc<Reading>>>,
+    key_envelopes: Envelopes,
+    value_envelopes: Envelopes,
     indexes: Vec<u32>,
 }
 
 impl Decoder {
-    pub(crate) fn new(last: Option<Schema>) -> Self {
-        Self { last, ..Self::default() }
+    /// `versions` are those of the subject of the values, the oldest first.
+    pub(crate) fn new(versions: &[Schema], typing: Typing) -> Self {
+        Self { subject: Arc::new(Subject::new(versions, typing)), ..Self::default() }
+    }
+
+    /// The types that the subject declares, with which a `Sample` begins.
+    pub(crate) fn declared(&self) -> &[Type] {
+        &self.subject.types
+    }
+
+    /// The fields that the subject has renamed. It emits only their latest names.
+    pub(crate) fn renames(&self) -> &[Rename] {
+        &self.subject.renames
+    }
+
+    /// The type that the last value's envelope declares, once for each schema.
+    pub(crate) fn take_new_envelope(&mut self) -> Option<&Type> {
+        self.value_envelopes.take_new()
     }
 
     /// The id that has to be passed to [`Self::learn`] before this part of the record is decoded.
@@ -83,22 +128,42 @@ impl Decoder {
 
     /// The schema that a key or value names, with the path to its message and what there is to decode.
     pub(crate) fn open<'a>(&mut self, part: Part, framed: Framed<'a>) -> Result<(&Schema, &[u32], &'a [u8]), String> {
-        let schema = match self.known.get(&(part, framed.id)) {
-            Some(found) => found.as_ref().map_err(Clone::clone)?,
-            None => return Err(format!("schema {} is not known", shown(framed.id))),
-        };
-        let payload = framed.payload(schema.format(), &mut self.indexes);
-        let payload = payload.ok_or_else(|| format!("it names no message of schema {}", shown(framed.id)))?;
+        let (schema, payload) = open(self.known.get(&(part, framed.id)), framed, &mut self.indexes)?;
         Ok((schema, &self.indexes, payload))
     }
 
-    /// Whether the last schema of the subject decodes a value that has no id.
-    pub(crate) fn fits_last(&self, bytes: &[u8]) -> bool {
-        self.binary().is_some_and(|last| last.decode_to_json(&[0], bytes, &mut String::new()).is_ok())
+    /// A value that names its schema.
+    #[inline]
+    pub(super) fn framed_value<'a>(&'a mut self, framed: Framed<'a>) -> Result<Payload<'a>, String> {
+        let (schema, bytes) = open(self.known.get(&(Part::Value, framed.id)), framed, &mut self.indexes)?;
+        let (message, readings) = (&self.indexes[..], self.readings.entry(framed.id).or_default());
+        if !readings.contains_key(message) {
+            readings.extend(self.subject.reading(schema, message).map(|it| (message.to_vec(), Arc::new(it))));
+        }
+        let is_json = schema.format() == Format::Json;
+        let encoded = if is_json { Encoded::Json(bytes) } else { Encoded::Binary { schema, message, bytes } };
+        Ok(Payload { encoded, reading: readings.get(message).map(|reading| &**reading), is_enveloped: false })
     }
 
-    fn binary(&self) -> Option<&Schema> {
-        self.last.as_ref().filter(|last| last.format() != Format::Json)
+    /// A value as JSON, with or without Kafka Connect's envelope.
+    #[inline]
+    pub(super) fn json_value<'a>(&'a mut self, bytes: &'a [u8]) -> Payload<'a> {
+        let plain = Payload { encoded: Encoded::Json(bytes), reading: self.subject.json.as_ref(), is_enveloped: false };
+        match self.subject.typing {
+            Typing::Declared => self.value_envelopes.open(bytes).unwrap_or(plain),
+            Typing::Legacy => plain,
+        }
+    }
+
+    /// A value without a schema ID, as the latest version of the subject, if that is Avro or Protobuf.
+    pub(super) fn binary_value<'a>(&'a self, bytes: &'a [u8]) -> Option<Payload<'a>> {
+        let (schema, reading) = self.subject.latest_binary()?;
+        let encoded = Encoded::Binary { schema, message: &[0], bytes };
+        Some(Payload { encoded, reading: Some(reading), is_enveloped: false })
+    }
+
+    pub(super) fn has_json_schema(&self) -> bool {
+        self.subject.is_json_schema()
     }
 
     /// If it fails, the builder may have a part of the value.
@@ -110,35 +175,43 @@ impl Decoder {
         builder: &mut impl RowSink,
     ) -> Result<(), String> {
         let why = match record.framed(Part::Value) {
-            Some(framed) => match self.open(Part::Value, framed) {
-                Ok((schema, _, payload)) if schema.format() == Format::Json => return json(payload, builder),
-                Ok((schema, message, payload)) => {
-                    let unfit = |why| format!("it does not fit schema {}: {why}", shown(framed.id));
-                    return schema.decode(message, payload, builder).map_err(unfit);
+            Some(framed) => match self.framed_value(framed) {
+                Ok(payload) => {
+                    return payload.decode(builder).map_err(|why| match payload.encoded {
+                        Encoded::Json(_) => why.to_string(),
+                        Encoded::Binary { .. } => format!("it does not fit schema {}: {why}", shown(framed.id)),
+                    });
                 }
                 // Avro without an id may begin like one.
                 Err(why) => why,
             },
             // Topics often have plain JSON from before their first schema, and binary formats accept much by chance.
-            None if self.binary().is_none() || is_like_an_object(bytes) => match json(bytes, builder) {
-                Ok(()) => return Ok(()),
-                Err(why) => why,
-            },
+            None if self.subject.latest_binary().is_none() || is_like_an_object(bytes) => {
+                match self.json_value(bytes).decode(builder) {
+                    Ok(()) => return Ok(()),
+                    Err(why) => why.to_string(),
+                }
+            }
             None => "it has no schema id, and does not fit the last schema of its subject".to_owned(),
         };
         builder.undo_row();
-        self.binary().and_then(|last| last.decode(&[0], bytes, builder).ok()).ok_or(why)
+        self.binary_value(bytes).and_then(|payload| payload.decode(builder).ok()).ok_or(why)
     }
 
-    /// The key as text, if it names a schema that decodes it. A string has no quotes.
+    /// The key as compact JSON, if it names or carries a schema that decodes it. A string has no quotes.
     pub(crate) fn decoded_key<'a, 'b>(
         &mut self,
         record: &Record<'a, impl Headers<'a>>,
         text: &'b mut String,
     ) -> Option<&'b str> {
-        let (schema, message, payload) = self.open(Part::Key, record.framed(Part::Key)?).ok()?;
         text.clear();
-        schema.decode_to_json(message, payload, text).ok()?;
+        match record.framed(Part::Key) {
+            Some(framed) => {
+                let (schema, message, payload) = self.open(Part::Key, framed).ok()?;
+                schema.decode_to_json(message, payload, text).ok()?;
+            }
+            None => self.key_envelopes.open(record.key?)?.decode(&mut PlainJson::new(text)).ok()?,
+        }
         if text.starts_with('"') {
             *text = serde_json::from_str(text).ok()?;
         }
@@ -153,13 +226,23 @@ impl Decoder {
         text: &'b mut String,
     ) -> Option<&'b str> {
         let bytes = record.key?;
-        Some(if self.decoded_key(record, text).is_some() { text } else { as_text(bytes, text) })
+        let keeps_envelope = self.subject.typing == Typing::Legacy && record.framed(Part::Key).is_none();
+        Some(if !keeps_envelope && self.decoded_key(record, text).is_some() { text } else { as_text(bytes, text) })
     }
 }
 
 #[inline]
-fn json(bytes: &[u8], builder: &mut impl Sink) -> Result<(), String> {
-    schema::json::decode(bytes, builder).map_err(|why| why.to_string())
+fn open<'s, 'a>(
+    found: Option<&'s Found>,
+    framed: Framed<'a>,
+    indexes: &mut Vec<u32>,
+) -> Result<(&'s Schema, &'a [u8]), String> {
+    let schema = match found {
+        Some(found) => found.as_ref().map_err(Clone::clone)?,
+        None => return Err(format!("schema {} is not known", shown(framed.id))),
+    };
+    let payload = framed.payload(schema.format(), indexes);
+    Ok((schema, payload.ok_or_else(|| format!("it names no message of schema {}", shown(framed.id)))?))
 }
 
 pub(super) fn is_like_an_object(bytes: &[u8]) -> bool {

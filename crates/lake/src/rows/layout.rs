@@ -143,6 +143,12 @@ impl Layout {
         Self { generation, ..Self::with_meta(self.mode, self.values, self.meta) }
     }
 
+    /// What it needs for the values of a schema that its sample lacked, if anything.
+    pub(crate) fn widening_for(&self, declared: &Type) -> Option<Widening> {
+        let widening = Widening { path: Vec::new(), to: self.mode.row_type(declared.clone()) };
+        (self.widened(std::slice::from_ref(&widening)).values != self.values).then_some(widening)
+    }
+
     pub(crate) fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }

@@ -1,17 +1,16 @@
 //! Finds the columns of a topic from its schemas and from some of its records.
 
-use std::collections::BTreeSet;
-
 use indexmap::IndexMap;
 use registry::codec::Part;
-use schema::{Format, Full, Nested, Scalar, Schema, Sink, framing::SchemaId};
+use schema::{Discard, Full, Nested, Scalar, Sink};
 
 use super::{
     Headers,
     change::Mode,
     columns::{DEPTH_MAX, FIELDS_MAX, Type},
     debezium::After,
-    decode::{Decoder, Record, is_like_an_object, text_of},
+    declared::Encoded,
+    decode::{Decoder, Payload, Record, is_like_an_object, text_of},
     layout::Values,
     numbers,
 };
@@ -20,6 +19,8 @@ use super::{
 pub(crate) const KEYS_MAX: usize = 200;
 /// How many places a sample keeps apart. Maps of maps would have no end.
 const PLACES_MAX: usize = 100_000;
+/// How many declared fields a sample collects before it applies the limits on columns.
+const DECLARED_FIELDS_MAX: usize = 20 * FIELDS_MAX;
 
 /// What one place of the values has held, and how often.
 #[derive(Default)]
@@ -131,57 +132,65 @@ pub(crate) struct Sample {
     /// The types of all schemas that are records, and of all others.
     records: Type,
     others: Type,
-    seen: BTreeSet<(SchemaId, Vec<u32>)>,
+    /// The type that was declared last. Most records repeat it.
+    last_declared: Type,
+    has_subject: bool,
     json: Places,
     decoded: u64,
     texts: u64,
     binaries: u64,
-    has_json_schema: bool,
     mode: Mode,
 }
 
 impl Sample {
-    /// `versions` are those of the subject of the values, the oldest first.
-    pub(crate) fn new(versions: &[Schema]) -> Self {
-        Self::for_mode(Mode::Append, versions)
+    /// `declared` comes from [`Decoder::declared`].
+    pub(crate) fn new(declared: &[Type]) -> Self {
+        Self::for_mode(Mode::Append, declared)
     }
 
     /// In Debezium mode, it finds the fields of `after`.
-    pub(crate) fn for_mode(mode: Mode, versions: &[Schema]) -> Self {
+    pub(crate) fn for_mode(mode: Mode, declared: &[Type]) -> Self {
         let mut sample = Self {
             mode,
             records: Type::Unknown,
             others: Type::Unknown,
-            seen: BTreeSet::new(),
+            last_declared: Type::Unknown,
+            has_subject: !declared.is_empty(),
             json: Places { all: vec![Place::default()], open: Vec::new(), field: None },
             decoded: 0,
             texts: 0,
             binaries: 0,
-            has_json_schema: versions.last().is_some_and(|last| last.format() == Format::Json),
         };
-        versions.iter().for_each(|schema| sample.declare(schema, &[0]));
+        declared.iter().for_each(|of| sample.declare(of));
         sample
     }
 
-    fn declare(&mut self, schema: &Schema, message: &[u32]) {
-        let Some(of) = schema.shape(message).as_ref().map(Type::of_shape) else { return };
+    fn declare(&mut self, of: &Type) {
+        if *of == self.last_declared {
+            return;
+        }
+        self.last_declared = of.clone();
+        let of = self.mode.row_type(of.clone());
         let united = if matches!(of, Type::Struct(_)) { &mut self.records } else { &mut self.others };
         *united = std::mem::replace(united, Type::Unknown).unite(of);
+        // Each envelope may declare other fields.
+        if united.field_count() > DECLARED_FIELDS_MAX {
+            *united = std::mem::replace(united, Type::Unknown).bounded();
+        }
     }
 
     /// The decoder has to know the schema that the value names.
     pub(crate) fn push<'a>(&mut self, record: &Record<'a, impl Headers<'a>>, decoder: &mut Decoder) {
         let Some(bytes) = record.value else { return };
-        let framed = record.framed(Part::Value);
-        if let Some((id, Ok((schema, message, payload)))) = framed.map(|it| (it.id, decoder.open(Part::Value, it))) {
-            if self.seen.len() < FIELDS_MAX && self.seen.insert((id, message.to_vec())) {
-                self.declare(schema, message);
-            }
-            if schema.format() == Format::Json {
+        if let Some(framed) = record.framed(Part::Value)
+            && let Ok(payload) = decoder.framed_value(framed)
+        {
+            payload.reading.iter().for_each(|reading| self.declare(&reading.column_type));
+            if matches!(payload.encoded, Encoded::Json(json) if is_like_an_object(json)) && is_valid(payload) {
                 self.push_json(payload);
             }
             self.decoded += 1;
-        } else if self.push_json(bytes) || decoder.fits_last(bytes) {
+        } else if self.push_unframed(bytes, decoder) {
             self.decoded += 1;
         } else if text_of(bytes).is_some() {
             self.texts += 1;
@@ -190,18 +199,38 @@ impl Sample {
         }
     }
 
-    /// Returns whether it is JSON that makes a row.
-    fn push_json(&mut self, bytes: &[u8]) -> bool {
-        // A damaged value must not add columns.
-        let is_json = || schema::json::decode(bytes, &mut schema::Discard).is_ok();
-        if is_like_an_object(bytes) {
-            if self.mode == Mode::Debezium {
-                let mut buffer = String::new();
-                return is_json() && schema::json::decode(bytes, &mut After::new(&mut self.json, &mut buffer)).is_ok();
+    /// Returns whether the value makes a row.
+    fn push_unframed(&mut self, bytes: &[u8], decoder: &mut Decoder) -> bool {
+        let (is_object, has_json_schema) = (is_like_an_object(bytes), decoder.has_json_schema());
+        let payload = decoder.json_value(bytes);
+        if (is_object || has_json_schema) && is_valid(payload) {
+            let declared = payload.reading.filter(|_| payload.is_enveloped).map(|reading| &reading.column_type);
+            // Only an object can have more than its schema declares.
+            if is_object && declared.is_none_or(|of| matches!(of, Type::Struct(_))) {
+                self.push_json(payload);
             }
-            return is_json() && schema::json::decode(bytes, &mut self.json).is_ok();
+            if let Some(of) = declared {
+                self.declare(of);
+                return true;
+            }
+        } else if !decoder.binary_value(bytes).is_some_and(is_valid) {
+            return false;
         }
-        self.has_json_schema && is_json()
+        // Without the subject, a timestamp in plain JSON would look like text.
+        if !std::mem::replace(&mut self.has_subject, true) {
+            decoder.declared().iter().for_each(|of| self.declare(of));
+        }
+        true
+    }
+
+    /// The payload has to be valid, because a corrupt value must not add columns.
+    fn push_json(&mut self, payload: Payload<'_>) {
+        _ = match self.mode {
+            Mode::Debezium => payload.decode(&mut After::new(&mut self.json, &mut String::new())),
+            _ => payload.decode(&mut self.json),
+        };
+        // Valid JSON may still violate its logical types, which ends the events early.
+        self.json.open.clear();
     }
 
     /// Whether it has seen neither a schema nor a value.
@@ -213,11 +242,14 @@ impl Sample {
         if self.decoded < self.texts + self.binaries && self.mode != Mode::Debezium {
             return if self.texts >= self.binaries { Values::Text } else { Values::Bytes };
         }
-        let (records, others) = (self.mode.row_type(self.records), self.mode.row_type(self.others));
-        let whole = match (records.complete(self.json.type_of(0)), others) {
+        let whole = match (self.records.complete(self.json.type_of(0)), self.others) {
             (Type::Unknown, Type::Unknown) => Type::Struct(IndexMap::default()),
             (Type::Unknown, other) | (other, _) => other,
         };
         Values::Decoded(whole.bounded())
     }
+}
+
+fn is_valid(payload: Payload<'_>) -> bool {
+    payload.encoded.decode(&mut Discard).is_ok()
 }

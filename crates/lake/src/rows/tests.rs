@@ -1,26 +1,73 @@
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{sample::Sample, *};
+use super::{declared::Typing, sample::Sample, *};
 use crate::output::values::{Cells, write_object};
 
-fn record(value: &[u8]) -> Record<'_, std::iter::Empty<Header<'_>>> {
+pub(super) fn record(value: &[u8]) -> Record<'_, std::iter::Empty<Header<'_>>> {
     Record { partition: 0, offset: 0, timestamp: -1, key: None, value: Some(value), headers: std::iter::empty() }
 }
 
-fn layout_of(values: &[&str]) -> Arc<Layout> {
-    let mut sample = Sample::new(&[]);
-    values.iter().for_each(|value| sample.push(&record(value.as_bytes()), &mut Decoder::default()));
-    Arc::new(Layout::new(sample.finish()))
+/// Some values with the columns that a sample of all of them gives.
+pub(super) struct Topic {
+    pub(super) values: Vec<Vec<u8>>,
+    pub(super) layout: Arc<Layout>,
+    pub(super) decoder: Decoder,
 }
 
-/// The columns before those of the record itself.
+impl Topic {
+    /// The IDs of the versions count from 1.
+    pub(super) fn new(versions: &[schema::Schema], typing: Typing, values: Vec<Vec<u8>>) -> Self {
+        let mut decoder = Decoder::new(versions, typing);
+        let mut sample = Sample::new(decoder.declared());
+        for value in &values {
+            if let Some(id) = decoder.lacks(&record(value), Part::Value) {
+                let version = usize::from(*value.get(4).unwrap_or(&0)).checked_sub(1).and_then(|at| versions.get(at));
+                decoder.learn(Part::Value, id, version.cloned().ok_or_else(String::new));
+            }
+            sample.push(&record(value), &mut decoder);
+        }
+        Self { values, layout: Arc::new(Layout::new(sample.finish())), decoder }
+    }
+
+    pub(super) fn plain(values: &[&str]) -> Self {
+        let topic = Self::new(&[], Typing::Declared, values.iter().map(|value| value.as_bytes().to_vec()).collect());
+        Self { decoder: Decoder::default(), ..topic }
+    }
+
+    /// The columns before those of the record itself.
+    pub(super) fn columns(&self) -> String {
+        let schema = self.layout.schema();
+        let own = schema.fields().iter().take(schema.fields().len() - Meta::ALL.len());
+        let own = own.map(|field| format!("{} {}", field.name(), crate::sql::type_name(field.data_type())));
+        own.collect::<Vec<_>>().join(", ")
+    }
+
+    /// Some columns of each row, as JSON text with all digits.
+    pub(super) fn rows(&self, names: &[&str]) -> Vec<String> {
+        let projection = names.iter().map(|name| self.layout.schema().index_of(name).unwrap()).collect::<Vec<_>>();
+        let (mut rows, mut decoder) = (Rows::new(Arc::clone(&self.layout), &projection).unwrap(), self.decoder.clone());
+        for value in &self.values {
+            rows.push(&record(value), &mut decoder);
+        }
+        let batch = rows.finish().unwrap();
+        batch.columns().iter().for_each(|array| array.to_data().validate_full().unwrap());
+        let cells = Cells::of_batch(&batch).unwrap();
+        let row = |row| {
+            let mut text = String::new();
+            write_object(batch.schema_ref().fields(), &cells, row, &mut text);
+            text
+        };
+        (0..batch.num_rows()).map(row).collect()
+    }
+}
+
+fn layout_of(values: &[&str]) -> Arc<Layout> {
+    Topic::plain(values).layout
+}
+
 fn columns(values: &[&str]) -> String {
-    let schema = layout_of(values).schema();
-    let own = schema.fields().iter().take(schema.fields().len() - 8);
-    own.map(|field| format!("{} {}", field.name(), crate::sql::type_name(field.data_type())))
-        .collect::<Vec<_>>()
-        .join(", ")
+    Topic::plain(values).columns()
 }
 
 /// The rows of some columns as JSON, and what has become of each record.

@@ -28,12 +28,13 @@ use options::Dialect;
 use super::{
     DATABASE, Progress, SqlError, User, View, dialect,
     engine::BATCH_ROWS,
-    exact, named, names, quoted,
+    envelopes, exact, named, names, quoted,
     run::{Round, Run},
     statement::{Statement, only_reads},
     topics::Table,
     type_name,
 };
+use crate::rows::declared::Typing;
 
 /// How much an answer holds back.
 const HELD_ROWS: usize = 10_000;
@@ -239,16 +240,33 @@ async fn plan_for(
     user: &Arc<User>,
     state: &SessionState,
     query: &ast::Statement,
+    context: (&Arc<Progress>, Option<&Round>),
+) -> Result<(Arc<Run>, SessionState, LogicalPlan), SqlError> {
+    match plan_with(Typing::Declared, user, state, query, context).await {
+        Err(error) if envelopes::may_be_legacy(query, &error) => {
+            let planned = plan_with(Typing::Legacy, user, state, query, context).await.map_err(|_| error)?;
+            planned.0.note(Some(envelopes::LEGACY_WARNING.to_owned()));
+            Ok(planned)
+        }
+        planned => planned,
+    }
+}
+
+async fn plan_with(
+    typing: Typing,
+    user: &Arc<User>,
+    state: &SessionState,
+    query: &ast::Statement,
     (progress, round): (&Arc<Progress>, Option<&Round>),
 ) -> Result<(Arc<Run>, SessionState, LogicalPlan), SqlError> {
     let (begun, mut columns_since) = (Instant::now(), None);
     loop {
         let mut run = Run::new(Arc::clone(user), Arc::clone(progress));
-        (run.columns_since, run.round) = (columns_since, round.cloned());
+        (run.columns_since, run.round, run.typing) = (columns_since, round.cloned(), typing);
         let run = Arc::new(run);
         match plan_in_any_case(&run, state, query).await {
             // Kept columns may lack a new field.
-            Err(SqlError::NoColumn { .. }) if columns_since.is_none() => columns_since = Some(begun),
+            Err(error) if error.lacks_field() && columns_since.is_none() => columns_since = Some(begun),
             Err(SqlError::NoColumn { name, known, .. }) => {
                 let of_table = run.tables.lock().await.values().any(Option::is_some);
                 return Err(SqlError::NoColumn { name, known, of_table });

@@ -16,6 +16,9 @@ use crate::rows::columns::Widening;
 /// How many names a hint lists.
 const LISTED_MAX: usize = 30;
 
+/// How the engine reports a missing field of a struct.
+const NO_STRUCT_FIELD: &str = "not found in struct";
+
 #[derive(Clone, Debug)]
 pub(crate) enum SqlError {
     Syntax(String),
@@ -56,6 +59,11 @@ pub(crate) enum SqlError {
 }
 
 impl SqlError {
+    /// Whether the query names a column, or a field of a struct, that a newer sample may have.
+    pub(super) fn lacks_field(&self) -> bool {
+        matches!(self, Self::NoColumn { .. }) || matches!(self, Self::Invalid(why) if why.contains(NO_STRUCT_FIELD))
+    }
+
     pub(crate) fn of_topic(topic: &str, error: impl Into<ConsumeError>) -> Self {
         match error.into() {
             ConsumeError::Partition { code, .. } | ConsumeError::Cluster(ClusterError::Topic { code, .. })
@@ -136,6 +144,9 @@ impl fmt::Display for SqlError {
             Self::Read(_) => f.write_str("cannot read from the cluster"),
             Self::Registry(why) => write!(f, "the schema registry request failed: {why}"),
             Self::Table(why) => write!(f, "cannot read the table: {why}"),
+            Self::Narrow { topic, widening } if widening.is_declared() => {
+                write!(f, "a record of topic '{topic}' has a schema that was not in the sample")
+            }
             Self::Narrow { topic, widening } => {
                 let name = if widening.path.is_empty() { "value".to_owned() } else { widening.path.join(".") };
                 write!(f, "field '{name}' of topic '{topic}' requires a wider type than was inferred from the sample")
@@ -205,7 +216,7 @@ impl From<DataFusionError> for SqlError {
                     field.name
                 ))
             }
-            DataFusionError::Plan(what) if what.contains("not found in struct") => {
+            DataFusionError::Plan(what) if what.contains(NO_STRUCT_FIELD) => {
                 Self::Invalid(format!("{}; use --sample all to find fields that occur in few records", clause(what)))
             }
             DataFusionError::Plan(what) if let Some(why) = wrong_types(what) => Self::Invalid(why),

@@ -264,7 +264,7 @@ async fn catch_up(
                 if is_framed {
                     source.prepare(&record, Part::Key, &mut out.decoder).await?;
                 }
-                let shown = is_framed.then(|| out.decoder.decoded_key(&record, &mut text));
+                let shown = Some(out.decoder.decoded_key(&record, &mut text)).filter(|it| is_framed || it.is_some());
                 partition.map.put(&record, shown, keys);
             }
             if !make_room(partition) {

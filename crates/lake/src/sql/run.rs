@@ -21,7 +21,7 @@ use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
 use tools::human::counted;
 
 use super::{SqlError, User, stored::Stored};
-use crate::table::Offsets;
+use crate::{rows::declared::Typing, table::Offsets};
 
 /// An open transaction is worth a warning once all records up to its first are this old.
 const OPEN_FOR: Duration = Duration::from_secs(60);
@@ -123,6 +123,8 @@ pub(super) struct Run {
     /// Columns from before this time do not count.
     pub(super) columns_since: Option<Instant>,
     pub(super) round: Option<Round>,
+    /// For the topics that are read without a table.
+    pub(super) typing: Typing,
     /// The fewest rows that have filled the bytes of a batch.
     pub(super) rows_per_batch: tokio::sync::watch::Sender<usize>,
     /// All scans of a topic see the same records.
@@ -138,7 +140,19 @@ impl Run {
     pub(super) fn new(user: Arc<User>, progress: Arc<Progress>) -> Self {
         let (logs, tables, misfits, missed, notes) = Default::default();
         let rows_per_batch = tokio::sync::watch::Sender::new(usize::MAX);
-        Self { user, progress, columns_since: None, round: None, rows_per_batch, logs, tables, misfits, missed, notes }
+        Self {
+            user,
+            progress,
+            columns_since: None,
+            round: None,
+            typing: Typing::Declared,
+            rows_per_batch,
+            logs,
+            tables,
+            misfits,
+            missed,
+            notes,
+        }
     }
 
     /// Fixes the ends of these partitions, unless an earlier scan has done so.

@@ -18,6 +18,7 @@ use super::{
 };
 use crate::rows::{
     columns::Widening,
+    declared::Typing,
     decode::{Decoder, Record},
     layout::Layout,
     sample::Sample,
@@ -27,6 +28,9 @@ use crate::rows::{
 const RECORDS: usize = 1000;
 const PARTITIONS_MAX: usize = 8;
 const BYTES_MAX: usize = 8 << 20;
+/// The last offsets of a partition are read on their own. They have the latest schema, and large records would use up
+/// the bytes before them.
+const LAST_OFFSETS: i64 = 8;
 
 /// How long columns are used.
 const KEPT_FOR: Duration = Duration::from_secs(60);
@@ -45,12 +49,22 @@ pub(crate) struct Sampled {
     at: Instant,
 }
 
+impl Sampled {
+    fn is_fresh(&self, since: Option<Instant>) -> bool {
+        match since {
+            Some(since) => self.at >= since,
+            None => self.at.elapsed() < KEPT_FOR && !self.is_empty,
+        }
+    }
+}
+
 /// What a user knows about one topic.
 #[derive(Debug, Default)]
 pub(super) struct Slot {
     /// Queries that come together wait for one sample.
     turn: tokio::sync::Mutex<()>,
     known: Mutex<(Option<Sampled>, Vec<Widening>)>,
+    legacy: Mutex<Option<Sampled>>,
 }
 
 impl User {
@@ -67,15 +81,11 @@ impl User {
     ) -> Result<Sampled, SqlError> {
         let slot = self.slot(&topic.name);
         let _turn = slot.turn.lock().await;
-        let is_fresh = |kept: &Sampled| match since {
-            Some(since) => kept.at >= since,
-            None => kept.at.elapsed() < KEPT_FOR && !kept.is_empty,
-        };
         let kept = slot.known.lock().0.clone().filter(|kept| kept.id == topic.id);
-        if let Some(kept) = kept.as_ref().filter(|kept| is_fresh(kept)) {
+        if let Some(kept) = kept.as_ref().filter(|kept| kept.is_fresh(since)) {
             return Ok(kept.clone());
         }
-        let sampled = self.sample(topic, progress).await;
+        let sampled = self.sample(topic, Typing::Declared, progress).await;
         let (known, widenings) = &mut *slot.known.lock();
         if kept.is_none() {
             widenings.clear();
@@ -84,6 +94,26 @@ impl User {
         let known = known.as_mut().ok_or_else(|| sampled.expect_err("there are no columns"))?;
         known.layout = Arc::new(known.layout.widened(widenings));
         Ok(known.clone())
+    }
+
+    /// The same with [`Typing::Legacy`].
+    pub(super) async fn sampled_legacy(
+        &self,
+        topic: &Topic,
+        since: Option<Instant>,
+        progress: &Progress,
+    ) -> Result<Sampled, SqlError> {
+        let slot = self.slot(&topic.name);
+        let _turn = slot.turn.lock().await;
+        let kept = slot.legacy.lock().clone().filter(|kept| kept.id == topic.id && kept.is_fresh(since));
+        let sampled = match kept {
+            Some(kept) => kept,
+            None => self.sample(topic, Typing::Legacy, progress).await?,
+        };
+        *slot.legacy.lock() = Some(sampled.clone());
+        let mut widenings = slot.known.lock().1.clone();
+        widenings.retain(|widening| !widening.is_declared());
+        Ok(Sampled { layout: Arc::new(sampled.layout.widened(&widenings)), ..sampled })
     }
 
     /// The last columns of a topic, however old they are.
@@ -116,12 +146,13 @@ impl User {
         known.iter_mut().for_each(|known| known.layout = Arc::new(known.layout.widened(widenings)));
     }
 
-    async fn sample(&self, topic: &Topic, progress: &Progress) -> Result<Sampled, SqlError> {
+    async fn sample(&self, topic: &Topic, typing: Typing, progress: &Progress) -> Result<Sampled, SqlError> {
         let lease = self.lease().await?;
         let failed = |error| SqlError::of_topic(&topic.name, error);
         let access = self.schemas.access(&lease.cluster).await?;
         let versions = self.schemas.versions(access, &topic.name).await?;
-        let (mut sample, mut decoder) = (Sample::new(&versions), Decoder::new(versions.last().cloned()));
+        let unused = Decoder::new(&versions, typing);
+        let (mut sample, mut decoder) = (Sample::new(unused.declared()), unused.clone());
         // A query may leave out the partitions that have no leader.
         let led = topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|it| it.index);
         let is_all = self.engine.sample == options::Sample::All;
@@ -130,7 +161,8 @@ impl User {
             led.extend(topic.partitions.iter().map(|partition| partition.index));
         }
         let places = places(&logs(&lease.cluster, &topic.name, &led).await?, is_all);
-        let (bytes_max, mut doubts) = (if is_all { usize::MAX } else { BYTES_MAX / places.len().max(1) }, (0, None));
+        let long = places.iter().filter(|(_, range, _)| range.end.0 - range.start.0 > LAST_OFFSETS).count();
+        let (bytes_max, mut doubts) = (if is_all { usize::MAX } else { BYTES_MAX / long.max(1) }, (0, None));
         progress.add_work(places.iter().filter(|_| is_all).map(|(_, range, _)| range.end.0 - range.start.0).sum());
         let mut count = 0_usize;
         for (partition, range, wanted) in places {
@@ -164,7 +196,7 @@ impl User {
         let (is_empty, layout) = (sample.is_empty(), Layout::new(sample.finish()));
         let doubt = doubts.1.filter(|_| doubts.0 > count / 2 && !layout.is_decoded());
         // An id that is unknown now may be known to the next query.
-        let decoder = Decoder::new(versions.last().cloned());
+        let decoder = unused;
         Ok(Sampled { layout: Arc::new(layout), decoder, access, is_empty, doubt, id: topic.id, at: Instant::now() })
     }
 }
@@ -184,7 +216,8 @@ fn places(logs: &[Log], is_all: bool) -> Vec<(i32, Range<Offset>, usize)> {
     let ends = chosen.flat_map(|&&Log { partition, offsets: Range { start, end } }| {
         // Compaction and markers leave offsets without a record, so the oldest part may take up to all offsets.
         let middle = Offset(end.0 - share as i64).max(start);
-        [(partition, start..middle, share), (partition, middle..end, share)]
+        let last = Offset(end.0 - LAST_OFFSETS).max(middle);
+        [(partition, start..middle, share), (partition, middle..last, share), (partition, last..end, share)]
     });
     ends.filter(|(_, range, _)| !range.is_empty()).collect()
 }

@@ -299,7 +299,13 @@ impl Output {
     #[inline]
     fn add<'a>(&mut self, record: &Record<'a, impl Headers<'a>>) -> Result<(), SqlError> {
         self.left = self.left.saturating_sub(1);
-        match self.rows.push(record, &mut self.decoder) {
+        let mut pushed = self.rows.push(record, &mut self.decoder);
+        if pushed != Pushed::Fits
+            && let Some(widening) = self.decoder.take_new_envelope().and_then(|of| self.source.layout.widening_for(of))
+        {
+            pushed = Pushed::Needs(widening);
+        }
+        match pushed {
             Pushed::Fits => {}
             Pushed::Misfit(why) => {
                 Misfits::add(&mut self.misfits, Misfits { first: (record.partition, record.offset, why), count: 1 });

@@ -30,7 +30,7 @@ use super::{
     scan::{Output, Source},
 };
 use crate::{
-    rows::layout::Layout,
+    rows::{declared::Rename, layout::Layout},
     table::{
         Catalog, Columns, DROPPED_BEFORE, Deleted, Entry, Manifests, Offsets, Reader, Resumed, Route, Table, by_name,
         name_of,
@@ -51,7 +51,7 @@ pub(crate) struct Tables {
 }
 
 /// A table as one run of a query sees it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Stored {
     table: Table,
     manifests: Arc<Manifests>,
@@ -186,6 +186,12 @@ async fn authorize(user: &User, topic: &Topic) -> Result<(), SqlError> {
 }
 
 impl Stored {
+    /// The same table with the latest names of its fields, which its writer may not have applied yet.
+    pub(super) fn renamed(&self, renames: &[Rename]) -> Result<Self, SqlError> {
+        let columns = self.columns.renamed(renames, &self.table.metadata)?;
+        Ok(Self { columns: columns.unwrap_or_else(|| self.columns.clone()), ..self.clone() })
+    }
+
     /// The part of a log that comes after the table. Notes the wanted offsets that neither has.
     pub(super) async fn rest_of(
         &self,

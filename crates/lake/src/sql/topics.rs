@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     rows::{
+        declared::Typing,
         decode::Decoder,
         layout::{Layout, Meta, Values},
         sample::Sample,
@@ -103,32 +104,37 @@ pub(super) struct Table {
 impl Table {
     pub(super) async fn new(run: &Arc<Run>, topic: Topic, view: View) -> Result<Self, SqlError> {
         let user = &run.user;
-        let stored = match &user.engine.tables {
+        let mut stored = match &user.engine.tables {
             Some(tables) if view == View::Public => tables.of(run, &topic).await?,
             _ => None,
         };
         super::deleted::check_view(&topic, view, stored.is_some())?;
         let (layout, decoder, access) =
-            match (view, &stored) {
+            match (view, &mut stored) {
                 (View::Raw, _) => (Arc::new(Layout::new(Values::Raw)), Decoder::default(), Access::None),
                 (_, Some(stored)) => {
                     let lease = user.lease().await?;
                     let access = user.schemas.access(&lease.cluster).await?;
                     lease.end();
                     let versions = user.schemas.versions(access, &topic.name).await?;
+                    let decoder = Decoder::new(&versions, stored.columns.typing);
+                    *stored = Arc::new(stored.renamed(decoder.renames())?);
                     // The log may have records of a schema that the table has not met.
                     let mut values = stored.columns.values.clone();
                     table::grow(
                         &mut values,
-                        Sample::new(&versions).finish(),
+                        Sample::new(decoder.declared()).finish(),
                         &table::Bounds { keeps_integers: true, ..Default::default() },
                     );
                     let layout =
                         user.widened(&topic.name, &Layout::new(values).with_generation(stored.offsets.generation()));
-                    (Arc::new(layout), Decoder::new(versions.last().cloned()), access)
+                    (Arc::new(layout), decoder, access)
                 }
                 _ => {
-                    let sampled = run.user.sampled(&topic, run.columns_since, &run.progress).await?;
+                    let sampled = match run.typing {
+                        Typing::Declared => user.sampled(&topic, run.columns_since, &run.progress).await?,
+                        Typing::Legacy => user.sampled_legacy(&topic, run.columns_since, &run.progress).await?,
+                    };
                     let name = &topic.name;
                     run.note(sampled.doubt.map(|why| {
                         format!("most values of topic '{name}' cannot be decoded; one failed because {why}")

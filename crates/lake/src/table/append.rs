@@ -259,7 +259,8 @@ impl<'a> Append<'a> {
                     has_row = matches!(change, change::Change::Upsert(_));
                     changes.push(partition, record.offset, change);
                 }
-                if has_row && self.rows.push(&record, &mut self.decoder) != Pushed::Fits || is_new {
+                let is_misfit = has_row && self.rows.push(&record, &mut self.decoder) != Pushed::Fits;
+                if self.decoder.take_new_envelope().is_some() || is_new || is_misfit {
                     types.learn(&record, &mut self.decoder, (&self.columns.values, self.bounds), self.columns.mode());
                 }
             }

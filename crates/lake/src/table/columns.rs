@@ -1,9 +1,11 @@
-//! The schema of a table, beside the types of the records. A column never changes its id or its name.
+//! The schema of a table, beside the types of the records. A column never changes its id.
 //!
 //! The property `milena.columns` records which strings hold JSON, and which columns are named differently from their
 //! fields.
 //!
 //! Pure: no IO, no clock, no randomness.
+
+mod renames;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,6 +22,7 @@ use super::TableError;
 use crate::rows::{
     change::Mode,
     columns::{Fields, Type},
+    declared::Typing,
     layout::{Layout, Meta, Values},
 };
 
@@ -33,6 +36,8 @@ pub(super) const VALUE: &str = "value";
 pub(crate) struct Columns {
     /// It may have fields without a type, which have no column yet.
     pub(crate) values: Values,
+    /// Tables of earlier releases keep the columns that they have.
+    pub(crate) typing: Typing,
     pub(super) schema: Arc<Schema>,
     notes: Notes,
     last_id: i32,
@@ -168,6 +173,7 @@ impl Columns {
         let (layout, schema) = (Layout::new(Values::Text), Arc::new(Schema::builder().build()?));
         let mut new = Self {
             values: values.clone(),
+            typing: Typing::Declared,
             schema,
             notes: Notes { mode, ..Notes::default() },
             last_id: 0,
@@ -209,7 +215,8 @@ impl Columns {
         };
         let partitions = metadata.partition_specs_iter().flat_map(|spec| spec.fields());
         let reserved = partitions.map(|field| field.name.clone()).collect();
-        Ok(Self { values, schema, notes, last_id: metadata.last_column_id(), reserved, needs_rewrite: false })
+        let typing = if noted["declared"] == true { Typing::Declared } else { Typing::Legacy };
+        Ok(Self { values, typing, schema, notes, last_id: metadata.last_column_id(), reserved, needs_rewrite: false })
     }
 
     pub(crate) fn mode(&self) -> Mode {
@@ -224,6 +231,7 @@ impl Columns {
             Values::Bytes | Values::Raw => "bytes",
         };
         let mut noted = json!({ "values": values, "fields": self.notes.fields, "json": self.notes.json });
+        noted["declared"] = json!(self.typing == Typing::Declared);
         if self.notes.has_generation {
             noted["generation"] = json!(true);
         }

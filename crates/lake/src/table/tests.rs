@@ -5,6 +5,7 @@ mod history;
 mod keyed;
 mod memory;
 mod released;
+mod renames;
 mod retention;
 mod rules;
 

@@ -246,14 +246,19 @@ impl Writer {
                     continue;
                 }
             }
-            is_first = false;
             // The ends are fixed, so the registry has the schemas of all these records.
             let access = user.schemas.access(cluster).await?;
-            let (versions, bounds) = (user.schemas.versions(access, &topic.name).await?, self.bounds(&table).await?);
-            let (source, decoder) = (Source { user, topic, access }, Decoder::new(versions.last().cloned()));
+            let columns = Columns::of(&table.metadata)?;
+            let decoder = Decoder::new(&user.schemas.versions(access, &topic.name).await?, columns.typing);
+            if let Some(renamed) = columns.renamed(decoder.renames(), &table.metadata)? {
+                table = self.rename(topic, &table, renamed).await?;
+                continue;
+            }
+            is_first = false;
+            let (source, bounds) = (Source { user, topic, access }, self.bounds(&table).await?);
+            let declared = Sample::for_mode(self.shared.mode, decoder.declared()).finish();
             let mut changes = keyed.is_some().then(|| self.shared.keyed.changes());
             let mut append = Append::new(source, &table, (&bounds, self.shared.sizes), decoder, changes.as_mut())?;
-            let declared = Sample::for_mode(self.shared.mode, &versions).finish();
             let read = self.read(&mut append, cluster, declared, &mut logs, &mut failure).await;
             let (mut change, wider) = append.finish(read).await?;
             let state = Some((offsets.clone(), table.metadata.current_snapshot_id(), bounds, logs.len()));
@@ -276,6 +281,15 @@ impl Writer {
                 None => self.load(topic).await?.ok_or(TableError::Gone)?,
             };
         }
+    }
+
+    /// Commits renamed columns on their own, so that all later steps find the new names in the table.
+    async fn rename(&self, topic: &Topic, table: &Table, columns: Columns) -> Result<Table, TableError> {
+        let properties = [columns.property()].into();
+        if self.commit(table, &Change { columns: Some(columns), properties, ..Change::default() }).await?.is_some() {
+            log(&self.name, "renamed columns to match the latest schema");
+        }
+        self.load(topic).await?.ok_or(TableError::Gone)
     }
 
     /// Reads for one commit. Returns the wider types that the next record needs, if that has ended it.

@@ -54,7 +54,7 @@ impl<'a> Shaper<'a> {
         shape.annotated(annotation(ty))
     }
 
-    fn record(&mut self, ty: Ty<'a>, record: &Record) -> Shape {
+    fn record(&mut self, ty: Ty<'a>, record: &'a Record) -> Shape {
         let Some(left) = self.fields_left.checked_sub(record.fields.len()) else { return Shape::Any };
         self.fields_left = left;
         let fields = record.fields.iter().map(|(name, field)| {

@@ -154,7 +154,7 @@ impl Map {
         let Some(key) = record.key else { return };
         let own = hash(key);
         let is_wanted = wanted.is_none_or(|wanted| match decoded {
-            Some(Some(text)) => wanted.texts.contains(text),
+            Some(Some(text)) => wanted.texts.contains(text) || wanted.bytes.contains(key),
             _ => wanted.bytes.contains(key),
         });
         if !self.hashes.contains(own) {

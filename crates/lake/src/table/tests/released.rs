@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{Memory, Process, finish, history::topic};
 use crate::{
     output::values::{Cells, write_object},
+    rows::declared::Typing,
     table::{
         Catalog as _, Columns, Manifests, Offsets, Reader, Table, now, repartition::repartition, resume,
         store::Store as _, upkeep, warehouse::Warehouse,
@@ -67,8 +68,10 @@ fn the_table_of_601674fe_is_read_appended_to_and_maintained() {
 
     let table = load();
     assert_eq!(table.topic(), Some("events"));
+    assert_eq!(Columns::of(&table.metadata).unwrap().typing, Typing::Legacy);
     finish(finish(process.read(&table, 2)).unwrap().commit(process.base(&table))).unwrap().unwrap();
     check(10);
+    assert_eq!(Columns::of(&load().metadata).unwrap().typing, Typing::Legacy);
 
     let later = load().metadata.last_updated_ms() + 2 * upkeep::SWEPT_AFTER_MS;
     store.state.lock().ahead = later - now();
