@@ -17,7 +17,7 @@ NUMBERS = ["int", "int", "double", "decimal"]
 CONSTANTS = {
     "int": ["0", "1", "2", "3", "5", "10", "(-1)"],
     "double": ["0.5::DOUBLE", "2.25::DOUBLE", "(-1.5)::DOUBLE", "3::DOUBLE"],
-    "decimal": ["'1.50'::DECIMAL(9, 2)", "'0.25'::DECIMAL(9, 2)", "3::DECIMAL(9, 2)"],
+    "decimal": ["'1.50'::DECIMAL(9, 2)", "'0.25'::DECIMAL(9, 2)", "3::DECIMAL(9, 2)", "0.5", "(-2.25)"],
     "text": ["'DE'", "'FR'", "''", "'ann'", "'b'"],
     "bool": ["true", "false"],
     "date": ["DATE '2024-03-01'", "DATE '2024-02-29'", "DATE '2024-03-03'"],
@@ -31,13 +31,18 @@ FORMS = {
         *["length({text})", "strpos({text}, 'n')", "floor({double})::BIGINT", "{bool}::INT", "({date} - {date})"],
         *["extract(hour FROM {time})", "extract(dow FROM {date})", "extract(month FROM {time})"],
         *["TRY_CAST({text} AS BIGINT)", "extract(hour FROM {time} AT TIME ZONE 'Asia/Tokyo')"],
+        *["{double}::BIGINT", "{decimal}::BIGINT"],
         *["extract(epoch FROM {time} - {time})::BIGINT", "extract(day FROM {time} - {time})"],
     ],
     "double": [
         *["({double} + {double})", "({double} - {int})", "({double} * 2)", "({int} / 4)", "abs({double})"],
         *["round({double})", "ceil({double})", "{int}::DOUBLE", "{decimal}::DOUBLE", "(- {double})"],
+        *["({double} * 0.5)", "({decimal} + {double})", "coalesce({decimal}, {double})"],
     ],
-    "decimal": ["{double}::DECIMAL(14, 6)", "({decimal} + {int})", "({decimal} - {decimal})", "abs({decimal})"],
+    "decimal": [
+        *["{double}::DECIMAL(14, 6)", "({decimal} + {int})", "({decimal} - {decimal})", "abs({decimal})"],
+        *["({int} * 0.25)", "ceil({decimal})"],
+    ],
     "text": [
         *["upper({text})", "lower({text})", "({text} || {text})", "substr({text}, 1, 1)", "left({text}, 2)"],
         *["concat({text}, {int})", "concat_ws('-', {text}, {text})", "{int}::TEXT", "{date}::TEXT", "trim({text})"],
@@ -50,7 +55,7 @@ FORMS = {
         *["({text} NOT LIKE 'D%')", "({int} < {double})", "({decimal} = {int})", "({date} <= {time})"],
         *["({time} > '2024-03-02')", "({date} = '2024-03-01')", "({double} >= 1.5)", "({decimal} < 1.5)"],
         *["starts_with({text}, {text})", "({time} < '9999-12-31')", "({time} - {time} > '30 hours')"],
-        *["({int} = ANY([{int}, {int}]))", "({text} ~ '^.n.*')"],
+        *["({int} = ANY([{int}, {int}]))", "({text} ~ '^.n.*')", "({decimal} <= {double})"],
     ],
     "date": [
         "{time}::DATE",

@@ -290,10 +290,12 @@ async fn plan_in_any_case(
         Err(error @ (NoColumn { .. } | NoTopic { .. } | Invalid(_) | Refused(_))) => error,
         planned => return planned,
     };
-    let respelled = with_matching_case(run, state, query).await?;
-    if respelled == *query {
-        return Err(error);
-    }
+    let respelled = match with_matching_case(run, state, query).await {
+        Ok(respelled) if respelled != *query => respelled,
+        // The first missing topic may have been a common table expression.
+        Err(missing @ NoTopic { .. }) if matches!(error, NoTopic { .. }) => return Err(missing),
+        _ => return Err(error),
+    };
     match (plan_once(run, state.clone(), &respelled).await, &error) {
         // The first error shows the name as it was written.
         (Err(NoColumn { name, .. }), NoColumn { name: written, .. }) if name.eq_ignore_ascii_case(written) => {
@@ -332,8 +334,7 @@ async fn plan_once(
     super::spelling::respell(&mut prepared);
     exact::refine_types(&mut prepared);
     exact::check_statement(&prepared, &state)?;
-    dialect::classify_literals(&mut prepared, dialect);
-    state.config_mut().options_mut().sql_parser.parse_float_as_decimal = true;
+    dialect::prepare(&mut prepared, &mut state, dialect);
     let statement = parser::Statement::Statement(Box::new(prepared));
     let catalog = MemoryCatalogProvider::new();
     for reference in state.resolve_table_references(&statement)? {

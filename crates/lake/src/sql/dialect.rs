@@ -2,13 +2,14 @@
 //!
 //! Before planning:
 //! - `identifiers`: unquoted names match in any case.
-//! - `literals`: which numbers are decimals, and which are doubles.
+//! - `literals`: which numbers are decimals, and which are doubles. `arrays`: decimals in array functions.
 //! - `postgres`: PostgreSQL's column names, and the syntax that it evaluates differently.
 //!
 //! After planning:
 //! - `coercion`: casts the operands of each expression to the types that `types` chooses.
 //! - `rounding`: casts to integers round. `division`: PostgreSQL's `/`.
 
+mod arrays;
 mod coercion;
 mod division;
 mod identifiers;
@@ -29,19 +30,21 @@ use datafusion::{
         binary_expr, lit,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
     },
-    sql::sqlparser::ast::BinaryOperator,
+    sql::sqlparser::ast::{self, BinaryOperator},
 };
+use options::Dialect;
 
 pub(super) use self::{
     coercion::coerce,
     division::GuardDivisions,
     identifiers::{match_columns, match_relations},
-    literals::{classify_literals, with_double_literals},
+    literals::with_double_literals,
     postgres::{column_name, rewrite as rewrite_for_postgres},
 };
 
 /// Operators that no statement can contain. They pass a decision from the syntax tree to the [`Planner`].
 const DOUBLE_LITERAL: &str = "double literal";
+const ARRAY_ARGUMENT: &str = "array argument";
 const POSTGRES_DIVISION: &str = "postgres division";
 
 /// The field name of a cast that only lets planning continue. `coercion` removes it, and chooses the real types.
@@ -62,6 +65,14 @@ impl ExprPlanner for Planner {
                 let text = expr.left.as_literal().and_then(ScalarValue::try_as_str).flatten().unwrap_or_default();
                 let value = text.parse::<f64>().map_err(|_| plan_datafusion_err!("{text} is not a valid number"))?;
                 return Ok(PlannerResult::Planned(lit(value)));
+            }
+            BinaryOperator::Custom(name) if name == ARRAY_ARGUMENT => {
+                return Ok(PlannerResult::Planned(match expr.left.get_type(schema) {
+                    Ok(own) if types::contains(&own, DataType::is_decimal) => {
+                        provisional_cast(expr.left, types::with_items(&own, &DataType::Float64))
+                    }
+                    _ => expr.left,
+                }));
             }
             BinaryOperator::Custom(name) if name == POSTGRES_DIVISION => {
                 expr.op = BinaryOperator::Divide;
@@ -86,7 +97,7 @@ impl ExprPlanner for Planner {
     }
 }
 
-/// DataFusion rejects two decimals whose result needs more digits than their type has, before `coercion` can widen them.
+/// DataFusion rejects two decimals whose result exceeds their type, before `coercion` can widen them.
 fn plannable(mut expr: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> RawBinaryExpr {
     let decimal_type = |operand: &Expr| operand.get_type(schema).ok().filter(DataType::is_decimal);
     // The right operand is the short one in a chain.
@@ -94,9 +105,25 @@ fn plannable(mut expr: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> 
         && let Some(left) = decimal_type(&expr.left)
         && BinaryTypeCoercer::new(&left, &operator, &right).get_result_type().is_err()
     {
-        let field = Arc::new(Field::new(PROVISIONAL_CAST, DataType::Float64, true));
-        expr.left = Expr::Cast(Cast::new_from_field(Box::new(expr.left), Arc::clone(&field)));
-        expr.right = Expr::Cast(Cast::new_from_field(Box::new(expr.right), field));
+        expr.left = provisional_cast(expr.left, DataType::Float64);
+        expr.right = provisional_cast(expr.right, DataType::Float64);
     }
     expr
+}
+
+fn provisional_cast(expr: Expr, to: DataType) -> Expr {
+    Expr::Cast(Cast::new_from_field(Box::new(expr), Arc::new(Field::new(PROVISIONAL_CAST, to, true))))
+}
+
+/// Applies one of the operators above to a single operand.
+fn mark(operand: ast::Expr, operator: &str) -> ast::Expr {
+    let right = Box::new(ast::Expr::value(ast::Value::Null));
+    ast::Expr::BinaryOp { left: Box::new(operand), op: BinaryOperator::Custom(operator.to_owned()), right }
+}
+
+/// Prepares a statement for planning with decimal literals. This must be the last change to its syntax tree.
+pub(super) fn prepare(statement: &mut ast::Statement, state: &mut SessionState, dialect: Dialect) {
+    state.config_mut().options_mut().sql_parser.parse_float_as_decimal = true;
+    literals::classify_literals(statement, dialect);
+    arrays::mark_arguments(statement, state);
 }

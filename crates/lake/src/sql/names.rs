@@ -38,6 +38,11 @@ pub(crate) fn named(schema: &Schema, query: &ast::Statement, dialect: Dialect) -
             *name = new;
         }
     };
+    // In PostgreSQL, `unnest` is one column like any other function.
+    let is_one_each = dialect == Dialect::Postgres
+        && items.len() == names.len()
+        && items.iter().all(|item| written_name(item).is_some());
+    let is_single = |item: &SelectItem| is_one_each || is_single(item);
     names.iter_mut().zip(items.iter().take_while(|item| is_single(item))).for_each(rename);
     if !items.iter().all(is_single) {
         names.iter_mut().rev().zip(items.iter().rev().take_while(|item| is_single(item))).for_each(rename);

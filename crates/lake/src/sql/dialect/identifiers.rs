@@ -225,14 +225,14 @@ impl Names {
         };
         let mut topic = None;
         let mut column_index = 0;
-        for index in 0..candidates {
-            if self.relations.respell(parts[index]) {
-                let table = self.qualifiers.get(&parts[index].value.to_ascii_lowercase()).and_then(Option::as_ref);
+        for (index, part) in parts.iter_mut().enumerate().take(candidates) {
+            if self.relations.respell(part) {
+                let table = self.qualifiers.get(&part.value.to_ascii_lowercase()).and_then(Option::as_ref);
                 topic = table.and_then(|table| self.topic_columns.get(table));
                 column_index = index + 1;
                 break;
             }
-            if !is_schema(parts[index]) {
+            if !is_schema(part) {
                 break;
             }
         }

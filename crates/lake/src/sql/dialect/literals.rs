@@ -12,13 +12,13 @@ use datafusion::{
 };
 use options::Dialect;
 
-use super::DOUBLE_LITERAL;
+use super::{DOUBLE_LITERAL, mark};
 
 /// The most digits of a decimal literal, before and after its point.
 const DIGITS_MAX: usize = 76;
 const SCALE_MAX: usize = 38;
 
-pub(in crate::sql) fn classify_literals(statement: &mut ast::Statement, dialect: Dialect) {
+pub(super) fn classify_literals(statement: &mut ast::Statement, dialect: Dialect) {
     _ = statement.visit(&mut Classifier { dialect });
 }
 
@@ -71,11 +71,7 @@ fn classify(expr: &mut Expr, exponent_is_exact: bool) {
     match plain_digits(text) {
         Some(_) if !has_exponent => {}
         Some(digits) if exponent_is_exact => *text = digits,
-        _ => {
-            let left = Box::new(Expr::value(Value::SingleQuotedString(format!("{sign}{text}"))));
-            let right = Box::new(Expr::value(Value::Null));
-            *expr = Expr::BinaryOp { left, op: BinaryOperator::Custom(DOUBLE_LITERAL.to_owned()), right };
-        }
+        _ => *expr = mark(Expr::value(Value::SingleQuotedString(format!("{sign}{text}"))), DOUBLE_LITERAL),
     }
 }
 

@@ -4,8 +4,9 @@ use std::{collections::HashSet, ops::ControlFlow};
 
 use datafusion::sql::sqlparser::{
     ast::{
-        self, AccessExpr, BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Ident, OrderByKind, SelectItem,
-        SetExpr, TableFactor, TimezoneInfo, TrimWhereField, Value, VisitMut as _, VisitorMut,
+        self, AccessExpr, BinaryOperator, CastKind, DataType, DateTimeField, ExactNumberInfo, Expr, Ident, OrderByKind,
+        SelectItem, SetExpr, TableFactor, TimezoneInfo, TrimWhereField, UnaryOperator, Value, VisitMut as _,
+        VisitorMut,
     },
     tokenizer::Span,
 };
@@ -101,28 +102,49 @@ fn type_name(data_type: &DataType) -> String {
 
 pub(in crate::sql) fn rewrite(statement: &mut ast::Statement) {
     if let ast::Statement::Query(query) = statement {
-        narrow_integer_literals(query);
+        name_columns(query, |expr| own_name(expr).is_none());
+        if let SetExpr::Select(select) = &mut *query.body {
+            for item in &mut select.projection {
+                if let SelectItem::ExprWithAlias { expr, .. } = item {
+                    narrow_to_int(expr);
+                }
+            }
+        }
     }
     _ = statement.visit(&mut Rewriter);
 }
 
-/// `SELECT 1` returns an `int`. Drivers for JavaScript would return a `bigint` as a string.
-fn narrow_integer_literals(query: &mut ast::Query) {
-    let SetExpr::Select(select) = &mut *query.body else { return };
-    for item in &mut select.projection {
+/// Whether an expression consists of integer literals that PostgreSQL reads as `int`, and DataFusion as `bigint`.
+fn is_int_constant(expr: &Expr) -> bool {
+    match expr {
         // The value of a parameter has no place in the text, and keeps the type that was described.
-        if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item
-            && let Expr::Value(ast::ValueWithSpan { value: Value::Number(digits, _), span }) = expr
-            && digits.parse::<i32>().is_ok()
-            && *span != Span::empty()
-        {
-            *expr = cast(expr.clone(), DataType::Int(None));
+        Expr::Value(ast::ValueWithSpan { value: Value::Number(digits, _), span }) => {
+            digits.parse::<i32>().is_ok() && *span != Span::empty()
         }
+        Expr::Nested(expr) | Expr::UnaryOp { op: UnaryOperator::Minus, expr } => is_int_constant(expr),
+        Expr::BinaryOp { left, op, right } => is_arithmetic(op) && is_int_constant(right) && is_int_constant(left),
+        _ => false,
+    }
+}
+
+fn is_arithmetic(operator: &BinaryOperator) -> bool {
+    use BinaryOperator::{Divide, Minus, Modulo, Multiply, Plus};
+    matches!(operator, Plus | Minus | Multiply | Divide | Modulo)
+}
+
+/// `1 + 1` and `quantity / 2` are of type `int`. Drivers for JavaScript would return a `bigint` as a string.
+fn narrow_to_int(expr: &mut Expr) {
+    if is_int_constant(expr) {
+        *expr = cast(expr.clone(), DataType::Int(None));
     }
 }
 
 fn cast(expr: Expr, data_type: DataType) -> Expr {
     Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
+}
+
+fn whole_decimal(integer: Expr) -> Expr {
+    cast(integer, DataType::Decimal(ExactNumberInfo::PrecisionAndScale(20, 0)))
 }
 
 struct Rewriter;
@@ -133,14 +155,14 @@ impl VisitorMut for Rewriter {
     fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
         order_by_implicit_names(query);
         for table in query.with.iter_mut().flat_map(|with| &mut with.cte_tables) {
-            name_columns(&mut table.query);
+            name_columns(&mut table.query, |_| true);
         }
         ControlFlow::Continue(())
     }
 
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
         if let TableFactor::Derived { subquery, .. } = factor {
-            name_columns(subquery);
+            name_columns(subquery, |_| true);
         }
         ControlFlow::Continue(())
     }
@@ -152,12 +174,28 @@ impl VisitorMut for Rewriter {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         expand_average(expr);
+        // Constants alone stay `bigint`, which some functions require.
+        if let Expr::BinaryOp { left, op, right } = expr
+            && is_arithmetic(op)
+            && is_int_constant(right) != is_int_constant(left)
+        {
+            narrow_to_int(left);
+            narrow_to_int(right);
+        }
         ControlFlow::Continue(())
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if let Expr::BinaryOp { op: op @ BinaryOperator::Divide, .. } = expr {
-            *op = BinaryOperator::Custom(POSTGRES_DIVISION.to_owned());
+        match expr {
+            Expr::BinaryOp { op: op @ BinaryOperator::Divide, .. } => {
+                *op = BinaryOperator::Custom(POSTGRES_DIVISION.to_owned());
+            }
+            // DataFusion returns these as integers, whose division would truncate.
+            Expr::Extract { field, .. } if *field != DateTimeField::Epoch => *expr = whole_decimal(expr.clone()),
+            Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("date_part") => {
+                *expr = cast(expr.clone(), DataType::DoublePrecision);
+            }
+            _ => {}
         }
         ControlFlow::Continue(())
     }
@@ -192,21 +230,23 @@ fn order_by_implicit_names(query: &mut ast::Query) {
     }
 }
 
-/// Lets an outer query use the implicit names of a subquery's columns. A provisional alias cannot hide a column.
-fn name_columns(query: &mut ast::Query) {
+/// Gives columns their implicit names, which may repeat, and which an outer query can use. A provisional alias cannot
+/// hide a column of the same name.
+fn name_columns(query: &mut ast::Query, needs_alias: fn(&Expr) -> bool) {
     order_by_implicit_names(query);
     let mut body = &mut *query.body;
     let select = loop {
         match body {
             SetExpr::Select(select) => break select,
             SetExpr::SetOperation { left, .. } => body = &mut **left,
-            SetExpr::Query(inner) => return name_columns(inner),
+            SetExpr::Query(inner) => return name_columns(inner, needs_alias),
             _ => return,
         }
     };
     for (index, item) in select.projection.iter_mut().enumerate() {
         if let SelectItem::UnnamedExpr(expr) = &*item
             && !is_reference(expr)
+            && needs_alias(expr)
             && is_single(item)
             && let Some(name) = column_name(item)
         {
@@ -249,7 +289,7 @@ fn expand_average(expr: &mut Expr) {
         return;
     }
     let call = |name: &str| Expr::Function(ast::Function { name: vec![Ident::new(name)].into(), ..average.clone() });
-    let count = cast(call("count"), DataType::Decimal(ExactNumberInfo::PrecisionAndScale(20, 0)));
+    let count = whole_decimal(call("count"));
     let quotient = Expr::BinaryOp { left: Box::new(call("sum")), op: BinaryOperator::Divide, right: Box::new(count) };
     *expr = Expr::Nested(Box::new(quotient));
 }

@@ -17,6 +17,8 @@ use datafusion::{
     physical_expr_common::datum,
 };
 
+use super::types::retyped;
+
 /// Whether a cast between these types would drop a fraction.
 pub(super) fn is_needed(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
@@ -40,7 +42,7 @@ fn rounded_type(data_type: &DataType) -> DataType {
 }
 
 fn rounded_field(field: &FieldRef) -> FieldRef {
-    Arc::new(field.as_ref().clone().with_data_type(rounded_type(field.data_type())))
+    retyped(field, rounded_type(field.data_type()))
 }
 
 fn round(array: &dyn Array) -> Result<ArrayRef, ArrowError> {

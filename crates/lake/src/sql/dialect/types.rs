@@ -1,7 +1,7 @@
 //! The types in which numbers are compared and combined.
 //!
-//! Where a float meets a decimal, PostgreSQL computes with doubles. DataFusion would cast the float to a decimal with 15
-//! decimal places, which fails for NaN and large values, and turns small values into zero.
+//! Where a float meets a decimal, PostgreSQL computes with doubles. DataFusion would cast the float to a decimal with
+//! 15 decimal places, which fails for NaN and large values, and turns small values into zero.
 //!
 //! A decimal is *unconstrained* if the user has not chosen its precision: it derives from a literal, or from a quotient
 //! in PostgreSQL's dialect. Its type grows with the result, so that no operation fails for lack of digits.
@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use datafusion::{
-    arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, FieldRef},
+    arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, FieldRef, Fields},
     logical_expr::{Operator, binary::type_union_coercion},
 };
 use indexmap::IndexSet;
@@ -88,22 +88,59 @@ pub(super) fn contains(data_type: &DataType, test: fn(&DataType) -> bool) -> boo
     }
 }
 
+/// The type of the innermost items of a list, or the type itself.
+pub(super) fn items_of(data_type: &DataType) -> &DataType {
+    item_of(data_type).map_or(data_type, |item| items_of(item.data_type()))
+}
+
+/// Replaces the type that [`items_of`] returns, if that is a number.
+pub(super) fn with_items(data_type: &DataType, items: &DataType) -> DataType {
+    match data_type {
+        DataType::List(item) => DataType::List(retyped(item, with_items(item.data_type(), items))),
+        number if number.is_numeric() => items.clone(),
+        other => other.clone(),
+    }
+}
+
+pub(super) fn retyped(field: &FieldRef, data_type: DataType) -> FieldRef {
+    Arc::new(field.as_ref().clone().with_data_type(data_type))
+}
+
+/// Arrow matches the fields of two structs by name, or else by position.
+fn counterpart<'a>(field: &FieldRef, index: usize, others: &'a Fields) -> &'a DataType {
+    others.find(field.name()).map_or(&others[index], |(_, other)| other).data_type()
+}
+
+/// The type `to`, with text wherever a decimal becomes a double. Arrow's direct cast may miss the nearest double.
+pub(super) fn text_between(from: &DataType, to: &DataType) -> DataType {
+    match (from, to) {
+        (DataType::List(from), DataType::List(to)) => {
+            DataType::List(retyped(to, text_between(from.data_type(), to.data_type())))
+        }
+        (DataType::Struct(from), DataType::Struct(to)) if from.len() == to.len() => {
+            let fields = to.iter().enumerate();
+            let fields =
+                fields.map(|(index, to)| retyped(to, text_between(counterpart(to, index, from), to.data_type())));
+            DataType::Struct(fields.collect())
+        }
+        (_, DataType::Float64) if from.is_decimal() => DataType::Utf8,
+        _ => to.clone(),
+    }
+}
+
 /// Replaces each decimal in `own` with a double, if the corresponding part of `other` passes the test. The items of a
 /// list also correspond to a single value, as in `array_has(list, value)`.
 fn with_doubles(own: &DataType, other: &DataType, test: fn(&DataType) -> bool) -> DataType {
-    let field_with_doubles = |field: &FieldRef, other: &DataType| {
-        Arc::new(field.as_ref().clone().with_data_type(with_doubles(field.data_type(), other, test)))
-    };
+    let field_with_doubles =
+        |field: &FieldRef, other: &DataType| retyped(field, with_doubles(field.data_type(), other, test));
     if let Some(item) = item_of(other) {
         return with_doubles(own, item.data_type(), test);
     }
     match (own, other) {
         (DataType::List(item), _) => DataType::List(field_with_doubles(item, other)),
         (DataType::Struct(fields), DataType::Struct(others)) if fields.len() == others.len() => {
-            let fields = fields.iter().zip(others).map(|(field, at_same_position)| {
-                let other = others.find(field.name()).map_or(at_same_position, |(_, with_same_name)| with_same_name);
-                field_with_doubles(field, other.data_type())
-            });
+            let fields = fields.iter().enumerate();
+            let fields = fields.map(|(index, field)| field_with_doubles(field, counterpart(field, index, others)));
             DataType::Struct(fields.collect())
         }
         _ if own.is_decimal() && test(other) => DataType::Float64,

@@ -20,7 +20,7 @@ use options::Dialect;
 use super::Coercion;
 use crate::sql::{
     dialect::{
-        PROVISIONAL_CAST, division, rounding,
+        PROVISIONAL_CAST, arrays, division, rounding,
         types::{self, Digits},
     },
     spelling::Named,
@@ -29,15 +29,23 @@ use crate::sql::{
 /// Besides the array functions, these cast all their arguments to one type.
 const MERGING_FUNCTIONS: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "make_array"];
 
-/// `avg` of a decimal has only four more decimal places than its argument, and `approx_distinct` rejects decimals.
-const AGGREGATES_OF_DOUBLES: [&str; 2] = ["avg", "approx_distinct"];
-
 /// Returns whether it has added a cast.
 pub(super) fn cast_if_needed(expr: &mut Expr, from: &DataType, to: &DataType) -> bool {
     if from != to {
+        convert_nested_decimals(expr, from, to);
         *expr = cast(std::mem::take(expr), to.clone());
     }
     from != to
+}
+
+/// Prepares the decimals in a list or a struct for a cast to doubles. `exact` does the same for a single decimal.
+fn convert_nested_decimals(expr: &mut Expr, from: &DataType, to: &DataType) -> bool {
+    let between = types::text_between(from, to);
+    let is_needed = to.is_nested() && between != *to;
+    if is_needed {
+        *expr = cast(std::mem::take(expr), between);
+    }
+    is_needed
 }
 
 fn cast_all(operands: Vec<&mut Expr>, from: &[DataType], to: &[DataType]) -> bool {
@@ -56,7 +64,7 @@ fn results_of(case: &Case) -> impl Iterator<Item = &Expr> {
     case.when_then_expr.iter().map(|(_, result)| result).chain(&case.else_expr).map(|result| &**result)
 }
 
-/// Whether PostgreSQL's type of this expression is at most an `int`. DataFusion's integer literals are `bigint`.
+/// Whether this expression is at most an `int` in PostgreSQL. DataFusion's integer literals are `bigint`.
 fn is_int(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::Literal(ScalarValue::Int64(Some(value)), _) => i32::try_from(*value).is_ok(),
@@ -126,12 +134,14 @@ impl Coercion {
                 true
             }
             Expr::Cast(Cast { expr: number, field }) | Expr::TryCast(TryCast { expr: number, field }) => {
-                let rounds = types::contains(field.data_type(), DataType::is_integer)
-                    && number.get_type(schema).is_ok_and(|from| rounding::is_needed(&from, field.data_type()));
-                if rounds {
-                    **number = rounding::rounded(std::mem::take(&mut **number));
+                match number.get_type(schema) {
+                    Ok(from) if rounding::is_needed(&from, field.data_type()) => {
+                        **number = rounding::rounded(std::mem::take(&mut **number));
+                        true
+                    }
+                    Ok(from) => convert_nested_decimals(number, &from, field.data_type()),
+                    Err(_) => false,
                 }
-                rounds
             }
             Expr::BinaryExpr(BinaryExpr { op: Operator::Divide, .. }) => self.division(expr, schema),
             Expr::BinaryExpr(BinaryExpr { op, .. }) if op.is_numerical_operators() => self.arithmetic(expr, schema),
@@ -156,6 +166,9 @@ impl Coercion {
             }
             Expr::ScalarFunction(call) if matches!(call.name(), "ceil" | "floor") => self.ceil_or_floor(expr, schema),
             Expr::ScalarFunction(call) if call.name() == Named::CAST => self.cast_to_numeric(call, schema),
+            Expr::ScalarFunction(call) if let count @ 1.. = arrays::list_and_items(call.name()) => {
+                self.list_and_items(call.args.iter_mut().take(count).collect(), schema)
+            }
             Expr::ScalarFunction(call)
                 if MERGING_FUNCTIONS.contains(&call.name()) || call.name().starts_with("array_") =>
             {
@@ -180,6 +193,18 @@ impl Coercion {
         let Some(from) = types_of(&values, schema) else { return false };
         let is_unconstrained = values.iter().any(|value| self.is_unconstrained(value));
         types::common(&from, is_unconstrained).is_some_and(|to| cast_all(values, &from, &vec![to; from.len()]))
+    }
+
+    fn list_and_items(&self, args: Vec<&mut Expr>, schema: &DFSchema) -> bool {
+        let Some(from) = types_of(&args, schema) else { return false };
+        let items = from.iter().map(|own| types::items_of(own).clone()).collect::<Vec<_>>();
+        let is_unconstrained = args.iter().any(|arg| self.is_unconstrained(arg));
+        match types::common(&items, is_unconstrained).filter(|_| items.iter().any(DataType::is_decimal)) {
+            Some(item) => {
+                cast_all(args, &from, &from.iter().map(|own| types::with_items(own, &item)).collect::<Vec<_>>())
+            }
+            None => self.align(args, schema),
+        }
     }
 
     fn in_subquery(&self, test: &mut InSubquery, schema: &DFSchema) -> Result<bool> {
@@ -247,20 +272,20 @@ impl Coercion {
         }
         let Some(digits) = written.expr.get_type(schema).ok().as_ref().and_then(Digits::of) else { return false };
         let default_scale = i16::from(DECIMAL_DEFAULT_SCALE);
-        let fits = digits.scale <= default_scale && digits.whole <= i16::from(DECIMAL128_MAX_PRECISION) - default_scale;
+        let fits = digits.whole <= i16::from(DECIMAL128_MAX_PRECISION) - default_scale;
+        let loses_digits = digits.scale > default_scale || !fits && self.is_unconstrained(&written.expr);
         // Released results have ten decimal places.
-        if self.dialect == Dialect::Milena
-            && (fits || digits.scale <= default_scale && !self.is_unconstrained(&written.expr))
-        {
+        if self.dialect == Dialect::Milena && !loses_digits {
             return false;
         }
         *written = Cast::new(std::mem::take(&mut written.expr), digits.decimal());
         true
     }
 
+    /// The average of a decimal would have only four more decimal places, too few for `avg(n * 1.0)`.
     fn aggregate(&self, name: &str, args: &mut [Expr], schema: &DFSchema) -> bool {
         let [arg] = args else { return false };
-        AGGREGATES_OF_DOUBLES.contains(&name)
+        name == "avg"
             && self.is_unconstrained(arg)
             && arg
                 .get_type(schema)
