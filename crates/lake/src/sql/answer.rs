@@ -282,20 +282,24 @@ async fn plan_in_any_case(
     state: &SessionState,
     query: &ast::Statement,
 ) -> Result<(SessionState, LogicalPlan), SqlError> {
-    use SqlError::{Invalid, NoColumn, NoTopic, Refused};
+    use SqlError::{Invalid, NoColumn, Refused};
+    let mut respelled = query.clone();
+    dialect::match_relations(&mut respelled);
     if run.user.engine.dialect == Dialect::Postgres {
-        return plan_once(run, state.clone(), &with_matching_case(run, state, query).await?).await;
+        match_columns(run, state, &mut respelled).await?;
+        return plan_once(run, state.clone(), &respelled).await;
     }
+    // If so, the exact names take a common table expression for a topic, which can fail in many ways.
+    let relations_differ = respelled != *query;
     let error = match plan_once(run, state.clone(), query).await {
-        Err(error @ (NoColumn { .. } | NoTopic { .. } | Invalid(_) | Refused(_))) => error,
+        Err(error) if relations_differ || matches!(error, NoColumn { .. } | Invalid(_) | Refused(_)) => error,
         planned => return planned,
     };
-    let respelled = match with_matching_case(run, state, query).await {
-        Ok(respelled) if respelled != *query => respelled,
-        // The first missing topic may have been a common table expression.
-        Err(missing @ NoTopic { .. }) if matches!(error, NoTopic { .. }) => return Err(missing),
+    match match_columns(run, state, &mut respelled).await {
+        Ok(()) if respelled != *query => {}
+        Err(other) if relations_differ => return Err(other),
         _ => return Err(error),
-    };
+    }
     match (plan_once(run, state.clone(), &respelled).await, &error) {
         // The first error shows the name as it was written.
         (Err(NoColumn { name, .. }), NoColumn { name: written, .. }) if name.eq_ignore_ascii_case(written) => {
@@ -305,21 +309,15 @@ async fn plan_in_any_case(
     }
 }
 
-async fn with_matching_case(
-    run: &Arc<Run>,
-    state: &SessionState,
-    query: &ast::Statement,
-) -> Result<ast::Statement, SqlError> {
-    let mut query = query.clone();
-    dialect::match_relations(&mut query);
+async fn match_columns(run: &Arc<Run>, state: &SessionState, query: &mut ast::Statement) -> Result<(), SqlError> {
     let mut topics = Vec::new();
     for reference in state.resolve_table_references(&parser::Statement::Statement(Box::new(query.clone())))? {
-        if reference.schema().is_some() || !is_function(&query, reference.table()) {
+        if reference.schema().is_some() || !is_function(query, reference.table()) {
             topics.push((reference.table().to_owned(), provider(run, state, &reference).await?.schema()));
         }
     }
-    dialect::match_columns(&mut query, &topics, run.user.engine.dialect);
-    Ok(query)
+    dialect::match_columns(query, &topics, run.user.engine.dialect);
+    Ok(())
 }
 
 async fn plan_once(

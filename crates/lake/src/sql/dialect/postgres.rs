@@ -102,7 +102,7 @@ fn type_name(data_type: &DataType) -> String {
 
 pub(in crate::sql) fn rewrite(statement: &mut ast::Statement) {
     if let ast::Statement::Query(query) = statement {
-        name_columns(query, |expr| own_name(expr).is_none());
+        name_columns(query, |expr| !is_cast_of_reference(expr));
         if let SetExpr::Select(select) = &mut *query.body {
             for item in &mut select.projection {
                 if let SelectItem::ExprWithAlias { expr, .. } = item {
@@ -207,6 +207,13 @@ fn is_reference(expr: &Expr) -> bool {
         Expr::Identifier(_) | Expr::CompoundIdentifier(_) => true,
         Expr::CompoundFieldAccess { access_chain, .. } => matches!(access_chain.last(), Some(AccessExpr::Dot(_))),
         _ => false,
+    }
+}
+
+fn is_cast_of_reference(expr: &Expr) -> bool {
+    match expr {
+        Expr::Cast { expr, .. } | Expr::Nested(expr) => is_cast_of_reference(expr),
+        other => is_reference(other),
     }
 }
 
