@@ -12,6 +12,7 @@
 //! The files are read at run time. `SLT=text` selects those with `text` in their name, and `--nocapture` shows what
 //! DataFusion returns without each workaround.
 
+mod column_names;
 mod database;
 
 use std::{

@@ -74,6 +74,11 @@ impl Database {
         Ok(DBOutput::Rows { types: Vec::new(), rows })
     }
 
+    pub(super) async fn answer(&self, query: &str) -> Answer {
+        let statement = statement::parse(query).unwrap().remove(0);
+        self.start(&statement).await.unwrap_or_else(|error| panic!("{query}: {error}"))
+    }
+
     async fn start(&self, statement: &Statement) -> Result<Answer, SqlError> {
         Answer::start(&self.user, &self.user.engine.state, statement, &Arc::default()).await
     }
