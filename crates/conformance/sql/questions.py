@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import answers
+import changes
 import drawn
 import server
 import states
@@ -28,6 +29,7 @@ def main() -> None:
         "push-down": answers.push_down,
         "bad records": answers.bad_records,
         "latest": states.latest,
+        "current rows": changes.current_rows,
         "follow": states.follow,
         "schemas": states.schemas,
         "psql": server.psql,

@@ -60,7 +60,8 @@ def latest(site: Site) -> str:
                 sql = f"SELECT kafka_partition, kafka_key, v FROM latest.customers WHERE {condition}"
                 due = sorted((*place, value) for place, value in state.items() if is_wanted(place[1], value))
                 expect(f"{sql}, by the server", sorted(server.execute(sql.encode()).fetchall()), due)
-                expect(sql, sorted(tuple(row.values()) for row in site.rows(sql)), due)
+                # Some keys are in both partitions, which causes a warning.
+                expect(sql, sorted(tuple(row.values()) for row in site.answer(sql)[0]), due)
     return "the same as a replay"
 
 

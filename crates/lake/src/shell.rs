@@ -91,7 +91,10 @@ impl Shell<'_> {
     async fn parse(&self, text: &str) -> Result<Vec<Statement>, SqlError> {
         let text = match text.trim().trim_end_matches(';').strip_prefix("\\d").map(str::trim) {
             Some("" | "t") => "SHOW TABLES".to_owned(),
-            Some(name) if name.contains('"') || name.starts_with("latest.") || name.starts_with("raw.") => {
+            Some(name)
+                if name.contains('"')
+                    || ["latest.", "debezium.", "raw."].iter().any(|schema| name.starts_with(schema)) =>
+            {
                 format!("DESCRIBE {name}")
             }
             Some(name) => format!("DESCRIBE {}", sql::quoted(name)),

@@ -5,7 +5,7 @@
 //! - [`Answer`]: plans a statement and runs it. A [`run::Run`] is one attempt, with its fixed ends and its warnings.
 //! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads
 //!   that.
-//! - `latest`: the last record of each key. `stored`: what an Iceberg table has. `deleted`: tables that have
+//! - `latest`: the current row of each key. `stored`: what an Iceberg table has. `deleted`: tables that have
 //!   outlived their topic.
 //! - `dialect`: decimals, casts, the case of names, and PostgreSQL's rules.
 //! - [`follow`]: a query on each range of new records.

@@ -18,13 +18,14 @@ use crate::{
 
 pub(super) const LIMIT: Duration = Duration::from_secs(1800);
 
-const QUESTIONS: [&str; 13] = [
+const QUESTIONS: [&str; 14] = [
     "DuckDB agrees",
     "the same on Apache Kafka",
     "random queries",
     "push-down",
     "bad records",
     "latest",
+    "current rows",
     "follow",
     "schemas",
     "psql",

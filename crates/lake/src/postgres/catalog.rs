@@ -207,9 +207,9 @@ impl Catalog {
         if wants_columns {
             self.sample_others(user, &topics).await;
         }
-        let columns = topics.into_iter().map(|topic| (user.last_columns(&topic).map(|layout| layout.schema()), topic));
+        let columns = topics.into_iter().map(|topic| (user.view_columns(&topic), topic));
         let listed = columns.map(|(columns, topic)| (topic, columns)).collect::<Vec<_>>();
-        let missing = listed.iter().filter(|(_, columns)| wants_columns && columns.is_none()).collect::<Vec<_>>();
+        let missing = listed.iter().filter(|(_, columns)| wants_columns && columns.is_empty()).collect::<Vec<_>>();
         let warning = missing.first().map(|(first, _)| {
             format!(
                 "the catalog is missing the columns of {}, such as '{first}'\nThe columns are not loaded yet, or this \
@@ -232,7 +232,7 @@ impl Catalog {
         }
         // Those without columns come first. The others are read again only if theirs are old.
         let (mut topics, user) = (topics.to_vec(), Arc::clone(user));
-        topics.sort_by_cached_key(|topic| user.last_columns(topic).is_some());
+        topics.sort_by_cached_key(|topic| !user.view_columns(topic).is_empty());
         let task = tokio::spawn(async move {
             let learn = |topic: String| {
                 let user = Arc::clone(&user);

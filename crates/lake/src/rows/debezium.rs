@@ -8,7 +8,7 @@ use datafusion::arrow::{
 };
 use schema::{Full, Nested, Scalar, Sink};
 
-use super::decode::RowSink;
+use super::{columns::Type, decode::RowSink, layout::Values};
 
 /// The field of an event that has the new row.
 pub(crate) const AFTER: &str = "after";
@@ -29,6 +29,17 @@ const PLACEHOLDER_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
 /// How much of a column's name an error repeats.
 const NAME_MAX: usize = 100;
+
+/// The type of change events that have these rows.
+pub(crate) fn events_of(rows: Values) -> Values {
+    let after = if let Values::Decoded(row) = rows { row } else { Type::Unknown };
+    Values::Decoded(Type::Struct([(AFTER.to_owned(), after)].into_iter().collect()))
+}
+
+/// Whether `after` is JSON text in these events, as happens to a nested object with too many fields.
+pub(crate) fn has_row_as_json(events: &Values) -> bool {
+    matches!(events, Values::Decoded(Type::Struct(fields)) if fields.get(AFTER) == Some(&Type::Json))
+}
 
 const NO_ROW: &str = "the change event has no row in 'after'";
 

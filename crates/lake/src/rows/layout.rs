@@ -96,7 +96,7 @@ impl Layout {
     }
 
     /// The columns that SQL shows in this mode.
-    pub(crate) fn of_view(mode: Mode, values: Values) -> Self {
+    fn of_view(mode: Mode, values: Values) -> Self {
         Self::with_meta(mode, values, Meta::ALL.to_vec())
     }
 
@@ -149,6 +149,23 @@ impl Layout {
         (self.widened(std::slice::from_ref(&widening)).values != self.values).then_some(widening)
     }
 
+    /// The columns of a keyed view, given those of all records. They never include `kafka_generation`.
+    pub(crate) fn keyed_view(&self, mode: Mode) -> Self {
+        let values = match (mode, self.values.clone()) {
+            (Mode::Debezium, Values::Decoded(event)) if let row @ Type::Struct(_) = mode.row_type(event.clone()) => {
+                Values::Decoded(row)
+            }
+            (Mode::Debezium, _) => Values::Decoded(Type::Struct(Default::default())),
+            (_, values) => values,
+        };
+        Self::of_view(mode, values)
+    }
+
+    /// How many columns come from the value. The `kafka_` columns follow them.
+    pub(crate) fn field_count(&self) -> usize {
+        self.schema.fields().len() - self.meta.len()
+    }
+
     pub(crate) fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }
@@ -162,7 +179,7 @@ impl Layout {
     }
 
     pub(super) fn column(&self, index: usize) -> Column {
-        match index.checked_sub(self.schema.fields().len() - self.meta.len()) {
+        match index.checked_sub(self.field_count()) {
             Some(index) => Column::Meta(self.meta[index]),
             None => Column::Field(index),
         }

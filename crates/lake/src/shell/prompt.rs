@@ -11,7 +11,7 @@ use rustyline::{
 use super::{Shell, note};
 use crate::sql::{User, quoted, statement};
 
-const KEYWORDS: [&str; 22] = [
+const KEYWORDS: [&str; 23] = [
     "SELECT",
     "FROM",
     "WHERE",
@@ -33,6 +33,7 @@ const KEYWORDS: [&str; 22] = [
     "unnest",
     "date_trunc",
     "latest.",
+    "debezium.",
     "raw.",
 ];
 
@@ -50,15 +51,15 @@ impl Completer for Names {
     fn complete(&self, line: &str, at: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
         let is_in_word = |letter: char| letter.is_alphanumeric() || "_.-\"".contains(letter);
         let word = &line[line[..at].trim_end_matches(is_in_word).len()..at];
-        let word = word.strip_prefix("latest.").or(word.strip_prefix("raw.")).unwrap_or(word);
+        let word = ["latest.", "debezium.", "raw."].iter().find_map(|schema| word.strip_prefix(schema)).unwrap_or(word);
         let mut names = self.topics.iter().map(|topic| quoted(topic)).collect::<Vec<_>>();
         let words = line.split(|letter| !is_in_word(letter)).map(|word| word.replace('"', "")).collect::<Vec<_>>();
         let is_named =
             |topic: &&String| words.iter().any(|word| word == *topic || word.ends_with(&format!(".{topic}")));
         for topic in self.topics.iter().filter(is_named) {
             _ = self.runtime.block_on(self.user.learn_columns(topic));
-            let schema = self.user.last_columns(topic).map(|layout| layout.schema());
-            names.extend(schema.iter().flat_map(|schema| schema.fields()).map(|field| quoted(field.name())));
+            let views = self.user.view_columns(topic);
+            names.extend(views.values().flat_map(|schema| schema.fields()).map(|field| quoted(field.name())));
         }
         names.extend(KEYWORDS.map(str::to_owned));
         let begin = word.trim_start_matches('"').to_lowercase();

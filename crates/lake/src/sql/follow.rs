@@ -157,7 +157,7 @@ fn streams(plan: &LogicalPlan) -> Result<Vec<(String, Uuid)>, SqlError> {
     plan.apply_with_subqueries(|plan| {
         if let LogicalPlan::TableScan(scan) = plan
             && let Ok(provider) = source_as_provider(&scan.source)
-            && let Some(table) = provider.downcast_ref::<Table>().filter(|table| table.view != View::Latest)
+            && let Some(table) = provider.downcast_ref::<Table>().filter(|table| !table.view.mode().is_keyed())
         {
             found.push((table.source.topic.name.clone(), table.source.topic.id));
         }
@@ -169,7 +169,7 @@ fn streams(plan: &LogicalPlan) -> Result<Vec<(String, Uuid)>, SqlError> {
 fn followed(plan: &LogicalPlan) -> Result<(String, Uuid), SqlError> {
     let Ok([topic]) = <[_; 1]>::try_from(streams(plan)?) else {
         return Err(SqlError::Refused(
-            "--follow requires a query that reads one topic once, optionally joined with latest.TOPIC".to_owned(),
+            "--follow requires a query that reads one topic once, optionally joined with latest.TOPIC or debezium.TOPIC".to_owned(),
         ));
     };
     let mut plan = limit(plan)?.1;

@@ -1,12 +1,19 @@
-//! The last record of each key in each partition.
+//! The current row of each key in each partition: the schemas `latest` and `debezium`.
 //!
 //! A process that serves many queries keeps a map for each partition, and a query only fetches what is new. A topic
 //! whose maps do not fit is read in passes, each for a share of the keys' hashes.
 //!
 //! A scan reads to the end that its last Fetch names, not to a fixed one: the cleaner may remove a record for a newer
 //! one beyond a fixed end, and the key would be missing.
+//!
+//! With a warehouse, `table` adds the keys that the log does not change, so keys outlive retention.
 
+mod duplicates;
 mod map;
+mod superseded;
+mod table;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,39 +28,153 @@ use client::{
     Cluster,
     consumer::{ConsumeError, OffsetAndEpoch, RangeReader},
 };
-use datafusion::execution::memory_pool::MemoryReservation;
+use datafusion::{catalog::Session, execution::memory_pool::MemoryReservation, logical_expr::Expr};
 use parking_lot::Mutex;
 use protocol::types::{Offset, Uuid};
 use registry::codec::Part;
 
-use self::map::{Entry, Hashes, Keys, Map};
+pub(super) use self::table::find as find_table;
+use self::{
+    duplicates::Duplicates,
+    map::{Entry, Hashes, Keys, Map},
+    superseded::KeyHash,
+    table::{Files, TableRows},
+};
 use super::{
     SqlError,
+    deleted::is_deleted,
+    ranges,
     run::Log,
     scan::{Output, Source, Work},
     schemas::Access,
 };
-use crate::rows::decode::Record;
+use crate::rows::{
+    change::{Change, Classifier, Mode, UNDECODABLE_KEY},
+    decode::{Record, as_text},
+};
 
 /// How long a topic that was too large is not tried again.
 const TOO_LARGE_FOR: Duration = Duration::from_secs(600);
+
+/// How many characters of a key a warning repeats.
+const KEY_SHOWN_MAX: usize = 100;
+
+/// The part of the memory for maps that is used to find keys in two partitions.
+const DUPLICATES_DIVISOR: usize = 16;
 
 /// The partitions of one thread.
 #[derive(Clone, Debug)]
 pub(super) struct Share {
     pub(super) logs: Vec<Log>,
     pub(super) keys: Option<Arc<Keys>>,
-    /// The memory for a map that is not kept.
+    /// The table that has the older rows of these partitions.
+    pub(super) files: Option<Arc<Files>>,
+    mode: Mode,
+    /// Whether keys are compared as `kafka_key` shows them, because an append table does not have their bytes.
+    compares_text: bool,
+    /// Shared by all threads of a scan. `None` if the topic has a single partition.
+    duplicates: Option<Arc<Mutex<Duplicates>>>,
+    /// The memory for a map that is not kept, and as much again for the rows of the table.
     bytes_max: usize,
 }
 
-pub(super) fn share(source: &Source, logs: Vec<Log>, keys: Option<BTreeSet<String>>, workers: usize) -> Vec<Work> {
+impl Share {
+    fn check_duplicate(&self, source: &Source, partition: i32, key: &[u8]) {
+        let Some(other) = self.duplicates.as_ref().and_then(|all| all.lock().add(partition, key)) else { return };
+        let key = as_text(key, &mut String::new()).chars().take(KEY_SHOWN_MAX).collect::<String>();
+        source.run.note(Some(format!(
+            "key '{key}' of topic '{}' has a row in partitions {} and {}, and other keys may have too\nA record only \
+             replaces or deletes a row in its own partition. Adding partitions moves keys, and leaves their old rows \
+             behind.",
+            source.topic.name,
+            other.min(partition),
+            other.max(partition),
+        )));
+    }
+}
+
+/// Divides the partitions among threads. One thread reads all those that need the table, because a file can have rows
+/// of any partition.
+pub(super) async fn share(
+    cluster: &Cluster,
+    source: &Source,
+    mut logs: Vec<Log>,
+    query: (&dyn Session, &[Expr]),
+    workers: usize,
+) -> Result<Vec<Work>, SqlError> {
+    let (mut with_table, mut files) = (Vec::new(), None);
+    let is_resumed = source.stored.as_ref().is_some_and(|stored| stored.offsets.generation() > 0);
+    if let Some(stored) = &source.stored {
+        let is_keyed = stored.columns.mode().is_keyed();
+        if stored.offsets.keyed.as_ref().is_some_and(|progress| progress.skipped > 0) {
+            warn_of_skipped(source, source.layout.mode);
+        }
+        // An append table adds nothing to a log that still has its beginning.
+        let needs_table = |log: &Log| is_keyed || is_resumed || log.offsets.start > Offset::ZERO;
+        (with_table, logs) = logs.into_iter().partition::<Vec<_>, _>(needs_table);
+        for log in &mut with_table {
+            let rest = stored.rest_of(cluster, source, log, &(0..i64::MAX)).await?;
+            if is_keyed {
+                *log = rest;
+            }
+        }
+        // The table may also have partitions that the topic no longer has.
+        if !with_table.is_empty() || is_resumed || is_deleted(&source.topic) {
+            // In an append table, a row that fails a condition still replaces an older row.
+            let query = if is_keyed { query } else { (query.0, &[][..]) };
+            let parts = stored.share(source, query, (false, 1)).await?.concat();
+            let mut ignored = source.topic.partitions.iter().map(|it| it.index).collect::<BTreeSet<_>>();
+            with_table.iter().for_each(|log| _ = ignored.remove(&log.partition));
+            files = Some(Arc::new(Files { stored: Arc::clone(stored), parts, ignored }));
+        }
+    }
+    // A condition on anything else would bring an old value back.
+    let keys = ranges::keys(query.1).map(|keys| Arc::new(Keys::new(keys)));
     let engine = &source.run.user.engine;
     let is_lookup = keys.is_some() && engine.kept.is_some();
-    let workers = if is_lookup { 1 } else { workers.min(logs.len()).max(1) };
-    let (keys, bytes_max) = (keys.map(|keys| Arc::new(Keys::new(keys))), engine.limits.map_bytes / workers);
-    let own = |worker| logs.iter().skip(worker).step_by(workers).cloned().collect();
-    (0..workers).map(|worker| Work::Latest(Share { logs: own(worker), keys: keys.clone(), bytes_max })).collect()
+    let workers = if is_lookup { 1 } else { workers }.min(logs.len()).max(usize::from(files.is_none()));
+    let duplicates = Duplicates::new(engine.limits.map_bytes / DUPLICATES_DIVISOR / duplicates::KEY_BYTES);
+    let has_one_partition = source.topic.partitions.len() == 1 && !is_resumed;
+    let share = Share {
+        logs: with_table,
+        keys,
+        mode: source.layout.mode,
+        compares_text: files.as_ref().is_some_and(|files| !files.stored.columns.mode().is_keyed()),
+        duplicates: (!has_one_partition).then(|| Arc::new(Mutex::new(duplicates))),
+        bytes_max: engine.limits.map_bytes / (workers + 2 * usize::from(files.is_some())),
+        files,
+    };
+    let from_log = |worker| Share {
+        logs: logs.iter().skip(worker).step_by(workers).cloned().collect(),
+        files: None,
+        ..share.clone()
+    };
+    let from_table = share.files.is_some().then(|| share.clone());
+    Ok((0..workers).map(from_log).chain(from_table).map(Work::Latest).collect())
+}
+
+fn ambiguous_truncate(source: &Source, partition: i32, offset: i64) -> SqlError {
+    SqlError::Failed(format!(
+        "cannot apply the truncate event at offset {offset} of partition {partition}: topic '{}' has several \
+         partitions, and Debezium writes the event to only one, so it is unknown which rows of the others came before \
+         it; use a topic with one partition, and take a new snapshot",
+        source.topic.name
+    ))
+}
+
+/// `latest` is defined to leave out records without a key. In a change stream, they are missing rows.
+fn warn_of_skipped(source: &Source, mode: Mode) {
+    source.run.note((mode == Mode::Debezium).then(|| {
+        format!(
+            "the result leaves out records of topic '{}' that have no key or are not Debezium change events\nFor a \
+             table without a primary key, set the connector's message.key.columns.",
+            source.topic.name
+        )
+    }));
+}
+
+fn warn_of_undecodable_keys(source: &Source) {
+    source.run.note(Some(format!("for some records of topic '{}', {UNDECODABLE_KEY}", source.topic.name)));
 }
 
 /// A map, the memory that it has, and how far it has read.
@@ -61,6 +182,8 @@ pub(super) fn share(source: &Source, logs: Vec<Log>, keys: Option<BTreeSet<Strin
 struct Partition {
     map: Map,
     position: Option<OffsetAndEpoch>,
+    /// Whether a change depends on a schema that was not found. It may be found later, so the map cannot be kept.
+    is_provisional: bool,
     memory: MemoryReservation,
     /// The memory of all kept maps, if this is one.
     total: Option<Arc<AtomicUsize>>,
@@ -79,7 +202,7 @@ impl Partition {
     }
 
     fn clear(&mut self) {
-        (self.map, self.position) = (Map::default(), None);
+        (self.map, self.position, self.is_provisional) = (Map::default(), None, false);
         let freed = self.memory.free();
         self.total.iter().for_each(|total| _ = total.fetch_sub(freed, Relaxed));
     }
@@ -92,7 +215,7 @@ impl Drop for Partition {
 }
 
 /// Keys look different to a user who cannot decode them.
-type Name = (Uuid, String, Access);
+type Name = (Uuid, String, Access, Mode);
 
 #[derive(Debug)]
 struct KeptTopic {
@@ -109,7 +232,7 @@ pub(super) struct Kept {
 }
 
 fn name(source: &Source) -> Name {
-    (source.topic.id, source.topic.name.clone(), source.access)
+    (source.topic.id, source.topic.name.clone(), source.access, source.layout.mode)
 }
 
 impl Kept {
@@ -124,7 +247,7 @@ impl Kept {
         }
         let new = || {
             let (memory, total) = (source.run.user.engine.reservation("latest"), Some(Arc::clone(&self.bytes)));
-            Arc::new(Partition { map: Map::default(), position: None, memory, total }.into())
+            Arc::new(Partition { map: Map::default(), position: None, is_provisional: false, memory, total }.into())
         };
         Some(Arc::clone(topic.partitions.entry(index).or_insert_with(new)))
     }
@@ -147,21 +270,28 @@ impl Kept {
 pub(super) async fn read(cluster: &Cluster, share: &Share, out: &mut Output) -> Result<(), SqlError> {
     let source = Arc::clone(&out.source);
     let engine = &source.run.user.engine;
+    let mut table = match &share.files {
+        Some(files) => Some(TableRows::new(share, files, out).await?),
+        None => None,
+    };
     for (index, log) in share.logs.iter().enumerate() {
         // Only a Fetch shows that this user may read what another has left in a map.
-        let entries = match &engine.kept {
+        let entries = match engine.kept.as_ref().filter(|_| table.is_none()) {
             Some(kept) => read_kept(cluster, (kept, index == 0), log, share, out).await?,
             None => None,
         };
         match entries {
-            Some(entries) => send(log.partition, entries, out).await?,
-            None => read_in_passes(cluster, log, share, out).await?,
+            Some(entries) => send(log.partition, entries, share, None, out).await?,
+            None => read_in_passes(cluster, log, share, table.as_mut(), out).await?,
         }
         if out.is_done() {
             break;
         }
     }
-    Ok(())
+    match table {
+        Some(table) => table.send(out).await,
+        None => Ok(()),
+    }
 }
 
 /// `None` if the topic is too large to keep.
@@ -199,14 +329,28 @@ async fn read_kept(
         }
     }
     partition.map.drop_below(log.offsets.start.0);
-    Ok(Some(partition.map.entries(share.keys.as_deref())))
+    if partition.map.has_skipped {
+        warn_of_skipped(&source, share.mode);
+    }
+    let entries = partition.map.entries(share.keys.as_deref());
+    if partition.is_provisional {
+        partition.clear();
+    }
+    Ok(Some(entries))
 }
 
-async fn read_in_passes(cluster: &Cluster, log: &Log, share: &Share, out: &mut Output) -> Result<(), SqlError> {
+async fn read_in_passes(
+    cluster: &Cluster,
+    log: &Log,
+    share: &Share,
+    mut table: Option<&mut TableRows<'_>>,
+    out: &mut Output,
+) -> Result<(), SqlError> {
     let mut open = vec![Hashes::ALL];
     while let Some(hashes) = open.pop().filter(|_| !out.is_done()) {
         let memory = out.source.run.user.engine.reservation("latest");
-        let mut partition = Partition { map: Map::of(hashes), position: None, memory, total: None };
+        let map = Map::of(hashes, table.is_some());
+        let mut partition = Partition { map, position: None, is_provisional: false, memory, total: None };
         let make_room = |partition: &mut Partition| loop {
             if partition.account(share.bytes_max) {
                 return true;
@@ -216,10 +360,17 @@ async fn read_in_passes(cluster: &Cluster, log: &Log, share: &Share, out: &mut O
                 None => return false,
             }
         };
-        match catch_up(cluster, log, &mut partition, share.keys.as_deref(), make_room, out).await? {
-            Outcome::Current => send(log.partition, partition.map.entries(share.keys.as_deref()), out).await?,
-            _ => return Err(SqlError::Memory),
+        let Outcome::Current = catch_up(cluster, log, &mut partition, share.keys.as_deref(), make_room, out).await?
+        else {
+            return Err(SqlError::Memory);
+        };
+        if partition.map.has_skipped {
+            warn_of_skipped(&out.source, share.mode);
         }
+        if let Some(table) = table.as_mut().filter(|_| partition.map.is_truncated) {
+            table.truncate();
+        }
+        send(log.partition, partition.map.entries(share.keys.as_deref()), share, table.as_deref_mut(), out).await?;
     }
     Ok(())
 }
@@ -242,12 +393,16 @@ async fn catch_up(
 ) -> Result<Outcome, SqlError> {
     let source = Arc::clone(&out.source);
     let (run, failed, mut text) = (&source.run, |error| source.failed(error), String::new());
-    let is_new = partition.position.is_none();
+    let (mode, mut classifier) = (source.layout.mode, Classifier::new(source.layout.mode));
+    let (is_new, mut is_compacted) = (partition.position.is_none(), false);
     let from = partition.position.filter(|it| it.offset >= log.offsets.start).unwrap_or(log.offsets.start.into());
     run.progress.add_work((log.offsets.end.0 - from.offset.0).max(0));
     let (range, bytes) = ((from, log.offsets.end), run.user.engine.limits.fetch_bytes);
     let mut reader = RangeReader::new(cluster, source.partition(log.partition), range, bytes).to_current_end();
     while let Some(chunk) = reader.next().await.map_err(failed)? {
+        if source.stored.is_some() {
+            run.add_missed(&source.topic.name, &chunk.missed);
+        }
         let mut next = chunk.offsets.start;
         for batch in chunk.batches().map_err(failed)? {
             let batch = batch.map_err(failed)?;
@@ -256,16 +411,26 @@ async fn catch_up(
             if !is_whole && !is_new {
                 return Ok(Outcome::Outdated);
             }
+            is_compacted |= !is_whole;
             next = batch.header.next_offset();
             // The reader's position is behind this batch, whatever its end was.
             for record in batch.records(chunk.offsets.start..Offset(i64::MAX)) {
                 let record = Record::new(log.partition, &record.map_err(failed)?);
-                let is_framed = record.framed(Part::Key).is_some();
-                if is_framed {
-                    source.prepare(&record, Part::Key, &mut out.decoder).await?;
+                for part in Part::BOTH {
+                    let is_classified = classifier.decodes(&record, part);
+                    if let Some(framed) = (is_classified || part == Part::Key).then(|| record.framed(part)).flatten() {
+                        source.prepare(&record, part, &mut out.decoder).await?;
+                        partition.is_provisional |= is_classified && out.decoder.open(part, framed).is_err();
+                    }
                 }
-                let shown = Some(out.decoder.decoded_key(&record, &mut text)).filter(|it| is_framed || it.is_some());
-                partition.map.put(&record, shown, keys);
+                // In Debezium mode, the key of a change is already decoded.
+                let shown = (mode == Mode::Upsert).then(|| out.decoder.decoded_key(&record, &mut text));
+                let shown = shown.filter(|text| text.is_some() || record.framed(Part::Key).is_some());
+                let change = classifier.classify(&record, &mut out.decoder);
+                if change == Change::Truncate && source.topic.partitions.len() > 1 {
+                    return Err(ambiguous_truncate(&source, log.partition, record.offset));
+                }
+                partition.map.put(&record, change, shown, keys);
             }
             if !make_room(partition) {
                 return Ok(Outcome::TooLarge);
@@ -275,16 +440,51 @@ async fn catch_up(
         partition.position = Some(reader.position());
         run.progress.advance(&chunk);
     }
+    if is_compacted && source.stored.as_ref().is_some_and(|stored| stored.columns.mode().is_keyed()) {
+        run.note(Some(format!(
+            "topic '{}' was compacted beyond the end of its table, so the result may have rows whose tombstones are \
+             gone\nRun `milena table sync` with --mode {} to update the table.",
+            source.topic.name,
+            mode.name()
+        )));
+    }
+    if classifier.undecodable_keys() > 0 {
+        partition.is_provisional = true;
+        warn_of_undecodable_keys(&source);
+    }
     Ok(Outcome::Current)
 }
 
-async fn send(partition: i32, mut entries: Vec<Entry>, out: &mut Output) -> Result<(), SqlError> {
+/// Sends the entries that have a row. All of them supersede the rows of their keys in the table.
+async fn send(
+    partition: i32,
+    mut entries: Vec<Entry>,
+    share: &Share,
+    mut table: Option<&mut TableRows<'_>>,
+    out: &mut Output,
+) -> Result<(), SqlError> {
+    let (source, mut text) = (Arc::clone(&out.source), String::new());
     entries.sort_by_cached_key(Entry::offset);
     for entry in entries {
         if out.is_done() {
             break;
         }
-        out.push(&entry.record(partition)).await?;
+        let (record, mut key) = (entry.record(partition), entry.key());
+        if share.compares_text {
+            source.prepare(&record, Part::Key, &mut out.decoder).await?;
+            // The writer of the table could decode it.
+            if source.access == Access::Denied && record.framed(Part::Key).is_some() {
+                warn_of_undecodable_keys(&source);
+            }
+            key = superseded::key_text(&record, &mut out.decoder, &mut text);
+        }
+        if let Some(table) = &mut table {
+            table.supersede(KeyHash::new(partition, key), out).await?;
+        }
+        if record.value.is_some() {
+            share.check_duplicate(&source, partition, key);
+            out.push(&record).await?;
+        }
     }
     Ok(())
 }

@@ -1,23 +1,27 @@
 //! Reads the sample of a topic, and keeps its columns for a while.
 
 use std::{
+    collections::BTreeMap,
     ops::Range,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use client::{cluster::Topic, consumer::RangeReader};
+use datafusion::arrow::datatypes::SchemaRef;
 use parking_lot::Mutex;
 use protocol::types::{Offset, TopicPartition, Uuid};
 use registry::codec::Part;
 
 use super::{
-    Progress, SqlError, User,
+    Progress, SqlError, User, View,
     run::{Log, logs},
     schemas::Access,
 };
 use crate::rows::{
+    change::Mode,
     columns::Widening,
+    debezium::events_of,
     declared::Typing,
     decode::{Decoder, Record},
     layout::Layout,
@@ -85,7 +89,7 @@ impl User {
         if let Some(kept) = kept.as_ref().filter(|kept| kept.is_fresh(since)) {
             return Ok(kept.clone());
         }
-        let sampled = self.sample(topic, Typing::Declared, progress).await;
+        let sampled = self.sample(topic, Mode::Append, Typing::Declared, progress).await;
         let (known, widenings) = &mut *slot.known.lock();
         if kept.is_none() {
             widenings.clear();
@@ -108,7 +112,7 @@ impl User {
         let kept = slot.legacy.lock().clone().filter(|kept| kept.id == topic.id && kept.is_fresh(since));
         let sampled = match kept {
             Some(kept) => kept,
-            None => self.sample(topic, Typing::Legacy, progress).await?,
+            None => self.sample(topic, Mode::Append, Typing::Legacy, progress).await?,
         };
         *slot.legacy.lock() = Some(sampled.clone());
         let mut widenings = slot.known.lock().1.clone();
@@ -116,13 +120,20 @@ impl User {
         Ok(Sampled { layout: Arc::new(sampled.layout.widened(&widenings)), ..sampled })
     }
 
-    /// The last columns of a topic, however old they are.
-    pub(crate) fn last_columns(&self, topic: &str) -> Option<Arc<Layout>> {
-        let sampled = || Some(Arc::clone(&self.columns.lock().get(topic)?.known.lock().0.as_ref()?.layout));
-        self.table_layouts.get(topic).or_else(sampled)
+    /// The columns of a change stream whose rows have too many fields for a nested column. They are not kept.
+    pub(super) async fn sampled_rows(&self, topic: &Topic, progress: &Progress) -> Result<Layout, SqlError> {
+        let rows = self.sample(topic, Mode::Debezium, Typing::Declared, progress).await?.layout.values.clone();
+        Ok(self.widened(&topic.name, &Layout::new(events_of(rows))))
     }
 
-    /// Gets the columns of a topic for [`Self::last_columns`].
+    /// The last columns of each view of a topic, however old they are. It lacks the views that are not known yet.
+    pub(crate) fn view_columns(&self, topic: &str) -> BTreeMap<View, SchemaRef> {
+        let sampled = || Some(Arc::clone(&self.columns.lock().get(topic)?.known.lock().0.as_ref()?.layout));
+        let layout = |view: View| self.table_layouts.get(topic, view).or_else(|| Some(view.layout(sampled()?)));
+        View::ALL.into_iter().filter_map(|view| Some((view, layout(view)?.schema()))).collect()
+    }
+
+    /// Gets the columns of a topic for [`Self::view_columns`].
     pub(crate) async fn learn_columns(self: &Arc<Self>, topic: &str) -> Result<(), SqlError> {
         let Some(topic) = self.topic_or_table(topic).await? else { return Ok(()) };
         if self.table_layouts.refresh(self, &topic).await? {
@@ -146,13 +157,19 @@ impl User {
         known.iter_mut().for_each(|known| known.layout = Arc::new(known.layout.widened(widenings)));
     }
 
-    async fn sample(&self, topic: &Topic, typing: Typing, progress: &Progress) -> Result<Sampled, SqlError> {
+    async fn sample(
+        &self,
+        topic: &Topic,
+        mode: Mode,
+        typing: Typing,
+        progress: &Progress,
+    ) -> Result<Sampled, SqlError> {
         let lease = self.lease().await?;
         let failed = |error| SqlError::of_topic(&topic.name, error);
         let access = self.schemas.access(&lease.cluster).await?;
         let versions = self.schemas.versions(access, &topic.name).await?;
         let unused = Decoder::new(&versions, typing);
-        let (mut sample, mut decoder) = (Sample::new(unused.declared()), unused.clone());
+        let (mut sample, mut decoder) = (Sample::for_mode(mode, unused.declared()), unused.clone());
         // A query may leave out the partitions that have no leader.
         let led = topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|it| it.index);
         let is_all = self.engine.sample == options::Sample::All;

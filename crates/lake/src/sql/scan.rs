@@ -36,6 +36,8 @@ use super::{
 };
 use crate::rows::{
     Headers, Pushed, Rows,
+    change::Mode,
+    debezium::AFTER,
     decode::{Decoder, Record},
     layout::Layout,
 };
@@ -86,7 +88,10 @@ pub(super) enum Work {
 
 impl Work {
     fn parts(&self) -> &[stored::Part] {
-        if let Self::Ranges(parts, _) = self { parts } else { &[] }
+        match self {
+            Self::Ranges(parts, _) => parts,
+            Self::Latest(share) => share.files.as_ref().map_or(&[], |files| &files.parts),
+        }
     }
 
     fn pieces(&self) -> Vec<Piece> {
@@ -197,6 +202,7 @@ impl ExecutionPlan for Scan {
             rows: Rows::new(Arc::clone(&source.layout), &self.projection)?,
             decoder: source.decoder.clone(),
             source: Arc::clone(&source),
+            projection: Arc::clone(&projection),
             scan: self.id,
             left: self.limit.unwrap_or(usize::MAX),
             misfits: None,
@@ -207,8 +213,8 @@ impl ExecutionPlan for Scan {
             // Two answers, and a batch each here, in the queue and at the reader.
             let buffers = user.engine.reservation("scan");
             buffers.grow(2 * limits.fetch_bytes + 3 * limits.batch_bytes);
-            if let Some(stored) = &source.stored {
-                stored.read(work.parts(), &projection, &mut out).await?;
+            if let (Some(stored), Work::Ranges(parts, _)) = (&source.stored, &work) {
+                stored.read(parts, &projection, &mut out).await?;
             }
             let lease = user.lease().await?;
             match &work {
@@ -255,6 +261,7 @@ async fn read(cluster: &Cluster, pieces: &[Piece], out: &mut Output) -> Result<(
 pub(super) struct Output {
     pub(super) source: Arc<Source>,
     pub(super) decoder: Decoder,
+    pub(super) projection: Arc<[usize]>,
     rows: Rows,
     /// Tells this scan from the others of its query.
     scan: usize,
@@ -307,14 +314,20 @@ impl Output {
         }
         match pushed {
             Pushed::Fits => {}
-            Pushed::Misfit(why) => {
-                Misfits::add(&mut self.misfits, Misfits { first: (record.partition, record.offset, why), count: 1 });
-            }
-            Pushed::Needs(widening) => {
+            Pushed::Misfit(why) => self.add_misfit(record.partition, record.offset, why),
+            Pushed::Needs(mut widening) => {
+                // All views of a topic share its columns, so the path starts at the whole value.
+                if self.source.layout.mode == Mode::Debezium {
+                    widening.path.insert(0, AFTER.to_owned());
+                }
                 return Err(SqlError::Narrow { topic: self.source.topic.name.clone(), widening });
             }
         }
         Ok(())
+    }
+
+    pub(super) fn add_misfit(&mut self, partition: i32, offset: i64, why: String) {
+        Misfits::add(&mut self.misfits, Misfits { first: (partition, offset, why), count: 1 });
     }
 
     /// Passes on rows that are built already. `fitting` such rows fill the bytes of a batch.

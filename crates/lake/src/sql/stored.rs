@@ -10,7 +10,7 @@ use std::{
 use client::{Cluster, cluster::Topic, consumer::RangeReader, instant};
 use datafusion::{
     arrow::{
-        array::{ArrayRef, BooleanArray},
+        array::{ArrayRef, BooleanArray, RecordBatch},
         datatypes::{DataType, Fields, SchemaRef, TimeUnit},
     },
     catalog::Session,
@@ -30,10 +30,10 @@ use super::{
     scan::{Output, Source},
 };
 use crate::{
-    rows::{declared::Rename, layout::Layout},
+    rows::{change::Mode, declared::Rename, layout::Layout},
     table::{
         Catalog, Columns, DROPPED_BEFORE, Deleted, Entry, Manifests, Offsets, Reader, Resumed, Route, Table, by_name,
-        name_of,
+        name_of, table_name,
     },
 };
 
@@ -74,6 +74,19 @@ impl Part {
     }
 }
 
+/// How some columns of a layout are read from a table.
+pub(super) struct Projection {
+    stored: SchemaRef,
+    route: Route,
+    schema: SchemaRef,
+}
+
+impl Projection {
+    pub(super) fn convert(&self, batch: &RecordBatch) -> Result<RecordBatch, SqlError> {
+        Ok(self.route.batch(batch, &self.schema)?)
+    }
+}
+
 impl Tables {
     pub(crate) fn new(catalog: Arc<dyn Catalog>) -> Self {
         Self { catalog, listing: tokio::sync::Mutex::default(), manifests: Mutex::default() }
@@ -96,6 +109,23 @@ impl Tables {
             }
         };
         Ok(known.entry(topic.name.clone()).or_insert(stored).clone())
+    }
+
+    /// `None` if the topic has no keyed table in this mode.
+    pub(super) async fn of_mode(&self, run: &Run, topic: &Topic, mode: Mode) -> Result<Option<Arc<Stored>>, SqlError> {
+        // No topic has a slash in its name.
+        let (mut known, key) = (run.tables.lock().await, format!("{}/{}", topic.name, mode.name()));
+        if let Some(stored) = known.get(&key) {
+            return Ok(stored.clone());
+        }
+        authorize(&run.user, topic).await?;
+        let stored = match self.catalog.load(&table_name(&topic.name, mode)).await? {
+            Some(table) if table.check_name(&topic.name).is_ok() && Columns::of(&table.metadata)?.mode() == mode => {
+                self.open(run, topic, table)?.map(Arc::new)
+            }
+            _ => None,
+        };
+        Ok(known.entry(key).or_insert(stored).clone())
     }
 
     /// If the topic was re-created, the query sees the table as if it had been resumed. `None` if the table cannot be
@@ -134,14 +164,14 @@ pub(super) struct TableLayouts(Mutex<BTreeMap<String, CachedLayout>>);
 
 #[derive(Debug)]
 struct CachedLayout {
-    /// `None` if the topic has no table.
-    layout: Option<Arc<Layout>>,
+    /// For the views that read a table.
+    layouts: BTreeMap<View, Arc<Layout>>,
     loaded_at: Instant,
 }
 
 impl TableLayouts {
-    pub(super) fn get(&self, topic: &str) -> Option<Arc<Layout>> {
-        self.0.lock().get(topic)?.layout.clone()
+    pub(super) fn get(&self, topic: &str, view: View) -> Option<Arc<Layout>> {
+        self.0.lock().get(topic)?.layouts.get(&view).cloned()
     }
 
     /// Returns whether the topic's columns come from a table.
@@ -152,18 +182,24 @@ impl TableLayouts {
         let is_fresh = self.0.lock().get(&topic.name).is_some_and(|cached| cached.loaded_at.elapsed() < LAYOUT_TTL);
         if !is_fresh {
             let run = Arc::new(Run::new(Arc::clone(user), Arc::default()));
-            let source = match super::topics::Table::new(&run, topic.clone(), View::Public).await {
-                Ok(table) => table.source,
-                Err(error) => {
-                    // The user may have lost the permission.
-                    self.0.lock().remove(&topic.name);
-                    return Err(error);
+            let mut layouts = BTreeMap::new();
+            for view in [View::Public, View::Latest, View::Debezium] {
+                match super::topics::Table::new(&run, topic.clone(), view).await {
+                    Ok(table) if table.source.stored.is_some() => {
+                        _ = layouts.insert(view, Arc::clone(&table.source.layout))
+                    }
+                    // A deleted topic may have a table for only some views.
+                    Ok(_) | Err(SqlError::Refused(_)) => {}
+                    Err(error) => {
+                        // The user may have lost the permission.
+                        self.0.lock().remove(&topic.name);
+                        return Err(error);
+                    }
                 }
-            };
-            let layout = source.stored.is_some().then(|| Arc::clone(&source.layout));
-            self.0.lock().insert(topic.name.clone(), CachedLayout { layout, loaded_at: Instant::now() });
+            }
+            self.0.lock().insert(topic.name.clone(), CachedLayout { layouts, loaded_at: Instant::now() });
         }
-        Ok(self.get(&topic.name).is_some())
+        Ok(self.get(&topic.name, View::Public).is_some() || is_deleted(topic))
     }
 }
 
@@ -270,24 +306,35 @@ impl Stored {
         PruningPredicate::try_new(condition, Arc::clone(&schema)).ok()?.prune(&bounds).ok()
     }
 
-    pub(super) async fn read(&self, parts: &[Part], projection: &[usize], out: &mut Output) -> Result<(), SqlError> {
-        let (source, schema) = (Arc::clone(&out.source), Arc::new(out.source.layout.schema().project(projection)?));
-        let (naming, all) = (self.columns.naming(&source.layout), self.columns.arrow()?);
-        let naming = projection.iter().map(|index| Arc::clone(&naming[*index])).collect::<Fields>();
+    pub(super) fn projection(&self, layout: &Layout, columns: &[usize]) -> Result<Projection, SqlError> {
+        let (naming, all) = (self.columns.naming(layout), self.columns.arrow()?);
+        let naming = columns.iter().map(|index| Arc::clone(&naming[*index])).collect::<Fields>();
         let wanted = naming.iter().filter_map(|field| all.index_of(field.name()).ok()).collect::<Vec<_>>();
         let stored = Arc::new(all.project(&wanted)?);
-        let (route, bytes) = (Route::new(stored.fields(), &naming, by_name), source.run.user.engine.limits.batch_bytes);
+        let route = Route::new(stored.fields(), &naming, by_name);
+        Ok(Projection { stored, route, schema: Arc::new(layout.schema().project(columns)?) })
+    }
+
+    /// Its batches have yet to be converted by the projection.
+    pub(super) async fn reader(&self, part: &Part, projection: &Projection, bytes: usize) -> Result<Reader, SqlError> {
+        let Part { file, deleted, first, of } = part;
+        let positions = deleted.of_file(&self.table, file).await?;
+        Ok(Reader::open(&self.table, (file, &positions), (*first, *of), (&projection.stored, bytes)).await?)
+    }
+
+    pub(super) async fn read(&self, parts: &[Part], projection: &[usize], out: &mut Output) -> Result<(), SqlError> {
+        let source = Arc::clone(&out.source);
+        let projection = self.projection(&source.layout, projection)?;
         source.run.progress.add_work(parts.iter().map(Part::rows).sum());
-        for part @ Part { file, deleted, first, of } in parts {
-            let positions = deleted.of_file(&self.table, file).await?;
-            let mut reader = Reader::open(&self.table, (file, &positions), (*first, *of), (&stored, bytes)).await?;
+        for part in parts {
+            let mut reader = self.reader(part, &projection, source.run.user.engine.limits.batch_bytes).await?;
             while let Some(batch) = reader.next().await? {
-                out.send(route.batch(&batch, &schema)?, reader.batch_rows).await;
+                out.send(projection.convert(&batch)?, reader.batch_rows).await;
                 if out.is_done() {
                     return Ok(());
                 }
             }
-            source.run.progress.add_done(part.rows(), file.size as i64 / *of as i64);
+            source.run.progress.add_done(part.rows(), part.file.size as i64 / part.of as i64);
         }
         Ok(())
     }

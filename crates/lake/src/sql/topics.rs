@@ -1,4 +1,4 @@
-//! Each topic is a table in three schemas.
+//! Each topic is a table in four schemas.
 
 use std::sync::Arc;
 
@@ -23,9 +23,11 @@ use super::{
 };
 use crate::{
     rows::{
+        change::Mode,
+        debezium::{events_of, has_row_as_json},
         declared::Typing,
         decode::Decoder,
-        layout::{Layout, Meta, Values},
+        layout::{Layout, Values},
         sample::Sample,
     },
     table,
@@ -37,19 +39,39 @@ pub(crate) enum View {
     Public,
     /// The last record of each key.
     Latest,
+    /// The current rows of a Debezium change stream.
+    Debezium,
     /// All records, as bytes.
     Raw,
 }
 
 impl View {
-    pub(crate) const ALL: [Self; 3] = [Self::Public, Self::Latest, Self::Raw];
+    pub(crate) const ALL: [Self; 4] = [Self::Public, Self::Latest, Self::Debezium, Self::Raw];
 
     /// The name of its schema.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Public => "public",
             Self::Latest => "latest",
+            Self::Debezium => "debezium",
             Self::Raw => "raw",
+        }
+    }
+
+    pub(super) fn mode(self) -> Mode {
+        match self {
+            Self::Public | Self::Raw => Mode::Append,
+            Self::Latest => Mode::Upsert,
+            Self::Debezium => Mode::Debezium,
+        }
+    }
+
+    /// Its columns, given those of the topic's records.
+    pub(super) fn layout(self, records: Arc<Layout>) -> Arc<Layout> {
+        match self {
+            Self::Public => records,
+            Self::Latest | Self::Debezium => Arc::new(records.keyed_view(self.mode())),
+            Self::Raw => Arc::new(Layout::new(Values::Raw)),
         }
     }
 
@@ -106,6 +128,7 @@ impl Table {
         let user = &run.user;
         let mut stored = match &user.engine.tables {
             Some(tables) if view == View::Public => tables.of(run, &topic).await?,
+            Some(tables) if view != View::Raw => super::latest::find_table(tables, run, &topic, view.mode()).await?,
             _ => None,
         };
         super::deleted::check_view(&topic, view, stored.is_some())?;
@@ -121,6 +144,9 @@ impl Table {
                     *stored = Arc::new(stored.renamed(decoder.renames())?);
                     // The log may have records of a schema that the table has not met.
                     let mut values = stored.columns.values.clone();
+                    if stored.columns.mode() == Mode::Debezium {
+                        values = events_of(values);
+                    }
                     table::grow(
                         &mut values,
                         Sample::new(decoder.declared()).finish(),
@@ -132,8 +158,10 @@ impl Table {
                 }
                 _ => {
                     let sampled = match run.typing {
-                        Typing::Declared => user.sampled(&topic, run.columns_since, &run.progress).await?,
-                        Typing::Legacy => user.sampled_legacy(&topic, run.columns_since, &run.progress).await?,
+                        Typing::Legacy if view != View::Debezium => {
+                            user.sampled_legacy(&topic, run.columns_since, &run.progress).await?
+                        }
+                        _ => user.sampled(&topic, run.columns_since, &run.progress).await?,
                     };
                     let name = &topic.name;
                     run.note(sampled.doubt.map(|why| {
@@ -142,6 +170,9 @@ impl Table {
                     (sampled.layout, sampled.decoder, sampled.access)
                 }
             };
+        let is_wide = view == View::Debezium && stored.is_none() && has_row_as_json(&layout.values);
+        let layout =
+            view.layout(if is_wide { Arc::new(user.sampled_rows(&topic, &run.progress).await?) } else { layout });
         Ok(Self { view, source: Arc::new(Source { run: Arc::clone(run), topic, layout, decoder, access, stored }) })
     }
 
@@ -157,7 +188,7 @@ impl Table {
         let wanted = topic.partitions.iter().map(|it| it.index).filter(|index| bounds(*index).is_some());
         let (mut wanted, lease) = (wanted.collect::<Vec<_>>(), run.user.lease().await?);
         wanted.sort_unstable();
-        let round = run.round.as_ref().filter(|_| self.view != View::Latest);
+        let round = run.round.as_ref().filter(|_| !self.view.mode().is_keyed());
         let logs = match round {
             Some(round) if round.topic.1 != topic.id => {
                 return Err(SqlError::Read(client::consumer::ConsumeError::Recreated { topic: topic.name.clone() }));
@@ -168,10 +199,10 @@ impl Table {
         // One thread keeps the order of a partition, and finds the first rows with the least reading.
         let is_short = limit.is_some_and(|limit| limit <= super::engine::BATCH_ROWS);
         let workers = if is_short || run.round.is_some() { 1 } else { run.user.engine.limits.workers };
-        if self.view == View::Latest {
+        if self.view.mode().is_keyed() {
+            let work = super::latest::share(&lease.cluster, &self.source, logs, (state, conditions), workers).await?;
             lease.end();
-            // A condition on anything else would bring an old value back.
-            return Ok(super::latest::share(&self.source, logs, ranges::keys(conditions), workers));
+            return Ok(work);
         }
         let bounded = logs.iter().filter_map(|log| Some((log, bounds(log.partition)?))).collect::<Vec<_>>();
         let mut rests = Vec::new();
@@ -196,7 +227,7 @@ impl Table {
         let pieces = bounded.into_iter().filter_map(piece).collect::<Vec<_>>();
         let (mut pieces, mut parts) = (ranges::share(&pieces, workers), Vec::new());
         if let Some(stored) = stored {
-            let has_fields = projection.iter().any(|index| *index + Meta::ALL.len() < self.schema().fields().len());
+            let has_fields = projection.iter().any(|index| *index < self.source.layout.field_count());
             parts = stored.share(&self.source, (state, conditions), (has_fields, workers)).await?;
             parts.retain(|parts| !parts.is_empty());
         }

@@ -1,6 +1,6 @@
 //! The topics of a user as the tables of the catalog list them.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use datafusion::{
@@ -29,8 +29,8 @@ use crate::{
     sql::{DATABASE, View, statement::only_reads},
 };
 
-/// A topic, and its columns if they are known.
-type Listed = (String, Option<SchemaRef>);
+/// A topic, and the columns of those of its views that are known.
+type Listed = (String, BTreeMap<View, SchemaRef>);
 
 /// The topics of a user, in the order of their names.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +50,7 @@ impl Tables {
     fn all(&self) -> Vec<(View, String, SchemaRef)> {
         let topics = Arc::clone(&self.0.lock());
         let of_view = |view| {
-            topics.iter().map(move |(name, sampled)| (view, name.clone(), Self::columns(view, sampled.as_ref())))
+            topics.iter().map(move |(name, sampled)| (view, name.clone(), Self::columns(view, sampled.get(&view))))
         };
         View::ALL.into_iter().flat_map(of_view).collect()
     }
@@ -73,7 +73,7 @@ impl CatalogInfo for Tables {
     async fn table_schema(&self, _: &str, schema: &str, table: &str) -> Result<Option<SchemaRef>> {
         let topics = self.0.lock();
         let found = topics.binary_search_by(|(name, _)| name.as_str().cmp(table)).ok();
-        Ok(View::of(schema).zip(found).map(|(view, at)| Self::columns(view, topics[at].1.as_ref())))
+        Ok(View::of(schema).zip(found).map(|(view, at)| Self::columns(view, topics[at].1.get(&view))))
     }
 
     async fn table_type(&self, _: &str, _: &str, _: &str) -> Result<Option<TableType>> {

@@ -1,6 +1,6 @@
 //! A map from each key of a partition to the bytes of its last record.
 //!
-//! Keys are equal if their bytes are, as for compaction. A query names them as `kafka_key` shows them.
+//! A [`Change`] says which key a record has. A query names keys as `kafka_key` shows them.
 
 use std::{
     collections::BTreeSet,
@@ -13,6 +13,7 @@ use protocol::records::Header;
 
 use crate::rows::{
     Headers,
+    change::Change,
     decode::{Record, parse_hex},
 };
 
@@ -23,14 +24,14 @@ const ENTRY_OVERHEAD: usize = 16 + 16 + 32;
 /// Passes end here: a share of keys this small that does not fit has no chance.
 const HALVINGS_MAX: u32 = 16;
 
-fn hash(bytes: &[u8]) -> u64 {
+pub(super) fn hash(bytes: &[u8]) -> u64 {
     // Producers choose the keys, so they must not know the hashes.
     static STATE: LazyLock<foldhash::quality::RandomState> = LazyLock::new(Default::default);
     STATE.hash_one(bytes)
 }
 
-/// A record in one allocation: its offset and timestamp, and then the key, the value and the headers' names and values,
-/// each behind its length. A length of `u32::MAX` is null.
+/// A record in one allocation: its offset and timestamp, and then its identity, key, value and the headers' names and
+/// values, each behind its length. A length of `u32::MAX` is null, and an identity that equals the key is null.
 #[derive(Clone, Debug)]
 pub(super) struct Entry(Arc<[u8]>);
 
@@ -50,13 +51,17 @@ impl<'a> Iterator for Parts<'a> {
 }
 
 impl Entry {
-    fn new<'a>(record: &Record<'a, impl Headers<'a>>, room: &mut Vec<u8>) -> Self {
+    fn new<'a>(record: &Record<'a, impl Headers<'a>>, identity: &[u8], room: &mut Vec<u8>) -> Self {
         room.clear();
         room.extend([record.offset, record.timestamp].map(i64::to_le_bytes).as_flattened());
         let headers = record.headers.clone().flat_map(|header| [Some(header.key), header.value]);
-        for part in [record.key, record.value].into_iter().chain(headers) {
+        let mut push = |part: Option<&[u8]>| {
             room.extend(part.map_or(u32::MAX, |part| part.len() as u32).to_le_bytes());
             room.extend_from_slice(part.unwrap_or_default());
+        };
+        push(Some(identity).filter(|identity| record.key != Some(*identity)));
+        for part in [record.key, record.value].into_iter().chain(headers) {
+            push(part);
         }
         Self(room[..].into())
     }
@@ -69,8 +74,9 @@ impl Entry {
         self.number(0)
     }
 
-    fn key(&self) -> &[u8] {
-        Parts(&self.0[16..]).next().flatten().unwrap_or_default()
+    /// The key of its [`Change`].
+    pub(super) fn key(&self) -> &[u8] {
+        Parts(&self.0[16..]).flatten().next().unwrap_or_default()
     }
 
     fn bytes(&self) -> usize {
@@ -79,7 +85,7 @@ impl Entry {
 
     pub(super) fn record(&self, partition: i32) -> Record<'_, impl Headers<'_>> {
         let mut parts = Parts(&self.0[16..]);
-        let (key, value) = (parts.next().flatten(), parts.next().flatten());
+        let (key, value) = (parts.nth(1).flatten(), parts.next().flatten());
         let headers = std::iter::from_fn(move || Some(Header { key: parts.next()??, value: parts.next()? }));
         Record { partition, offset: self.offset(), timestamp: self.number(8), key, value, headers }
     }
@@ -116,8 +122,15 @@ impl Hashes {
     pub(super) const ALL: Self = Self { bits: 0, value: 0 };
 
     /// The table uses the lowest and the highest bits.
-    fn contains(self, hash: u64) -> bool {
+    pub(super) fn contains(self, hash: u64) -> bool {
         (hash >> 32) & ((1 << self.bits) - 1) == self.value
+    }
+
+    /// Its two halves, unless it is too small.
+    pub(super) fn split(self) -> Option<(Self, Self)> {
+        let Self { bits, value } = self;
+        let half = |value| Self { bits: bits + 1, value };
+        (bits < HALVINGS_MAX).then(|| (half(value), half(value | 1 << bits)))
     }
 }
 
@@ -128,6 +141,10 @@ pub(super) struct Map {
     decoded: HashTable<(u64, u64)>,
     /// Whether a key names a schema that was unknown. It may be known by now, so a lookup could miss it.
     has_undecoded: bool,
+    /// Whether a table has older rows. Then a key without a row keeps an entry without a value, to hide its old row.
+    follows_table: bool,
+    pub(super) is_truncated: bool,
+    pub(super) has_skipped: bool,
     hashes: Hashes,
     start: i64,
     bytes: usize,
@@ -135,8 +152,8 @@ pub(super) struct Map {
 }
 
 impl Map {
-    pub(super) fn of(hashes: Hashes) -> Self {
-        Self { hashes, ..Self::default() }
+    pub(super) fn of(hashes: Hashes, follows_table: bool) -> Self {
+        Self { hashes, follows_table, ..Self::default() }
     }
 
     /// A table that grows is there twice for a moment.
@@ -144,14 +161,26 @@ impl Map {
         self.bytes + (self.entries.allocation_size() + self.decoded.allocation_size()) / 2 * 3
     }
 
-    /// Takes the next record. `decoded` is there if its key names a schema, and has the text if that decodes it.
+    /// Takes the next record. `decoded` is there if the key of the change has a schema, and has the text if that
+    /// decodes it.
     pub(super) fn put<'a>(
         &mut self,
         record: &Record<'a, impl Headers<'a>>,
+        change: Change<'_>,
         decoded: Option<Option<&str>>,
         wanted: Option<&Keys>,
     ) {
-        let Some(key) = record.key else { return };
+        let key = match change {
+            Change::Upsert(key) | Change::Delete(key) => key,
+            Change::Truncate => {
+                self.is_truncated = true;
+                return self.retain(|_| false);
+            }
+            Change::Skip => {
+                self.has_skipped = true;
+                return;
+            }
+        };
         let own = hash(key);
         let is_wanted = wanted.is_none_or(|wanted| match decoded {
             Some(Some(text)) => wanted.texts.contains(text) || wanted.bytes.contains(key),
@@ -163,10 +192,11 @@ impl Map {
         if let Ok(old) = self.entries.find_entry(own, |entry| entry.key() == key) {
             self.bytes -= old.remove().0.bytes();
         }
-        if record.value.is_none() || !is_wanted {
+        let value = record.value.filter(|_| is_wanted && matches!(change, Change::Upsert(_)));
+        if value.is_none() && !self.follows_table {
             return;
         }
-        let entry = Entry::new(record, &mut self.room);
+        let entry = Entry::new(&Record { value, ..record.clone() }, key, &mut self.room);
         self.bytes += entry.bytes();
         self.entries.insert_unique(own, entry, |entry| hash(entry.key()));
         match decoded {
@@ -189,7 +219,7 @@ impl Map {
 
     /// Forgets the records that the log has deleted.
     pub(super) fn drop_below(&mut self, start: i64) {
-        if start > self.start {
+        if start > self.start && !self.follows_table {
             self.start = start;
             self.retain(|entry| entry.offset() >= start);
         }
@@ -197,19 +227,17 @@ impl Map {
 
     /// Gives up half of its keys, and returns them.
     pub(super) fn halve(&mut self) -> Option<Hashes> {
-        let Hashes { bits, value } = self.hashes;
-        if bits == HALVINGS_MAX {
-            return None;
-        }
-        let own = Hashes { bits: bits + 1, value };
+        let (own, other) = self.hashes.split()?;
         self.hashes = own;
         self.retain(|entry| own.contains(hash(entry.key())));
-        Some(Hashes { value: value | 1 << bits, ..own })
+        Some(other)
     }
 
     /// All entries, or at least those with one of these keys; each once.
     pub(super) fn entries(&self, keys: Option<&Keys>) -> Vec<Entry> {
-        let Some(keys) = keys.filter(|_| !self.has_undecoded) else { return self.entries.iter().cloned().collect() };
+        let Some(keys) = keys.filter(|_| !self.has_undecoded && !self.follows_table) else {
+            return self.entries.iter().cloned().collect();
+        };
         let of_texts =
             keys.texts.iter().flat_map(|text| self.decoded.iter_hash(hash(text.as_bytes())).map(|pair| pair.1));
         let hashes = keys.bytes.iter().map(|key| hash(key)).chain(of_texts).collect::<BTreeSet<_>>();
@@ -234,11 +262,12 @@ mod tests {
         ) {
             let (mut open, mut found) = (vec![Hashes::ALL], Vec::new());
             while let Some(hashes) = open.pop() {
-                let mut map = Map::of(hashes);
+                let mut map = Map::of(hashes, false);
                 for (offset, (key, value)) in (0..).zip(&records) {
                     let (key, value) = (Some(std::slice::from_ref(key)), value.as_ref().map(std::slice::from_ref));
                     let headers = [Header { key: b"h", value }].into_iter();
-                    map.put(&Record { partition: 0, offset, timestamp: 7, key, value, headers }, None, None);
+                    let change = value.map_or(Change::Delete(key.unwrap()), |_| Change::Upsert(key.unwrap()));
+                    map.put(&Record { partition: 0, offset, timestamp: 7, key, value, headers }, change, None, None);
                     while map.entries.len() > entries_max {
                         open.push(map.halve().unwrap());
                     }

@@ -1,0 +1,99 @@
+"""The schemas `latest` and `debezium` show the current rows, from the log alone and together with tables."""
+
+import json
+from typing import Any
+
+import psycopg
+
+from programs import Record, Site, expect, expect_in, plain
+
+UNAVAILABLE = "__debezium_unavailable_value"
+
+
+def enveloped(schema: dict[str, Any], payload: object) -> bytes:
+    return json.dumps({"schema": schema, "payload": payload}).encode()
+
+
+def event(operation: str, key: int, name: str | None = None, id_type: str = "int32") -> Record:
+    """A change event as Connect's JsonConverter writes it by default."""
+    id_field = {"field": "id", "type": id_type, "optional": False}
+    row = {"type": "struct", "optional": True, "fields": [id_field, {"field": "name", "type": "string"}]}
+    fields = [row | {"field": "before"}, row | {"field": "after"}, {"field": "op", "type": "string"}]
+    after = None if operation in "dt" else {"id": key, "name": name}
+    value = enveloped({"type": "struct", "fields": fields}, {"before": None, "after": after, "op": operation})
+    key_bytes = enveloped({"type": "struct", "fields": [id_field]}, {"id": key})
+    return Record(value, None if operation == "t" else key_bytes)
+
+
+def names(site: Site, sql: str, *options: str) -> tuple[list[tuple[object, ...]], str]:
+    rows, warnings = site.answer(f"SELECT id, name FROM {sql} ORDER BY id", *options)
+    return [tuple(row.values()) for row in rows], warnings
+
+
+def from_the_log(site: Site) -> None:
+    site.create("moved", 2)
+    site.write("moved", [plain({"id": 1, "name": "a"}, "1"), plain({"id": 2, "name": "b"}, "2"), Record(b"null", b"2")])
+    expect("JSON null deletes", names(site, "latest.moved"), ([(1, "a")], ""))
+    site.write("moved", [plain({"id": 1, "name": "c"}, "1", 1)])
+    expect_in("a moved key", "key '1' of topic 'moved' has a row in partitions 0 and 1", names(site, "latest.moved")[1])
+    site.write("moved", [plain({"op": "t"})])
+    site.refuses("SELECT * FROM debezium.moved", "cannot apply the truncate event at offset 3 of partition 0")
+
+    site.create("wide")
+    site.write("wide", [plain({"op": "c", "after": {f"c{index}": index for index in range(300)}}, "1")])
+    expect("a wide row", site.values("SELECT c299 FROM debezium.wide"), [299])
+
+    site.create("people")
+    site.write("people", [event("r", 9, "old"), event("t", 0), event("c", 1, "a"), event("c", 2, "b")])
+    with site.server() as port, psycopg.connect(host="127.0.0.1", port=port, user="a", dbname="milena") as server:
+        expect("a truncate", server.execute("SELECT id FROM debezium.people ORDER BY 1").fetchall(), [(1,), (2,)])
+        site.write("people", [event("u", 1, "c", "int64"), event("d", 2, None, "int64")])
+        expect("a wider key", server.execute("SELECT id, name FROM debezium.people").fetchall(), [(1, "c")])
+        for schema in ["latest", "debezium"]:
+            found = server.execute(f"""SELECT kafka_offset FROM {schema}.people WHERE kafka_key = '{{"id":9}}'""")
+            expect(f"a lookup in {schema}", found.fetchall(), [(0,)] if schema == "latest" else [])
+        found = server.execute("""SELECT name FROM debezium.people WHERE kafka_key = '{"id":1}'""")
+        expect("a lookup of a live key", found.fetchall(), [("c",)])
+        listed = server.execute(
+            "SELECT column_name FROM information_schema.columns"
+            " WHERE table_schema = 'debezium' AND table_name = 'people' ORDER BY ordinal_position"
+        )
+        expect("the catalog", listed.fetchall()[:3], [("id",), ("name",), ("kafka_partition",)])
+
+
+def with_tables(site: Site) -> None:
+    """Each warehouse has the tables of one mode. The log then loses most of what they have."""
+    warehouses = {mode: ("--warehouse", f"changes-{mode}") for mode in ["append", "upsert", "debezium"]}
+    site.create("flat")
+    site.create("events")
+    site.write("flat", [plain({"id": key, "name": "a"}, str(key)) for key in range(5)] + [Record(b"null", b"0")])
+    site.write("events", [event("r", 9, "old"), event("t", 0), *(event("c", key, "a") for key in range(5))])
+    site.write("events", [event("d", 0), event("u", 4, UNAVAILABLE)])
+    for topic, mode in [("flat", "append"), ("flat", "upsert"), ("events", "append"), ("events", "debezium")]:
+        site.run("table", "sync", "--once", topic, "--mode", mode, *warehouses[mode])
+    for topic in ["flat", "events"]:
+        site.run("topic", "trim", topic, "--all", "--yes")
+    site.write("flat", [plain(None, "1"), plain({"id": 2, "name": "b"}, "2"), plain({"id": 5, "name": "b"}, "5")])
+    site.write("events", [event("d", 1, None, "int64"), event("u", 2, "b", "int64"), event("c", 5, "b", "int64")])
+
+    for mode in ["append", "upsert"]:
+        found = names(site, "latest.flat", *warehouses[mode])
+        expect(f"latest with {mode}", found, ([(2, "b"), (3, "a"), (4, "a"), (5, "b")], ""))
+    for mode in ["append", "debezium"]:
+        rows, warnings = names(site, "debezium.events", *warehouses[mode])
+        expect(f"debezium with {mode}", rows, [(2, "b"), (3, "a"), (4, None), (5, "b")])
+        expect_in(f"the warning with {mode}", "REPLICA IDENTITY FULL", warnings)
+        sql = """SELECT kafka_offset FROM debezium.events WHERE kafka_key IN ('{"id":1}', '{"id":2}', '{"id":3}')"""
+        expect(f"a lookup with {mode}", sorted(site.values(sql, *warehouses[mode])), [5, 10])
+    site.write("events", [event("t", 0), event("c", 6, "c")])
+    expect("a truncate in the log", names(site, "debezium.events", *warehouses["debezium"]), ([(6, "c")], ""))
+    site.run("topic", "delete", "flat", "--yes")
+    for mode in ["append", "upsert"]:
+        rows, _ = names(site, "latest.flat", *warehouses[mode])
+        expect(f"a deleted topic with {mode}", rows, [(key, "a") for key in range(1, 5)])
+
+
+def current_rows(site: Site) -> str:
+    from_the_log(site)
+    with_tables(site)
+    return "from the log, an append table and keyed tables"

@@ -1,0 +1,310 @@
+//! The rows that an Iceberg table adds to those from the log: those of the keys that the log does not change.
+//!
+//! A keyed table has one row for each key, and the log is read from the table's offsets. An append table has every
+//! record, so the last row of each key is derived first. It only supplies keys that the log no longer has, because
+//! `--keep` or another engine may have removed rows that the log still has.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use datafusion::{
+    arrow::{
+        array::{Array as _, ArrayRef, AsArray as _, BooleanArray, RecordBatch, RecordBatchOptions},
+        compute::filter_record_batch,
+        datatypes::{Int32Type, Int64Type},
+    },
+    execution::memory_pool::MemoryReservation,
+};
+use registry::codec::Part;
+
+use super::{
+    Share,
+    map::Hashes,
+    superseded::{ChangedKeys, KeyHash, LastRows, Place, StoredKeys, Superseded, bare_record},
+};
+use crate::{
+    rows::{
+        change::{Mode, Operation},
+        columns::Type,
+        debezium::{self, AFTER},
+        layout::{Layout, Meta, Values},
+    },
+    sql::{
+        SqlError,
+        run::Run,
+        scan::{Output, Source},
+        stored::{self, Projection, Stored, Tables},
+    },
+};
+
+/// The table that a keyed view reads: the keyed table of its mode, or else the append table.
+pub(in crate::sql) async fn find(
+    tables: &Tables,
+    run: &Run,
+    topic: &client::cluster::Topic,
+    mode: Mode,
+) -> Result<Option<Arc<Stored>>, SqlError> {
+    if let Some(keyed) = tables.of_mode(run, topic, mode).await? {
+        return Ok(Some(keyed));
+    }
+    let append = tables.of(run, topic).await?;
+    if mode == Mode::Debezium && append.as_ref().is_some_and(|table| !has_events(&table.columns.values)) {
+        run.note(Some(format!(
+            "reading topic '{}' from the log only: its table does not have the columns 'op' and '{AFTER}' of \
+             Debezium's change events",
+            topic.name
+        )));
+        return Ok(None);
+    }
+    Ok(append)
+}
+
+fn has_events(values: &Values) -> bool {
+    let Values::Decoded(Type::Struct(fields)) = values else { return false };
+    fields.get(Operation::FIELD) == Some(&Type::Text) && matches!(fields.get(AFTER), None | Some(Type::Struct(_)))
+}
+
+/// What one scan reads from a table.
+#[derive(Debug)]
+pub(in crate::sql) struct Files {
+    pub(super) stored: Arc<Stored>,
+    pub(in crate::sql) parts: Vec<stored::Part>,
+    /// The partitions that the query does not need, or reads only from the log.
+    pub(super) ignored: BTreeSet<i32>,
+}
+
+pub(super) struct TableRows<'a> {
+    source: Arc<Source>,
+    share: &'a Share,
+    files: &'a Files,
+    superseded: Superseded,
+    /// The changed keys whose rows are not in `superseded` yet.
+    changed: ChangedKeys,
+    is_truncated: bool,
+    memory: MemoryReservation,
+}
+
+impl<'a> TableRows<'a> {
+    pub(super) async fn new(share: &'a Share, files: &'a Files, out: &mut Output) -> Result<Self, SqlError> {
+        let (source, (superseded, changed)) = (Arc::clone(&out.source), Default::default());
+        let memory = source.run.user.engine.reservation("latest");
+        let mut rows = Self { source, share, files, superseded, changed, is_truncated: false, memory };
+        if !files.stored.columns.mode().is_keyed() {
+            let mut passes = vec![Hashes::ALL];
+            while let Some(hashes) = passes.pop() {
+                rows.derive(hashes, &mut passes, out).await?;
+            }
+            rows.reserve(0);
+        }
+        Ok(rows)
+    }
+
+    /// Returns whether there is memory for the bitmaps and this much more.
+    fn reserve(&mut self, bytes: usize) -> bool {
+        let total = self.superseded.bytes() + bytes;
+        total <= self.share.bytes_max && self.memory.try_resize(total).is_ok()
+    }
+
+    fn key_column(&self) -> Meta {
+        if self.files.stored.columns.mode().is_keyed() { Meta::KeyBytes } else { Meta::Key }
+    }
+
+    fn scan(&self, layout: &Layout, names: &[&str]) -> Result<FileScan<'a>, SqlError> {
+        let schema = layout.schema();
+        let columns = names.iter().map(|name| schema.index_of(name)).collect::<Result<BTreeSet<_>, _>>()?;
+        let projection = self.files.stored.projection(layout, &Vec::from_iter(columns))?;
+        self.source.run.progress.add_work(self.files.parts.iter().map(stored::Part::rows).sum());
+        let (source, next) = (Arc::clone(&self.source), Place { file: 0, row: 0 });
+        Ok(FileScan { source, files: self.files, projection, reader: None, next })
+    }
+
+    /// One pass over an append table. It adds the passes for the keys that do not fit.
+    async fn derive(&mut self, hashes: Hashes, passes: &mut Vec<Hashes>, out: &mut Output) -> Result<(), SqlError> {
+        let (layout, names) = LastRows::columns(self.share.mode, self.files.stored.offsets.generation());
+        let (mut scan, mut last) = (self.scan(&layout, &names)?, LastRows::new(self.share.mode, hashes));
+        while let Some((batch, first)) = scan.next(|_| true).await? {
+            for original in batch[Meta::Value.name()].as_binary::<i32>().iter().flatten() {
+                self.source.prepare(&bare_record(None, Some(original)), Part::Value, &mut out.decoder).await?;
+            }
+            last.add(&batch, first, &mut out.decoder, &mut self.superseded);
+            while !self.reserve(last.bytes()) {
+                passes.push(last.halve().ok_or(SqlError::Memory)?);
+            }
+        }
+        if let Some(((_, offset), partition)) = last.truncate
+            && (last.has_other_partitions || self.source.topic.partitions.len() > 1)
+        {
+            return Err(super::ambiguous_truncate(&self.source, partition, offset));
+        }
+        if last.has_skipped {
+            super::warn_of_skipped(&self.source, self.share.mode);
+        }
+        last.finish(&mut self.superseded);
+        Ok(())
+    }
+
+    /// The log has a truncate event, which is newer than any row that only the table has.
+    pub(super) fn truncate(&mut self) {
+        self.is_truncated = true;
+    }
+
+    /// The log has a change of this key, so its row in the table is not current.
+    pub(super) async fn supersede(&mut self, key: KeyHash, out: &mut Output) -> Result<(), SqlError> {
+        let before = self.changed.bytes();
+        self.changed.insert(key);
+        if self.changed.bytes() == before || self.reserve(self.changed.bytes()) {
+            return Ok(());
+        }
+        // The keys no longer fit, so they are exchanged for the places of their rows.
+        let layout = Layout::of_table(self.files.stored.columns.mode(), Values::Bytes);
+        let mut scan = self.scan(&layout, &[Meta::Partition.name(), self.key_column().name()])?;
+        while let Some((batch, first)) = scan.next(|_| true).await? {
+            let mut keys = StoredKeys::new(&batch, self.key_column());
+            for row in 0..batch.num_rows() {
+                let partition = keys.partition(row);
+                if keys.key(row, &mut out.decoder).is_some_and(|key| self.changed.contains(partition, key)) {
+                    self.superseded.insert(Place { file: first.file, row: first.row + row });
+                }
+            }
+        }
+        self.changed = ChangedKeys::default();
+        if self.reserve(0) { Ok(()) } else { Err(SqlError::Memory) }
+    }
+
+    /// Sends the rows that are still current.
+    pub(super) async fn send(self, out: &mut Output) -> Result<(), SqlError> {
+        if self.is_truncated {
+            return Ok(());
+        }
+        let columns = ViewColumns::new(&self.source.layout, &out.projection, self.files.stored.columns.mode());
+        let own = [Meta::Partition, Meta::Offset, Meta::Error, self.key_column()].map(Meta::name);
+        let names = columns.names.iter().map(String::as_str).chain(own).collect::<Vec<_>>();
+        let mut scan = self.scan(&columns.layout, &names)?;
+        let has_current_rows = |file: usize| self.superseded.count(file) < self.files.parts[file].file.rows;
+        while !out.is_done()
+            && let Some((batch, first)) = scan.next(has_current_rows).await?
+        {
+            let batch = filter_record_batch(&batch, &self.current(&batch, first, out))?;
+            let (rows, errors) = columns.convert(&batch)?;
+            if columns.has_fields {
+                let partitions = batch[Meta::Partition.name()].as_primitive::<Int32Type>();
+                let offsets = batch[Meta::Offset.name()].as_primitive::<Int64Type>();
+                for row in (0..errors.len()).filter(|row| errors.is_valid(*row)) {
+                    let why = errors.as_string::<i32>().value(row).to_owned();
+                    out.add_misfit(partitions.value(row), offsets.value(row), why);
+                }
+            }
+            if rows.num_rows() > 0 {
+                out.send(rows, scan.batch_rows()).await;
+            }
+        }
+        Ok(())
+    }
+
+    fn current(&self, batch: &RecordBatch, first: Place, out: &mut Output) -> BooleanArray {
+        let mut keys = StoredKeys::new(batch, self.key_column());
+        let is_current = |row| {
+            let partition = keys.partition(row);
+            if self.files.ignored.contains(&partition)
+                || self.superseded.contains(Place { file: first.file, row: first.row + row })
+            {
+                return false;
+            }
+            let key = keys.key(row, &mut out.decoder).filter(|key| !self.changed.contains(partition, key));
+            key.inspect(|key| self.share.check_duplicate(&self.source, partition, key)).is_some()
+        };
+        (0..batch.num_rows()).map(is_current).collect::<Vec<_>>().into()
+    }
+}
+
+/// Reads some columns of all files.
+struct FileScan<'a> {
+    source: Arc<Source>,
+    files: &'a Files,
+    projection: Projection,
+    reader: Option<crate::table::Reader>,
+    next: Place,
+}
+
+impl FileScan<'_> {
+    /// The next batch of the files that are wanted, and the place of its first row.
+    async fn next(&mut self, is_wanted: impl Fn(usize) -> bool) -> Result<Option<(RecordBatch, Place)>, SqlError> {
+        let run = &self.source.run;
+        while let Some(part) = self.files.parts.get(self.next.file) {
+            if self.reader.is_none() && is_wanted(self.next.file) {
+                let bytes = run.user.engine.limits.batch_bytes;
+                self.reader = Some(self.files.stored.reader(part, &self.projection, bytes).await?);
+            }
+            if let Some(reader) = &mut self.reader
+                && let Some(batch) = reader.next().await?
+            {
+                let first = self.next;
+                self.next.row += batch.num_rows();
+                return Ok(Some((self.projection.convert(&batch)?, first)));
+            }
+            run.progress.add_done(part.rows(), part.file.size as i64);
+            (self.reader, self.next) = (None, Place { file: self.next.file + 1, row: 0 });
+        }
+        Ok(None)
+    }
+
+    fn batch_rows(&self) -> usize {
+        self.reader.as_ref().map_or(usize::MAX, |reader| reader.batch_rows)
+    }
+}
+
+/// Where a table has the columns that a query selects from a view.
+struct ViewColumns<'a> {
+    view: &'a Layout,
+    projection: Vec<usize>,
+    /// The layout in which the table is read, and the columns of it that are needed.
+    layout: Layout,
+    names: Vec<String>,
+    /// Whether the table has whole change events, with the view's fields inside `after`.
+    is_nested: bool,
+    has_fields: bool,
+}
+
+impl<'a> ViewColumns<'a> {
+    fn new(view: &'a Layout, projection: &[usize], table_mode: Mode) -> Self {
+        let is_nested = view.mode == Mode::Debezium && !table_mode.is_keyed();
+        let layout = match is_nested {
+            true => Layout::new(debezium::events_of(view.values.clone())),
+            false => Layout::of_table(table_mode, view.values.clone()),
+        };
+        let has_fields = projection.iter().any(|index| *index < view.field_count());
+        let mut columns =
+            Self { view, projection: projection.to_vec(), layout, names: Vec::new(), is_nested, has_fields };
+        columns.names = projection.iter().map(|index| columns.name(*index)).collect();
+        // The error depends on all fields.
+        if is_nested && view.field_count() > 0 && columns.names.iter().any(|name| name == Meta::Error.name()) {
+            columns.names.push(AFTER.to_owned());
+        }
+        columns
+    }
+
+    /// The column of the table that has a column of the view.
+    fn name(&self, index: usize) -> String {
+        match index < self.view.field_count() {
+            true if self.is_nested => AFTER.to_owned(),
+            true => self.layout.schema().field(index).name().clone(),
+            false => self.view.schema().field(index).name().clone(),
+        }
+    }
+
+    /// Returns the rows of the view, and their `kafka_error`.
+    fn convert(&self, batch: &RecordBatch) -> Result<(RecordBatch, ArrayRef), SqlError> {
+        let (mut fields, mut errors) = (Vec::new(), Arc::clone(&batch[Meta::Error.name()]));
+        if let Some(after) = batch.column_by_name(AFTER).filter(|_| self.is_nested) {
+            let unnested = debezium::unnest(after.as_struct(), errors.as_string())?;
+            (fields, errors) = (unnested.0, Arc::new(unnested.1));
+        }
+        let column = |(index, name): (&usize, &String)| {
+            let stored = if name == Meta::Error.name() { &errors } else { &batch[name.as_str()] };
+            Arc::clone(fields.get(*index).unwrap_or(stored))
+        };
+        let columns = self.projection.iter().zip(&self.names).map(column).collect();
+        let schema = Arc::new(self.view.schema().project(&self.projection)?);
+        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+        Ok((RecordBatch::try_new_with_options(schema, columns, &options)?, errors))
+    }
+}
