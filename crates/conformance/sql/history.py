@@ -16,6 +16,7 @@ PLACE = ("--warehouse", "history")
 def recreated_topic(site: Site) -> str:
     """The new topic has fewer partitions than the old one, and reuses its offsets."""
     query = "SELECT n, kafka_generation FROM reborn ORDER BY kafka_generation NULLS FIRST, kafka_offset, n"
+    latest = "SELECT array_agg(n ORDER BY n) AS n FROM latest.reborn"
     rows: list[Row] = [{"n": n, "kafka_generation": None if n < 3 else 1} for n in range(5)]
 
     def resume(*options: str) -> Row:
@@ -25,27 +26,38 @@ def recreated_topic(site: Site) -> str:
     site.create("reborn", 2)
     site.write("reborn", (plain({"n": n}, f"key {n}", n % 2) for n in range(3)))
     sync(site, "reborn", *PLACE)
+    sync(site, "reborn", *PLACE, "--mode", "upsert")
     site.run("topic", "delete", "reborn", "--yes")
-    found, warnings = site.answer("SELECT sum(n) AS n FROM reborn; SHOW TABLES", *PLACE)
-    expect("a deleted topic", (found[0], {"topic": "reborn"} in found), ({"n": 3}, True))
+    found, warnings = site.answer(f"SELECT sum(n) AS n FROM reborn; {latest}; SHOW TABLES", *PLACE)
+    expect("a deleted topic", (found[:2], {"topic": "reborn"} in found), ([{"n": 3}, {"n": [0, 1, 2]}], True))
     expect_in("its warning", "only its table's rows", warnings)
     site.refuses("SELECT * FROM raw.reborn", "the topic was deleted", *PLACE)
 
     # This would fail if a query had created the topic.
     site.create("reborn")
-    site.write("reborn", [plain({"n": 3}, "key 0")])
-    found, warnings = site.answer(query, *PLACE)
-    expect("before the resume", found, rows[:4])
+    # The old row of this key has a higher offset.
+    site.write("reborn", [plain({"n": 3}, "key 2")])
+    found, warnings = site.answer(f"{query}; {latest}", *PLACE)
+    expect("before the resume", found, [*rows[:4], {"n": [0, 1, 3]}])
     expect_in("the query's warning", "table resume reborn", warnings)
     expect_in("the list", "table resume reborn", site.attempt("table", "list", *PLACE)[2])
     expect("a resume without consent", site.attempt("table", "resume", "reborn", *PLACE)[0], 2)
     expect("a dry run", resume("--dry-run"), {"generation": 1, "needed": True, "done": False})
     expect("the resume", resume("--yes"), {"generation": 1, "needed": True, "done": True})
     expect("a second resume", resume("--yes"), {"generation": 1, "needed": False, "done": False})
+    site.run("table", "resume", "reborn_latest", "--yes", *PLACE)
     sync(site, "reborn", *PLACE)
-    both_read(str(site.home / "history/kafka/reborn"), rows[:4])
-    site.write("reborn", [plain({"n": 4}, "key 4")])
-    expect("the table and the log", site.rows(query, *PLACE), rows)
+    sync(site, "reborn", *PLACE, "--mode", "upsert")
+    site.write("reborn", [plain({"n": 4}, "key 0")])
+    expect("the tables and the log", site.rows(f"{query}; {latest}", *PLACE), [*rows, {"n": [1, 3, 4]}])
+
+    # A fraction makes the writer rewrite every file, which must keep the generations.
+    site.write("reborn", [plain({"n": 4.5}, "key 5")])
+    rows = [row | {"n": float(row["n"])} for row in rows] + [{"n": 4.5, "kafka_generation": 1}]
+    sync(site, "reborn", *PLACE)
+    both_read(str(site.home / "history/kafka/reborn"), rows)
+    sync(site, "reborn", *PLACE, "--mode", "upsert")
+    both_read(str(site.home / "history/kafka/reborn_latest"), [rows[1], *rows[3:]])
     return "deleted, re-created and resumed"
 
 
