@@ -42,6 +42,7 @@ impl From<SqlError> for PgError {
             SqlError::NoColumn { .. } => "42703",
             SqlError::Invalid(_) => "42000",
             SqlError::Failed(_) => "22000",
+            SqlError::DivisionByZero => "22012",
             SqlError::Denied { .. } => "42501",
             SqlError::Read(_) | SqlError::Registry(_) | SqlError::Table(_) | SqlError::Spill(_) => "58000",
             // As after a conflict of transactions, the next attempt works.

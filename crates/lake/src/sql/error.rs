@@ -41,6 +41,7 @@ pub(crate) enum SqlError {
     Invalid(String),
     /// It failed on some value.
     Failed(String),
+    DivisionByZero,
     Denied {
         topic: String,
     },
@@ -151,6 +152,7 @@ impl fmt::Display for SqlError {
                 let name = if widening.path.is_empty() { "value".to_owned() } else { widening.path.join(".") };
                 write!(f, "field '{name}' of topic '{topic}' requires a wider type than was inferred from the sample")
             }
+            Self::DivisionByZero => f.write_str("division by zero"),
             Self::Memory => f.write_str("the query exceeded the memory limit"),
             Self::Spill(why) => write!(f, "cannot write a temporary file: {why}"),
         }
@@ -245,7 +247,7 @@ impl From<DataFusionError> for SqlError {
             DataFusionError::ArrowError(error, _) => match &**error {
                 ArrowError::IoError(why, _) => Self::Spill(why.clone()),
                 ArrowError::NotYetImplemented(what) if what.starts_with("Row format") => no_order(),
-                ArrowError::DivideByZero => Self::Failed("division by zero".to_owned()),
+                ArrowError::DivideByZero => Self::DivisionByZero,
                 ArrowError::CastError(why) if why.contains("cast string") && why.contains("of Int") => {
                     Self::Failed(format!("{}; CAST text with a fractional part to DOUBLE", clause(why)))
                 }
