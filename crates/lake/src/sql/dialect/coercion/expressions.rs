@@ -139,6 +139,10 @@ impl Coercion {
                         **number = rounding::rounded(std::mem::take(&mut **number));
                         true
                     }
+                    // Arrow has no such cast.
+                    Ok(from) if from.is_decimal() && *field.data_type() == DataType::Boolean => {
+                        cast_if_needed(number, &from, &DataType::Float64)
+                    }
                     Ok(from) => convert_nested_decimals(number, &from, field.data_type()),
                     Err(_) => false,
                 }
