@@ -104,15 +104,40 @@ def reads_and_deletes(site: Site, jar: str) -> str:
             until("Spark sees a new row", lambda: ask("SELECT id FROM served.kafka.sparks WHERE id > 299") != [])
         spark.sql("ALTER TABLE java.kafka.sparks SET TBLPROPERTIES ('write.delete.mode' = 'merge-on-read')")
         spark.sql("DELETE FROM java.kafka.sparks WHERE id % 3 = 1")
-        sync(site, "sparks", *place)
+        sync(site, "sparks", *place, "--no-upkeep")
+
+        def both_have(ids: list[int]) -> None:
+            expect("Milena", site.values("SELECT id FROM sparks ORDER BY id", *place), ids)
+            expect("Spark", [row["id"] for row in ask("SELECT id FROM java.kafka.sparks ORDER BY id")], ids)
+
+        def compact(table: str) -> None:
+            spark.sql(f"CALL java.system.rewrite_data_files('kafka.{table}', options => map('rewrite-all', 'true'))")
+
         left = [at for at in range(301) if at % 3 != 1]
-        for merges in [False, True]:
-            if merges:
-                expect("the rows are not known", listed(site, "sparks", *place)["rows"], None)
-                spark.sql("CALL java.system.rewrite_data_files('kafka.sparks', options => map('rewrite-all', 'true'))")
-                sync(site, "sparks", *place)
-            expect("Milena", site.values("SELECT id FROM sparks ORDER BY id", *place), left)
-            expect("Spark", [row["id"] for row in ask("SELECT id FROM java.kafka.sparks ORDER BY id")], left)
+        expect("the rows are not known", listed(site, "sparks", *place)["rows"], None)
+        both_have(left)
+        sync(site, "sparks", *place)
+        expect("the rows after Milena's compaction", listed(site, "sparks", *place)["rows"], len(left))
+        both_have(left)
+        spark.sql("DELETE FROM java.kafka.sparks WHERE id = 0")
+        compact("sparks")
+        sync(site, "sparks", *place)
+        expect("the rows after Spark's compaction", listed(site, "sparks", *place)["rows"], len(left) - 1)
+        both_have(left[1:])
+
+        # Spark reads Milena's position deletes, and Milena then finds its keys in the file that Spark has written.
+        site.create("levels")
+        site.write("levels", (plain({"id": key, "level": 0}, str(key)) for key in range(20)))
+        levels = dict.fromkeys(range(20), 0)
+        for key in [1, 2]:
+            site.write("levels", [plain({"id": key, "level": 1}, str(key)), plain(None, str(key + 10))])
+            levels[key] = 1
+            del levels[key + 10]
+            sync(site, "levels", "--mode", "upsert", *place)
+            found = [(row["id"], row["level"]) for row in ask("SELECT id, level FROM java.kafka.levels_latest")]
+            expect("a keyed table", sorted(found), list(levels.items()))
+            if key == 1:
+                compact("levels_latest")
     version = spark.version
     spark.stop()
     return f"Spark {version}: a folder, Milena's catalog, and deletes through Java's"
