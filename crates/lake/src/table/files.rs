@@ -126,7 +126,8 @@ impl Files {
         let properties = WriterProperties::builder()
             .set_compression(Compression::ZSTD(ZstdLevel::default()))
             .set_statistics_enabled(EnabledStatistics::Chunk)
-            .set_column_dictionary_enabled(Meta::Offset.name().into(), false);
+            .set_column_dictionary_enabled(Meta::Offset.name().into(), false)
+            .set_column_dictionary_enabled(Meta::KeyBytes.name().into(), false);
         let options = ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
         Ok(ArrowWriter::try_new_with_options(SpooledTempFile::new(SPOOLED_BYTES), Arc::clone(&self.arrow), options)?)
     }

@@ -75,7 +75,8 @@ pub(in crate::table) struct Changes {
 impl Changes {
     pub(super) fn new(hasher: KeyHasher, bytes_max: usize) -> Self {
         let (changes, confirmed, provisional, gaps) = Default::default();
-        let limit = bytes_max / size_of::<KeyChange>();
+        // The last batch overshoots the limit, which must not make the vector double its capacity.
+        let limit = bytes_max / size_of::<KeyChange>() / 16 * 15;
         Self { hasher, changes, limit, confirmed, provisional, gaps, has_undecodable_keys: false }
     }
 
