@@ -46,6 +46,8 @@ pub(super) struct Change {
     pub(super) removes_all: bool,
     /// Whether it depends on the positions of existing rows, so that no file may be added or removed meanwhile.
     pub(super) needs_same_files: bool,
+    /// How many live rows of a keyed table it replaces or deletes. Only the log shows this.
+    pub(super) deleted_rows: u64,
     /// Manifests that become one.
     pub(super) joined: BTreeSet<String>,
     pub(super) columns: Option<Columns>,

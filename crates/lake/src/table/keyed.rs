@@ -190,7 +190,10 @@ impl Keyed {
         let (existing, mut stale) = (DeleteFiles::new(&files), Vec::new());
         self.has_duplicates |= latest.has_duplicates();
         if latest.is_truncated {
-            change.removed.extend(files.iter().filter(|file| file.is_data()).map(|file| Arc::clone(&file.path)));
+            for file in files.iter().filter(|file| file.is_data()) {
+                change.removed.insert(Arc::clone(&file.path));
+                change.deleted_rows += file.rows.saturating_sub(existing.deleted_rows(file));
+            }
         } else if !latest.is_empty() {
             self.index(table, &files).await?;
             for file in files.iter().filter(|file| file.is_data()) {
@@ -259,11 +262,15 @@ impl Keyed {
             if positions.is_empty() {
                 continue;
             }
-            if positions.len() + known.positions.len() == file.rows {
-                match change.added.iter().position(|(_, new)| new.file_path() == &*file.path) {
-                    Some(index) => emptied.push(change.added.remove(index).1.file_path().to_owned()),
-                    None => _ = change.removed.insert(file.path),
-                }
+            let is_emptied = positions.len() + known.positions.len() == file.rows;
+            if is_emptied && let Some(index) = change.added.iter().position(|(_, new)| new.file_path() == &*file.path) {
+                change.added.remove(index);
+                emptied.push(file.path.to_string());
+                continue;
+            }
+            change.deleted_rows += positions.len();
+            if is_emptied {
+                change.removed.insert(file.path);
                 continue;
             }
             if known.files.len() + 1 >= DELETE_FILES_MAX {

@@ -341,7 +341,13 @@ impl Writer {
         let left = logs.iter().map(|log| (log.offsets.end.0 - after.get(log.partition).offset.0).max(0)).sum();
         let left = if left > 0 { format!("; {} to go", counted(left, "offset")) } else { String::new() };
         self.added.fetch_add(rows, Relaxed);
-        (rows > 0).then(|| log(&self.name, &format!("added {}, {bytes}{left}", counted(rows, "row"))));
+        if rows > 0 || change.deleted_rows > 0 {
+            let deleted = match change.deleted_rows {
+                0 => String::new(),
+                count => format!("; replaced or deleted {}", counted(count as i64, "row")),
+            };
+            log(&self.name, &format!("added {}, {bytes}{deleted}{left}", counted(rows, "row")));
+        }
         let skipped = |offsets: &Offsets| offsets.keyed.as_ref().map_or(0, |progress| progress.skipped);
         if skipped(before) == 0 && skipped(after) > 0 {
             let why = if self.shared.mode == Mode::Debezium {

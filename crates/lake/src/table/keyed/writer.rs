@@ -15,7 +15,6 @@ use crate::{
     table::{
         Offsets, Table, TableError,
         commit::{Base, Change},
-        deletes::DeleteFiles,
         merge, now,
         sync::log,
         upkeep,
@@ -183,20 +182,12 @@ impl Writer {
             let read = Retained::read(round.cluster, round.topic, log, &offsets, self.shared.sizes.batch).await?;
             retained.insert(log.partition, read);
         }
-        let before = self.live_rows(table).await?;
         let change = keyed.drop_compacted(self.base(table), &retained).await?;
         let is_committed = self.advance(round.topic, table, &change).await?;
         if is_committed {
-            let deleted = counted(before.saturating_sub(self.live_rows(table).await?) as i64, "row");
+            let deleted = counted(change.deleted_rows as i64, "row");
             log(&self.name, &format!("deleted {deleted} that compaction removed from the topic"));
         }
         Ok(is_committed)
-    }
-
-    async fn live_rows(&self, table: &Table) -> Result<u64, TableError> {
-        let files = self.manifests.files(table).await?;
-        let deletes = DeleteFiles::new(&files);
-        let data = files.iter().filter(|file| file.is_data());
-        Ok(data.map(|file| file.rows.saturating_sub(deletes.deleted_rows(file))).sum())
     }
 }

@@ -74,6 +74,13 @@ fn endless(offsets: Range<i64>) -> impl Iterator<Item = Logged> {
     })
 }
 
+/// According to the summary of the current snapshot.
+fn live_rows(table: &Table) -> u64 {
+    let Some(snapshot) = table.metadata.current_snapshot() else { return 0 };
+    let count = |name: &str| snapshot.summary().additional_properties[name].parse::<u64>().unwrap();
+    count("total-records") - count("total-position-deletes")
+}
+
 pub(super) struct Writer {
     pub(super) process: Process,
     resources: Resources,
@@ -171,6 +178,9 @@ impl Writer {
         let table = self.current();
         let change = finish(self.prepare(&table, log)).unwrap();
         assert!(finish(self.commit(&table, &change)).unwrap());
+        let data = change.added.iter().map(|(spec, file)| Entry::uncommitted(*spec, file)).filter(Entry::is_data);
+        let added = data.map(|file| file.rows).sum::<u64>();
+        assert_eq!(live_rows(&table) + added - change.deleted_rows, live_rows(&self.current()));
     }
 
     fn files(&self) -> Vec<Entry> {
@@ -311,6 +321,19 @@ fn a_running_writer_reads_no_old_file_and_reuses_its_index_space() {
     assert!(!finish(writer.merge(true)).unwrap() && finish(writer.merge(false)).unwrap());
     index(&mut writer);
     assert_eq!(writer.live(), replay(log));
+}
+
+#[test]
+fn a_file_without_live_rows_leaves_the_table_at_once() {
+    use Event::{Delete, Put, Truncate};
+    let mut writer = Writer::new(&Memory::default());
+    writer.write(&puts(0, [1, 2]));
+    writer.write(&[(0, 2, Delete(1))]);
+    writer.write(&[(0, 3, Put(2)), (0, 4, Delete(2))]);
+    assert_eq!(writer.files().len(), 0);
+    writer.write(&puts(5, [1, 2, 2]));
+    writer.write(&[(0, 8, Put(3)), (0, 9, Truncate)]);
+    assert_eq!(writer.files().len(), 0);
 }
 
 #[test]
