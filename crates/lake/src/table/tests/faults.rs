@@ -15,7 +15,8 @@ use super::{Memory, NAME, Process, SIZES, check, finish, keyed};
 use crate::table::{Catalog as _, Offsets, TableError, now, upkeep, warehouse::VERSIONS_KEPT};
 
 const SEEDS: u64 = 10;
-const KEYED_SEEDS: u64 = 4;
+/// Each takes several seconds in a debug build. The environment variable `SEEDS` selects more.
+const KEYED_SEEDS: u64 = 1;
 const DAY_MS: i64 = 86_400_000;
 const HINT: &str = "memory://lake/t/metadata/version-hint.text";
 
