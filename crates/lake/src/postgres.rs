@@ -5,16 +5,25 @@
 //!
 //! - `messages`: the frames. `startup`: TLS and the login. `session`: the messages of queries.
 //! - `commands`: what each kind of statement does. `settings`: `SET` and `SHOW`. `catalog`: `pg_catalog`.
-//! - `types`: values on their way out, and `parameters` on their way in.
+//! - `syntax`, `copy`, `strings` and `session_functions`: SQL that only this server has. `transaction`: isolation.
+//! - `types`: values on their way out, and `parameters` on their way in. `inference`: the types of parameters.
 
 mod catalog;
 mod commands;
+mod copy;
 mod error;
+mod function;
+mod inference;
 mod messages;
+mod nodes;
 mod parameters;
 mod session;
+mod session_functions;
 mod settings;
 mod startup;
+mod strings;
+mod syntax;
+mod transaction;
 mod types;
 
 use std::{
@@ -26,6 +35,7 @@ use std::{
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use client::ClusterOptions;
+use datafusion::execution::SessionState;
 use metadata::config::properties::Properties;
 use options::Sql;
 use parking_lot::Mutex;
@@ -52,6 +62,8 @@ const USER_KEPT_FOR: Duration = Duration::from_secs(300);
 
 struct Server {
     engine: Arc<Engine>,
+    /// The engine's, with the functions that only this server has.
+    state: SessionState,
     options: ClusterOptions,
     registry: Option<Urls>,
     tls: Option<tls::Acceptor>,
@@ -93,9 +105,13 @@ pub(crate) async fn serve(
     }
     // A wrong address or login shows now, and not to the first client.
     client::Cluster::connect(options.clone()).await?;
-    let (catalog, connections) = (catalog::Shared::new(&engine)?, Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+    let mut state = engine.state.clone();
+    strings::register(&mut state)?;
+    let (catalog, connections) =
+        (catalog::Shared::new(&state, engine.dialect)?, Arc::new(Semaphore::new(CONNECTIONS_MAX)));
     let (queries, users, cancels) = (Semaphore::new(QUERIES_MAX), Mutex::default(), Mutex::default());
-    let server = Arc::new(Server { engine, options, registry, tls, catalog, connections, queries, users, cancels });
+    let server =
+        Arc::new(Server { engine, state, options, registry, tls, catalog, connections, queries, users, cancels });
     let (host, who) = (own.ip(), if has_logins { " -U USER" } else { "" });
     let host = if host.is_unspecified() { "localhost".to_owned() } else { host.to_string() };
     note(&format!("Listening on {own}. Connect with: psql -h {host} -p {}{who} milena", own.port()));

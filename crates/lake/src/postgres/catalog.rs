@@ -1,43 +1,41 @@
 //! `pg_catalog` and `information_schema`, from which tools learn the tables and their columns.
 //!
-//! Tools send SQL that only Postgres runs. `datafusion-pg-catalog` rewrites it, and may replace a subquery by null. So
-//! only statements that name no topic are rewritten.
+//! Tools send SQL that only Postgres runs, so statements that name no topic are pruned and rewritten.
 //!
 //! Columns need a sample, and a cluster may have 10,000 topics. A statement that wants columns waits for the topics
 //! that it names, and a moment for the others. These go on in the background, and a warning says that they are missing.
 
+mod functions;
+mod pruning;
 mod rewriting;
+mod system;
 mod tables;
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc, time::Duration};
 
 use datafusion::{
+    arrow::datatypes::{Schema, SchemaRef},
     catalog::{
         CatalogProvider as _, CatalogProviderList as _, MemoryCatalogProvider, MemoryCatalogProviderList,
-        MemorySchemaProvider, SchemaProvider as _,
+        MemorySchemaProvider,
     },
-    execution::{SessionState, SessionStateBuilder},
+    execution::{FunctionRegistry as _, SessionState, SessionStateBuilder},
     logical_expr::LogicalPlan,
-    physical_plan::execute_stream,
+    physical_plan::{execute_stream, stream::RecordBatchStreamAdapter},
     prelude::{SQLOptions, SessionContext},
     sql::{
         parser,
         sqlparser::ast::{self, Expr, ObjectName},
     },
 };
-use datafusion_pg_catalog::{
-    pg_catalog::{PG_CATALOG_TABLES, PgCatalogSchemaProvider, PgCatalogStaticTables, context::EmptyContextProvider},
-    sql::PostgresCompatibilityParser,
-};
+use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
 use futures::StreamExt as _;
-use tokio::{sync::OnceCell, task::JoinHandle};
+use options::Dialect;
+use tokio::task::JoinHandle;
 
-use self::tables::{Tables, attributes, information};
+use self::{functions::Objects, system::System, tables::Tables};
 use super::settings::Settings;
-use crate::sql::{
-    Answer, DATABASE, Engine, SqlError, User,
-    statement::{Statement, only_reads},
-};
+use crate::sql::{self, Answer, DATABASE, SqlError, User, statement::only_reads};
 
 const PG_CATALOG: &str = "pg_catalog";
 const INFORMATION_SCHEMA: &str = "information_schema";
@@ -46,14 +44,12 @@ const INFORMATION_SCHEMA: &str = "information_schema";
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(5);
 const SAMPLES_AT_ONCE: usize = 4;
 
-type Provider = PgCatalogSchemaProvider<Tables, EmptyContextProvider>;
-
 /// What all connections share.
 pub(super) struct Shared {
     /// It has Postgres' functions, and writes names without quotes in lower case.
     state: SessionState,
-    parser: PostgresCompatibilityParser,
-    constant: Arc<PgCatalogStaticTables>,
+    system: Arc<System>,
+    dialect: Dialect,
 }
 
 /// The schema and the name of a table of the catalog.
@@ -62,7 +58,7 @@ fn of_catalog(name: &ObjectName) -> Option<(&'static str, String)> {
     match (parts.next()?, parts.next().as_deref()) {
         (table, Some(INFORMATION_SCHEMA)) => Some((INFORMATION_SCHEMA, table)),
         (table, Some(PG_CATALOG)) => Some((PG_CATALOG, table)),
-        (table, None) if PG_CATALOG_TABLES.contains(&table.as_str()) || table == "pg_get_keywords" => {
+        (table, None) if system::names().any(|name| name == table) || table == "pg_get_keywords" => {
             Some((PG_CATALOG, table))
         }
         _ => None,
@@ -79,21 +75,24 @@ fn tables_in(query: &ast::Statement) -> BTreeSet<(&'static str, String)> {
 }
 
 impl Shared {
-    pub(super) fn new(engine: &Engine) -> Result<Self, SqlError> {
-        let mut state = SessionStateBuilder::new_from_existing(engine.state.clone()).build();
+    pub(super) fn new(state: &SessionState, dialect: Dialect) -> Result<Self, SqlError> {
+        let mut state = SessionStateBuilder::new_from_existing(state.clone()).build();
+        state.config_mut().options_mut().execution.target_partitions = 1;
         state.config_mut().options_mut().sql_parser.enable_ident_normalization = true;
         let context = SessionContext::new_with_state(state);
         datafusion_pg_catalog::setup_pg_catalog(&context, DATABASE, EmptyContextProvider).map_err(|error| *error)?;
-        let constant = Arc::new(PgCatalogStaticTables::try_new()?);
-        Ok(Self { state: context.state(), parser: PostgresCompatibilityParser::new(), constant })
+        Ok(Self { state: context.state(), system: Arc::new(System::new()?), dialect })
     }
 
     /// Whether a query reads the catalog, or calls only its functions. It then finds no topic.
     pub(super) fn is_about(&self, query: &ast::Statement) -> bool {
         let is_of_postgres = |expr: &Expr| match expr {
+            _ if rewriting::oid_alias_of(expr).is_some() => true,
             Expr::Function(function) => {
                 let name = function.name.to_string().to_lowercase();
-                name.starts_with("pg_") || name == "current_schemas" || name.starts_with("has_")
+                name.starts_with("pg_")
+                    || ["current_schemas", "format_type"].contains(&&*name)
+                    || name.starts_with("has_")
             }
             _ => false,
         };
@@ -106,35 +105,31 @@ impl Shared {
         !tables_in(query).is_empty() || !has_tables() && calls().is_break()
     }
 
-    /// Rewrites those of the statements of a text that are about the catalog.
-    pub(super) fn adapt(&self, text: &str, mut statements: Vec<Statement>) -> Vec<Statement> {
-        let is_about = |statement: &Statement| matches!(statement, Statement::Query(query) if self.is_about(query));
-        if !statements.iter().any(is_about) {
-            return statements;
-        }
-        let rewritten = rewriting::parse(&self.parser, text).filter(|rewritten| rewritten.len() == statements.len());
-        for (statement, rewritten) in statements.iter_mut().zip(rewritten.into_iter().flatten()) {
-            if is_about(statement) {
-                *statement = Statement::Query(Box::new(rewritten));
-            }
-        }
-        statements
+    /// The columns of a result as its client sees them.
+    fn named(&self, schema: &Schema, query: &ast::Statement) -> SchemaRef {
+        let schema = rewriting::restore_names(schema);
+        if self.dialect == Dialect::Postgres { sql::named(&schema, query, self.dialect) } else { schema }
     }
 
-    /// `tables` says what the catalog lists.
     async fn plan(
         &self,
-        provider: &Provider,
-        (tables, settings): (&Tables, &Settings),
+        tables: &Tables,
+        settings: &Settings,
         query: &ast::Statement,
     ) -> Result<(SessionState, LogicalPlan), SqlError> {
         let (mut state, catalog) = (self.state.clone(), MemoryCatalogProvider::new());
-        for (schema, name) in tables_in(query) {
+        for function in (Objects { system: Arc::clone(&self.system), tables: tables.clone() }).functions() {
+            state.register_udf(function)?;
+        }
+        let query = rewriting::rewrite(query.clone(), &self.system, &state);
+        for (schema, name) in tables_in(&query) {
             let table = match (schema, name.as_str()) {
-                (PG_CATALOG, "pg_attribute") => Some(attributes(&state, provider, tables).await?),
+                (PG_CATALOG, "pg_attribute") => Some(tables::pg_attribute(tables, &self.system)?),
+                (PG_CATALOG, "pg_class") => Some(tables::pg_class(tables)?),
+                (PG_CATALOG, "pg_namespace") => Some(tables::pg_namespace()?),
                 (PG_CATALOG, "pg_settings") => Some(tables::settings(settings)?),
-                (PG_CATALOG, _) => provider.table(&name).await?,
-                _ => information(&name, tables)?,
+                (PG_CATALOG, _) => self.system.table(&name, tables)?,
+                _ => tables::information(&name, tables)?,
             };
             let own = catalog.schema(schema).unwrap_or_else(|| Arc::new(MemorySchemaProvider::new()));
             table.map(|table| own.register_table(name, table)).transpose()?;
@@ -145,29 +140,27 @@ impl Shared {
         state.register_catalog_list(Arc::new(catalogs));
         state.config_mut().options_mut().catalog.default_schema = PG_CATALOG.to_owned();
         state.mark_start_execution();
-        let plan = state.statement_to_plan(parser::Statement::Statement(Box::new(query.clone()))).await?;
+        let plan = state.statement_to_plan(parser::Statement::Statement(Box::new(query))).await?;
         let reads = SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
         reads.verify_plan(&plan).map_err(|_| only_reads())?;
         Ok((state, plan))
     }
 }
 
-/// The plan of a statement for an empty catalog, which has the same columns and parameters.
+/// The plan of a statement for an empty catalog, which has the same parameters, and the columns of its result.
 pub(super) async fn plan_alone(
     shared: &Shared,
     settings: &Settings,
     query: &ast::Statement,
-) -> Result<LogicalPlan, SqlError> {
-    let tables = Tables::default();
-    let provider = Provider::try_new(tables.clone(), Arc::clone(&shared.constant), EmptyContextProvider)?;
-    Ok(shared.plan(&provider, (&tables, settings), query).await?.1)
+) -> Result<(LogicalPlan, SchemaRef), SqlError> {
+    let (_, plan) = shared.plan(&Tables::default(), settings, query).await?;
+    let schema = shared.named(plan.schema().as_arrow(), query);
+    Ok((plan, schema))
 }
 
-/// The catalog of a connection. Its oids stay, because tools use them in their next statement.
+/// The catalog of a connection.
 #[derive(Clone, Default)]
 pub(super) struct Catalog {
-    provider: Arc<OnceCell<Provider>>,
-    tables: Tables,
     sampler: Arc<tokio::sync::Mutex<Option<Sampler>>>,
 }
 
@@ -217,12 +210,10 @@ impl Catalog {
                 tools::human::counted(missing.len() as i64, "topic")
             )
         });
-        self.tables.set(listed);
-        let new = async || Provider::try_new(self.tables.clone(), Arc::clone(&shared.constant), EmptyContextProvider);
-        let (state, plan) =
-            shared.plan(self.provider.get_or_try_init(new).await?, (&self.tables, settings), query).await?;
+        let (state, plan) = shared.plan(&Tables::new(listed), settings, query).await?;
         let stream = execute_stream(state.create_physical_plan(&plan).await?, state.task_ctx())?;
-        Ok((Answer::of_stream(stream), warning))
+        let stream = RecordBatchStreamAdapter::new(shared.named(&stream.schema(), query), stream);
+        Ok((Answer::of_stream(Box::pin(stream)), warning))
     }
 
     async fn sample_others(&self, user: &Arc<User>, topics: &[String]) {

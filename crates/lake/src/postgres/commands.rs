@@ -1,25 +1,27 @@
-//! What each kind of statement does. Transactions change nothing: each query sees what is committed when it starts.
+//! What each kind of statement does.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::sync::Arc;
 
 use datafusion::{
-    arrow::datatypes::{DataType, SchemaRef},
-    sql::sqlparser::ast::{
-        self, CloseCursor, ContextModifier, DeclareType, Expr, FetchDirection, Ident, Reset, Set,
-        TransactionIsolationLevel, TransactionMode, Value,
-    },
+    arrow::datatypes::SchemaRef,
+    logical_expr::LogicalPlan,
+    sql::sqlparser::ast::{self, CloseCursor, ContextModifier, DeclareType, Expr, FetchDirection, Reset, Set},
 };
 
 use super::{
-    catalog,
-    error::{NOT_SUPPORTED, PgError, error},
+    catalog, copy,
+    error::{NOT_SUPPORTED, PgError, SERIALIZATION_FAILURE, error},
+    nodes::name_of,
     session::{Rows, Session, no_cursor},
-    settings::VERSION,
+    session_functions::Purpose,
+    strings,
+    syntax::Command,
+    transaction::Rereads,
     types::PgType,
 };
 use crate::sql::{
-    self, Answer, DATABASE,
-    statement::{self, Statement, only_reads},
+    self, Answer,
+    statement::{Statement, only_reads},
 };
 
 pub(super) enum Outcome {
@@ -29,11 +31,7 @@ pub(super) enum Outcome {
     Rows(Box<Rows>, &'static str),
     /// So many rows of a cursor.
     Fetch(String, usize),
-}
-
-/// As in Postgres, a name without quotes is in lower case.
-fn name_of(ident: &Ident) -> String {
-    if ident.quote_style.is_some() { ident.value.clone() } else { ident.value.to_lowercase() }
+    Copy(Box<Rows>, Box<copy::Encoder>),
 }
 
 fn unsupported(what: &str) -> PgError {
@@ -41,168 +39,91 @@ fn unsupported(what: &str) -> PgError {
 }
 
 impl Session {
-    pub(super) async fn parse(&mut self, text: &str) -> Result<Vec<Statement>, PgError> {
-        let statements = statement::parse_with_advice(&self.user, text).await?;
-        Ok(self.server.catalog.adapt(text, statements))
-    }
-
-    pub(super) async fn start(&mut self, statement: Statement) -> Result<Outcome, PgError> {
-        match statement {
-            Statement::Copy { .. } => {
-                Err(error(NOT_SUPPORTED, "this server does not write files; run COPY with `milena sql`"))
-            }
-            Statement::Other(other) => self.command(*other).await,
-            statement => Ok(Outcome::Rows(Rows::new(self.answer(statement).await?), "SELECT")),
+    pub(super) async fn start(&mut self, command: Command) -> Result<Outcome, PgError> {
+        match command {
+            Command::CopyOut { query, options } => self.copy_out(query, options).await,
+            Command::Sql(Statement::Copy { .. }) => Err(error(
+                NOT_SUPPORTED,
+                "this server does not write files; use COPY … TO STDOUT, or run COPY with `milena sql`",
+            )),
+            Command::Sql(Statement::Other(other)) => self.command(*other).await,
+            Command::Sql(statement) => Ok(Outcome::Rows(self.rows(statement).await?, "SELECT")),
         }
     }
 
-    async fn answer(&mut self, mut statement: Statement) -> Result<Answer, PgError> {
+    async fn rows(&mut self, mut statement: Statement) -> Result<Box<Rows>, PgError> {
         let (user, server) = (Arc::clone(&self.user), Arc::clone(&self.server));
+        let (state, rereads) =
+            self.isolate(if let Statement::Query(query) = &statement { Some(query) } else { None })?;
         if let Statement::Query(query) = &mut statement {
-            self.fill_in(query)?;
+            self.resolve_session_functions(query, Purpose::Execute)?;
+            strings::rewrite(query);
             if server.catalog.is_about(query) {
                 let (catalog, settings) = (self.catalog.clone(), self.settings.clone());
                 let (answer, warning) =
                     self.guarded(catalog.answer(&server.catalog, (&user, &settings), query)).await?;
                 warning.iter().for_each(|warning| self.output.warn(warning));
-                return Ok(answer);
+                return Ok(Rows::new(answer, rereads));
             }
         }
-        self.guarded(Answer::start(&user, &user.engine.state, &statement, &Arc::default())).await
+        let answer = self.guarded(Answer::start(&user, &state, &statement, &Arc::default())).await?;
+        Ok(Rows::new(answer, rereads))
     }
 
-    async fn plan(&mut self, query: &ast::Statement) -> Result<datafusion::logical_expr::LogicalPlan, PgError> {
+    async fn copy_out(&mut self, query: Box<ast::Statement>, options: copy::Options) -> Result<Outcome, PgError> {
+        // Binary data has no types, so the client decodes it with those that it has looked up before.
+        let expected = if options.is_binary() { Some(self.plan(&query).await?.1) } else { None };
+        let rows = self.rows(Statement::Query(query)).await?;
+        let schema = rows.schema()?;
+        if expected.is_some_and(|expected| PgType::all(&expected) != PgType::all(&schema)) {
+            return Err(PgError::Sent {
+                code: SERIALIZATION_FAILURE,
+                message: "a column needs a wider type than the sample of its topic showed".to_owned(),
+                hint: Some("Reload the column types (in DuckDB: CALL pg_clear_cache()), and try again.".to_owned()),
+            });
+        }
+        Ok(Outcome::Copy(rows, Box::new(copy::Encoder::new(options, &schema)?)))
+    }
+
+    /// Also returns the columns of the result.
+    pub(super) async fn plan(&mut self, query: &ast::Statement) -> Result<(LogicalPlan, SchemaRef), PgError> {
         let (user, server, mut query) = (Arc::clone(&self.user), Arc::clone(&self.server), query.clone());
-        self.fill_in(&mut query)?;
+        self.resolve_session_functions(&mut query, Purpose::Describe)?;
+        strings::rewrite(&mut query);
         if server.catalog.is_about(&query) {
             return Ok(catalog::plan_alone(&server.catalog, &self.settings, &query).await?);
         }
-        self.guarded(sql::plan(&user, &user.engine.state, &query)).await
+        let plan = self.guarded(sql::plan(&user, &server.state, &query)).await?;
+        let schema = sql::named(plan.schema().inner(), &query, server.engine.dialect);
+        Ok((plan, schema))
     }
 
-    /// The columns of a statement's answer. Nothing is done that the client could notice.
-    pub(super) async fn columns(&mut self, statement: Statement) -> Result<Option<SchemaRef>, PgError> {
-        match &statement {
-            Statement::Query(query) => {
-                let schema = Arc::clone(self.plan(query).await?.schema().inner());
-                return Ok(Some(if self.server.catalog.is_about(query) {
-                    schema
-                } else {
-                    sql::named(&schema, query, self.server.engine.dialect)
-                }));
-            }
-            Statement::Other(other)
+    /// The columns of a statement's result. Nothing is done that the client could notice.
+    pub(super) async fn columns(&mut self, command: Command) -> Result<Option<SchemaRef>, PgError> {
+        match &command {
+            Command::Sql(Statement::Query(query)) => return Ok(Some(self.plan(query).await?.1)),
+            Command::CopyOut { .. } => return Ok(None),
+            Command::Sql(Statement::Other(other))
                 if !matches!(**other, ast::Statement::ShowVariable { .. } | ast::Statement::Fetch { .. }) =>
             {
                 return Ok(None);
             }
-            _ => {}
+            Command::Sql(_) => {}
         }
-        let outcome = self.start(statement).await?;
+        let outcome = self.start(command).await?;
         self.schema_of(&outcome)
-    }
-
-    /// Finds types for the parameters whose oid is 0, by what they are compared with.
-    pub(super) async fn infer_parameters(&mut self, statement: &Statement, oids: &mut [i32]) -> Result<(), PgError> {
-        let (Statement::Query(query), true) = (statement, oids.contains(&0)) else { return Ok(()) };
-        let mut types = match self.plan(query).await {
-            Ok(plan) => plan.get_parameter_types().unwrap_or_default(),
-            // The statement may still work with its values.
-            Err(PgError::Sent { code, .. }) if code.starts_with("42") || code == NOT_SUPPORTED => Default::default(),
-            Err(error) => return Err(error),
-        };
-        // The engine does not look at casts, or at `ANY` and `ALL`.
-        _ = ast::visit_expressions(&**query, |expr| {
-            if let Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } = expr {
-                let known = types.entry(right.to_string()).or_default();
-                known.get_or_insert_with(|| DataType::new_list(DataType::Utf8, true));
-            }
-            if let Expr::Cast { expr, data_type, .. } = expr {
-                let to = match data_type {
-                    ast::DataType::Int(_) | ast::DataType::Integer(_) | ast::DataType::Int4(_) => Some(DataType::Int32),
-                    ast::DataType::BigInt(_) | ast::DataType::Int8(_) => Some(DataType::Int64),
-                    ast::DataType::Float8 | ast::DataType::DoublePrecision => Some(DataType::Float64),
-                    _ => None,
-                };
-                if let (Expr::Value(value), Some(to)) = (&**expr, to)
-                    && let Value::Placeholder(name) = &value.value
-                {
-                    types.insert(name.clone(), Some(to));
-                }
-            }
-            ControlFlow::<()>::Continue(())
-        });
-        for (index, oid) in oids.iter_mut().enumerate().filter(|(_, oid)| **oid == 0) {
-            *oid = match types.remove(&format!("${}", index + 1)).flatten() {
-                Some(DataType::List(item)) => {
-                    let of = PgType::of(item.data_type());
-                    PgType::ALL.iter().find(|(own, ..)| *own == of).map_or(0, |(.., array)| *array)
-                }
-                Some(DataType::Null) | None => 0,
-                Some(other) => PgType::of(&other) as i32,
-            };
-        }
-        Ok(())
-    }
-
-    /// Replaces the functions that describe the connection by their values.
-    fn fill_in(&self, query: &mut ast::Statement) -> Result<(), PgError> {
-        // Many records have a field `user`.
-        let has_tables = ast::visit_relations(&*query, |_| ControlFlow::Break(())).is_break();
-        let reads_topics = has_tables && !self.server.catalog.is_about(query);
-        let value = |expr: &Expr| -> Result<Option<String>, PgError> {
-            let (name, arguments) = match expr {
-                Expr::Function(function) => (function.name.to_string().to_lowercase(), function.args.to_string()),
-                _ => return Ok(None),
-            };
-            Ok(Some(match (name.trim_start_matches("pg_catalog."), arguments.as_str()) {
-                ("version", "()") => format!("PostgreSQL {VERSION} (Milena {})", env!("CARGO_PKG_VERSION")),
-                ("current_database" | "current_catalog", "" | "()") => DATABASE.to_owned(),
-                ("current_schema", "" | "()") => "public".to_owned(),
-                ("current_user" | "session_user", "" | "()") => self.settings.user().to_owned(),
-                ("user", "") if !reads_topics => self.settings.user().to_owned(),
-                ("current_setting", name) if name.starts_with("('") => {
-                    self.settings.get(name[2..].split('\'').next().unwrap_or_default())?.1.to_owned()
-                }
-                _ => return Ok(None),
-            }))
-        };
-        let text = |text| Expr::value(Value::SingleQuotedString(text));
-        // The column keeps the name of the function.
-        if let ast::Statement::Query(query) = query
-            && let ast::SetExpr::Select(select) = &mut *query.body
-        {
-            for item in &mut select.projection {
-                if let ast::SelectItem::UnnamedExpr(expr @ Expr::Function(function)) = &*item
-                    && let (Some(value), Some(name)) = (value(expr)?, function.name.0.last())
-                {
-                    let alias = Ident::with_quote('"', name.to_string().to_lowercase());
-                    *item = ast::SelectItem::ExprWithAlias { expr: text(value), alias };
-                }
-            }
-        }
-        let filled = ast::visit_expressions_mut(query, |expr| match value(expr) {
-            Ok(value) => {
-                value.into_iter().for_each(|value| *expr = text(value));
-                ControlFlow::Continue(())
-            }
-            Err(error) => ControlFlow::Break(error),
-        });
-        filled.break_value().map_or(Ok(()), Err)
     }
 
     async fn command(&mut self, statement: ast::Statement) -> Result<Outcome, PgError> {
         use ast::Statement as S;
         Ok(Outcome::Done(match statement {
             S::StartTransaction { modes, statements, .. } if statements.is_empty() => {
-                check_modes(&modes)?;
-                self.is_in_transaction = true;
+                self.set_modes(&modes, false)?;
+                self.transaction.is_explicit = true;
                 "BEGIN"
             }
             S::Commit { chain, .. } | S::Rollback { chain, savepoint: None } => {
-                self.end_transaction();
-                self.portals.clear();
-                self.is_in_transaction = chain;
+                self.commit(chain)?;
                 if matches!(statement, S::Commit { .. }) { "COMMIT" } else { "ROLLBACK" }
             }
             S::Rollback { .. } => "ROLLBACK",
@@ -215,7 +136,7 @@ impl Session {
                     Reset::ConfigurationParameter(name) if name.to_string().eq_ignore_ascii_case("all") => {
                         self.settings.reset_all()
                     }
-                    Reset::ConfigurationParameter(name) => self.settings.set(&name.to_string(), None)?,
+                    Reset::ConfigurationParameter(name) => self.set_setting(&name.to_string(), None, false)?,
                 }
                 "RESET"
             }
@@ -229,7 +150,7 @@ impl Session {
                     let (name, value) = self.settings.get(&name)?;
                     Answer::of_texts([(name, vec![value.to_owned()])])
                 };
-                return Ok(Outcome::Rows(Rows::new(answer?), "SHOW"));
+                return Ok(Outcome::Rows(Rows::new(answer?, Rereads::default()), "SHOW"));
             }
             S::Declare { mut stmts } if stmts.len() == 1 => {
                 self.declare(stmts.remove(0)).await.map(|()| "DECLARE CURSOR")?
@@ -269,6 +190,8 @@ impl Session {
                 }
                 "DISCARD ALL"
             }
+            // `LISTEN` is rejected, so there is never a channel to leave.
+            S::UNLISTEN { .. } => "UNLISTEN",
             S::Prepare { .. } | S::Execute { .. } => return Err(unsupported("PREPARE as a statement")),
             _ => return Err(only_reads().into()),
         }))
@@ -287,20 +210,11 @@ impl Session {
             }
             Set::SetTimeZone { local, value } => ("timezone".to_owned(), text(&value), local),
             Set::SetNames { charset_name, .. } => ("client_encoding".to_owned(), charset_name.value, false),
-            Set::SetTransaction { modes, snapshot: None, .. } => return check_modes(&modes),
+            Set::SetTransaction { modes, snapshot: None, session } => return self.set_modes(&modes, session),
             _ => return Err(unsupported("this kind of SET")),
         };
         let value = Some(value.as_str()).filter(|value| !value.eq_ignore_ascii_case("default"));
-        match &mut self.outer_settings {
-            Some(outer) if !is_local => outer.set(&name, value)?,
-            outer @ None if is_local => *outer = Some(self.settings.clone()),
-            _ => {}
-        }
-        self.settings.set(&name, value)?;
-        if name.eq_ignore_ascii_case("application_name") {
-            self.output.parameter_status("application_name", self.settings.get(&name)?.1);
-        }
-        Ok(())
+        self.set_setting(&name, value, is_local)
     }
 
     async fn declare(&mut self, declare: ast::Declare) -> Result<(), PgError> {
@@ -323,21 +237,12 @@ impl Session {
         if self.cursors.contains_key(&name) {
             return Err(error("42P03", format!("cursor \"{name}\" already exists")));
         }
-        if !self.is_in_transaction && hold != Some(true) {
+        if !self.transaction.is_explicit && hold != Some(true) {
             return Err(error("25P01", "DECLARE CURSOR can only be used in transaction blocks"));
         }
         self.check_open_queries()?;
-        let answer = self.answer(Statement::Query(Box::new(ast::Statement::Query(query)))).await?;
-        self.cursors.insert(name, (Rows::new(answer), hold == Some(true)));
+        let rows = self.rows(Statement::Query(Box::new(ast::Statement::Query(query)))).await?;
+        self.cursors.insert(name, (rows, hold == Some(true)));
         Ok(())
-    }
-}
-
-/// Two queries of a transaction see different ends.
-fn check_modes(modes: &[TransactionMode]) -> Result<(), PgError> {
-    use TransactionIsolationLevel::{ReadCommitted, ReadUncommitted};
-    match modes.iter().any(|mode| matches!(mode, TransactionMode::IsolationLevel(level) if ![ReadCommitted, ReadUncommitted].contains(level))) {
-        true => Err(unsupported("an isolation level above READ COMMITTED")),
-        false => Ok(()),
     }
 }

@@ -13,6 +13,8 @@ pub(super) const INVALID_VALUE: &str = "22023";
 pub(super) const LIMIT_EXCEEDED: &str = "54000";
 pub(super) const NO_CURSOR: &str = "34000";
 pub(super) const NO_STATEMENT: &str = "26000";
+pub(super) const SYNTAX_ERROR: &str = "42601";
+pub(super) const SERIALIZATION_FAILURE: &str = "40001";
 pub(super) const CANCELED: &str = "57014";
 
 #[derive(Debug)]
@@ -36,7 +38,7 @@ impl From<io::Error> for PgError {
 impl From<SqlError> for PgError {
     fn from(error: SqlError) -> Self {
         let code = match &error {
-            SqlError::Syntax(_) | SqlError::Unquoted(_) => "42601",
+            SqlError::Syntax(_) | SqlError::Unquoted(_) => SYNTAX_ERROR,
             SqlError::Refused(_) => NOT_SUPPORTED,
             SqlError::NoTopic { .. } => "42P01",
             SqlError::NoColumn { .. } => "42703",
@@ -46,7 +48,7 @@ impl From<SqlError> for PgError {
             SqlError::Denied { .. } => "42501",
             SqlError::Read(_) | SqlError::Registry(_) | SqlError::Table(_) | SqlError::Spill(_) => "58000",
             // As after a conflict of transactions, the next attempt works.
-            SqlError::Narrow { .. } => "40001",
+            SqlError::Narrow { .. } => SERIALIZATION_FAILURE,
             SqlError::Memory => "53200",
         };
         let hint = match error {

@@ -4,7 +4,7 @@
 use std::{fmt::Write as _, ops::ControlFlow};
 
 use datafusion::sql::sqlparser::ast::{
-    self, Array, CastKind, DataType, ExactNumberInfo, Expr, Interval, TimezoneInfo, Value, visit_expressions,
+    self, Array, DataType, ExactNumberInfo, Expr, Interval, TimezoneInfo, Value, visit_expressions,
     visit_expressions_mut,
 };
 use schema::Scalar;
@@ -12,6 +12,7 @@ use schema::Scalar;
 use super::{
     error::{NOT_SUPPORTED, PgError, error},
     messages::{Fields, utf8},
+    nodes::{array_of, cast, text},
     types::{EPOCH_DAYS, EPOCH_MICROS, PgType},
 };
 use crate::rows::decode::parse_hex;
@@ -19,11 +20,12 @@ use crate::rows::decode::parse_hex;
 /// The oids of other types whose values are text: `"char"`, `name`, `unknown`, `bpchar` and `varchar`.
 const TEXTS: [i32; 5] = [18, 19, 705, 1042, 1043];
 const VARCHAR_ARRAY: i32 = 1015;
-const OID: i32 = 26;
+pub(super) const OID: i32 = 26;
+pub(super) const OID_ARRAY: i32 = 1028;
 const UUID: i32 = 2950;
 
 /// The index of a placeholder.
-fn index(expr: &Expr) -> Option<usize> {
+pub(super) fn index(expr: &Expr) -> Option<usize> {
     let Expr::Value(value) = expr else { return None };
     let Value::Placeholder(name) = &value.value else { return None };
     usize::from(name.strip_prefix('$')?.parse::<u16>().ok()?).checked_sub(1)
@@ -47,18 +49,16 @@ pub(super) fn substitute(statement: &mut ast::Statement, values: &[Expr]) -> Res
             let Some(rest) = left.checked_sub(sizes[index]) else { return ControlFlow::Break(()) };
             (*expr, left) = (values[index].clone(), rest);
         }
+        // `$1::numeric` keeps the scale of its value, where the engine would choose a fixed one.
+        if let Expr::Cast { expr: value, data_type: DataType::Numeric(ExactNumberInfo::None), .. } = expr
+            && let Expr::Cast { data_type: DataType::Decimal(_), .. } = **value
+        {
+            *expr = (**value).clone();
+        }
         ControlFlow::Continue(())
     });
     done.continue_value()
         .ok_or_else(|| error(super::error::LIMIT_EXCEEDED, "the statement is too large with its parameters"))
-}
-
-fn text(text: impl Into<String>) -> Expr {
-    Expr::value(Value::SingleQuotedString(text.into()))
-}
-
-fn cast(expr: Expr, data_type: DataType) -> Expr {
-    Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
 }
 
 fn sql_type(of: PgType) -> DataType {
@@ -84,6 +84,7 @@ fn of_oid(oid: i32) -> Option<(PgType, bool)> {
     let own = PgType::ALL.into_iter().find(|(own, _, array)| *own as i32 == oid || *array == oid);
     own.map(|(own, _, array)| (own, array == oid)).or(match oid {
         OID => Some((PgType::Int8, false)),
+        OID_ARRAY => Some((PgType::Int8, true)),
         VARCHAR_ARRAY => Some((PgType::Text, true)),
         _ => (oid == 0 || oid == UUID || TEXTS.contains(&oid)).then_some((PgType::Text, false)),
     })
@@ -95,8 +96,11 @@ pub(super) fn literal(oid: i32, bytes: Option<&[u8]>, is_binary: bool) -> Result
     let (of, is_array) = of_oid(oid).ok_or_else(unknown)?;
     let Some(bytes) = bytes else {
         let null = Expr::value(Value::Null);
-        let of_items = || DataType::Array(ast::ArrayElemTypeDef::SquareBracket(Box::new(sql_type(of)), None));
-        return Ok(if oid == 0 { null } else { cast(null, if is_array { of_items() } else { sql_type(of) }) });
+        return Ok(if oid == 0 {
+            null
+        } else {
+            cast(null, if is_array { array_of(sql_type(of)) } else { sql_type(of) })
+        });
     };
     let invalid = || error("22P02", format!("a parameter is not a valid {}", of.name()));
     let item = |item: Option<String>| item.map_or(Some(Expr::value(Value::Null)), |item| of_text(of, &item));

@@ -16,15 +16,20 @@ use super::{
     Server,
     catalog::Catalog,
     commands::Outcome,
-    error::{CANCELED, LIMIT_EXCEEDED, NO_CURSOR, NO_STATEMENT, NOT_SUPPORTED, PROTOCOL_VIOLATION, PgError, error},
+    error::{
+        CANCELED, LIMIT_EXCEEDED, NO_CURSOR, NO_STATEMENT, NOT_SUPPORTED, PROTOCOL_VIOLATION, PgError, SYNTAX_ERROR,
+        error,
+    },
     messages::{Fields, MESSAGE_BYTES_MAX, Output, read_body},
     parameters,
     settings::Settings,
+    syntax::{self, Command},
+    transaction::{Rereads, Transaction},
     types::{self, Formats, PgType},
 };
 use crate::{
     output::values::Cells,
-    sql::{Answer, User, statement::Statement},
+    sql::{Answer, User},
 };
 
 /// The text of all prepared statements of a connection. Each counts with at least a KiB.
@@ -50,16 +55,31 @@ pub(super) struct Rows {
     answer: Answer,
     rest: Option<RecordBatch>,
     warned: Vec<String>,
+    rereads: Rereads,
 }
 
 impl Rows {
-    pub(super) fn new(answer: Answer) -> Box<Self> {
-        Box::new(Self { answer, rest: None, warned: Vec::new() })
+    pub(super) fn new(answer: Answer, rereads: Rereads) -> Box<Self> {
+        Box::new(Self { answer, rest: None, warned: Vec::new(), rereads })
+    }
+
+    pub(super) fn schema(&self) -> Result<SchemaRef, PgError> {
+        let schema = self.answer.schema();
+        if schema.fields().len() > COLUMNS_MAX {
+            return Err(error(LIMIT_EXCEEDED, format!("a result can have at most {COLUMNS_MAX} columns")));
+        }
+        Ok(schema)
+    }
+
+    async fn next(&mut self, user: &User) -> Result<Option<RecordBatch>, PgError> {
+        let batch = self.answer.next().await?;
+        self.rereads.verify(user).await?;
+        Ok(batch)
     }
 }
 
 pub(super) enum Portal {
-    Bound { statement: Option<Statement>, formats: Formats, prepared: String },
+    Bound { statement: Option<Command>, formats: Formats, prepared: String },
     Begun { outcome: Outcome, formats: Formats },
 }
 
@@ -80,9 +100,7 @@ pub(super) struct Session {
     pub(super) portals: BTreeMap<String, Portal>,
     /// By name, with whether they outlive their transaction.
     pub(super) cursors: BTreeMap<String, (Box<Rows>, bool)>,
-    pub(super) is_in_transaction: bool,
-    /// The settings to go back to at the end of the transaction, after `SET LOCAL`.
-    pub(super) outer_settings: Option<Settings>,
+    pub(super) transaction: Transaction,
     stops: Stops,
     /// The requests to cancel since the message came, and when its time is up.
     cancelled: std::pin::Pin<Box<tokio::sync::futures::OwnedNotified>>,
@@ -131,8 +149,7 @@ impl Session {
             prepared,
             portals,
             cursors,
-            is_in_transaction: false,
-            outer_settings: None,
+            transaction: Transaction::default(),
             cancelled: Box::pin(Arc::clone(&cancel).notified_owned()),
             stops: Stops { cancel, is_open },
             deadline: None,
@@ -173,21 +190,13 @@ impl Session {
     }
 
     async fn ready(&mut self) -> Result<(), PgError> {
-        if !self.is_in_transaction {
+        if !self.transaction.is_explicit {
             self.portals.clear();
             self.end_transaction();
         }
-        let status = if self.is_in_transaction { b'T' } else { b'I' };
+        let status = if self.transaction.is_explicit { b'T' } else { b'I' };
         self.output.put(b'Z', |out| out.push(status));
         Ok(self.output.flush().await?)
-    }
-
-    pub(super) fn end_transaction(&mut self) {
-        self.is_in_transaction = false;
-        self.cursors.retain(|_, (_, is_held)| *is_held);
-        if let Some(settings) = self.outer_settings.take() {
-            self.settings = settings;
-        }
     }
 
     /// Does work of a query when its turn has come, unless it is cancelled, its time is up, or the client goes.
@@ -235,7 +244,7 @@ impl Session {
     }
 
     async fn query(&mut self, text: &str) -> Result<(), PgError> {
-        let statements = self.parse(text).await?;
+        let statements = syntax::parse(&self.user, text).await?;
         if statements.is_empty() {
             self.output.signal(b'I');
         }
@@ -250,11 +259,11 @@ impl Session {
         Ok(())
     }
 
-    async fn parse_one(&mut self, text: &str) -> Result<Option<Statement>, PgError> {
-        let mut statements = self.parse(text).await?;
+    async fn parse_one(&mut self, text: &str) -> Result<Option<Command>, PgError> {
+        let mut statements = syntax::parse(&self.user, text).await?;
         match statements.len() {
             0 | 1 => Ok(statements.pop()),
-            _ => Err(error("42601", "cannot insert multiple commands into a prepared statement")),
+            _ => Err(error(SYNTAX_ERROR, "cannot insert multiple commands into a prepared statement")),
         }
     }
 
@@ -264,7 +273,8 @@ impl Session {
             return Err(error("42P05", format!("prepared statement \"{name}\" already exists")));
         }
         self.prepared.remove(name);
-        let count = self.parse_one(text).await?.as_mut().and_then(tree).map_or(0, |tree| parameters::count(tree));
+        let count =
+            self.parse_one(text).await?.as_mut().and_then(Command::tree).map_or(0, |tree| parameters::count(tree));
         oids.resize(count.max(oids.len()), 0);
         let size = |name: &str, text: &str, oids: &[i32]| (name.len() + text.len() + size_of_val(oids)).max(1024);
         let others =
@@ -277,7 +287,7 @@ impl Session {
         Ok(())
     }
 
-    async fn statement(&mut self, name: &str) -> Result<(Option<Statement>, Vec<i32>), PgError> {
+    async fn statement(&mut self, name: &str) -> Result<(Option<Command>, Vec<i32>), PgError> {
         let missing = || error(NO_STATEMENT, format!("prepared statement \"{name}\" does not exist"));
         let Prepared { text, parameters, .. } = self.prepared.get(name).ok_or_else(missing)?;
         let (text, oids) = (text.clone(), parameters.clone());
@@ -294,14 +304,14 @@ impl Session {
                 format!("the statement takes {} parameters, not {}", oids.len(), values.len()),
             ));
         }
-        if let Some(statement) = &statement {
-            self.infer_parameters(statement, &mut oids).await?;
+        if let Some(tree) = statement.as_mut().and_then(Command::tree) {
+            self.infer_parameters(tree, &mut oids).await?;
         }
         let literal = |(index, (oid, value)): (usize, (i32, Option<&[u8]>))| {
             parameters::literal(oid, value, binary.is_binary(index))
         };
         let values = oids.into_iter().zip(values).enumerate().map(literal).collect::<Result<Vec<_>, _>>()?;
-        statement.as_mut().and_then(tree).map(|tree| parameters::substitute(tree, &values)).transpose()?;
+        statement.as_mut().and_then(Command::tree).map(|tree| parameters::substitute(tree, &values)).transpose()?;
         self.portals.remove(name);
         self.check_open_queries()?;
         self.portals.insert(name.to_owned(), Portal::Bound { statement, formats, prepared: prepared.to_owned() });
@@ -318,12 +328,12 @@ impl Session {
 
     async fn describe_statement(&mut self, name: &str) -> Result<(), PgError> {
         let (mut statement, mut oids) = self.statement(name).await?;
-        if let Some(statement) = &statement {
-            self.infer_parameters(statement, &mut oids).await?;
+        if let Some(tree) = statement.as_mut().and_then(Command::tree) {
+            self.infer_parameters(tree, &mut oids).await?;
         }
         oids.iter_mut().filter(|oid| **oid == 0).for_each(|oid| *oid = PgType::Text as i32);
         let nulls = oids.iter().map(|oid| parameters::literal(*oid, None, false)).collect::<Result<Vec<_>, _>>()?;
-        statement.as_mut().and_then(tree).map(|tree| parameters::substitute(tree, &nulls)).transpose()?;
+        statement.as_mut().and_then(Command::tree).map(|tree| parameters::substitute(tree, &nulls)).transpose()?;
         let schema = match statement {
             Some(statement) => self.columns(statement).await?,
             None => None,
@@ -387,15 +397,11 @@ impl Session {
     }
 
     pub(super) fn schema_of(&self, outcome: &Outcome) -> Result<Option<SchemaRef>, PgError> {
-        let schema = match outcome {
-            Outcome::Rows(rows, _) => rows.answer.schema(),
-            Outcome::Fetch(name, _) => self.cursors.get(name).ok_or_else(|| no_cursor(name))?.0.answer.schema(),
-            Outcome::Done(_) | Outcome::Empty => return Ok(None),
-        };
-        if schema.fields().len() > COLUMNS_MAX {
-            return Err(error(LIMIT_EXCEEDED, format!("a result can have at most {COLUMNS_MAX} columns")));
+        match outcome {
+            Outcome::Rows(rows, _) => rows.schema().map(Some),
+            Outcome::Fetch(name, _) => self.cursors.get(name).ok_or_else(|| no_cursor(name))?.0.schema().map(Some),
+            Outcome::Done(_) | Outcome::Empty | Outcome::Copy(..) => Ok(None),
         }
-        Ok(Some(schema))
     }
 
     /// Returns whether it is complete. Otherwise, the client has to ask for the next rows.
@@ -419,6 +425,13 @@ impl Session {
                 sent if *tag == "SELECT" => format!("SELECT {sent}"),
                 _ => (*tag).to_owned(),
             },
+            Outcome::Copy(rows, encoder) => {
+                encoder.begin(&mut self.output);
+                let sent =
+                    self.put_rows(rows, usize::MAX, |cells, row, output| encoder.put_row(cells, row, output)).await?;
+                encoder.end(&mut self.output);
+                format!("COPY {sent}")
+            }
             Outcome::Fetch(name, left) => {
                 let (mut rows, is_held) = self.cursors.remove(name).ok_or_else(|| no_cursor(name))?;
                 let sent = self.send_rows(&mut rows, formats, rows_max.unwrap_or(usize::MAX).min(*left)).await?;
@@ -436,18 +449,31 @@ impl Session {
     }
 
     async fn send_rows(&mut self, rows: &mut Rows, formats: &Formats, rows_max: usize) -> Result<usize, PgError> {
-        let (types, mut sent, mut text) = (PgType::all(&rows.answer.schema()), 0, String::new());
+        let (types, mut text) = (PgType::all(&rows.answer.schema()), String::new());
+        let put_row = |columns: &[Cells], row, output: &mut Output| {
+            output.put(b'D', |out| types::put_values(columns, row, &types, formats, &mut text, out));
+        };
+        self.put_rows(rows, rows_max, put_row).await
+    }
+
+    async fn put_rows(
+        &mut self,
+        rows: &mut Rows,
+        rows_max: usize,
+        mut put_row: impl FnMut(&[Cells], usize, &mut Output),
+    ) -> Result<usize, PgError> {
+        let (user, mut sent) = (Arc::clone(&self.user), 0);
         while sent < rows_max {
             let batch = match rows.rest.take() {
                 Some(rest) => rest,
-                None if let Some(batch) = self.guarded(rows.answer.next()).await? => batch,
+                None if let Some(batch) = self.guarded(rows.next(&user)).await? => batch,
                 None => break,
             };
             let len = batch.num_rows().min(rows_max - sent);
             rows.rest = (len < batch.num_rows()).then(|| batch.slice(len, batch.num_rows() - len));
             let columns = Cells::of_batch(&batch.slice(0, len))?;
             for row in 0..len {
-                types::put_row(&columns, row, (&types, formats), &mut text, &mut self.output);
+                put_row(&columns, row, &mut self.output);
                 if self.output.is_full() {
                     self.output.flush().await?;
                 }
@@ -466,9 +492,4 @@ impl Session {
 
 pub(super) fn no_cursor(name: &str) -> PgError {
     error(NO_CURSOR, format!("cursor \"{name}\" does not exist"))
-}
-
-/// The part of a statement that may have parameters.
-fn tree(statement: &mut Statement) -> Option<&mut datafusion::sql::sqlparser::ast::Statement> {
-    if let Statement::Query(tree) | Statement::Other(tree) = statement { Some(tree) } else { None }
 }

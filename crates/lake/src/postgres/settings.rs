@@ -7,6 +7,13 @@ use super::error::{INVALID_VALUE, NOT_SUPPORTED, PgError, error};
 /// The version of Postgres whose catalog this one has.
 pub(super) const VERSION: &str = "16.0";
 
+pub(super) const ISOLATION: &str = "transaction_isolation";
+pub(super) const DEFAULT_ISOLATION: &str = "default_transaction_isolation";
+pub(super) const REPEATABLE_READ: &str = "repeatable read";
+
+/// As in Postgres, the first behaves like the second.
+const ISOLATION_LEVELS: [&str; 3] = ["read uncommitted", "read committed", REPEATABLE_READ];
+
 /// How long a value may be.
 const VALUE_MAX: usize = 1000;
 
@@ -17,16 +24,18 @@ enum Takes {
     /// Only its own value, in one of these spellings.
     Same(&'static [&'static str]),
     Timeout,
+    Isolation,
 }
 
 /// The name, the value at first, what `SET` takes, and whether clients get it without asking.
-const ALL: [(&str, &str, Takes, bool); 27] = [
+const ALL: [(&str, &str, Takes, bool); 28] = [
     ("application_name", "", Takes::Any, true),
     ("bytea_output", "hex", Takes::Same(&[]), false),
     ("client_encoding", "UTF8", Takes::Same(&["utf-8", "unicode", "sql_ascii"]), true),
     ("client_min_messages", "notice", Takes::Same(&["warning", "log", "debug"]), false),
     ("DateStyle", "ISO, MDY", Takes::Same(&["iso", "iso,mdy", "iso, ymd", "iso, dmy"]), true),
-    ("default_transaction_isolation", "read committed", Takes::Same(&["read uncommitted"]), false),
+    ("default_table_access_method", "", Takes::Same(&[]), false),
+    (DEFAULT_ISOLATION, "read committed", Takes::Isolation, false),
     ("default_transaction_read_only", "on", Takes::Same(&["true"]), true),
     ("extra_float_digits", "1", Takes::Same(&["2", "3"]), false),
     ("idle_in_transaction_session_timeout", "0", Takes::Same(&[]), false),
@@ -46,7 +55,7 @@ const ALL: [(&str, &str, Takes, bool); 27] = [
     ("standard_conforming_strings", "on", Takes::Same(&["true"]), true),
     ("statement_timeout", "0", Takes::Timeout, false),
     ("TimeZone", "UTC", Takes::Same(&["gmt", "etc/utc", "etc/gmt", "z", "+00:00", "0", "local"]), true),
-    ("transaction_isolation", "read committed", Takes::Same(&["read uncommitted"]), false),
+    (ISOLATION, "read committed", Takes::Isolation, false),
     ("transaction_read_only", "on", Takes::Same(&["true"]), false),
 ];
 
@@ -60,7 +69,7 @@ pub(super) struct Settings {
 fn find(name: &str) -> Result<(&'static str, &'static str, Takes, bool), PgError> {
     let name = match name.to_ascii_lowercase().as_str() {
         "time zone" | "time.zone" => "timezone".to_owned(),
-        "transaction isolation level" => "transaction_isolation".to_owned(),
+        "transaction isolation level" => ISOLATION.to_owned(),
         name => name.to_owned(),
     };
     let found = ALL.into_iter().find(|(own, ..)| own.eq_ignore_ascii_case(&name));
@@ -88,6 +97,7 @@ impl Settings {
                 settings.set(name, Some(value))?;
             }
         }
+        settings.reset_isolation();
         settings.first = settings.values.clone();
         Ok(settings)
     }
@@ -115,6 +125,10 @@ impl Settings {
                     format!("specify {name} in milliseconds, or with a unit, such as '30s' or '5min'"),
                 ));
             }
+            Takes::Isolation if !ISOLATION_LEVELS.into_iter().any(is) => {
+                return Err(error(NOT_SUPPORTED, "the isolation level must be READ COMMITTED or REPEATABLE READ"));
+            }
+            Takes::Isolation => self.values.insert(name, value.to_lowercase()),
             Takes::Timeout | Takes::Any => {
                 self.values.insert(name, value[..value.floor_char_boundary(VALUE_MAX)].to_owned())
             }
@@ -122,8 +136,16 @@ impl Settings {
         Ok(())
     }
 
+    /// The current transaction keeps its isolation level.
     pub(super) fn reset_all(&mut self) {
+        let level = self.values[ISOLATION].clone();
         self.values = self.first.clone();
+        self.values.insert(ISOLATION, level);
+    }
+
+    /// Gives the next transaction the default isolation level.
+    pub(super) fn reset_isolation(&mut self) {
+        self.values.insert(ISOLATION, self.values[DEFAULT_ISOLATION].clone());
     }
 
     /// Its name in the usual spelling, and its value.

@@ -81,6 +81,10 @@ impl PgType {
         Self::ALL.iter().find(|(own, ..)| *own == self).map_or("text", |(_, name, _)| name)
     }
 
+    pub(super) fn array_oid(self) -> i32 {
+        Self::ALL.iter().find(|(own, ..)| *own == self).map_or(0, |(.., array)| *array)
+    }
+
     /// Its name in `pg_type`.
     pub(super) fn short_name(self) -> &'static str {
         match self {
@@ -146,32 +150,33 @@ pub(super) fn put_description(schema: &Schema, formats: &Formats, output: &mut O
     });
 }
 
-pub(super) fn put_row(
+/// A row, as both a `DataRow` message and a binary `COPY` have it. `text` is a buffer.
+pub(super) fn put_values(
     columns: &[Cells],
     row: usize,
-    (types, formats): (&[PgType], &Formats),
+    types: &[PgType],
+    formats: &Formats,
     text: &mut String,
-    output: &mut Output,
+    out: &mut Vec<u8>,
 ) {
-    output.put(b'D', |out| {
-        out.extend((columns.len() as u16).to_be_bytes());
-        for (index, (cells, of)) in columns.iter().zip(types).enumerate() {
-            if cells.is_null(row) {
-                out.extend((-1_i32).to_be_bytes());
-                continue;
-            }
-            put_sized(out, 0, |out| {
-                if !(formats.is_binary(index) && put_binary(cells, row, *of, out)) {
-                    text.clear();
-                    write_text(cells, row, text);
-                    put_without_zeros(text, out);
-                }
-            });
+    out.extend((columns.len() as u16).to_be_bytes());
+    for (index, (cells, of)) in columns.iter().zip(types).enumerate() {
+        if cells.is_null(row) {
+            out.extend((-1_i32).to_be_bytes());
+            continue;
         }
-    });
+        put_sized(out, 0, |out| {
+            if !(formats.is_binary(index) && put_binary(cells, row, *of, out)) {
+                write_text(cells, row, text);
+                put_without_zeros(text, out);
+            }
+        });
+    }
 }
 
-fn write_text(cells: &Cells, row: usize, text: &mut String) {
+/// Replaces `text` by the text format of a value.
+pub(super) fn write_text(cells: &Cells, row: usize, text: &mut String) {
+    text.clear();
     match cells.scalar(row) {
         Some(Scalar::Bool(value)) => text.push(if value { 't' } else { 'f' }),
         Some(Scalar::Time(nanos)) => {
@@ -183,6 +188,10 @@ fn write_text(cells: &Cells, row: usize, text: &mut String) {
             *text = text.replace('T', " ");
             write_fraction((nanos / 1000).into(), text);
             text.push_str(if is_local { "" } else { "+00" });
+        }
+        Some(Scalar::Float(_) | Scalar::Double(_)) => {
+            cells.write_text(row, text);
+            text.truncate(text.strip_suffix(".0").map_or(text.len(), str::len));
         }
         _ => _ = cells.write_text(row, text),
     }

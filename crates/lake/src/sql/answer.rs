@@ -263,6 +263,7 @@ async fn plan_with(
     loop {
         let mut run = Run::new(Arc::clone(user), Arc::clone(progress));
         (run.columns_since, run.round, run.typing) = (columns_since, round.cloned(), typing);
+        run.snapshot = state.config().get_extension();
         let run = Arc::new(run);
         match plan_in_any_case(&run, state, query).await {
             // Kept columns may lack a new field.

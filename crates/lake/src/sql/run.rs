@@ -20,8 +20,11 @@ use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
 use tools::human::counted;
 
-use super::{SqlError, User, stored::Stored};
-use crate::{rows::declared::Typing, table::Offsets};
+use super::{Snapshot, SqlError, User, stored::Stored};
+use crate::{
+    rows::declared::Typing,
+    table::{Offsets, Table},
+};
 
 /// An open transaction is worth a warning once all records up to its first are this old.
 const OPEN_FOR: Duration = Duration::from_secs(60);
@@ -125,6 +128,8 @@ pub(super) struct Run {
     pub(super) round: Option<Round>,
     /// For the topics that are read without a table.
     pub(super) typing: Typing,
+    /// That of its transaction, if earlier queries may have fixed the ends.
+    pub(super) snapshot: Option<Arc<Snapshot>>,
     /// The fewest rows that have filled the bytes of a batch.
     pub(super) rows_per_batch: tokio::sync::watch::Sender<usize>,
     /// All scans of a topic see the same records.
@@ -146,6 +151,7 @@ impl Run {
             columns_since: None,
             round: None,
             typing: Typing::Declared,
+            snapshot: None,
             rows_per_batch,
             logs,
             tables,
@@ -157,6 +163,9 @@ impl Run {
 
     /// Fixes the ends of these partitions, unless an earlier scan has done so.
     pub(super) async fn logs(&self, cluster: &Cluster, topic: &str, partitions: &[i32]) -> Result<Vec<Log>, SqlError> {
+        if let Some(snapshot) = &self.snapshot {
+            return snapshot.logs(self, cluster, topic, partitions).await;
+        }
         let mut fixed = self.logs.lock().await;
         let key = |partition: &i32| (topic.to_owned(), *partition);
         let new = partitions.iter().copied().filter(|it| !fixed.contains_key(&key(it))).collect::<Vec<_>>();
@@ -164,6 +173,14 @@ impl Run {
         self.note(held_back(cluster, topic, &found).await?);
         fixed.extend(found.into_iter().map(|log| (key(&log.partition), log)));
         Ok(partitions.iter().filter_map(|partition| fixed.get(&key(partition)).cloned()).collect())
+    }
+
+    /// The version of a table that this run has to read, given its current one.
+    pub(super) fn table_version(&self, name: &str, current: Option<Table>) -> Option<Table> {
+        match &self.snapshot {
+            Some(snapshot) => snapshot.table(name, current),
+            None => current,
+        }
     }
 
     pub(super) fn note(&self, warning: Option<String>) {

@@ -99,7 +99,7 @@ impl Tables {
             return Ok(stored.clone());
         }
         authorize(&run.user, topic).await?;
-        let table = self.catalog.load(&name_of(&topic.name)).await?;
+        let table = run.table_version(&topic.name, self.catalog.load(&name_of(&topic.name)).await?);
         let stored = match table.map(|table| (table.check_name(&topic.name), table)) {
             Some((Ok(()), table)) => self.open(run, topic, table)?.map(Arc::new),
             other => {
@@ -119,7 +119,7 @@ impl Tables {
             return Ok(stored.clone());
         }
         authorize(&run.user, topic).await?;
-        let stored = match self.catalog.load(&table_name(&topic.name, mode)).await? {
+        let stored = match run.table_version(&key, self.catalog.load(&table_name(&topic.name, mode)).await?) {
             Some(table) if table.check_name(&topic.name).is_ok() && Columns::of(&table.metadata)?.mode() == mode => {
                 self.open(run, topic, table)?.map(Arc::new)
             }
