@@ -189,6 +189,10 @@ pub fn sql(cx: &mut Context) -> Result<()> {
     cx.record_all(judges::sql::judge(&cx.milena, &cx.lake, &cx.home))
 }
 
+pub fn postgres_clients(cx: &mut Context) -> Result<()> {
+    cx.record_all(judges::postgres_clients::run(&cx.milena, &cx.lake, &cx.home))
+}
+
 pub fn tables(cx: &mut Context) -> Result<()> {
     cx.record_all(judges::tables::judge(&cx.milena, &cx.lake, &cx.home))
 }

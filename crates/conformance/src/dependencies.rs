@@ -93,6 +93,16 @@ pub const JDBC: Dependency = Dependency::new("sql-java", Source::Maven("org.post
 pub const PSQL: Dependency = Dependency::new("psql", Source::Program { package: "postgresql-client" });
 /// The server, which `sql/postgresql.py` starts.
 pub const POSTGRESQL: Dependency = Dependency::new("postgresql", Source::Debian(&["postgresql"]));
+/// DuckDB has the same version as in [`TABLES_PYTHON`], for the same reason.
+pub const POSTGRES_PYTHON: Dependency = Dependency::new(
+    "postgres-python",
+    Source::Pip(
+        "confluent-kafka==2.16.1 fastavro==1.15.0 psycopg[binary]==3.3.11 psycopg2-binary==2.9.13 asyncpg==0.32.0 \
+         sqlalchemy==2.1.10 pandas==3.1.2 polars==2.2.0 connectorx==0.4.6 adbc-driver-postgresql==1.13.0 \
+         pyarrow==27.0.0 duckdb==1.5.5 duckdb-extension-postgres-scanner==1.5.5 pytz==2026.6",
+    ),
+);
+pub const POSTGRES_NODE: Dependency = Dependency::new("postgres-node", Source::Npm("pg@8.23.1"));
 
 /// DuckDB verifies the signatures of its extensions, and only this version has them all as Python packages.
 pub const TABLES_PYTHON: Dependency = Dependency::new(

@@ -15,6 +15,7 @@ pub mod logins;
 pub mod moves;
 pub mod numbers;
 pub mod objects;
+pub mod postgres_clients;
 pub mod quotas;
 pub mod recorded;
 pub mod registry;

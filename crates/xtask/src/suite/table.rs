@@ -43,6 +43,8 @@ const CHECKS: &[Check] = &[
     check("packages", Slots(1), packages::run).needs(&[MILENA, LAKE, KERBEROS]).uses(&[IP]),
     check("engines", Slots(1), checks::engines).needs(&[MILENA, LAKE])
         .uses(&[TABLES_PYTHON, SPARK_ICEBERG, MOTO, AZURITE]),
+    check("postgres-clients", Slots(1), checks::postgres_clients).needs(&[MILENA, LAKE])
+        .uses(&[POSTGRESQL, POSTGRES_PYTHON, POSTGRES_NODE]),
     check("directories", Slots(1), checks::directories).needs(&[MILENA]).uses(&[KAFKA, KAFKA_3]),
     check("takeover", Slots(1), |cx| checks::cluster(cx, Scene::Takeover)).needs(&[MILENA]).uses(&[KAFKA]),
     check("faults", Slots(1), |cx| checks::cluster(cx, Scene::Faults)).needs(&[MILENA]).uses(&[KAFKA]),
