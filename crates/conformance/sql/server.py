@@ -217,6 +217,8 @@ def logins(outer: Site) -> str:
             for table in [f"{view}.{topic}" for view in ("public", "latest", "raw") for topic in ("listed", "hidden")]:
                 expect(table, admin.execute(f"SELECT count(*) FROM {table}".encode()).fetchone(), (1,))
                 is_denied(table)
+            is_denied("debezium.listed")
+            is_denied("debezium.hidden")
             expect("its tables", app.execute("SHOW TABLES").fetchall(), [("listed",), ("open",)])
             secrets = b"SELECT DISTINCT column_name FROM information_schema.columns WHERE column_name ~ 'secret'"
             expect("the columns of all", len(admin.execute(secrets).fetchall()), 3)

@@ -169,7 +169,9 @@ fn streams(plan: &LogicalPlan) -> Result<Vec<(String, Uuid)>, SqlError> {
 fn followed(plan: &LogicalPlan) -> Result<(String, Uuid), SqlError> {
     let Ok([topic]) = <[_; 1]>::try_from(streams(plan)?) else {
         return Err(SqlError::Refused(
-            "--follow requires a query that reads one topic once, optionally joined with latest.TOPIC or debezium.TOPIC".to_owned(),
+            "--follow requires a query that reads one topic once, optionally joined with latest.TOPIC or \
+             debezium.TOPIC"
+                .to_owned(),
         ));
     };
     let mut plan = limit(plan)?.1;
