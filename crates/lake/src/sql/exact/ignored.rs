@@ -77,8 +77,6 @@ pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
         (select.into.is_some(), ("SELECT INTO", "a plain query, or COPY to write a file")),
         (select.prewhere.is_some(), ("PREWHERE", "WHERE")),
         (!select.connect_by.is_empty(), ("CONNECT BY", "WITH RECURSIVE")),
-        (select.exclude.is_some(), ("EXCLUDE after a column list", "* EXCLUDE (a)")),
-        (select.value_table_mode.is_some(), ("SELECT AS STRUCT or AS VALUE", "struct(a, b)")),
     ])
 }
 
@@ -99,12 +97,10 @@ pub(super) fn of_table(factor: &TableFactor) -> Option<Refusal> {
         TableFactor::Function { with_ordinality: true, .. } => return Some(ORDINALITY),
         _ => {}
     }
-    let TableFactor::Table { with_ordinality, version, partitions, json_path, .. } = factor else { return None };
+    let TableFactor::Table { with_ordinality, partitions, .. } = factor else { return None };
     first([
         (*with_ordinality, ORDINALITY),
-        (version.is_some(), ("time travel", "a condition on kafka_timestamp")),
         (!partitions.is_empty(), ("PARTITION after a table name", "a condition on kafka_partition")),
-        (json_path.is_some(), ("a JSON path after a table name", "the path in the SELECT list")),
     ])
 }
 
