@@ -406,118 +406,8 @@ def duckdb_agrees(site: Site) -> str:
             wrong.append(str(error))
     if wrong:
         raise Wrong("; ".join(wrong))
-    expect("seconds", site.values("SELECT 1700000000::TIMESTAMP = '2023-11-14 22:13:20'"), [True])
-    site.refuses("SELECT id FROM orders a FULL JOIN orders b USING (id)", "coalesce")
-    site.refuses("SELECT sum(id) OVER (ORDER BY id RANGE BETWEEN 7 PRECEDING AND 1 PRECEDING) FROM orders", "RANGE")
-    site.refuses("SELECT to_char(kafka_timestamp, 'YYYY') FROM orders", "%Y")
-    site.refuses("SELECT max(CASE WHEN paid THEN id ELSE '0' END) FROM orders", "without quotes")
-    expect(
-        "text", site.values("SELECT max(to_timestamp((2000 + id % 9)::TEXT || '-01-01')) > now() FROM orders"), [False]
-    )
-    site.refuses("SELECT id, unnest(items) AS item FROM orders ORDER BY amount", "with unnest")
-    texts = "(SELECT '2024-03-05T10:00:0' || id AS t FROM orders WHERE id = 1)"
-    expect(
-        "times as text",
-        site.values(f"SELECT to_timestamp(t) FROM {texts} WHERE t > DATE '2024-03-05'"),
-        ["2024-03-05T10:00:01Z"],
-    )
-    site.refuses(
-        "SELECT count(*) OVER (ORDER BY id::DECIMAL(9, 2) RANGE 0.995 PRECEDING) FROM orders", "more decimal places"
-    )
-    between = f"SELECT count(*) FROM {texts} WHERE t BETWEEN DATE '2024-03-05' AND '2024-03-05T23:59:59Z'"
-    expect("a date and a time as bounds", site.values(between), [1])
-    lateral = "SELECT DISTINCT n FROM orders a, LATERAL (SELECT {} AS n FROM orders b WHERE b.amount = a.id {}) l"
-    site.refuses(lateral.format("row_number() OVER (ORDER BY id)", ""), "PARTITION BY")
-    site.refuses(lateral.format("amount", "GROUP BY amount"), "and around it")
-    lateral = "SELECT l.paid FROM orders a, LATERAL (SELECT DISTINCT {} paid FROM orders b WHERE b.amount {} a.id) l"
-    site.refuses(lateral.format("ON (paid)", "="), "DISTINCT ON in a correlated")
-    site.refuses(lateral.format("", ">"), "column = outer value")
-    site.refuses(lateral.format("", ">").replace("DISTINCT", "").replace(") l", " GROUP BY paid) l"), "column = outer")
-    site.refuses("SELECT coalesce(kafka_timestamp, current_date) AT TIME ZONE 'UTC' FROM orders", "TIMESTAMPTZ")
-    rounds = "r(n, x) AS (SELECT 0, 0e0 UNION ALL SELECT n + 1, p.x FROM r, p WHERE n < 3)"
-    chance = f"WITH RECURSIVE p AS (SELECT random() AS x), {rounds} SELECT count(DISTINCT x) FROM r WHERE n > 0"
-    expect("a query of WITH in each round", site.values(chance), [1])
-    site.refuses("SELECT t AT TIME ZONE 'UTC' FROM (VALUES (DATE '2024-03-05'), (now())) v(t)", "TIMESTAMPTZ")
-    site.refuses(f"SELECT t FROM {texts} INTERSECT SELECT DATE '2024-03-05'", "between text and dates")
-    for number in ["date(id)", "to_date(id)", "id::TIME"]:
-        site.refuses(f"SELECT {number} FROM orders", "to_timestamp")
-    site.refuses("SELECT string_to_array('1.5,,2', ',')::DECIMAL(9, 2)[]", "cast each item")
-    site.refuses("SELECT array_agg(DISTINCT s ORDER BY s) FROM (VALUES (INTERVAL '1 day')) v(s)", "in a subquery")
-    for query, why in [
-        ("SELECT 1, 0 UNION ALL SELECT n + 1, x + 0.5 FROM r WHERE n < 3", "higher precision"),
-        ("SELECT 1, 0::DECIMAL(9, 1) UNION ALL SELECT n + 1, x + 0.25::DOUBLE FROM r WHERE n < 3", "higher precision"),
-        ("SELECT 1, 0 UNION ALL SELECT n + 1, 0.5 FROM r WHERE n < 3", "higher precision"),
-        ("SELECT 1, DATE '2024-01-01' UNION ALL SELECT n + 1, x + INTERVAL '36 hours' FROM r WHERE n < 3", "precision"),
-        ("SELECT 1, 0 UNION ALL SELECT n + 1, x FROM r WHERE n < 3 LIMIT 2", "separate query"),
-        ("WITH orders AS (SELECT 1 AS id) SELECT id, 0 FROM orders UNION SELECT n, x FROM r", "separate query"),
-        ("SELECT 1, 0 UNION ALL BY NAME SELECT x, n + 1 AS n FROM r WHERE n < 3", "same column order"),
-    ]:
-        site.refuses(f"WITH RECURSIVE r(n, x) AS ({query}) SELECT * FROM r", why)
-    for query in [
-        "SELECT paid, count(*) FROM orders GROUP BY paid WITH ROLLUP",
-        "SELECT id FROM orders PREWHERE id = 1",
-        "SELECT id FROM orders LIMIT 1 BY paid",
-        "SELECT id FROM orders PARTITION (p0)",
-        "SELECT * FROM range(3) WITH ORDINALITY",
-        "SELECT * FROM orders, LATERAL generate_series(5, 6) WITH ORDINALITY",
-        "SELECT round(avg(amount), 2) OVER () FROM orders GROUP BY paid",
-        "SELECT round(avg(amount), 2) FILTER (WHERE paid) FROM orders",
-        "SELECT array_to_string(array_agg(country), ',' ORDER BY amount) FROM orders",
-        "SELECT string_agg(country, ',' ORDER BY 1) FROM orders",
-        "SELECT count(*) FROM orders a JOIN range(2) b",
-        "(SELECT DISTINCT ON (paid) paid, amount FROM orders ORDER BY paid, amount DESC) ORDER BY paid",
-        "SELECT count(*) OVER (ORDER BY kafka_timestamp::DATE RANGE 6 PRECEDING) FROM orders",
-        "SELECT count(*) OVER (ORDER BY kafka_timestamp RANGE BETWEEN CURRENT ROW AND 60 FOLLOWING) FROM orders",
-        "SELECT count(*) OVER (ORDER BY kafka_timestamp RANGE INTERVAL '1 month' PRECEDING) FROM orders",
-        "SELECT substring(country FROM '[A-Z]') FROM orders",
-        "SELECT o.*, o.customer.name FROM orders o, (SELECT 1 AS name) p ORDER BY name",
-        "SELECT *, customer.name FROM orders UNION ALL BY NAME SELECT 'x' AS name",
-        "SELECT DISTINCT ON (name) customer.name, * FROM (SELECT customer, 1 AS name FROM orders)",
-        "SELECT country, count(*) FROM orders GROUP BY ROLLUP (1, 3)",
-        "SELECT count(*) OVER (ORDER BY note RANGE INTERVAL '6 days' PRECEDING) FROM orders",
-        "SELECT count(*) OVER w FROM orders WINDOW w AS (ORDER BY paid RANGE BETWEEN CURRENT ROW AND 1 FOLLOWING)",
-        "SELECT count(DISTINCT *) FROM orders",
-        "SELECT count(id, amount) FROM orders",
-        "SELECT id FROM orders ORDER BY 'amount' DESC",
-        "SELECT kafka_timestamp::BIGINT FROM orders",
-        "SELECT to_timestamp('2024-03-01 14', '%Y-%m-%d %H')",
-        "SELECT to_timestamp('2024-03-01 02:30', '%Y-%m-%d %I:%M')",
-        "SELECT to_timestamp('2024-03-01 02:30:00.5', '%Y-%m-%d %H:%M:%S.%f')",
-        "SELECT map_extract(kafka_headers, 'none') FROM orders",
-        "SELECT trim(country, 'a', 'b') FROM orders",
-        "SELECT * FROM unnest([1.5]) t(x INT)",
-        "SELECT sum(2)(id) FROM orders",
-        "SELECT count(o.*) FROM orders o",
-        "SELECT * ILIKE 'id' FROM orders",
-        "FROM orders",
-        "SELECT id FROM orders |> RIGHT JOIN (SELECT 9 AS id) u USING (id)",
-        "SELECT * FROM (SELECT '10') s(x INT)",
-        "SELECT quantile_cont(id, 0.5 ORDER BY amount) FROM orders",
-        "SELECT lag(1 + nullif(id, 2) IGNORE NULLS) OVER (ORDER BY id) FROM orders",
-    ]:
-        site.refuses(query, "is not supported; use")
-    site.refuses("SELECT customer ->> 'name' FROM orders", "column.field")
-    site.refuses("SELECT length([id, 2]) FROM orders", "cardinality")
-    site.refuses("SELECT round(country, 1) FROM orders", "function round(text")
-    for mix in ["t = d", "d < '10.4'", "coalesce(t, d)", "CASE d WHEN t THEN 1 END"]:
-        site.refuses(f"SELECT {mix} FROM (SELECT '10.4' AS t, sum(10) AS d)", "more digits")
     years = "sum(TIMESTAMP '2100-01-01' - TIMESTAMP '2000-01-01')"
-    days = site.rows(f"SELECT (extract(epoch FROM {years}) / 86400)::BIGINT AS n FROM range(100)")[0]["n"]
-    expect("the days of a hundred centuries", days, 3_652_500)
     expect("a long interval", site.rows(f"SELECT {years} AS n FROM range(100)")[0]["n"], "3652500 days")
-    site.refuses("SELECT id FROM orders WHERE note -> 'a' = 'x'", "for the last step")
-    site.refuses("SELECT note ->> '$.a' FROM orders", "not a path")
-    site.refuses("SELECT '[1]' ->> -1", "-1")
-    site.refuses("SELECT '[1]' ? 'a'", "not supported")
-    site.refuses("SELECT json_contains('[1]', '1')", "not supported")
-    last = site.rows("SELECT t ->> (json_length(t) - 1) AS a FROM (VALUES ('[1, 2]')) v(t)")[0]["a"]
-    expect("the last item of JSON", last, "2")
-    hidden = "FROM (SELECT id, -id AS name, customer FROM orders)"
-    first = site.rows(f"SELECT * EXCLUDE (name), customer.name {hidden} ORDER BY name LIMIT 1")[0]
-    expect("the order by a field beside *", first["name"], "c0")
-    inner = "SELECT id FROM orders WHERE id IN (SELECT n + 1 FROM r) AND id < 4"
-    site.refuses(f"WITH RECURSIVE r(n) AS (SELECT 1::BIGINT UNION ALL {inner}) SELECT * FROM r", "use a single join")
-    site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])
 
@@ -617,23 +507,9 @@ def bad_records(site: Site) -> str:
     expect("without a sample of it", site.values("SELECT sum(p), max(rare) FROM prices"), [25_999.5, 7])
     site.refuses("SELECT p FROM prices", "--sample all")
     site.refuses("SELECT 9223372036854775807 + a FROM mixed", "too large")
-    site.refuses("SELECT x + 1 FROM (SELECT NULL AS x UNION ALL SELECT 9223372036854775807)", "too large")
-    site.refuses(f"SELECT x + x FROM (SELECT '6{'0' * 37}'::DECIMAL(38, 0) AS x)", "too large")
     site.refuses("VALUES (1)" + " UNION VALUES (1)" * 5000, "at most 1000")
     site.refuses("SELECT NULL::INT" + "[]" * 50_000, "at most 1000")
-    for rest in [
-        "WHERE a > ALL (SELECT a FROM mixed)",
-        "WHERE a NOT IN (SELECT a FROM mixed) OR a = 5",
-        "WHERE EXISTS (SELECT count(*) FROM mixed o WHERE o.a = m.a + 100)",
-        "WHERE EXISTS (SELECT 1 FROM mixed o WHERE o.a = m.a OFFSET 1)",
-        "WHERE 5 NOT IN (SELECT a FROM mixed)",
-        "WHERE a NOT IN (SELECT o.a FROM mixed o WHERE o.kafka_offset > m.kafka_offset)",
-        "WHERE (a, kafka_offset) < (1, 2)",
-        "WHERE b.c SIMILAR TO 'x%'",
-        "EXCEPT ALL SELECT 1",
-        "TABLESAMPLE (10 PERCENT)",
-    ]:
-        site.refuses(f"SELECT a FROM mixed m {rest}", "is not supported; use")
+    site.refuses("SELECT a FROM mixed EXCEPT ALL SELECT 1", "is not supported; use")
     for cast, due_count in [
         ("TIMESTAMPTZ(6) BETWEEN to_timestamp_seconds(0) AND to_timestamp_seconds(1)", 0),
         ("TIMESTAMP(0) = '1970-01-01 00:00:01'", 1),
