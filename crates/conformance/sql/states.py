@@ -211,4 +211,10 @@ def memory(site: Site) -> str:
         peaks.append(str(peak >> 20))
     join = "SELECT max(a.value), max(b.value) FROM large a JOIN large b ON a.kafka_key = b.kafka_key"
     site.refuses(join, "--memory", "--memory", str(limit))
+    # Together, the buffers of this many scans would leave no memory for the joins, as in query 14 of TPC-DS.
+    site.create("narrow")
+    site.write("narrow", (Record(b"") for _ in range(25_000)))
+    scan = "SELECT kafka_offset AS n FROM raw.narrow WHERE kafka_offset % 500 = 0"
+    joins = "".join(f" JOIN ({scan}) t{number} ON t{number}.n = t.n" for number in range(40))
+    expect("many scans", site.values(f"SELECT count(*) FROM ({scan}) t{joins}", "--memory", str(limit)), [50])
     return f"{', '.join(peaks)} MiB"

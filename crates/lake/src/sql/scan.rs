@@ -18,12 +18,13 @@ use datafusion::{
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
         execution_plan::{Boundedness, EmissionType},
-        stream::RecordBatchReceiverStream,
+        stream::{RecordBatchReceiverStream, RecordBatchStreamAdapter},
     },
 };
+use futures::StreamExt as _;
 use protocol::types::{Offset, TopicPartition};
 use registry::codec::Part;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::{
     SqlError,
@@ -208,7 +209,16 @@ impl ExecutionPlan for Scan {
             misfits: None,
             batches: stream.tx(),
         };
+        if let Work::Ranges(..) = work {
+            source.run.progress.add_work(offsets_in(std::slice::from_ref(&work)));
+        }
+        // DataFusion executes all scans at once, but a join reads its second input only after its first. A scan that
+        // started early would hold its buffers and connections until then.
+        let (start, first_poll) = oneshot::channel();
         stream.spawn(async move {
+            if first_poll.await.is_err() {
+                return Ok(());
+            }
             let (user, limits) = (&source.run.user, source.run.user.engine.limits);
             // Two answers, and a batch each here, in the queue and at the reader.
             let buffers = user.engine.reservation("scan");
@@ -225,14 +235,18 @@ impl ExecutionPlan for Scan {
             lease.end();
             Ok(out.flush().await?)
         });
-        Ok(stream.build())
+        let batches = stream.build();
+        let on_demand = futures::stream::once(async move {
+            _ = start.send(());
+            batches
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), on_demand.flatten())))
     }
 }
 
 async fn read(cluster: &Cluster, pieces: &[Piece], out: &mut Output) -> Result<(), SqlError> {
     let source = Arc::clone(&out.source);
     let (run, failed) = (&source.run, |error| source.failed(error));
-    run.progress.add_work(pieces.iter().map(|(_, range)| range.end - range.start).sum());
     for (partition, range) in pieces {
         let range = (Offset(range.start).into(), Offset(range.end));
         let mut reader =

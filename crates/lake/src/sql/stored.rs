@@ -325,7 +325,6 @@ impl Stored {
     pub(super) async fn read(&self, parts: &[Part], projection: &[usize], out: &mut Output) -> Result<(), SqlError> {
         let source = Arc::clone(&out.source);
         let projection = self.projection(&source.layout, projection)?;
-        source.run.progress.add_work(parts.iter().map(Part::rows).sum());
         for part in parts {
             let mut reader = self.reader(part, &projection, source.run.user.engine.limits.batch_bytes).await?;
             while let Some(batch) = reader.next().await? {
