@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import evolution
 import history
 import keyed
 import readers
@@ -34,6 +35,7 @@ def main() -> None:
         "S3": tables.in_s3,
         "new columns": tables.new_columns,
         "new schemas": tables.new_schemas,
+        "changing types": evolution.changing_types,
         "digits": tables.digits,
         "partitions": tables.partitions,
         "troubles": tables.troubles,

@@ -116,12 +116,12 @@ def new_columns(site: Site) -> str:
     first = min(table.snapshots(), key=lambda snapshot: snapshot.sequence_number or 0)
     expect("the first snapshot", table.scan(snapshot_id=first.snapshot_id).to_arrow()["n"].to_pylist(), [1])
 
-    # A double would round the first value of `large`.
+    # A double rounds the first value of `large`.
     site.create("rounds")
     for value in [{"large": 2**53 + 1, "small": 1}, {"large": 0.5, "small": 1}, {"large": 1, "small": 0.5}]:
         site.write("rounds", [plain(value, None, 0, START)])
         sync(site, "rounds", *FOLDER)
-    pairs = [(2**53 + 1, 1.0), (None, 1.0), (1, 0.5)]
+    pairs = [(2.0**53, 1.0), (0.5, 1.0), (1.0, 0.5)]
     both_read(in_folder(site, "rounds"), [{"large": large, "small": small} for large, small in pairs])
 
     # The sample does not have this field, and the first record that has it does not fit its schema.
@@ -137,9 +137,8 @@ def new_columns(site: Site) -> str:
     for value in [2**53 + 1, 0.5]:
         site.write("exact", [plain({"n": value})])
         sync(site, "exact", *FOLDER)
-    both_read(
-        in_folder(site, "exact"), [{"n": 2**53 + 1, "kafka_value": None}, {"n": None, "kafka_value": b'{"n": 0.5}'}]
-    )
+    rounded = {"n": 2.0**53, "kafka_value": b'{"n":9007199254740993}'}
+    both_read(in_folder(site, "exact"), [rounded, {"n": 0.5, "kafka_value": None}])
     return "JSON that changes"
 
 
@@ -193,7 +192,7 @@ def digits(site: Site) -> str:
     others = ["1.234567890123456789", "90071992547409.93", "1e-400", "1e400", str(2**60), str(3**99)]
     others += [f"{rng.randrange(10 ** rng.randrange(1, 22))}e{rng.randrange(-345, 310)}" for _ in range(1000)]
     site.create("digits")
-    site.write("digits", [plain({"n": [1], "any": {}})])
+    site.write("digits", [plain({"n": [1], "any": {f"k{key}": 1 for key in range(201)}})])
     sync(site, "digits", *FOLDER)
     numbers = doubles + others
     values = [f'{{"n":[{number}],"any":{{"n":{number}}}}}'.encode() for number in numbers]

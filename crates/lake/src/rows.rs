@@ -6,6 +6,7 @@
 //! - [`layout`]: the whole table, with the `kafka_` columns.
 //! - [`change`]: what a record does to a table with one row for each key. [`debezium`] finds the row in an event.
 //! - [`precision`]: whether a column preserves every digit. If not, the row keeps the original in `kafka_value`.
+//! - [`stored`]: from rows back to values. `rebuilt` is the format of those that have lost their original bytes.
 //! - [`Rows`]: takes records and returns Arrow's batches. `builder` fills the arrays of a value, and `arrays` holds
 //!   them.
 //!
@@ -22,7 +23,9 @@ pub(crate) mod decode;
 pub(crate) mod layout;
 mod numbers;
 pub(crate) mod precision;
+mod rebuilt;
 pub(crate) mod sample;
+pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -101,6 +104,10 @@ impl Rows {
             Part::Key => !self.layout.is_raw() && self.columns.contains(&Column::Meta(Meta::Key)),
             Part::Value => self.value.is_some() && self.layout.is_decoded(),
         }
+    }
+
+    pub(crate) fn layout(&self) -> &Layout {
+        &self.layout
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -18,6 +18,7 @@ mod dialect;
 mod engine;
 mod envelopes;
 mod error;
+mod evolved;
 mod exact;
 pub(crate) mod follow;
 mod latest;

@@ -1,7 +1,8 @@
 //! Topics as Iceberg tables. The table is the only state: the commit that adds rows also moves its offsets.
 //!
 //! Pure:
-//! - `offsets`: how far a table has come. `columns`: its schema. `growth`: its types. `reshape`: their arrays.
+//! - `offsets`: how far a table has come. `columns`: its schema. `reshape`: its arrays.
+//! - `census`: the sample of its values. `growth`: how its types follow that sample.
 //! - `partitioning`: the partition of each row. `merge`: which files become one.
 //! - `retention`: the retention settings of a table and its refs. `expire`: which snapshots and refs expire.
 //!
@@ -11,13 +12,16 @@
 //! - `deletes` reads and writes position delete files.
 //! - `commit`: one change, whatever fails. `append`: from the log to files. `upkeep`: merges, expiry and the sweep.
 //! - `keyed`: tables with one row for each key.
+//! - `convert` reads files as if they had other columns, and `rewrite` stores the result.
 //! - `writer`: one table. `sync`: all of them. `groups`: their lag. `repartition`: a new partition spec.
 //! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`. `resume`: `table resume`.
 
 mod append;
 mod catalog;
+mod census;
 mod columns;
 mod commit;
+mod convert;
 mod deletes;
 mod error;
 mod expire;
@@ -56,10 +60,11 @@ use tools::{error::Usage, target::Target};
 
 pub(crate) use self::{
     catalog::{Catalog, Table, name_of},
+    census::Census,
     columns::Columns,
+    convert::{Conversion, Converter, Registry},
     deletes::Deleted,
     error::TableError,
-    growth::{Bounds, grow},
     keyed::table_name,
     manifests::{Entry, Manifests},
     offsets::{DROPPED_BEFORE, Offsets},
@@ -70,6 +75,7 @@ pub(crate) use self::{
 
 pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Result<()> {
     let (TableAction::Sync(options::TableSync { place, .. })
+    | TableAction::Rewrite(options::TableRewrite { place, .. })
     | TableAction::List { place }
     | TableAction::Resume { place, .. }
     | TableAction::Delete { place, .. }) = &command.action;
@@ -80,6 +86,7 @@ pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Resul
     let (is_json, tables) = (command.shared.output.is_json(), (&*catalog, place.namespace.as_str()));
     match &command.action {
         TableAction::Sync(options) => sync::run(options, catalog, target, is_json).await,
+        TableAction::Rewrite(options) => rewrite::command::run(options, &*catalog, target, is_json).await,
         TableAction::List { .. } => {
             let folder =
                 place.warehouse.as_deref().map(|it| format!("{}/{}", it.trim_end_matches('/'), place.namespace));

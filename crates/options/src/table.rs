@@ -48,6 +48,13 @@ pub enum TableAction {
         #[arg(long, conflicts_with = "yes")]
         dry_run: bool,
     },
+    /// Rewrite a table so that its column types match its values and schemas
+    ///
+    /// `milena table sync` does this itself for tables up to 1 GiB. The command also decodes Kafka Connect's envelopes
+    /// and logical types in tables of earlier releases, which replaces the columns schema and payload. It reads only the
+    /// table and the schema registry, and keeps every value. Writers pause until it has made its single commit.
+    #[command(after_help = format!("{REWRITE_HELP}\n\n{EXIT_CODES}"))]
+    Rewrite(TableRewrite),
     /// Delete a table and its files; the topic is not affected
     ///
     /// The command shows what it will delete and asks for confirmation. A running `milena table sync` rebuilds the
@@ -133,6 +140,24 @@ pub enum TableMode {
     Debezium,
 }
 
+#[derive(Clone, Debug, Args)]
+pub struct TableRewrite {
+    /// The name of the table, or of its topic
+    pub name: String,
+    #[command(flatten)]
+    pub place: Place,
+    /// Read the table and show which columns would change, without making changes
+    #[arg(long)]
+    pub dry_run: bool,
+    /// The memory limit for the process
+    #[arg(long, value_name = "SIZE", default_value = "1GiB", value_parser = memory)]
+    pub memory: u64,
+    /// Use the schema registry at this URL instead of the _schemas topic [default: schema.registry.url from
+    /// --command-config]
+    #[arg(long, value_name = "URL")]
+    pub registry: Option<String>,
+}
+
 fn namespace(text: &str) -> Result<String, &'static str> {
     let is_name = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
     if is_name && (1..=128).contains(&text.len()) { Ok(text.to_owned()) } else { Err("use letters, digits, _ and -") }
@@ -159,6 +184,11 @@ Examples:
   milena table list --warehouse ./lake
 
 Requires the milena-lake executable, next to milena or in PATH.";
+
+const REWRITE_HELP: &str = "\
+Examples:
+  milena table rewrite orders --warehouse ./lake --dry-run
+  milena table rewrite orders --warehouse ./lake";
 
 const SYNC_HELP: &str = "\
 Examples:

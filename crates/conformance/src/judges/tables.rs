@@ -15,11 +15,12 @@ use crate::{
     process,
 };
 
-const QUESTIONS: [&str; 21] = [
+const QUESTIONS: [&str; 22] = [
     "killed writers",
     "S3",
     "new columns",
     "new schemas",
+    "changing types",
     "digits",
     "partitions",
     "troubles",

@@ -177,6 +177,7 @@ impl Builder {
             (Type::Text | Type::Bytes, _, Scalar::Text(text)) => {
                 return self.push_bytes(id, text.as_bytes()).map(|()| true);
             }
+            (Type::Text, _, Scalar::Number(text)) => return self.push_bytes(id, text.as_bytes()).map(|()| true),
             (Type::Bytes, _, Scalar::Bytes(bytes)) => return self.push_bytes(id, bytes).map(|()| true),
             (Type::Long, Data::I64(values), _) => numbers::long(value).map(|number| values.push(number)),
             (Type::Double, Data::F64(values), _) => numbers::double(value).map(|number| values.push(number)),
@@ -216,6 +217,13 @@ impl Builder {
             (Data::F64(stored), _) => Precision::of_double(value, stored[stored.len() - 1]),
             (Data::F32(stored), _) => Precision::of_float(value, stored[stored.len() - 1]),
             (Data::I64(_), Scalar::Time(nanos)) => Precision::of_nanos(nanos),
+            // The column has the value but not its type, which a rewrite of the table would need.
+            (Data::Bytes { .. }, Scalar::Number(_)) if self.arrays.0[id].of == Type::Text => Precision::Limited,
+            (Data::I64(_), Scalar::Timestamp { is_local, .. })
+                if self.arrays.0[id].of != (Type::Timestamp { is_local }) =>
+            {
+                Precision::Limited
+            }
             (Data::I64(_), Scalar::Timestamp { nanos, .. }) => Precision::of_nanos(nanos.into()),
             _ => Precision::Exact,
         }

@@ -10,6 +10,8 @@ use schema::Shape;
 pub(crate) const FIELDS_MAX: usize = 1000;
 /// Values below this level are JSON text.
 pub(crate) const DEPTH_MAX: usize = 32;
+/// In a table, a field with a longer name gets no column.
+pub(crate) const NAME_MAX: usize = 255;
 /// The digits of Arrow's decimals of 128 bits.
 pub(super) const PRECISION_MAX: u8 = 38;
 pub(crate) const UTC: &str = "+00:00";
@@ -112,7 +114,7 @@ impl Type {
     }
 
     /// The number of its fields, at all levels together.
-    pub(super) fn field_count(&self) -> usize {
+    pub(crate) fn field_count(&self) -> usize {
         match self {
             Self::List(inner) | Self::Map(inner) => inner.field_count(),
             Self::Struct(fields) => fields.len() + fields.values().map(Self::field_count).sum::<usize>(),
@@ -144,9 +146,6 @@ impl Type {
             (Self::Unknown, sampled) => sampled,
             (Self::List(one), Self::List(other)) => Self::List(Box::new(one.complete(*other))),
             (Self::Struct(one), Self::Struct(other)) => Self::Struct(merged(one, other, Self::complete)),
-            (declared @ (Self::Int | Self::Long), sampled) if sampled.is_number() && sampled != Self::Long => {
-                declared.unite(sampled)
-            }
             (declared, _) => declared,
         }
     }

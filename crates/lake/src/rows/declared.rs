@@ -204,6 +204,7 @@ impl Reading {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Encoded<'a> {
     Json(&'a [u8]),
+    Rebuilt(&'a [u8]),
     Binary { schema: &'a schema::Schema, message: &'a [u32], bytes: &'a [u8] },
 }
 
@@ -212,6 +213,7 @@ impl Encoded<'_> {
     pub(super) fn decode(self, sink: &mut impl Sink) -> Result<(), Undecodable> {
         match self {
             Self::Json(bytes) => schema::json::decode(bytes, sink),
+            Self::Rebuilt(json) => super::rebuilt::decode(json, sink),
             Self::Binary { schema, message, bytes } => schema.decode(message, bytes, sink),
         }
     }

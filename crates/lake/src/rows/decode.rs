@@ -12,6 +12,7 @@ use super::{
     columns::Type,
     connect::Envelopes,
     declared::{Encoded, Reading, Rename, Subject, Typing},
+    rebuilt,
 };
 
 /// How many ids a decoder keeps. Bytes that begin like an id by chance can name millions.
@@ -102,6 +103,10 @@ impl Decoder {
         &self.subject.types
     }
 
+    pub(crate) fn typing(&self) -> Typing {
+        self.subject.typing
+    }
+
     /// The fields that the subject has renamed. It emits only their latest names.
     pub(crate) fn renames(&self) -> &[Rename] {
         &self.subject.renames
@@ -148,11 +153,19 @@ impl Decoder {
     /// A value as JSON, with or without Kafka Connect's envelope.
     #[inline]
     pub(super) fn json_value<'a>(&'a mut self, bytes: &'a [u8]) -> Payload<'a> {
+        if let Some(json) = rebuilt::open(bytes) {
+            return Payload { encoded: Encoded::Rebuilt(json), reading: None, is_enveloped: false };
+        }
         let plain = Payload { encoded: Encoded::Json(bytes), reading: self.subject.json.as_ref(), is_enveloped: false };
         match self.subject.typing {
             Typing::Declared => self.value_envelopes.open(bytes).unwrap_or(plain),
             Typing::Legacy => plain,
         }
+    }
+
+    /// The inside of a rebuilt value, converted as the subject's plain JSON would be.
+    pub(super) fn redeclared<'a>(&'a self, json: &'a [u8]) -> Payload<'a> {
+        Payload { encoded: Encoded::Rebuilt(json), reading: self.subject.json.as_ref(), is_enveloped: false }
     }
 
     /// A value without a schema ID, as the latest version of the subject, if that is Avro or Protobuf.
@@ -178,7 +191,7 @@ impl Decoder {
             Some(framed) => match self.framed_value(framed) {
                 Ok(payload) => {
                     return payload.decode(builder).map_err(|why| match payload.encoded {
-                        Encoded::Json(_) => why.to_string(),
+                        Encoded::Json(_) | Encoded::Rebuilt(_) => why.to_string(),
                         Encoded::Binary { .. } => format!("it does not fit schema {}: {why}", shown(framed.id)),
                     });
                 }
@@ -220,7 +233,7 @@ impl Decoder {
 
     /// The key as `kafka_key` shows it.
     #[inline]
-    pub(super) fn key<'a: 'b, 'b>(
+    pub(crate) fn key<'a: 'b, 'b>(
         &mut self,
         record: &Record<'a, impl Headers<'a>>,
         text: &'b mut String,

@@ -1,5 +1,8 @@
 //! Finds the columns of a topic from its schemas and from some of its records.
 
+mod counts;
+mod saved;
+
 use indexmap::IndexMap;
 use registry::codec::Part;
 use schema::{Discard, Full, Nested, Scalar, Sink};
@@ -7,7 +10,7 @@ use schema::{Discard, Full, Nested, Scalar, Sink};
 use super::{
     Headers,
     change::Mode,
-    columns::{DEPTH_MAX, FIELDS_MAX, Type},
+    columns::{DEPTH_MAX, FIELDS_MAX, PRECISION_MAX, Type},
     debezium::After,
     declared::Encoded,
     decode::{Decoder, Payload, Record, is_like_an_object, text_of},
@@ -16,14 +19,14 @@ use super::{
 };
 
 /// An object inside a value with more different keys is a map, and becomes JSON text.
-pub(crate) const KEYS_MAX: usize = 200;
+const KEYS_MAX: usize = 200;
 /// How many places a sample keeps apart. Maps of maps would have no end.
 const PLACES_MAX: usize = 100_000;
 /// How many declared fields a sample collects before it applies the limits on columns.
 const DECLARED_FIELDS_MAX: usize = 20 * FIELDS_MAX;
 
 /// What one place of the values has held, and how often.
-#[derive(Default)]
+#[derive(Clone, Debug, Default)]
 struct Place {
     booleans: u64,
     numbers: u64,
@@ -31,12 +34,43 @@ struct Place {
     lists: u64,
     objects: u64,
     number: Option<Type>,
+    /// The range of its 64-bit integers, extended to include 0.
+    smallest: i64,
+    largest: i64,
+    /// The precision that a decimal without a scale needs for its other numbers, or more than any has.
+    digits: u8,
     items: Option<usize>,
     fields: IndexMap<String, usize, foldhash::fast::FixedState>,
     has_more_keys: bool,
 }
 
+impl Place {
+    fn include(&mut self, integer: i64) {
+        (self.smallest, self.largest) = (self.smallest.min(integer), self.largest.max(integer));
+    }
+
+    /// The type that a column of integers has to unite with, unless it already holds these numbers.
+    fn exceeds(&self, integers: &Type) -> Option<Type> {
+        let number = self.number.clone().unwrap_or(Type::Long);
+        let range = [self.smallest, self.largest];
+        let holds = match *integers {
+            Type::Decimal { precision, .. } => {
+                self.digits <= precision && range.iter().all(|it| digits(Scalar::Long(*it)) <= precision)
+            }
+            Type::Int => number == Type::Long && range.iter().all(|it| i32::try_from(*it).is_ok()),
+            _ => number == Type::Long,
+        };
+        (!holds).then_some(number)
+    }
+}
+
+fn digits(number: Scalar<'_>) -> u8 {
+    let integer = numbers::decimal(number, PRECISION_MAX, 0);
+    integer.map_or(u8::MAX, |integer| integer.unsigned_abs().checked_ilog10().map_or(0, |log| log as u8 + 1))
+}
+
 /// The places of JSON values. The first is the value itself.
+#[derive(Clone, Debug)]
 struct Places {
     all: Vec<Place>,
     /// The lists and objects around the next value. `None` where nothing is kept.
@@ -62,6 +96,26 @@ impl Places {
                 self.all[list].items
             }
             Some(_) => self.field,
+        }
+    }
+
+    /// Widens the declared integers that JSON has exceeded, as a query does when it meets such a value.
+    fn widen(&self, id: usize, of: &mut Type) {
+        let place = &self.all[id];
+        match of {
+            Type::List(items) => place.items.into_iter().for_each(|id| self.widen(id, items)),
+            Type::Map(values) => place.fields.values().for_each(|id| self.widen(*id, values)),
+            Type::Struct(fields) => {
+                for (name, of) in fields {
+                    place.fields.get(name).into_iter().for_each(|id| self.widen(*id, of));
+                }
+            }
+            Type::Int | Type::Long | Type::Decimal { scale: 0, .. } => {
+                if let Some(number) = place.exceeds(of) {
+                    *of = of.clone().unite(number);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -93,7 +147,15 @@ impl Sink for Places {
             Scalar::Text(_) => place.texts += 1,
             Scalar::Number(text) => {
                 place.numbers += 1;
-                place.number = Some(place.number.take().unwrap_or(Type::Long).unite(numbers::type_of(text)));
+                match text.parse() {
+                    Ok(integer) => place.include(integer),
+                    Err(_) => {
+                        if place.digits < u8::MAX {
+                            place.digits = place.digits.max(digits(value));
+                        }
+                        place.number = Some(place.number.take().unwrap_or(Type::Long).unite(numbers::type_of(text)));
+                    }
+                }
             }
             _ => {}
         }
@@ -128,6 +190,7 @@ impl Sink for Places {
 }
 
 /// Takes the schemas and records of a topic.
+#[derive(Clone, Debug)]
 pub(crate) struct Sample {
     /// The types of all schemas that are records, and of all others.
     records: Type,
@@ -143,12 +206,12 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// `declared` comes from [`Decoder::declared`].
+    #[cfg(test)]
     pub(crate) fn new(declared: &[Type]) -> Self {
         Self::for_mode(Mode::Append, declared)
     }
 
-    /// In Debezium mode, it finds the fields of `after`.
+    /// `declared` comes from [`Decoder::declared`]. In Debezium mode, it finds the fields of `after`.
     pub(crate) fn for_mode(mode: Mode, declared: &[Type]) -> Self {
         let mut sample = Self {
             mode,
@@ -238,11 +301,18 @@ impl Sample {
         self.decoded + self.texts + self.binaries == 0 && self.records == Type::Unknown && self.others == Type::Unknown
     }
 
-    pub(crate) fn finish(self) -> Values {
+    pub(crate) fn finish(&self) -> Values {
         if self.decoded < self.texts + self.binaries && self.mode != Mode::Debezium {
             return if self.texts >= self.binaries { Values::Text } else { Values::Bytes };
         }
-        let whole = match (self.records.complete(self.json.type_of(0)), self.others) {
+        self.decoded_values()
+    }
+
+    /// The types of the values that can be decoded, however few they are.
+    pub(crate) fn decoded_values(&self) -> Values {
+        let mut records = self.records.clone().complete(self.json.type_of(0));
+        self.json.widen(0, &mut records);
+        let whole = match (records, self.others.clone()) {
             (Type::Unknown, Type::Unknown) => Type::Struct(IndexMap::default()),
             (Type::Unknown, other) | (other, _) => other,
         };

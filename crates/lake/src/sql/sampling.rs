@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{cluster::Topic, consumer::RangeReader};
+use client::{Cluster, cluster::Topic, consumer::RangeReader};
 use datafusion::arrow::datatypes::SchemaRef;
 use parking_lot::Mutex;
 use protocol::types::{Offset, TopicPartition, Uuid};
@@ -18,14 +18,17 @@ use super::{
     run::{Log, logs},
     schemas::Access,
 };
-use crate::rows::{
-    change::Mode,
-    columns::Widening,
-    debezium::events_of,
-    declared::Typing,
-    decode::{Decoder, Record},
-    layout::Layout,
-    sample::Sample,
+use crate::{
+    rows::{
+        change::Mode,
+        columns::Widening,
+        debezium::events_of,
+        declared::Typing,
+        decode::{Decoder, Record},
+        layout::Layout,
+        sample::Sample,
+    },
+    table::Offsets,
 };
 
 /// The records from each end of a topic, from so many of its partitions, and the bytes of all.
@@ -165,19 +168,61 @@ impl User {
         progress: &Progress,
     ) -> Result<Sampled, SqlError> {
         let lease = self.lease().await?;
-        let failed = |error| SqlError::of_topic(&topic.name, error);
         let access = self.schemas.access(&lease.cluster).await?;
-        let versions = self.schemas.versions(access, &topic.name).await?;
-        let unused = Decoder::new(&versions, typing);
-        let (mut sample, mut decoder) = (Sample::for_mode(mode, unused.declared()), unused.clone());
+        let decoder = Decoder::new(&self.schemas.versions(access, &topic.name).await?, typing);
+        let mut sample = Sample::for_mode(mode, decoder.declared());
         // A query may leave out the partitions that have no leader.
-        let led = topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|it| it.index);
-        let is_all = self.engine.sample == options::Sample::All;
-        let mut led = led.collect::<Vec<_>>();
+        let mut led = led_partitions(topic);
         if led.is_empty() {
             led.extend(topic.partitions.iter().map(|partition| partition.index));
         }
-        let places = places(&logs(&lease.cluster, &topic.name, &led).await?, is_all);
+        let logs = logs(&lease.cluster, &topic.name, &led).await?;
+        let source = Source { cluster: &lease.cluster, topic, access, decoder: &decoder, progress };
+        let doubt = self.read_sample(source, &logs, &mut sample).await?;
+        lease.end();
+        let (is_empty, layout) = (sample.is_empty(), Layout::new(sample.finish()));
+        let doubt = doubt.filter(|_| !layout.is_decoded());
+        Ok(Sampled { layout: Arc::new(layout), decoder, access, is_empty, doubt, id: topic.id, at: Instant::now() })
+    }
+
+    /// Adds the records that a table does not have yet to its sample.
+    pub(super) async fn sample_rest(
+        &self,
+        topic: &Topic,
+        synced: &Offsets,
+        access: Access,
+        sample: &mut Sample,
+        decoder: &Decoder,
+        progress: &Progress,
+    ) -> Result<(), SqlError> {
+        let led = led_partitions(topic);
+        if led.is_empty() {
+            return Ok(());
+        }
+        let lease = self.lease().await?;
+        let mut logs = logs(&lease.cluster, &topic.name, &led).await?;
+        for Log { partition, offsets } in &mut logs {
+            offsets.start = offsets.start.max(synced.get(*partition).offset);
+        }
+        logs.retain(|log| !log.offsets.is_empty());
+        self.read_sample(Source { cluster: &lease.cluster, topic, access, decoder, progress }, &logs, sample).await?;
+        lease.end();
+        Ok(())
+    }
+
+    /// If most values name a schema that cannot be used, returns the reason for one of them.
+    async fn read_sample(
+        &self,
+        source: Source<'_>,
+        logs: &[Log],
+        sample: &mut Sample,
+    ) -> Result<Option<String>, SqlError> {
+        let Source { cluster, topic, access, decoder, progress } = source;
+        let failed = |error| SqlError::of_topic(&topic.name, error);
+        // An id that is unknown now may be known to the next query, so the caller's decoder must not learn it.
+        let mut decoder = decoder.clone();
+        let is_all = self.engine.sample == options::Sample::All;
+        let places = places(logs, is_all);
         let long = places.iter().filter(|(_, range, _)| range.end.0 - range.start.0 > LAST_OFFSETS).count();
         let (bytes_max, mut doubts) = (if is_all { usize::MAX } else { BYTES_MAX / long.max(1) }, (0, None));
         progress.add_work(places.iter().filter(|_| is_all).map(|(_, range, _)| range.end.0 - range.start.0).sum());
@@ -185,7 +230,7 @@ impl User {
         for (partition, range, wanted) in places {
             let of = (TopicPartition::new(&topic.name, partition), topic.id);
             let range = (range.start.into(), range.end);
-            let mut reader = RangeReader::new(&lease.cluster, of, range, self.engine.limits.fetch_bytes);
+            let mut reader = RangeReader::new(cluster, of, range, self.engine.limits.fetch_bytes);
             let (mut records, mut bytes) = (0, 0);
             'place: while let Some(chunk) = reader.next().await.map_err(failed)? {
                 for batch in chunk.batches().map_err(failed)? {
@@ -209,13 +254,21 @@ impl User {
                 }
             }
         }
-        lease.end();
-        let (is_empty, layout) = (sample.is_empty(), Layout::new(sample.finish()));
-        let doubt = doubts.1.filter(|_| doubts.0 > count / 2 && !layout.is_decoded());
-        // An id that is unknown now may be known to the next query.
-        let decoder = unused;
-        Ok(Sampled { layout: Arc::new(layout), decoder, access, is_empty, doubt, id: topic.id, at: Instant::now() })
+        Ok(doubts.1.filter(|_| doubts.0 > count / 2))
     }
+}
+
+/// Where a sample comes from.
+struct Source<'a> {
+    cluster: &'a Cluster,
+    topic: &'a Topic,
+    access: Access,
+    decoder: &'a Decoder,
+    progress: &'a Progress,
+}
+
+fn led_partitions(topic: &Topic) -> Vec<i32> {
+    topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|partition| partition.index).collect()
 }
 
 /// Partitions, their ranges, and how many values of each to take.

@@ -26,14 +26,15 @@ use tools::human::counted;
 use super::{
     SqlError, User, View,
     deleted::{Listing, is_deleted},
+    evolved::FileReader,
     run::{Log, Run},
     scan::{Output, Source},
 };
 use crate::{
-    rows::{change::Mode, declared::Rename, layout::Layout},
+    rows::{change::Mode, layout::Layout},
     table::{
-        Catalog, Columns, DROPPED_BEFORE, Deleted, Entry, Manifests, Offsets, Reader, Resumed, Route, Table, by_name,
-        name_of, table_name,
+        Catalog, Columns, Conversion, DROPPED_BEFORE, Deleted, Entry, Manifests, Offsets, Resumed, Route, Table,
+        by_name, name_of, table_name,
     },
 };
 
@@ -53,10 +54,12 @@ pub(crate) struct Tables {
 /// A table as one run of a query sees it.
 #[derive(Clone, Debug)]
 pub(super) struct Stored {
-    table: Table,
-    manifests: Arc<Manifests>,
+    pub(super) table: Table,
+    pub(super) manifests: Arc<Manifests>,
     pub(super) columns: Columns,
     pub(super) offsets: Offsets,
+    /// If the files do not have these columns yet.
+    pub(super) conversion: Option<Arc<Conversion>>,
 }
 
 /// Every `of`th row group of a file, from the one with the index `first` on.
@@ -153,7 +156,7 @@ impl Tables {
             }
         }
         let manifests = Arc::clone(self.manifests.lock().entry(table.name.clone()).or_default());
-        Ok(Some(Stored { table, manifests, columns, offsets }))
+        Ok(Some(Stored { table, manifests, columns, offsets, conversion: None }))
     }
 }
 
@@ -222,12 +225,6 @@ async fn authorize(user: &User, topic: &Topic) -> Result<(), SqlError> {
 }
 
 impl Stored {
-    /// The same table with the latest names of its fields, which its writer may not have applied yet.
-    pub(super) fn renamed(&self, renames: &[Rename]) -> Result<Self, SqlError> {
-        let columns = self.columns.renamed(renames, &self.table.metadata)?;
-        Ok(Self { columns: columns.unwrap_or_else(|| self.columns.clone()), ..self.clone() })
-    }
-
     /// The part of a log that comes after the table. Notes the wanted offsets that neither has.
     pub(super) async fn rest_of(
         &self,
@@ -270,7 +267,7 @@ impl Stored {
         }
         let (run, topic) = (&source.run, &source.topic.name);
         let errors = files.iter().filter_map(|file| file.rows_with_errors).sum::<u64>() as i64;
-        run.note((has_fields && errors > 0).then(|| {
+        run.note((has_fields && errors > 0 && self.conversion.is_none()).then(|| {
             format!(
                 "{} in the table of topic '{topic}' did not fit its columns\nValues that do not fit are null, rounded \
                  or omitted. See kafka_error for the reason and kafka_value for the original value.",
@@ -302,7 +299,7 @@ impl Stored {
         let (schema, naming) = (layout.schema(), self.columns.naming(layout));
         let condition = conjunction(conditions.iter().cloned())?;
         let condition = state.create_physical_expr(condition, &DFSchema::try_from(Arc::clone(&schema)).ok()?).ok()?;
-        let bounds = Bounds { files, table: &self.table, schema: &schema, naming: &naming };
+        let bounds = Bounds { files, columns: &self.columns, schema: &schema, naming: &naming };
         PruningPredicate::try_new(condition, Arc::clone(&schema)).ok()?.prune(&bounds).ok()
     }
 
@@ -316,19 +313,28 @@ impl Stored {
     }
 
     /// Its batches have yet to be converted by the projection.
-    pub(super) async fn reader(&self, part: &Part, projection: &Projection, bytes: usize) -> Result<Reader, SqlError> {
+    pub(super) async fn reader(
+        &self,
+        source: &Source,
+        part: &Part,
+        projection: &Projection,
+    ) -> Result<FileReader, SqlError> {
         let Part { file, deleted, first, of } = part;
         let positions = deleted.of_file(&self.table, file).await?;
-        Ok(Reader::open(&self.table, (file, &positions), (*first, *of), (&projection.stored, bytes)).await?)
+        FileReader::open(source, self, (file, &positions), (*first, *of), &projection.stored).await
     }
 
     pub(super) async fn read(&self, parts: &[Part], projection: &[usize], out: &mut Output) -> Result<(), SqlError> {
         let source = Arc::clone(&out.source);
+        let has_fields = projection.iter().any(|index| *index < source.layout.field_count());
         let projection = self.projection(&source.layout, projection)?;
         for part in parts {
-            let mut reader = self.reader(part, &projection, source.run.user.engine.limits.batch_bytes).await?;
-            while let Some(batch) = reader.next().await? {
-                out.send(projection.convert(&batch)?, reader.batch_rows).await;
+            let mut reader = self.reader(&source, part, &projection).await?;
+            while let Some(batch) = reader.next(&source).await? {
+                if has_fields {
+                    reader.report_misfits(out);
+                }
+                out.send(projection.convert(&batch)?, reader.batch_rows()).await;
                 if out.is_done() {
                     return Ok(());
                 }
@@ -342,7 +348,7 @@ impl Stored {
 /// What the manifests say about the columns of files.
 struct Bounds<'a> {
     files: &'a [Entry],
-    table: &'a Table,
+    columns: &'a Columns,
     schema: &'a SchemaRef,
     naming: &'a Fields,
 }
@@ -350,7 +356,7 @@ struct Bounds<'a> {
 impl Bounds<'_> {
     fn of(&self, column: &Column, choose: fn(&(i32, Datum, Datum)) -> &Datum) -> Option<ArrayRef> {
         let (index, field) = self.schema.column_with_name(&column.name)?;
-        let id = self.table.metadata.current_schema().as_struct().field_by_name(self.naming[index].name())?.id;
+        let id = self.columns.schema.as_struct().field_by_name(self.naming[index].name())?.id;
         let unknown = ScalarValue::try_from(field.data_type()).ok()?;
         let bound = |file: &Entry| {
             let datum = choose(file.bounds.iter().find(|bounds| bounds.0 == id)?);

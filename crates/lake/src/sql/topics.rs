@@ -16,21 +16,18 @@ use protocol::types::Timestamp;
 
 use super::{
     SqlError,
+    evolved::of_records,
     ranges::{self, Piece},
     run::{Run, first_since},
     scan::{Scan, Source, Work},
     schemas::Access,
 };
-use crate::{
-    rows::{
-        change::Mode,
-        debezium::{events_of, has_row_as_json},
-        declared::Typing,
-        decode::Decoder,
-        layout::{Layout, Values},
-        sample::Sample,
-    },
-    table,
+use crate::rows::{
+    change::Mode,
+    debezium::has_row_as_json,
+    declared::Typing,
+    decode::Decoder,
+    layout::{Layout, Values},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -141,19 +138,9 @@ impl Table {
                     lease.end();
                     let versions = user.schemas.versions(access, &topic.name).await?;
                     let decoder = Decoder::new(&versions, stored.columns.typing);
-                    *stored = Arc::new(stored.renamed(decoder.renames())?);
-                    // The log may have records of a schema that the table has not met.
-                    let mut values = stored.columns.values.clone();
-                    if stored.columns.mode() == Mode::Debezium {
-                        values = events_of(values);
-                    }
-                    table::grow(
-                        &mut values,
-                        Sample::new(decoder.declared()).finish(),
-                        &table::Bounds { keeps_integers: true, ..Default::default() },
-                    );
-                    let layout =
-                        user.widened(&topic.name, &Layout::new(values).with_generation(stored.offsets.generation()));
+                    *stored = Arc::new(stored.evolved(run, &topic, access, &decoder).await?);
+                    let layout = Layout::new(of_records(stored.columns.mode(), stored.columns.values.clone()));
+                    let layout = layout.with_generation(stored.offsets.generation());
                     (Arc::new(layout), decoder, access)
                 }
                 _ => {

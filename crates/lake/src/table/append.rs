@@ -1,6 +1,7 @@
 //! Reads records from the log into files, and lets the columns grow with them.
 //!
-//! Rows are built a batch at a time. If a record needs a new column, its batch is built again with that.
+//! Rows are built a batch at a time. If a record needs a new column, its batch is built again with that. If it
+//! needs another type, it is stored as a misfit, and a later rewrite decodes it again.
 
 use std::{ops::Range, sync::Arc};
 
@@ -9,14 +10,16 @@ use client::{
     cluster::Topic,
     consumer::{Chunk, ConsumeError, OffsetAndEpoch, RangeReader},
 };
+use datafusion::arrow::array::RecordBatch;
 use protocol::types::{LeaderEpoch, Offset, TopicPartition};
 use registry::codec::Part;
 
 use super::{
     Columns, Offsets, Route, Table, TableError, by_name,
+    census::Learner,
     commit::Change,
+    convert::{Registry, SPECULATIVE_LOOKUPS},
     files::Files,
-    growth::{Bounds, Types, grow},
     keyed::Changes,
     upkeep::Sizes,
 };
@@ -26,6 +29,7 @@ use crate::{
         change::{self, Classifier},
         decode::{Decoder, Record},
         layout::{Layout, Values},
+        stored::StoredRows,
     },
     sql::{Access, SqlError, User},
 };
@@ -48,8 +52,6 @@ pub(super) struct Source<'a> {
 pub(super) enum Stop {
     /// It is time for a commit.
     Full,
-    /// The table has to be written again, with these types.
-    Widen(Values),
     /// The log has lost records that the table has. It goes on from there.
     Rewound { from: OffsetAndEpoch, to: OffsetAndEpoch },
     /// The rows so far are good.
@@ -62,7 +64,9 @@ pub(super) enum Stop {
 pub(super) struct Append<'a> {
     source: Source<'a>,
     table: &'a Table,
-    bounds: &'a Bounds,
+    learner: Learner,
+    /// How many more schemas it may look up for undecoded values.
+    lookups: usize,
     sizes: Sizes,
     decoder: Decoder,
     columns: Columns,
@@ -86,11 +90,11 @@ impl<'a> Append<'a> {
     pub(super) fn new(
         source: Source<'a>,
         table: &'a Table,
-        (bounds, sizes): (&'a Bounds, Sizes),
+        sizes: Sizes,
         decoder: Decoder,
         changes: Option<&'a mut Changes>,
     ) -> Result<Self, TableError> {
-        let (columns, offsets) = (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?);
+        let ((learner, columns), offsets) = (Learner::new(&table.metadata, &decoder)?, Offsets::of(&table.metadata)?);
         let ((rows, route), files) =
             (builder(&columns, offsets.generation())?, Files::new(table, &columns, sizes.row_group)?);
         let change = Change { begun: super::now(), ..Change::default() };
@@ -99,7 +103,8 @@ impl<'a> Append<'a> {
         Ok(Self {
             source,
             table,
-            bounds,
+            learner,
+            lookups: SPECULATIVE_LOOKUPS,
             sizes,
             decoder,
             columns,
@@ -113,24 +118,16 @@ impl<'a> Append<'a> {
         })
     }
 
-    /// Adds the columns for the types of a schema.
-    pub(super) async fn declare(&mut self, declared: Values) -> Result<Option<Stop>, TableError> {
-        let mut values = self.columns.values.clone();
-        if grow(&mut values, declared, self.bounds) { self.adopt(values).await } else { Ok(None) }
-    }
-
-    async fn adopt(&mut self, values: Values) -> Result<Option<Stop>, TableError> {
+    async fn adopt(&mut self, values: Values) -> Result<(), TableError> {
         let columns = self.columns.with(values)?;
-        if columns.needs_rewrite {
-            return Ok(Some(Stop::Widen(columns.values)));
-        }
+        assert!(!columns.needs_rewrite, "an append leaves the existing files valid");
         if columns.schema != self.columns.schema {
             self.files.finish(&mut self.change.added).await?;
             self.files = Files::new(self.table, &columns, self.sizes.row_group)?;
         }
         (self.rows, self.route) = builder(&columns, self.offsets.generation())?;
         self.columns = columns;
-        Ok(None)
+        Ok(())
     }
 
     /// Reads a partition from the table's offset up to an end.
@@ -198,9 +195,7 @@ impl<'a> Append<'a> {
         let mut left = chunk.offsets.clone();
         while let Some(grown) = self.build(partition, (chunk, epoch), &mut left).await? {
             self.rows.finish()?;
-            if let Some(stop) = self.adopt(grown).await? {
-                return Ok(Some(stop));
-            }
+            self.adopt(grown).await?;
         }
         Ok((!left.is_empty()).then_some(Stop::Full))
     }
@@ -215,7 +210,8 @@ impl<'a> Append<'a> {
     ) -> Result<Option<Values>, TableError> {
         let Source { user, topic, access } = self.source;
         let failed = |error| SqlError::of_topic(&topic.name, error);
-        let (mut types, mut records) = (Types::default(), 0);
+        let mut records = 0;
+        self.learner.forget();
         if let Some((_, changes)) = &mut self.keyed {
             changes.roll_back();
         }
@@ -224,8 +220,8 @@ impl<'a> Append<'a> {
             for record in batch.records(left.clone()) {
                 let record = Record::new(partition, &record.map_err(failed)?);
                 if records >= BATCH_ROWS || self.rows.bytes() >= self.sizes.batch {
-                    if types.has_grown {
-                        return Ok(types.values);
+                    if let Some(values) = self.learner.grown(&self.columns.values) {
+                        return Ok(Some(values));
                     }
                     left.start = Offset(record.offset);
                     self.flush(partition, left.start, batch.header.partition_leader_epoch).await?;
@@ -248,8 +244,8 @@ impl<'a> Append<'a> {
                 if let Some((classifier, changes)) = &mut self.keyed {
                     let change = classifier.classify(&record, &mut self.decoder);
                     if change == change::Change::Truncate && topic.partitions.len() > 1 {
-                        if types.has_grown {
-                            return Ok(types.values);
+                        if let Some(values) = self.learner.grown(&self.columns.values) {
+                            return Ok(Some(values));
                         }
                         if left.start.0 < record.offset {
                             self.flush(partition, Offset(record.offset), batch.header.partition_leader_epoch).await?;
@@ -261,12 +257,12 @@ impl<'a> Append<'a> {
                 }
                 let is_misfit = has_row && self.rows.push(&record, &mut self.decoder) != Pushed::Fits;
                 if self.decoder.take_new_envelope().is_some() || is_new || is_misfit {
-                    types.learn(&record, &mut self.decoder, (&self.columns.values, self.bounds), self.columns.mode());
+                    self.learner.learn(&record, &mut self.decoder);
                 }
             }
         }
-        if types.has_grown {
-            return Ok(types.values);
+        if let Some(values) = self.learner.grown(&self.columns.values) {
+            return Ok(Some(values));
         }
         if !left.is_empty() {
             left.start = left.end;
@@ -277,8 +273,9 @@ impl<'a> Append<'a> {
 
     async fn flush(&mut self, partition: i32, offset: Offset, epoch: LeaderEpoch) -> Result<(), TableError> {
         self.bytes += self.rows.bytes();
-        let batch = self.route.batch(&self.rows.finish()?, &self.files.arrow)?;
-        self.files.write(batch).await?;
+        let batch = self.rows.finish()?;
+        self.count(&batch).await?;
+        self.files.write(self.route.batch(&batch, &self.files.arrow)?).await?;
         if let Some((classifier, changes)) = &mut self.keyed {
             changes.confirm(partition, self.offsets.get(partition).offset.0..offset.0);
             changes.has_undecodable_keys = classifier.undecodable_keys() > 0;
@@ -288,17 +285,28 @@ impl<'a> Append<'a> {
         Ok(())
     }
 
+    async fn count(&mut self, batch: &RecordBatch) -> Result<(), TableError> {
+        let rows = StoredRows::new(self.rows.layout(), batch);
+        if !self.rows.layout().is_decoded() {
+            let Source { user, topic, access } = self.source;
+            let registry = Registry { user: Some(user), access, topic: &topic.name };
+            registry.speculate(&rows, &mut self.decoder, &mut self.lookups).await;
+        }
+        Ok(self.learner.census.sample.count(&rows, &mut self.decoder)?)
+    }
+
     /// Completes the files. After a failure, `result` has none, and they are deleted.
-    pub(super) async fn finish<T>(mut self, result: Result<T, TableError>) -> Result<(Change, T), TableError> {
+    pub(super) async fn finish(mut self, result: Result<(), TableError>) -> Result<Change, TableError> {
         let result = match result {
-            Ok(value) => self.files.finish(&mut self.change.added).await.map(|()| value),
+            Ok(()) => self.files.finish(&mut self.change.added).await,
             failed => failed,
         };
         if result.is_err() {
             self.files.abandon(&mut self.change.added);
             self.change.discard(self.table).await;
         }
-        Ok((Change { columns: Some(self.columns), offsets: Some(self.offsets), ..self.change }, result?))
+        self.change.properties.push(self.learner.census.property());
+        result.map(|()| Change { columns: Some(self.columns), offsets: Some(self.offsets), ..self.change })
     }
 }
 

@@ -18,7 +18,7 @@ use iceberg::spec::{
 };
 use serde_json::{Value, json};
 
-use super::TableError;
+use super::{TableError, growth::is_promotion};
 use crate::rows::{
     change::Mode,
     columns::{Fields, Type},
@@ -38,7 +38,7 @@ pub(crate) struct Columns {
     pub(crate) values: Values,
     /// Tables of earlier releases keep the columns that they have.
     pub(crate) typing: Typing,
-    pub(super) schema: Arc<Schema>,
+    pub(crate) schema: Arc<Schema>,
     notes: Notes,
     last_id: i32,
     /// The names of partitions, which no new column may have.
@@ -143,22 +143,22 @@ fn primitive(of: &Type) -> Option<PrimitiveType> {
     }
 }
 
-/// Whether Iceberg lets a column go from one type to the other.
-fn is_promotion(from: &PrimitiveType, to: &PrimitiveType) -> bool {
-    use PrimitiveType::{Decimal, Double, Float, Int, Long};
-    match (from, to) {
-        (Decimal { scale, .. }, Decimal { scale: other, .. }) => scale == other,
-        _ => from == to || matches!((from, to), (Int, Long) | (Float, Double)),
+/// Whether all ids in a column can stay. Those in a struct are a matter for its own fields.
+fn keeps_ids(old: &Type, new: &Type) -> bool {
+    match (old, new) {
+        (Type::List(old), Type::List(new)) | (Type::Map(old), Type::Map(new)) => keeps_ids(old, new),
+        (Type::Struct(_), Type::Struct(_)) => true,
+        _ => is_promotion(old, new),
     }
 }
 
-/// Whether all ids in a column can stay. Those in a struct are a matter for its own fields.
-fn keeps_ids(column: &Iceberg, of: &Type) -> bool {
-    match (column, of) {
-        (Iceberg::List(list), Type::List(items)) => keeps_ids(&list.element_field.field_type, items),
-        (Iceberg::Map(map), Type::Map(values)) => keeps_ids(&map.value_field.field_type, values),
-        (Iceberg::Primitive(from), _) => primitive(of).is_some_and(|to| is_promotion(from, &to)),
-        _ => true,
+/// How values become columns, as `milena.columns` records it.
+fn kind_of(values: &Values) -> &'static str {
+    match values {
+        Values::Decoded(Type::Struct(_)) => "fields",
+        Values::Decoded(_) => "decoded",
+        Values::Text => "text",
+        Values::Bytes | Values::Raw => "bytes",
     }
 }
 
@@ -224,12 +224,7 @@ impl Columns {
     }
 
     pub(super) fn property(&self) -> (String, String) {
-        let values = match &self.values {
-            Values::Decoded(Type::Struct(_)) => "fields",
-            Values::Decoded(_) => "decoded",
-            Values::Text => "text",
-            Values::Bytes | Values::Raw => "bytes",
-        };
+        let values = kind_of(&self.values);
         let mut noted = json!({ "values": values, "fields": self.notes.fields, "json": self.notes.json });
         noted["declared"] = json!(self.typing == Typing::Declared);
         if self.notes.has_generation {
@@ -257,14 +252,66 @@ impl Columns {
         Ok(self)
     }
 
-    /// The name in records of a column of values at the top.
-    pub(super) fn field_of(&self, id: i32) -> Option<&str> {
-        Some(self.notes.field("", self.schema.as_struct().field_by_id(id).filter(|it| !self.notes.is_meta(&it.name))?))
+    /// Whether a top-level column holds record metadata rather than a field of the value.
+    pub(super) fn is_meta(&self, name: &str) -> bool {
+        self.notes.is_meta(name)
     }
 
-    /// The same, with columns for types that have grown from its own.
+    /// The names in records of the fields that the table is or was partitioned by.
+    pub(super) fn partition_fields(&self, metadata: &TableMetadata) -> BTreeSet<String> {
+        let sources = metadata.partition_specs_iter().flat_map(|spec| spec.fields());
+        let columns = sources.filter_map(|field| self.schema.as_struct().field_by_id(field.source_id));
+        columns.filter(|column| !self.is_meta(&column.name)).map(|it| self.notes.field("", it).to_owned()).collect()
+    }
+
+    /// The same with only its `kafka_` columns.
+    pub(super) fn without_values(&self) -> Result<Self, TableError> {
+        let columns = self.schema.as_struct().fields().iter().filter(|column| self.is_meta(&column.name));
+        let schema = Schema::builder().with_identifier_field_ids(self.schema.identifier_field_ids());
+        Ok(Self {
+            values: Values::Decoded(Type::Struct(Fields::default())),
+            schema: Arc::new(schema.with_schema_id(self.schema.schema_id()).with_fields(columns.cloned()).build()?),
+            notes: Notes { fields: BTreeMap::new(), json: BTreeSet::new(), ..self.notes.clone() },
+            needs_rewrite: true,
+            ..self.clone()
+        })
+    }
+
+    /// Describes the columns that are removed or have another type in `new`.
+    pub(super) fn changes(&self, new: &Self) -> Vec<String> {
+        let shown = |columns: &Self, name: &str| {
+            let field = columns.schema.field_by_name(name)?;
+            Some(match &*field.field_type {
+                Iceberg::Primitive(_) if columns.notes.json.contains(&name.replace(".element", "")) => {
+                    "JSON text".to_owned()
+                }
+                Iceberg::Primitive(of) => of.to_string(),
+                Iceberg::Struct(_) => "struct".to_owned(),
+                Iceberg::List(_) => "list".to_owned(),
+                Iceberg::Map(_) => "map".to_owned(),
+                other @ Iceberg::Variant(_) => other.to_string(),
+            })
+        };
+        let mut changed = BTreeMap::<&str, String>::new();
+        for name in self.schema.field_id_to_name_map().values().collect::<BTreeSet<_>>() {
+            let is_inside_changed = name.match_indices('.').any(|(dot, _)| changed.contains_key(&name[..dot]));
+            match (shown(self, name), shown(new, name)) {
+                _ if is_inside_changed => None,
+                (Some(old), Some(new)) if old != new => {
+                    changed.insert(name, format!("column '{name}' changes from {old} to {new}"))
+                }
+                (_, None) => changed.insert(name, format!("column '{name}' is removed")),
+                _ => None,
+            };
+        }
+        changed.into_values().collect()
+    }
+
+    /// The same, with columns for other types. A column gets a new id unless Iceberg can promote it.
     pub(super) fn with(&self, values: Values) -> Result<Self, TableError> {
-        let (mut new, old) = (self.clone(), self.schema.as_struct().fields());
+        let mut new = if kind_of(&values) == kind_of(&self.values) { self.clone() } else { self.without_values()? };
+        let old = Arc::clone(&new.schema);
+        let old = old.as_struct().fields();
         let columns = new.adopt_fields("", old, &fields_of(&values));
         let schema = Schema::builder().with_identifier_field_ids(self.schema.identifier_field_ids());
         new.schema = Arc::new(schema.with_schema_id(self.schema.schema_id()).with_fields(columns).build()?);
@@ -285,14 +332,10 @@ impl Columns {
             old.iter().map(|it| &it.name).chain(reserved).map(|name| name.to_lowercase()).collect::<BTreeSet<_>>();
         let wanted = fields.keys().map(|name| name.to_lowercase()).collect::<BTreeSet<_>>();
         for (field, of) in fields {
-            if let Some(column) = known.get(field).and_then(|id| columns.iter_mut().find(|column| column.id == *id)) {
-                let (keeps, column) = (keeps_ids(&column.field_type, of), Arc::make_mut(column));
-                if let Some(new) =
-                    self.adopt(&below(path, &column.name), Some(&*column.field_type).filter(|_| keeps), of)
-                {
-                    *column.field_type = new;
-                    column.id = if keeps { column.id } else { self.id() };
-                    self.needs_rewrite |= !keeps;
+            if let Some(index) = known.get(field).and_then(|id| columns.iter().position(|column| column.id == *id)) {
+                if !self.adopt_column(path, Arc::make_mut(&mut columns[index]), of) {
+                    self.notes.fields.remove(&below(path, &columns.remove(index).name));
+                    self.needs_rewrite = true;
                 }
                 continue;
             }
@@ -317,6 +360,22 @@ impl Columns {
         let at = columns.iter().position(|column| path.is_empty() && is_meta(&column.name)).unwrap_or(columns.len());
         columns.splice(at..at, added);
         columns
+    }
+
+    /// Returns whether the new type has a column.
+    fn adopt_column(&mut self, path: &str, column: &mut NestedField, of: &Type) -> bool {
+        let own = below(path, &column.name);
+        let keeps = self.notes.type_of(&own, &column.field_type).is_ok_and(|old| keeps_ids(&old, of));
+        if !keeps {
+            let inside = format!("{own}.");
+            self.notes.fields.retain(|other, _| !other.starts_with(&inside));
+            self.notes.json.retain(|other| *other != own && !other.starts_with(&inside));
+            self.needs_rewrite = true;
+        }
+        let Some(new) = self.adopt(&own, Some(&*column.field_type).filter(|_| keeps), of) else { return false };
+        *column.field_type = new;
+        column.id = if keeps { column.id } else { self.id() };
+        true
     }
 
     /// `None` for a type that is not known yet.

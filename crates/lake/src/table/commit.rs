@@ -25,6 +25,7 @@ use super::{
     manifests::{self, Listing},
     offsets::{SEQUENCE, SNAPSHOT, ancestry},
     retention,
+    rewrite::is_paused,
     upkeep::{SWEPT_AFTER_MS, delete_all},
 };
 
@@ -150,6 +151,7 @@ impl Change {
         let (removed, others) = files(listing).partition::<Vec<_>, _>(|file| self.removed.contains(&file.path));
         Ok(schema(base) == schema(now)
             && base.metadata.format_version() == now.metadata.format_version()
+            && (is_paused(base) || !is_paused(now))
             && (self.offsets.is_none() || Offsets::of(&base.metadata)? == Offsets::of(&now.metadata)?)
             && removed.len() == self.removed.len()
             && (!self.removes_all || !others.iter().any(|file| file.is_data()))

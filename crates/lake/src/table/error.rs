@@ -21,10 +21,10 @@ pub(crate) enum TableError {
     Recreated { table: String, topic: String },
     /// It was there a moment ago.
     Gone,
-    /// A double cannot hold an integer of this column.
-    Inexact(String),
     /// The next record is a truncate event, and the topic has several partitions.
     Truncate { partition: i32, offset: i64 },
+    /// A rewrite has asked writers to wait.
+    Paused,
     /// Snapshots must expire before the next append.
     MetadataFull(String),
 }
@@ -64,9 +64,7 @@ impl fmt::Display for TableError {
                  partitions, so it is unknown which of their records came before it"
             ),
             Self::Gone => f.write_str("the table was deleted or renamed during the write"),
-            Self::Inexact(column) => {
-                write!(f, "column '{column}' contains an integer that a double cannot represent exactly")
-            }
+            Self::Paused => f.write_str("the table is paused while `milena table rewrite` runs"),
         }
     }
 }

@@ -1,45 +1,63 @@
-//! How the types of a table grow with its records. What they cannot take goes to `kafka_value`.
+//! How the types of a table follow those of its sample.
 //!
-//! An integer column is not replaced if the table is too large, has delete files or is partitioned by that column, or
-//! if a double would round one of its values. A column that another engine drops or renames returns with its next
-//! value.
+//! The sample alone decides the types, as it does for a query on the log. This module only adds what is peculiar to
+//! tables: columns keep their order, partition columns keep their type, and some changes need a rewrite. A column that
+//! another engine drops or renames returns with its next value.
 //!
 //! Pure: no IO, no clock, no randomness.
 
 use std::collections::BTreeSet;
 
+use super::columns::VALUE;
 use crate::rows::{
-    Headers,
-    change::Mode,
-    columns::{DEPTH_MAX, FIELDS_MAX, Type},
-    decode::{Decoder, Record},
+    columns::{DEPTH_MAX, FIELDS_MAX, NAME_MAX, Type},
     layout::Values,
-    sample::{KEYS_MAX, Sample},
 };
 
-/// A field with a longer name gets no column.
-const NAME_MAX: usize = 255;
-
-/// What may not change.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Bounds {
-    /// The types of these fields at the top, because the table is partitioned by them, or would be rounded.
-    pub(crate) fixed: BTreeSet<String>,
-    /// Integers stay integers, because the table cannot be written again.
-    pub(crate) keeps_integers: bool,
+/// What may change.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Bounds<'a> {
+    /// The top-level fields that keep their type, because the table is partitioned by them.
+    pub(super) fixed: &'a BTreeSet<String>,
+    /// Otherwise, only changes that leave existing files valid are made.
+    pub(super) may_rewrite: bool,
 }
 
-/// Lets types take those of a record or a schema, as far as they can. Returns whether they have changed.
-pub(crate) fn grow(values: &mut Values, seen: Values, bounds: &Bounds) -> bool {
-    let (Values::Decoded(own), Values::Decoded(seen)) = (values, seen) else { return false };
-    // A value without fields is one column, and stays one.
-    if matches!(own, Type::Struct(_)) != matches!(seen, Type::Struct(_)) {
-        return false;
+/// What has changed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Grown {
+    pub(super) has_changed: bool,
+    /// A place that had no column got one of another kind, so earlier misfits may fit now.
+    pub(super) frees_misfits: bool,
+    /// A column got a type that also holds its old values, but Iceberg cannot promote it.
+    pub(super) widens: bool,
+    /// A column got an unrelated type.
+    pub(super) replaces: bool,
+}
+
+/// Moves the types of a table toward those of a sample.
+pub(super) fn grow(values: &mut Values, sampled: Values, bounds: Bounds<'_>) -> Grown {
+    let mut sampled = match (&mut *values, sampled) {
+        (Values::Decoded(own), Values::Decoded(seen)) if has_fields(own) == has_fields(&seen) => {
+            let fields_left = FIELDS_MAX.saturating_sub(own.field_count());
+            let mut growth = Growth { bounds, fields_left, grown: Grown::default() };
+            let is_fixed = !has_fields(own) && bounds.fixed.contains(VALUE);
+            growth.take(own, seen, 0, is_fixed);
+            return growth.grown;
+        }
+        (_, other) => other,
+    };
+    // All columns are replaced.
+    if *values == sampled || !bounds.may_rewrite || !bounds.fixed.is_empty() {
+        return Grown::default();
     }
-    let mut growth = Growth { bounds, room: FIELDS_MAX.saturating_sub(count(own)), has_changed: false };
-    let is_fixed = !matches!(own, Type::Struct(_)) && bounds.fixed.contains(super::columns::VALUE);
-    growth.take(own, seen, 0, is_fixed);
-    growth.has_changed
+    bound(&mut sampled);
+    *values = sampled;
+    Grown { has_changed: true, replaces: true, ..Grown::default() }
+}
+
+fn has_fields(of: &Type) -> bool {
+    matches!(of, Type::Struct(_))
 }
 
 /// Leaves the fields with long names out of the types of a sample.
@@ -60,91 +78,69 @@ fn shorten(of: &mut Type) {
     }
 }
 
-fn count(of: &Type) -> usize {
-    match of {
-        Type::List(inner) | Type::Map(inner) => count(inner),
-        Type::Struct(fields) => fields.len() + fields.values().map(count).sum::<usize>(),
-        _ => 0,
+/// Whether Iceberg lets a column go from one type to the other without a rewrite.
+pub(super) fn is_promotion(from: &Type, to: &Type) -> bool {
+    match (from, to) {
+        (Type::Decimal { precision, scale }, Type::Decimal { precision: new_precision, scale: new_scale }) => {
+            scale == new_scale && precision <= new_precision
+        }
+        _ => from == to || matches!((from, to), (Type::Int, Type::Long) | (Type::Float, Type::Double)),
     }
 }
 
 struct Growth<'a> {
-    bounds: &'a Bounds,
-    /// How many more fields there may be.
-    room: usize,
-    has_changed: bool,
+    bounds: Bounds<'a>,
+    fields_left: usize,
+    grown: Grown,
 }
 
 impl Growth<'_> {
     fn take(&mut self, own: &mut Type, seen: Type, depth: usize, is_fixed: bool) {
-        let new = match (&mut *own, seen) {
-            (_, Type::Unknown) => return,
+        match (&mut *own, seen) {
+            (_, Type::Unknown) => {}
             (Type::List(own), Type::List(seen)) | (Type::Map(own), Type::Map(seen)) => {
-                return self.take(own, *seen, depth + 1, is_fixed);
+                self.take(own, *seen, depth + 1, is_fixed);
             }
             (Type::Struct(fields), Type::Struct(seen)) => {
                 for (name, seen) in seen {
-                    let has_room = self.room > 0 && (depth == 0 || fields.len() < KEYS_MAX) && name.len() <= NAME_MAX;
-                    if has_room && !fields.contains_key(&name) {
-                        (self.room, self.has_changed) = (self.room - 1, true);
+                    if self.fields_left > 0 && name.len() <= NAME_MAX && !fields.contains_key(&name) {
+                        self.fields_left -= 1;
+                        self.grown.has_changed = true;
                         fields.insert(name.clone(), Type::Unknown);
                     }
                     let is_fixed = is_fixed || depth == 0 && self.bounds.fixed.contains(&name);
-                    fields
-                        .get_mut(&name)
-                        .into_iter()
-                        .zip([seen])
-                        .for_each(|(own, seen)| self.take(own, seen, depth + 1, is_fixed));
+                    if let Some(own) = fields.get_mut(&name) {
+                        self.take(own, seen, depth + 1, is_fixed);
+                    }
                 }
-                return;
             }
-            (Type::Unknown, seen) if count(&seen) > self.room || depth > DEPTH_MAX => Type::Json,
-            (Type::Unknown, mut seen) => {
-                shorten(&mut seen);
-                self.room -= count(&seen);
-                seen
-            }
-            _ if is_fixed => return,
-            (Type::Int, Type::Long) => Type::Long,
-            (Type::Float, Type::Double) => Type::Double,
-            (&mut Type::Decimal { precision, scale }, Type::Decimal { precision: seen, scale: other })
-                if scale == other =>
-            {
-                Type::Decimal { precision: precision.max(seen), scale }
-            }
-            (
-                Type::Int | Type::Long | Type::Decimal { scale: 0, .. },
-                seen @ (Type::Float | Type::Double | Type::Decimal { .. }),
-            ) if !self.bounds.keeps_integers => {
-                Some(own.clone().unite(seen)).filter(|wider| *wider != Type::Json).unwrap_or_else(|| own.clone())
-            }
-            _ => return,
-        };
-        self.has_changed |= new != *own;
-        *own = new;
+            (own, seen) if !is_fixed || *own == Type::Unknown => self.replace(own, seen, depth),
+            _ => {}
+        }
     }
-}
 
-/// The types of the table, with what some records have added.
-#[derive(Default)]
-pub(super) struct Types {
-    pub(super) values: Option<Values>,
-    pub(super) has_grown: bool,
-}
-
-impl Types {
-    pub(super) fn learn<'a>(
-        &mut self,
-        record: &Record<'a, impl Headers<'a>>,
-        decoder: &mut Decoder,
-        (own, bounds): (&Values, &Bounds),
-        mode: Mode,
-    ) {
-        if !matches!(own, Values::Decoded(_)) {
+    fn replace(&mut self, own: &mut Type, mut new: Type, depth: usize) {
+        shorten(&mut new);
+        let available = self.fields_left + own.field_count();
+        if new.field_count() > available || depth > DEPTH_MAX {
+            new = Type::Json;
+        }
+        if is_promotion(&new, own) {
             return;
         }
-        let mut sample = Sample::for_mode(mode, &[]);
-        sample.push(record, decoder);
-        self.has_grown |= grow(self.values.get_or_insert_with(|| own.clone()), sample.finish(), bounds);
+        if *own == Type::Unknown || is_promotion(own, &new) {
+            // Existing files stay valid.
+        } else if !own.has_column() && new.has_column() {
+            self.grown.frees_misfits = true;
+        } else if !self.bounds.may_rewrite {
+            return;
+        } else if own.clone().unite(new.clone()) == new {
+            self.grown.widens = true;
+        } else {
+            self.grown.replaces = true;
+        }
+        self.fields_left = available - new.field_count();
+        self.grown.has_changed = true;
+        *own = new;
     }
 }

@@ -11,14 +11,12 @@ use datafusion::{
             new_null_array,
         },
         compute::{CastOptions, cast_with_options},
-        datatypes::{DataType, Decimal128Type, Field, Fields, SchemaRef},
+        datatypes::{DataType, Field, Fields, SchemaRef},
     },
     parquet::arrow::PARQUET_FIELD_ID_META_KEY,
 };
-use schema::Scalar;
 
 use super::TableError;
-use crate::rows::precision::Precision;
 
 /// What makes two fields the same.
 type Key = fn(&Field) -> Option<&str>;
@@ -62,10 +60,7 @@ impl Route {
 
     fn fields(&self, arrays: &[ArrayRef], len: usize, to: &Fields) -> Result<Vec<ArrayRef>, TableError> {
         let array = |(step, field): (&Option<(usize, Self)>, &Arc<Field>)| match step {
-            Some((index, route)) => route.array(&arrays[*index], field.data_type()).map_err(|error| match error {
-                TableError::Inexact(_) => TableError::Inexact(field.name().clone()),
-                other => other,
-            }),
+            Some((index, route)) => route.array(&arrays[*index], field.data_type()),
             None => Ok(new_null_array(field.data_type(), len)),
         };
         self.0.iter().zip(to).map(array).collect()
@@ -106,25 +101,7 @@ fn inner(of: &DataType) -> Option<&DataType> {
     }
 }
 
+/// Only Iceberg's promotions change a type here. They are exact.
 fn leaf(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, TableError> {
-    let strict = CastOptions { safe: false, ..CastOptions::default() };
-    let cast = cast_with_options(array, to, &strict)?;
-    let from = array.data_type();
-    if to.is_floating() && !from.is_floating() {
-        let integers = cast_with_options(array, &DataType::Decimal128(38, 0), &strict);
-        if !integers.is_ok_and(|all| all.as_primitive::<Decimal128Type>().iter().flatten().all(fits_double)) {
-            return Err(TableError::Inexact(String::new()));
-        }
-    }
-    Ok(cast)
-}
-
-/// Existing rows have no `kafka_value` to fall back on, so the double must equal the integer, and print as it.
-fn fits_double(integer: i128) -> bool {
-    let double = integer as f64;
-    let precision = match i64::try_from(integer) {
-        Ok(long) => Precision::of_double(Scalar::Long(long), double),
-        Err(_) => Precision::of_double(Scalar::Number(&integer.to_string()), double),
-    };
-    precision == Precision::Exact && double as i128 == integer
+    Ok(cast_with_options(array, to, &CastOptions { safe: false, ..CastOptions::default() })?)
 }

@@ -1,70 +1,251 @@
-//! Rewrites all files of a table when a column needs a type that Iceberg cannot promote it to.
+//! Writes all files of a table again, to give it the types of its sample. It needs no topic.
+//!
+//! A rewrite is one commit that replaces every data file, so it loses to any concurrent commit and never loses a row.
+//! An append first stores the records that do not fit, in `kafka_value`. Whether a rewrite is due then follows from the
+//! table alone, so a writer that is killed in between does it after its restart.
+//!
+//! `automatic` runs rewrites during a sync, and `command` is `milena table rewrite`.
 
-use iceberg::spec::DataContentType;
+mod automatic;
+pub(super) mod command;
 
-use super::{
-    Columns, Table, TableError,
-    commit::{Base, Change},
-    growth::Bounds,
-    merge,
-    sync::log,
-    upkeep::{Sizes, rewritten},
-    writer::Writer,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
-use crate::rows::layout::Values;
 
-/// A larger table keeps its columns of integers, because a wider one needs all files written again.
-const WIDENED_BYTES_MAX: u64 = 1 << 30;
+use datafusion::arrow::datatypes::SchemaRef;
+use iceberg::spec::Operation;
 
-impl Writer {
-    pub(super) async fn bounds(&self, table: &Table) -> Result<Bounds, TableError> {
-        let (columns, files) = (Columns::of(&table.metadata)?, self.manifests.files(table).await?);
-        let sources = table.metadata.partition_specs_iter().flat_map(|spec| spec.fields());
-        let Bounds { mut fixed, keeps_integers } = self.found.lock().clone();
-        fixed.extend(sources.filter_map(|field| Some(columns.field_of(field.source_id)?.to_owned())));
-        let keeps_integers = keeps_integers
-            || files.iter().any(|file| file.content != DataContentType::Data)
-            || files.iter().map(|file| file.size).sum::<u64>() > WIDENED_BYTES_MAX;
-        Ok(Bounds { fixed, keeps_integers })
+pub(super) use self::automatic::Rewrites;
+use super::{
+    Columns, Deleted, Entry, Reader, Table, TableError,
+    census::{Census, Target, stored_rows},
+    commit::{Base, Change},
+    convert::{Conversion, Converter, Loader, Registry, SPECULATIVE_LOOKUPS, has_envelopes},
+    files::Files,
+    merge, now,
+    upkeep::Sizes,
+};
+use crate::rows::{declared::Typing, decode::Decoder, layout::Values, stored::Rebuild};
+
+/// Only `milena table rewrite` reads all of a larger table, because its writer would fall behind meanwhile.
+pub(super) const AUTOMATIC_BYTES_MAX: u64 = 1 << 30;
+
+/// A property: writers do not commit before this time, in milliseconds, so that a long rewrite can finish.
+const PAUSED_UNTIL: &str = "milena.paused.until";
+const PAUSE_MS: i64 = 120_000;
+
+/// A pause that ends much later comes from a wrong clock.
+pub(super) fn is_paused(table: &Table) -> bool {
+    let until = table.metadata.properties().get(PAUSED_UNTIL).and_then(|text| text.parse::<i64>().ok());
+    until.is_some_and(|until| (1..=5 * PAUSE_MS).contains(&until.saturating_sub(now())))
+}
+
+#[derive(Debug)]
+pub(super) enum Due {
+    /// The table's sample is only assumed, and its rows may call for other types.
+    Count,
+    /// With the reason.
+    Rewrite(String),
+    TooLarge(String),
+}
+
+/// What a writer should do to a table. `is_partial` means that the table was created from a sample of records that it
+/// does not have yet, which tells more about the most frequent types than its own.
+pub(super) async fn due(base: Base<'_>, is_partial: bool, bytes_max: u64) -> Result<Option<Due>, TableError> {
+    let metadata = &base.table.metadata;
+    let columns = Columns::of(metadata)?;
+    let census = Census::of(metadata, &columns, &Decoder::default());
+    let target = census.target(&columns, census.values(&columns.values, &columns.partition_fields(metadata)))?;
+    let is_due =
+        target.needs_rewrite() && (target.grown.widens || !is_partial && census.can_afford(stored_rows(metadata)));
+    if !is_due && !census.is_assumed {
+        return Ok(None);
     }
+    let files = base.manifests.files(base.table).await?;
+    let is_small = files.iter().map(|file| file.size).sum::<u64>() <= bytes_max;
+    if census.is_assumed && is_small && (has_errors(&files) || !matches!(columns.values, Values::Decoded(_))) {
+        return Ok(Some(Due::Count));
+    }
+    let changes = is_due.then(|| describe(&columns, &target.columns));
+    Ok(changes.map(if is_small { Due::Rewrite } else { Due::TooLarge }))
+}
 
-    /// Replaces columns of integers by wider ones.
-    pub(super) async fn widen(&self, table: &Table, values: Values) -> Result<Option<Table>, TableError> {
-        let _turn = self.shared.rewrites.acquire().await;
-        // The types have to grow from those that the table has now.
-        let now = self.shared.catalog.load(&self.name).await?;
-        let Some(table) = now.filter(|now| now.mark() == table.mark()) else { return Ok(None) };
-        let own = Columns::of(&table.metadata)?;
-        let mut grown = own.values.clone();
-        super::growth::grow(&mut grown, values, &self.bounds(&table).await?);
-        let columns = own.with(grown)?;
-        if !columns.needs_rewrite {
-            // The column that needs the wider type is not in the table yet.
-            let is_new = columns.schema != own.schema;
-            let change = Change { columns: Some(columns), ..Change::default() };
-            return if is_new { self.commit(&table, &change).await } else { Ok(Some(table)) };
-        }
-        log(&self.name, "an integer column requires a wider type; trying to rewrite all files");
-        match widen(self.base(&table), columns, self.shared.sizes).await {
-            Err(error @ (TableError::Inexact(_) | TableError::Invalid(_))) => {
-                let column =
-                    if let TableError::Inexact(name) = &error { own.schema.field_id_by_name(name) } else { None };
-                match column.and_then(|id| own.field_of(id)) {
-                    Some(field) => _ = self.found.lock().fixed.insert(field.to_owned()),
-                    None => self.found.lock().keeps_integers = true,
-                }
-                log(&self.name, &format!("warning: {error}, so fractional values are stored in kafka_value"));
-                Ok(Some(table))
-            }
-            change => self.commit(&table, &change?).await,
-        }
+fn has_errors(files: &[Entry]) -> bool {
+    files.iter().any(|file| file.is_data() && file.rows_with_errors != Some(0))
+}
+
+fn describe(old: &Columns, new: &Columns) -> String {
+    let changes = old.changes(new);
+    match (&old.values, &new.values) {
+        (Values::Text | Values::Bytes, Values::Decoded(_)) => "most values can be decoded".to_owned(),
+        (_, Values::Text) => "most values are plain text".to_owned(),
+        (_, Values::Bytes) => "most values are binary".to_owned(),
+        _ if changes.is_empty() => "some rows with errors fit the columns now".to_owned(),
+        _ => changes.join(", "),
     }
 }
 
-/// Writes all files again, for columns that have got new ids.
-async fn widen(base: Base<'_>, new: Columns, sizes: Sizes) -> Result<Change, TableError> {
-    let (files, old) = (base.manifests.files(base.table).await?, Columns::of(&base.table.metadata)?);
-    let groups = merge::by_partition(&files).into_iter().flat_map(merge::packed).collect::<Vec<_>>();
-    let change = rewritten(base.table, &files, &groups, (&old, &new), sizes).await?;
-    Ok(Change { columns: Some(new), removes_all: true, ..change })
+/// How many rows the current pass over the table has read, out of how many.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    done: AtomicU64,
+    total: AtomicU64,
+    is_writing: AtomicBool,
+}
+
+pub(super) struct Rewrite<'a> {
+    base: Base<'a>,
+    registry: Registry<'a>,
+    sizes: Sizes,
+    progress: &'a Progress,
+    files: Vec<Entry>,
+    deleted: Deleted,
+    /// The table's columns, with the subject's renames applied.
+    old: Columns,
+    typing: Typing,
+    decoder: Decoder,
+    census: Census,
+}
+
+impl<'a> Rewrite<'a> {
+    /// The table gets the typing of the decoder.
+    pub(super) async fn new(
+        base: Base<'a>,
+        registry: Registry<'a>,
+        decoder: Decoder,
+        sizes: Sizes,
+        progress: &'a Progress,
+    ) -> Result<Self, TableError> {
+        let metadata = &base.table.metadata;
+        let old = Columns::of(metadata)?;
+        let typing = decoder.typing();
+        let old = old.renamed(decoder.renames(), metadata)?.unwrap_or(old);
+        let mut census = Census::of(metadata, &old, &decoder);
+        if typing != old.typing {
+            // What was declared under the other typing would unite with the new types into JSON text.
+            census.sample = Census::new(old.mode()).sample;
+            census.sample.declare_subject(&decoder);
+            census.sample.pin(&old.values, !has_envelopes(&old.values));
+        }
+        let files = base.manifests.files(base.table).await?;
+        let deleted = Deleted::of(base.table, &files).await?;
+        Ok(Self { base, registry, sizes, progress, files, deleted, old, typing, decoder, census })
+    }
+
+    pub(super) fn changes_typing(&self) -> bool {
+        self.typing != self.old.typing
+    }
+
+    fn opens_envelopes(&self) -> bool {
+        self.changes_typing() && has_envelopes(&self.old.values)
+    }
+
+    fn start_pass(&self, is_writing: bool) {
+        self.progress.is_writing.store(is_writing, Relaxed);
+        self.progress.total.store(self.files.iter().filter(|file| file.is_data()).map(|file| file.rows).sum(), Relaxed);
+        self.progress.done.store(0, Relaxed);
+    }
+
+    async fn open(&self, file: &Entry, schema: &SchemaRef) -> Result<Reader, TableError> {
+        let positions = self.deleted.of_file(self.base.table, file).await?;
+        self.progress
+            .done
+            .fetch_add(positions.range_cardinality(..u32::try_from(file.rows).unwrap_or(u32::MAX)), Relaxed);
+        Reader::open(self.base.table, (file, &positions), (0, 1), (schema, self.sizes.batch)).await
+    }
+
+    /// Replaces the counts of the sample with those of the rows that the table has now.
+    pub(super) async fn count(&mut self) -> Result<(), TableError> {
+        let (loader, mut lookups) = (Loader::new(&self.old)?, SPECULATIVE_LOOKUPS);
+        self.census.sample.clear_counts();
+        self.census.is_assumed = false;
+        self.start_pass(false);
+        for file in self.files.iter().filter(|file| file.is_data()) {
+            let mut reader = self.open(file, &loader.schema).await?;
+            while let Some(batch) = reader.next().await? {
+                let mut rows = loader.load(&batch)?;
+                match self.old.values {
+                    Values::Decoded(_) => self.registry.prepare_rows(&rows, &mut self.decoder).await?,
+                    _ => self.registry.speculate(&rows, &mut self.decoder, &mut lookups).await,
+                }
+                if self.opens_envelopes() {
+                    rows.prepare_rebuild()?;
+                    let counted = self.census.sample.count_rebuilt(&rows, &Rebuild::Envelope, &mut self.decoder);
+                    counted.map_err(|why| TableError::Invalid(format!("cannot read {}: {why}", file.path)))?;
+                } else {
+                    self.census.sample.count(&rows, &mut self.decoder)?;
+                }
+                self.progress.done.fetch_add(batch.num_rows() as u64, Relaxed);
+            }
+        }
+        Ok(())
+    }
+
+    /// A change that saves the sample, and nothing else.
+    pub(super) fn save_count(&self) -> Change {
+        let properties = vec![self.census.property()];
+        Change { operation: Operation::Replace, needs_same_files: true, properties, ..Change::default() }
+    }
+
+    pub(super) fn target(&self) -> Result<Target, TableError> {
+        let fixed = self.old.partition_fields(&self.base.table.metadata);
+        let mut columns = self.old.clone();
+        if self.opens_envelopes() {
+            if !fixed.is_empty() {
+                let why =
+                    "cannot open Kafka Connect's envelopes, because the table is partitioned by a field beside them";
+                return Err(TableError::Invalid(why.to_owned()));
+            }
+            columns = columns.without_values()?;
+        }
+        columns.typing = self.typing;
+        self.census.target(&columns, self.census.values(&columns.values, &fixed))
+    }
+
+    /// Whether a rewrite could change any row.
+    pub(super) fn is_useful(&self, target: &Target) -> bool {
+        target.needs_rewrite() || self.changes_typing() || has_errors(&self.files)
+    }
+
+    /// Writes the files. After a failure, they are deleted.
+    pub(super) async fn write(&mut self) -> Result<Change, TableError> {
+        let target = self.target()?;
+        let removed = self.files.iter().filter(|file| file.is_data()).map(|file| Arc::clone(&file.path)).collect();
+        let mut change =
+            Change { operation: Operation::Replace, removed, removes_all: true, begun: now(), ..Change::default() };
+        if let Err(error) = self.write_files(&target, &mut change).await {
+            change.discard(self.base.table).await;
+            return Err(error);
+        }
+        let rows = change.added.iter().map(|(_, file)| file.record_count()).sum();
+        assert_eq!(self.progress.done.load(Relaxed), self.progress.total.load(Relaxed), "every row is accounted for");
+        self.census.rewritten = self.census.rewritten.saturating_add(rows);
+        self.census.has_stale_errors = false;
+        change.properties = vec![self.census.property(), target.columns.property()];
+        Ok(Change { columns: Some(target.columns), ..change })
+    }
+
+    async fn write_files(&self, target: &Target, change: &mut Change) -> Result<(), TableError> {
+        let conversion = Arc::new(Conversion::new(&self.old, target, &self.census)?);
+        let mut converter = Converter::new(Arc::clone(&conversion), self.decoder.clone(), self.sizes.batch)?;
+        self.start_pass(true);
+        for group in merge::by_partition(&self.files).into_iter().flat_map(merge::packed) {
+            // A row that could not be decoded before may belong to another partition now.
+            let mut files = Files::new(self.base.table, &target.columns, self.sizes.row_group)?;
+            let copied = async {
+                for file in group {
+                    let mut reader = self.open(file, conversion.stored_schema()).await?;
+                    while let Some(batch) = converter.next(&mut reader, self.registry).await? {
+                        self.progress.done.fetch_add(batch.num_rows() as u64, Relaxed);
+                        files.write(batch).await?;
+                    }
+                }
+                files.finish(&mut change.added).await
+            };
+            copied.await.inspect_err(|_| files.abandon(&mut change.added))?;
+        }
+        Ok(())
+    }
 }

@@ -117,7 +117,7 @@ pub(super) async fn run(
     }
     let (stop, registry) = (crate::stopped()?, crate::registry(options.registry.as_deref())?);
     let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
-    let sizes = Sizes { batch: (memory / 512).min(2 << 20), row_group: (memory / 32).min(32 << 20) };
+    let sizes = Sizes::new(memory);
     let changes = if mode.is_keyed() { Resources::changes_bytes(sizes) } else { 0 };
     let works = (memory - OWN_BYTES) / (sizes.row_group * ROW_GROUPS_PER_WORK + changes);
     let engine = Arc::new(Engine::new(options.memory, options.sample, false)?.for_tables());

@@ -1,5 +1,6 @@
 //! Tables in a store in memory. `crates/conformance/sql/tables.py` has real stores, and other engines as judges.
 
+mod evolution;
 mod faults;
 mod history;
 mod keyed;

@@ -9,7 +9,7 @@ use iceberg::{
 };
 
 use super::{
-    Columns, DROPPED_BEFORE, Deleted, Entry, Reader, Route, Table, TableError, by_name,
+    Columns, DROPPED_BEFORE, Deleted, Entry, Reader, Table, TableError,
     catalog::{CommitError, DATA, METADATA},
     commit::{Base, Change},
     deletes::DeleteFiles,
@@ -40,6 +40,13 @@ const DELETES_AT_A_TIME: usize = 8;
 pub(super) struct Sizes {
     pub(super) batch: usize,
     pub(super) row_group: usize,
+}
+
+impl Sizes {
+    /// For a process with this much memory.
+    pub(super) fn new(memory: usize) -> Self {
+        Self { batch: (memory / 512).min(2 << 20), row_group: (memory / 32).min(32 << 20) }
+    }
 }
 
 pub(super) async fn delete_all(store: &dyn Store, urls: &[String]) -> io::Result<()> {
@@ -90,15 +97,15 @@ pub(super) async fn merge_with(
         return Ok(None);
     }
     let columns = Columns::of(&table.metadata)?;
-    let change = rewritten(table, &files, &groups, (&columns, &columns), sizes).await?;
+    let change = rewritten(table, &files, &groups, &columns, sizes).await?;
     Ok(Some(Change { joined: joined.unwrap_or_default(), ..change }))
 }
 
-pub(super) async fn rewritten(
+async fn rewritten(
     table: &Table,
     files: &[Entry],
     groups: &[Vec<&Entry>],
-    columns: (&Columns, &Columns),
+    columns: &Columns,
     sizes: Sizes,
 ) -> Result<Change, TableError> {
     let deleted = Deleted::of(table, files).await?;
@@ -117,18 +124,17 @@ async fn rewrite(
     table: &Table,
     group: &[&Entry],
     deleted: &Deleted,
-    (old, new): (&Columns, &Columns),
+    columns: &Columns,
     sizes: Sizes,
     written: &mut Written,
 ) -> Result<(), TableError> {
-    let (spec, schema) = (Arc::clone(table.spec(group[0].spec)?), old.arrow()?);
-    let mut files = Files::new(table, new, sizes.row_group)?.of_partition(spec, group[0].partition.clone());
-    let route = Route::new(schema.fields(), files.arrow.fields(), by_name);
+    let (spec, schema) = (Arc::clone(table.spec(group[0].spec)?), columns.arrow()?);
+    let mut files = Files::new(table, columns, sizes.row_group)?.of_partition(spec, group[0].partition.clone());
     for file in group {
         let positions = deleted.of_file(table, file).await?;
         let mut reader = Reader::open(table, (file, &positions), (0, 1), (&schema, sizes.batch)).await?;
         while let Some(batch) = reader.next().await? {
-            files.write(route.batch(&batch, &files.arrow)?).await?;
+            files.write(batch).await?;
         }
     }
     files.finish(written).await

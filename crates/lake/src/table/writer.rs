@@ -19,22 +19,22 @@ use tokio::sync::{RwLock, Semaphore};
 use tools::human::{self, counted};
 
 use super::{
-    Catalog, Columns, Manifests, Offsets, Table, TableError,
+    Catalog, Census, Columns, Manifests, Offsets, Table, TableError,
     append::{Append, Source, Stop},
     catalog::{CommitError, NewTable, TOPIC, TOPIC_ID},
     commit::{Base, Change},
     groups::Groups,
-    growth::Bounds,
     keyed::{self, Keyed, Resources, Round},
     partitioning::Partitioning,
     repartition::repartition,
     retention::{DELETE_OLD_VERSIONS, PREVIOUS_VERSIONS_MAX},
+    rewrite::{Rewrites, is_paused},
     sync::log,
     upkeep::{self, Sizes},
     warehouse::VERSIONS_KEPT,
 };
 use crate::{
-    rows::{change::Mode, columns::Type, decode::Decoder, layout::Values, sample::Sample},
+    rows::{change::Mode, columns::Type, decode::Decoder, layout::Values},
     sql::{Log, Progress, SqlError, User, held_back, logs},
 };
 
@@ -74,8 +74,7 @@ pub(super) struct Writer {
     pub(super) manifests: Manifests,
     /// The rows that this process has committed.
     pub(super) added: AtomicI64,
-    /// What a rewrite has found: integers that a double would round, or a file that it cannot read.
-    pub(super) found: parking_lot::Mutex<Bounds>,
+    pub(super) rewrites: parking_lot::Mutex<Rewrites>,
     /// `None` in append mode.
     keyed: tokio::sync::Mutex<Option<Keyed>>,
     swept_at: AtomicI64,
@@ -99,8 +98,8 @@ impl Writer {
     pub(super) fn new(shared: Arc<Shared>, topic: String) -> Self {
         let name = super::table_name(&topic, shared.mode);
         let keyed = shared.mode.is_keyed().then(|| Keyed::new(shared.keyed.clone())).into();
-        let (manifests, added, found, swept_at, is_held_back) = Default::default();
-        Self { shared, topic, name, manifests, added, found, keyed, swept_at, is_held_back }
+        let (manifests, added, rewrites, swept_at, is_held_back) = Default::default();
+        Self { shared, topic, name, manifests, added, rewrites, keyed, swept_at, is_held_back }
     }
 
     pub(super) fn base<'a>(&'a self, table: &'a Table) -> Base<'a> {
@@ -195,7 +194,10 @@ impl Writer {
         ];
         let fixed = fixed.into_iter().chain(mode.is_keyed().then(|| (keyed::MODE, mode.name().to_owned())));
         let fixed = fixed.map(|(key, value)| (key.to_owned(), value));
-        let properties = fixed.chain(offsets.texts()).chain([columns.property()]).collect::<HashMap<_, _>>();
+        let properties = fixed
+            .chain(offsets.texts())
+            .chain([columns.property(), Census::new(*mode).property()])
+            .collect::<HashMap<_, _>>();
         let new = NewTable { spec: partitioning.spec(&columns.schema)?, schema: (*columns.schema).clone(), properties };
         let created = catalog.create(&self.name, new).await;
         let verb = if let Err(CommitError::Conflict(_)) = created { "found" } else { "created" };
@@ -206,6 +208,7 @@ impl Writer {
         };
         let missing = || TableError::Invalid("the table disappeared immediately after it was created".to_owned());
         let table = self.load(topic).await?.ok_or_else(|| failure.unwrap_or_else(missing))?;
+        self.rewrites.lock().is_partial = true;
         log(&self.name, &format!("{verb} {}", table.location()));
         Ok(Some(table))
     }
@@ -213,11 +216,17 @@ impl Writer {
     /// Commits until the table has these logs. One that cannot be read does not hold the others up.
     async fn fill(&self, round: &Round<'_>, mut table: Table) -> Result<(), TableError> {
         let (cluster, topic, mut logs) = (round.cluster, round.topic, round.logs.clone());
-        let mut keyed = self.keyed.lock().await;
+        let (mut keyed, mut may_evolve) = (self.keyed.lock().await, true);
         let (user, mut failure, mut is_first, mut last) = (&self.shared.user, None, true, None);
         loop {
             // The table is reloaded after each commit, and may have been resumed with another topic since.
             table.check(topic)?;
+            if may_evolve && let Err(error) = self.evolve(cluster, topic, &mut table).await {
+                (may_evolve, failure) = (false, failure.or(Some(error)));
+            }
+            if is_paused(&table) {
+                return Err(TableError::Paused);
+            }
             let offsets = Offsets::of(&table.metadata)?;
             self.shared.groups.note(&self.name, topic, &offsets);
             // One Fetch checks for lost records if the offset is past the end, or at it under a newer leader.
@@ -232,6 +241,9 @@ impl Writer {
                 }
             });
             if logs.is_empty() {
+                if std::mem::take(&mut self.rewrites.lock().is_partial) {
+                    continue;
+                }
                 let finished = match &mut *keyed {
                     Some(keyed) => self.finish_round(keyed, round, table).await,
                     None => Ok(()),
@@ -255,13 +267,12 @@ impl Writer {
                 continue;
             }
             is_first = false;
-            let (source, bounds) = (Source { user, topic, access }, self.bounds(&table).await?);
-            let declared = Sample::for_mode(self.shared.mode, decoder.declared()).finish();
+            let source = Source { user, topic, access };
             let mut changes = keyed.is_some().then(|| self.shared.keyed.changes());
-            let mut append = Append::new(source, &table, (&bounds, self.shared.sizes), decoder, changes.as_mut())?;
-            let read = self.read(&mut append, cluster, declared, &mut logs, &mut failure).await;
-            let (mut change, wider) = append.finish(read).await?;
-            let state = Some((offsets.clone(), table.metadata.current_snapshot_id(), bounds, logs.len()));
+            let mut append = Append::new(source, &table, self.shared.sizes, decoder, changes.as_mut())?;
+            let read = self.read(&mut append, cluster, &mut logs, &mut failure).await;
+            let mut change = append.finish(read).await?;
+            let state = Some((offsets.clone(), table.metadata.current_snapshot_id(), logs.len()));
             if change.offsets.as_ref() == Some(&offsets) && std::mem::replace(&mut last, state.clone()) == state {
                 return Err(TableError::Invalid("the sync is not making progress; this is a bug in Milena".to_owned()));
             }
@@ -272,9 +283,6 @@ impl Writer {
                 }
                 next = self.commit(&table, &change).await?;
                 next.iter().for_each(|_| self.tell(&change, &offsets, &logs));
-            }
-            if let (Some(values), Some(table)) = (wider, &next) {
-                next = self.widen(table, values).await?;
             }
             table = match next {
                 Some(table) => table,
@@ -292,23 +300,18 @@ impl Writer {
         self.load(topic).await?.ok_or(TableError::Gone)
     }
 
-    /// Reads for one commit. Returns the wider types that the next record needs, if that has ended it.
+    /// Reads for one commit.
     async fn read(
         &self,
         append: &mut Append<'_>,
         cluster: &Cluster,
-        declared: Values,
         logs: &mut Vec<Log>,
         failure: &mut Option<TableError>,
-    ) -> Result<Option<Values>, TableError> {
-        if let Some(Stop::Widen(values)) = append.declare(declared).await? {
-            return Ok(Some(values));
-        }
+    ) -> Result<(), TableError> {
         for Log { partition, offsets } in logs.clone() {
             match append.read(cluster, partition, offsets.end).await? {
                 None => continue,
                 Some(Stop::Full) => break,
-                Some(Stop::Widen(values)) => return Ok(Some(values)),
                 Some(Stop::Rewound { from, to }) => {
                     log(&self.name, &super::append::of_loss(partition, from, to));
                     if to != from {
@@ -330,7 +333,7 @@ impl Writer {
             logs.retain(|log| log.partition != partition);
             break;
         }
-        Ok(None)
+        Ok(())
     }
 
     fn tell(&self, change: &Change, before: &Offsets, logs: &[Log]) {
@@ -407,7 +410,7 @@ impl Writer {
         let (keep, has_upkeep, mut kept) = (*keep, *has_upkeep, Ok(()));
         for _ in 0..STEPS_MAX {
             let (_turn, now) = (self.shared.rewrites.acquire().await, super::now());
-            let Some(table) = self.own_table().await? else { return Ok(()) };
+            let Some(table) = self.own_table().await?.filter(|table| !is_paused(table)) else { return Ok(()) };
             let base = self.base(&table);
             let mut change = match keep.filter(|_| kept.is_ok()) {
                 Some(keep) => {

@@ -30,6 +30,7 @@ use crate::{
     },
     sql::{
         SqlError,
+        evolved::FileReader,
         run::Run,
         scan::{Output, Source},
         stored::{self, Projection, Stored, Tables},
@@ -221,7 +222,7 @@ struct FileScan<'a> {
     source: Arc<Source>,
     files: &'a Files,
     projection: Projection,
-    reader: Option<crate::table::Reader>,
+    reader: Option<FileReader>,
     next: Place,
 }
 
@@ -231,11 +232,10 @@ impl FileScan<'_> {
         let run = &self.source.run;
         while let Some(part) = self.files.parts.get(self.next.file) {
             if self.reader.is_none() && is_wanted(self.next.file) {
-                let bytes = run.user.engine.limits.batch_bytes;
-                self.reader = Some(self.files.stored.reader(part, &self.projection, bytes).await?);
+                self.reader = Some(self.files.stored.reader(&self.source, part, &self.projection).await?);
             }
             if let Some(reader) = &mut self.reader
-                && let Some(batch) = reader.next().await?
+                && let Some(batch) = reader.next(&self.source).await?
             {
                 let first = self.next;
                 self.next.row += batch.num_rows();
@@ -248,7 +248,7 @@ impl FileScan<'_> {
     }
 
     fn batch_rows(&self) -> usize {
-        self.reader.as_ref().map_or(usize::MAX, |reader| reader.batch_rows)
+        self.reader.as_ref().map_or(usize::MAX, FileReader::batch_rows)
     }
 }
 

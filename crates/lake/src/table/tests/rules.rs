@@ -1,11 +1,7 @@
 //! The pure parts.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use datafusion::arrow::{
-    array::{ArrayRef, Int64Array, RecordBatch},
-    datatypes::{DataType, Field, Schema},
-};
 use iceberg::spec::{DataContentType, Literal, Struct};
 
 use crate::{
@@ -15,12 +11,15 @@ use crate::{
         sample::Sample,
     },
     table::{
-        Columns, Entry, Route, by_name,
+        Columns, Entry,
         growth::{Bounds, grow},
         merge,
         partitioning::{Partitioning, end_of},
     },
 };
+
+static NONE: BTreeSet<String> = BTreeSet::new();
+static FREE: Bounds<'static> = Bounds { fixed: &NONE, may_rewrite: false };
 
 fn types(json: &str) -> Values {
     let (mut sample, value, headers) = (Sample::new(&[]), Some(json.as_bytes()), std::iter::empty());
@@ -29,7 +28,7 @@ fn types(json: &str) -> Values {
 }
 
 /// The columns of values after each record, with their ids. A `!` stands for a rewrite.
-fn history(records: &[&str], bounds: &Bounds) -> Vec<String> {
+fn history(records: &[&str], bounds: Bounds<'_>) -> Vec<String> {
     let mut columns = Columns::new(types("{}"), vec!["kafka_timestamp_day".to_owned()]).unwrap();
     let step = |record: &&str| {
         let mut values = columns.values.clone();
@@ -53,7 +52,7 @@ fn history(records: &[&str], bounds: &Bounds) -> Vec<String> {
 fn a_field_gets_a_column_once_it_has_a_type_and_keeps_it() {
     let records =
         [r#"{"a":null,"b":[],"c":{"d":null}}"#, r#"{"b":[1],"c":{"e":"x"}}"#, r#"{"a":true,"b":"x","c":{"d":1}}"#];
-    let all = history(&records, &Bounds::default());
+    let all = history(&records, FREE);
     assert_eq!(all[..2], ["", "11 b.element long, 13 c.e string"]);
     assert_eq!(all[2], "11 b.element long, 13 c.e string, 15 a boolean, 16 c.d long");
 }
@@ -61,43 +60,24 @@ fn a_field_gets_a_column_once_it_has_a_type_and_keeps_it() {
 #[test]
 fn names_do_not_clash_in_any_engine() {
     let records = [r#"{"ID":1,"a.b":1,"a":{"b":1}}"#, r#"{"id":1,"":1,"a_b":1,"kafka_key":1,"kafka_timestamp_day":1}"#];
-    let names = history(&records, &Bounds::default())[1].replace(" long", "");
+    let names = history(&records, FREE)[1].replace(" long", "");
     assert_eq!(names, "11 ID, 12 a_b, 13 a.b, 15 id_2, 16 _2, 17 a_b_2, 18 kafka_key_2, 19 kafka_timestamp_day_2");
 }
 
 #[test]
 fn a_fraction_replaces_a_column_of_integers_unless_that_has_to_stay() {
-    let records = [r#"{"n":1,"m":1}"#, r#"{"n":1.5,"m":"x"}"#];
-    assert_eq!(history(&records, &Bounds::default())[1], "12 m long, 13 n double!");
-    for bounds in [
-        Bounds { keeps_integers: true, ..Bounds::default() },
-        Bounds { fixed: ["n".to_owned()].into(), ..Bounds::default() },
-    ] {
-        assert_eq!(history(&records, &bounds)[1], "11 n long, 12 m long");
+    let records = [r#"{"n":1,"m":1}"#, r#"{"n":1.5}"#];
+    assert_eq!(history(&records, Bounds { may_rewrite: true, ..FREE })[1], "12 m long, 13 n double!");
+    for bounds in [FREE, Bounds { fixed: &["n".to_owned()].into(), may_rewrite: true }] {
+        assert_eq!(history(&records, bounds)[1], "11 n long, 12 m long");
     }
 }
 
 #[test]
 fn keys_without_end_get_a_bounded_number_of_columns() {
     let mut values = types(r#"{"tags":{"first":1}}"#);
-    let grown =
-        (0..300).filter(|at| grow(&mut values, types(&format!(r#"{{"tags":{{"k{at}":1}}}}"#)), &Bounds::default()));
-    assert_eq!(grown.count(), 199);
-    let grown = (0..1000).filter(|at| grow(&mut values, types(&format!(r#"{{"k{at}":1}}"#)), &Bounds::default()));
-    assert_eq!(grown.count(), 799);
-}
-
-#[test]
-fn no_integer_is_rounded_on_its_way_into_a_double() {
-    let to = Arc::new(Schema::new(vec![Field::new("n", DataType::Float64, true)]));
-    let fits = |number: i64| {
-        let batch =
-            RecordBatch::try_from_iter([("n", Arc::new(Int64Array::from(vec![Some(number), None])) as ArrayRef)])
-                .unwrap();
-        Route::new(batch.schema().fields(), to.fields(), by_name).batch(&batch, &to).is_ok()
-    };
-    assert_eq!([-7, 1 << 53, (1 << 53) + 1, i64::MAX].map(fits), [true, true, false, false]);
-    assert_eq!([10_i64.pow(18), 1 << 60].map(fits), [true, false], "2^60 would read as 1.152921504606847e18");
+    let grown = (0..1100).filter(|at| grow(&mut values, types(&format!(r#"{{"k{at}":1}}"#)), FREE).has_changed);
+    assert_eq!(grown.count(), 998);
 }
 
 #[test]

@@ -1,0 +1,108 @@
+//! A query sees a table with the types of all its records, including those that are only in the log. If that would
+//! take a rewrite, the files are converted as they are read.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use client::cluster::Topic;
+use datafusion::arrow::{
+    array::{AsArray as _, RecordBatch},
+    datatypes::{Int32Type, Int64Type, SchemaRef},
+};
+use roaring::RoaringBitmap;
+
+use super::{
+    Access, SqlError,
+    run::Run,
+    scan::{Output, Source},
+    stored::Stored,
+};
+use crate::{
+    rows::{
+        change::Mode,
+        debezium::events_of,
+        decode::Decoder,
+        layout::{Layout, Meta, Values},
+    },
+    table::{Census, Conversion, Converter, Entry, Reader, Registry},
+};
+
+/// The types of whole values, given those of the rows of a table.
+pub(super) fn of_records(mode: Mode, values: Values) -> Values {
+    if mode == Mode::Debezium { events_of(values) } else { values }
+}
+
+impl Stored {
+    /// The table with the columns that it would have after a sync and a rewrite.
+    pub(super) async fn evolved(
+        &self,
+        run: &Run,
+        topic: &Topic,
+        access: Access,
+        decoder: &Decoder,
+    ) -> Result<Self, SqlError> {
+        let (metadata, mode) = (&self.table.metadata, self.columns.mode());
+        let own = self.columns.renamed(decoder.renames(), metadata)?.unwrap_or_else(|| self.columns.clone());
+        // A partition column only has to keep its type in the table itself.
+        let fixed = BTreeSet::new();
+        let (mut census, own) = Census::open(metadata, &own, decoder, &fixed)?;
+        run.user.sample_rest(topic, &self.offsets, access, &mut census.sample, decoder, &run.progress).await?;
+        // An earlier attempt of the query may have met a record that the sample lacks.
+        let records = run.user.widened(&topic.name, &Layout::new(of_records(mode, census.values(&own.values, &fixed))));
+        let target = census.target(&own, records.keyed_view(mode).values)?;
+        let conversion = Conversion::needed(&own, &target, &census)?.map(Arc::new);
+        Ok(Self { columns: target.columns, conversion, ..self.clone() })
+    }
+}
+
+/// Reads some columns of one file.
+pub(super) struct FileReader {
+    reader: Reader,
+    /// With the indexes of the wanted columns among those that it returns.
+    converter: Option<(Converter, Vec<usize>)>,
+    /// The last batch of the converter.
+    converted: Option<RecordBatch>,
+}
+
+impl FileReader {
+    pub(super) async fn open(
+        source: &Source,
+        stored: &Stored,
+        (file, deleted): (&Entry, &RoaringBitmap),
+        part: (usize, usize),
+        wanted: &SchemaRef,
+    ) -> Result<Self, SqlError> {
+        let bytes = source.run.user.engine.limits.batch_bytes;
+        let (mut schema, mut converter) = (wanted, None);
+        if let Some(conversion) = stored.conversion.as_ref().filter(|conversion| conversion.affects(wanted, file)) {
+            let indexes = wanted.fields().iter().map(|field| conversion.schema.index_of(field.name()));
+            let indexes = indexes.collect::<Result<_, _>>()?;
+            converter = Some((Converter::new(Arc::clone(conversion), source.decoder.clone(), bytes)?, indexes));
+            schema = conversion.stored_schema();
+        }
+        let reader = Reader::open(&stored.table, (file, deleted), part, (schema, bytes)).await?;
+        Ok(Self { reader, converter, converted: None })
+    }
+
+    pub(super) async fn next(&mut self, source: &Source) -> Result<Option<RecordBatch>, SqlError> {
+        let Some((converter, indexes)) = &mut self.converter else { return Ok(self.reader.next().await?) };
+        let registry = Registry { user: Some(&source.run.user), access: source.access, topic: &source.topic.name };
+        self.converted = converter.next(&mut self.reader, registry).await?;
+        Ok(self.converted.as_ref().map(|batch| batch.project(indexes)).transpose()?)
+    }
+
+    pub(super) fn batch_rows(&self) -> usize {
+        self.reader.batch_rows
+    }
+
+    /// The manifests count the errors that rows had before their conversion, so these are reported instead.
+    pub(super) fn report_misfits(&self, out: &mut Output) {
+        let Some(batch) = &self.converted else { return };
+        let partitions = batch[Meta::Partition.name()].as_primitive::<Int32Type>();
+        let offsets = batch[Meta::Offset.name()].as_primitive::<Int64Type>();
+        for (row, error) in batch[Meta::Error.name()].as_string::<i32>().iter().enumerate() {
+            if let Some(why) = error {
+                out.add_misfit(partitions.value(row), offsets.value(row), why.to_owned());
+            }
+        }
+    }
+}

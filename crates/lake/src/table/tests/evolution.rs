@@ -1,0 +1,719 @@
+//! A table and its log give the same results, wherever the commits fall and whether or not the table is rewritten.
+//!
+//! "The same" means that both have the same fields with the same types, and that each record has the same values, and a
+//! `kafka_error` in both or in neither. Column order and the wording of errors may differ. Within text, so may the
+//! spelling of numbers, the order of keys and the presence of null fields.
+//!
+//! The generator avoids the known exceptions:
+//! - a list or object of nothing but nulls is null in a table that has no column for it yet;
+//! - stored rows get neither the default of a later Avro field, nor a later schema's new meaning of their plain JSON;
+//! - a table with declared types never becomes undecoded.
+//!
+//! A table also never drops a field or narrows a column just because a later schema would allow it. About one seed in
+//! sixty beyond the default range ends with such a wider table, which this test reports as a difference.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use datafusion::arrow::array::{AsArray as _, RecordBatch};
+use iceberg::spec::Operation;
+use protocol::{records::Header, types::Offset};
+use registry::codec::Part;
+use roaring::RoaringBitmap;
+use schema::{
+    Format, Schema,
+    framing::SchemaId,
+    json::{Json, Node},
+};
+use serde_json::{Value, json};
+
+use super::{Memory, NAME, Process, SIZES, finish};
+use crate::{
+    output::values::{Cells, write_object},
+    rows::{
+        Pushed, Rows,
+        change::Mode,
+        columns::Type,
+        declared::Typing,
+        decode::{Decoder, Record},
+        layout::{Layout, Values},
+        sample::Sample,
+        stored::{Rebuild, StoredRows},
+    },
+    sql::Access,
+    table::{
+        Catalog as _, Census, Columns, Conversion, Converter, Deleted, Offsets, Reader, Registry, Route, Table,
+        TableError, by_name,
+        catalog::NewTable,
+        census::{Learner, SAMPLE},
+        commit::Change,
+        deletes,
+        files::Files,
+        keyed::MODE,
+        now,
+        partitioning::Partitioning,
+        rewrite::{self, Due, Progress, Rewrite, command::Job},
+    },
+};
+
+const SEEDS: u64 = 20;
+const REGISTRY: Registry<'static> = Registry { user: None, access: Access::None, topic: NAME };
+const NO_LIMIT: u64 = u64::MAX;
+
+/// A topic with its subject, and its table.
+struct Topic {
+    mode: Mode,
+    typing: Typing,
+    key: Vec<u8>,
+    log: Vec<Option<Vec<u8>>>,
+    versions: Vec<Schema>,
+    store: Memory,
+    process: Process,
+}
+
+impl Topic {
+    fn new(mode: Mode) -> Self {
+        let store = Memory::default();
+        let process = Process::new(&store);
+        Self {
+            mode,
+            typing: Typing::Declared,
+            key: b"k".to_vec(),
+            log: Vec::new(),
+            versions: Vec::new(),
+            store,
+            process,
+        }
+    }
+
+    fn produce(&mut self, count: usize, value: &str) {
+        self.log.extend(std::iter::repeat_n(Some(value.as_bytes().to_vec()), count));
+    }
+
+    fn register(&mut self, schema: &Value) {
+        self.versions.push(Schema::parse(Format::Avro, &schema.to_string(), &[]).unwrap());
+    }
+
+    fn produce_avro(&mut self, version: usize, json: &str) {
+        let mut bytes = vec![0, 0, 0, 0, version as u8 + 1];
+        self.versions[version].encode(&[0], json, &mut bytes).unwrap();
+        self.log.push(Some(bytes));
+    }
+
+    fn decoder(&self) -> Decoder {
+        let mut decoder = Decoder::new(&self.versions, self.typing);
+        for (index, schema) in self.versions.iter().enumerate() {
+            decoder.learn(Part::Value, SchemaId::Id(index as i32 + 1), Ok(schema.clone()));
+        }
+        decoder
+    }
+
+    fn record(&self, offset: usize) -> Record<'_, std::iter::Empty<Header<'_>>> {
+        let (key, value) = (Some(&self.key[..]), self.log[offset].as_deref());
+        let timestamp = offset as i64 / 16 * 86_400_000;
+        Record { partition: 0, offset: offset as i64, timestamp, key, value, headers: std::iter::empty() }
+    }
+
+    /// The types that a query with `--sample all` finds.
+    fn sampled(&self) -> Values {
+        let mut decoder = self.decoder();
+        let mut sample = Sample::for_mode(self.mode, decoder.declared());
+        (0..self.log.len()).for_each(|offset| sample.push(&self.record(offset), &mut decoder));
+        sample.finish()
+    }
+
+    /// The records from an offset on.
+    fn decode(&self, values: &Values, start: usize) -> RecordBatch {
+        let (layout, mut decoder) = (Arc::new(Layout::of_table(self.mode, values.clone())), self.decoder());
+        let mut rows = all_columns(&layout);
+        (start..self.log.len()).for_each(|offset| _ = rows.push(&self.record(offset), &mut decoder));
+        rows.finish().unwrap()
+    }
+
+    fn table(&self) -> Table {
+        if let Some(table) = finish(self.process.catalog.load(NAME)).unwrap() {
+            return table;
+        }
+        let mut columns = Columns::for_mode(self.mode, self.sampled(), Vec::new()).unwrap();
+        columns.typing = self.typing;
+        let spec = "day(kafka_timestamp)".parse::<Partitioning>().unwrap().spec(&columns.schema).unwrap();
+        let own =
+            [columns.property(), Census::new(self.mode).property(), (MODE.to_owned(), self.mode.name().to_owned())];
+        let properties = Offsets::default().texts().into_iter().chain(own).collect();
+        let new = NewTable { schema: (*columns.schema).clone(), spec, properties };
+        finish(self.process.catalog.create(NAME, new)).unwrap();
+        self.table()
+    }
+
+    fn synced(&self) -> usize {
+        Offsets::of(&self.table().metadata).unwrap().get(0).offset.0 as usize
+    }
+
+    /// The steps of `Append`, for one batch.
+    fn append(&self) {
+        let (table, mut decoder, start) = (self.table(), self.decoder(), self.synced());
+        let (mut learner, mut columns) = Learner::new(&table.metadata, &decoder).unwrap();
+        let (layout, batch) = loop {
+            let layout = Arc::new(Layout::of_table(self.mode, columns.values.clone()));
+            let mut rows = all_columns(&layout);
+            for record in (start..self.log.len()).map(|offset| self.record(offset)) {
+                let pushed = rows.push(&record, &mut decoder);
+                if decoder.take_new_envelope().is_some() || pushed != Pushed::Fits {
+                    learner.learn(&record, &mut decoder);
+                }
+            }
+            match learner.grown(&columns.values) {
+                Some(values) => columns = columns.with(values).unwrap(),
+                None => break (layout, rows.finish().unwrap()),
+            }
+        };
+        assert!(!columns.needs_rewrite);
+        learner.census.sample.count(&StoredRows::new(&layout, &batch), &mut decoder).unwrap();
+        let (mut files, mut added) = (Files::new(&table, &columns, SIZES.row_group).unwrap(), Vec::new());
+        let route = Route::new(&columns.naming(&layout), files.arrow.fields(), by_name);
+        finish(files.write(route.batch(&batch, &files.arrow).unwrap())).unwrap();
+        finish(files.finish(&mut added)).unwrap();
+        let mut offsets = Offsets::of(&table.metadata).unwrap();
+        offsets.set(0, Offset(self.log.len() as i64).into());
+        let (columns, offsets, properties) = (Some(columns), Some(offsets), vec![learner.census.property()]);
+        assert!(
+            self.commit(&table, &Change { added, columns, offsets, properties, begun: now(), ..Change::default() })
+        );
+    }
+
+    fn commit(&self, table: &Table, change: &Change) -> bool {
+        finish(change.commit(self.process.base(table))).unwrap().is_some()
+    }
+
+    fn due(&self, bytes_max: u64) -> Option<Due> {
+        finish(rewrite::due(self.process.base(&self.table()), false, bytes_max)).unwrap()
+    }
+
+    async fn start<'a>(&'a self, table: &'a Table, progress: &'a Progress) -> Result<Rewrite<'a>, TableError> {
+        Rewrite::new(self.process.base(table), REGISTRY, self.decoder(), SIZES, progress).await
+    }
+
+    async fn rewritten(&self, table: &Table) -> Result<Change, TableError> {
+        self.start(table, &Progress::default()).await?.write().await
+    }
+
+    /// The steps of `Writer::evolve`. Returns whether it has rewritten the table.
+    fn evolve(&self) -> bool {
+        if let Some(Due::Count) = self.due(NO_LIMIT) {
+            let (table, progress) = (self.table(), Progress::default());
+            let mut rewrite = finish(self.start(&table, &progress)).unwrap();
+            finish(rewrite.count()).unwrap();
+            assert!(self.commit(&table, &rewrite.save_count()));
+        }
+        let (table, is_due) = (self.table(), self.due(NO_LIMIT).is_some());
+        assert!(!is_due || self.commit(&table, &finish(self.rewritten(&table)).unwrap()));
+        assert!(self.due(NO_LIMIT).is_none(), "a rewrite is not due again");
+        is_due
+    }
+
+    fn sync(&self) -> bool {
+        self.append();
+        self.evolve()
+    }
+
+    /// `milena table rewrite`. Returns whether it was needed.
+    fn command(&mut self) -> bool {
+        self.typing = Typing::Declared;
+        let catalog = &self.process.catalog;
+        let job = Job { catalog, registry: REGISTRY, sizes: SIZES, is_dry_run: false, progress: Progress::default() };
+        finish(job.attempt(&self.table(), self.decoder())).unwrap().unwrap().is_needed
+    }
+
+    /// The live rows of the files, in the layout of `columns`.
+    fn read(&self, columns: &Columns, conversion: Option<Conversion>) -> Vec<RecordBatch> {
+        let (table, layout) = (self.table(), Layout::of_table(self.mode, columns.values.clone()));
+        let files = finish(self.process.manifests.files(&table)).unwrap();
+        let (deleted, schema) = (finish(Deleted::of(&table, &files)).unwrap(), columns.arrow().unwrap());
+        let route = Route::new(schema.fields(), &columns.naming(&layout), by_name);
+        let stored = conversion.as_ref().map_or(&schema, Conversion::stored_schema).clone();
+        // Small batches split those of the files.
+        let mut converter = conversion.map(|it| Converter::new(Arc::new(it), self.decoder(), 300).unwrap());
+        let mut batches = Vec::new();
+        for file in files.iter().filter(|file| file.is_data()) {
+            let positions = finish(deleted.of_file(&table, file)).unwrap();
+            let mut reader = finish(Reader::open(&table, (file, &positions), (0, 1), (&stored, SIZES.batch))).unwrap();
+            while let Some(batch) = match &mut converter {
+                Some(converter) => finish(converter.next(&mut reader, REGISTRY)).unwrap(),
+                None => finish(reader.next()).unwrap(),
+            } {
+                batches.push(route.batch(&batch, &layout.schema()).unwrap());
+            }
+        }
+        batches
+    }
+
+    fn columns(&self) -> Columns {
+        Columns::of(&self.table().metadata).unwrap()
+    }
+
+    /// What another engine reads.
+    fn rows(&self) -> Vec<Value> {
+        as_json(&self.read(&self.columns(), None))
+    }
+
+    fn column(&self, name: &str) -> Vec<Value> {
+        self.rows().iter().map(|row| row[name].clone()).collect()
+    }
+
+    /// The steps of a query with `--warehouse`.
+    fn query(&self) -> (Values, Vec<Value>) {
+        let mut decoder = self.decoder();
+        let (mut census, own) =
+            Census::open(&self.table().metadata, &self.columns(), &decoder, &BTreeSet::new()).unwrap();
+        (self.synced()..self.log.len()).for_each(|offset| census.sample.push(&self.record(offset), &mut decoder));
+        let target = census.target(&own, census.values(&own.values, &BTreeSet::new())).unwrap();
+        let mut batches = self.read(&target.columns, Conversion::needed(&own, &target, &census).unwrap());
+        batches.push(self.decode(&target.columns.values, self.synced()));
+        (target.columns.values, as_json(&batches))
+    }
+
+    fn check_query(&self) {
+        let ((values, rows), sampled) = (self.query(), self.sampled());
+        assert_eq!(values, sampled, "the types of a query");
+        assert_same(&rows, &as_json(&[self.decode(&sampled, 0)]));
+    }
+
+    fn check_table(&self) {
+        let sampled = self.sampled();
+        assert_eq!(with_columns(self.columns().values), with_columns(sampled.clone()), "the types of the table");
+        assert_same(&self.rows(), &as_json(&[self.decode(&sampled, 0)]));
+    }
+
+    /// Each value can be recovered from the table alone, with every digit.
+    fn check_values(&self) {
+        let (columns, mut decoder) = (self.columns(), self.decoder());
+        let layout = Layout::of_table(self.mode, columns.values.clone());
+        for batch in self.read(&columns, None) {
+            let mut stored = StoredRows::new(&layout, &batch);
+            stored.prepare_rebuild().unwrap();
+            for row in (0..stored.len()).filter(|row| !stored.is_tombstone(*row)) {
+                let offset = batch["kafka_offset"].as_primitive::<datafusion::arrow::datatypes::Int64Type>().value(row);
+                let rebuilt = stored.rebuild(row, &Rebuild::Typed, &decoder).unwrap();
+                let value = stored.original(row).unwrap_or_else(|| stored.with_value(row, Some(rebuilt.as_bytes())));
+                let expected = whole(&self.record(offset as usize), &mut decoder);
+                // A column of bytes shows the text from other versions of the schema in base64.
+                let shown = |value: Value| value.to_string().replace("YWJjZA==", "abcd").parse::<Value>().unwrap();
+                assert_eq!(
+                    shown(whole(&value.record(), &mut decoder)),
+                    shown(expected),
+                    "the value at offset {offset}"
+                );
+            }
+        }
+    }
+}
+
+fn all_columns(layout: &Arc<Layout>) -> Rows {
+    Rows::new(Arc::clone(layout), &Vec::from_iter(0..layout.schema().fields().len())).unwrap()
+}
+
+/// A value as JSON, or else its bytes.
+fn whole<'a>(record: &Record<'a, impl crate::rows::Headers<'a>>, decoder: &mut Decoder) -> Value {
+    let mut rows = Rows::new(Arc::new(Layout::new(Values::Decoded(Type::Json))), &[0]).unwrap();
+    match rows.push(record, decoder) {
+        Pushed::Fits => normalized(&Node::parse(rows.finish().unwrap().column(0).as_string::<i32>().value(0)).unwrap()),
+        _ => json!(record.value),
+    }
+}
+
+/// Numbers become text without trailing zeros, JSON inside text is parsed, and null fields are omitted.
+fn normalized(node: &Node) -> Value {
+    match &node.value {
+        Json::Null => Value::Null,
+        Json::Bool(value) => json!(value),
+        Json::Number(text) if text.contains('.') => json!(text.trim_end_matches('0').trim_end_matches('.')),
+        Json::Number(text) => json!(text),
+        Json::Text(text) => Node::parse(text).map_or_else(|_| json!(text), |node| normalized(&node)),
+        Json::List(items) => items.iter().map(normalized).collect(),
+        Json::Object(members) => {
+            let members = members.iter().map(|(name, node)| (name.as_str(), normalized(node)));
+            members.filter(|(_, value)| !value.is_null()).collect()
+        }
+    }
+}
+
+/// Normalized rows, in offset order.
+fn as_json(batches: &[RecordBatch]) -> Vec<Value> {
+    let mut rows = Vec::new();
+    for batch in batches {
+        let cells = Cells::of_batch(batch).unwrap();
+        for row in 0..batch.num_rows() {
+            let mut text = String::new();
+            write_object(batch.schema_ref().fields(), &cells, row, &mut text);
+            rows.push(normalized(&Node::parse(&text).unwrap()));
+        }
+    }
+    rows.sort_by_key(|row| row["kafka_offset"].as_str().unwrap().parse::<u64>().unwrap());
+    rows
+}
+
+fn assert_same(table: &[Value], log: &[Value]) {
+    let comparable = |row: &Value| {
+        let mut row = row.clone();
+        row["kafka_error"] = json!(row["kafka_error"].is_null());
+        row["kafka_value"] = json!(row["kafka_value"].is_null());
+        row
+    };
+    assert_eq!(table.len(), log.len());
+    for (table, log) in table.iter().zip(log) {
+        assert_eq!(comparable(table), comparable(log), "{table} in the table, and {log} in the log");
+    }
+}
+
+fn with_columns(values: Values) -> Values {
+    fn retain(of: &mut Type) {
+        match of {
+            Type::List(inner) => retain(inner),
+            Type::Struct(fields) => {
+                fields.retain(|_, of| of.has_column());
+                fields.values_mut().for_each(retain);
+            }
+            _ => {}
+        }
+    }
+    let Values::Decoded(mut whole) = values else { return values };
+    retain(&mut whole);
+    Values::Decoded(whole)
+}
+
+fn record_of(fields: &[(&str, Value)]) -> Value {
+    let fields = fields.iter().map(|(name, of)| json!({ "name": name, "type": of })).collect::<Vec<_>>();
+    json!({ "type": "record", "name": "R", "fields": fields })
+}
+
+fn decimal(precision: u8, scale: u8) -> Value {
+    json!({ "type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale })
+}
+
+/// Each kind of JSON value, with examples.
+const KINDS: [&[&str]; 7] = [
+    &["1", "-7", "0", "null"],
+    &["2.5", "0.125", "3", "12345678901.5"],
+    &["9007199254740993", "18446744073709551616", "1.234567890123456789", "4294967296"],
+    &[r#""x""#, r#""01067""#, r#""$date:2026-01-01""#],
+    &["true", "false"],
+    &["[1,2]", r#"[1,"x",null]"#, r#"[{"x":1}]"#, "[0.5]"],
+    &[r#"{"x":1}"#, r#"{"x":"y","z":null}"#, r#"{"x":{"deep":0.5},"y":true}"#],
+];
+
+/// Types of Avro, each with a value.
+fn avro_types(field: &str) -> Vec<(Value, &'static str)> {
+    let inner = |of: &str| json!({ "type": "record", "name": field, "fields": [{ "name": "x", "type": of }] });
+    let mut numbers = vec![
+        (json!("int"), "7"),
+        (json!("long"), "9007199254740993"),
+        (decimal(10, 2), "1.50"),
+        (decimal(20, 2), "123456789012345678.91"),
+        (decimal(12, 4), "2.1234"),
+        (json!("double"), "0.1"),
+    ];
+    match field {
+        "a" => numbers,
+        "b" => {
+            numbers.extend([
+                (json!("string"), r#""$x""#),
+                (inner("int"), r#"{"x":1}"#),
+                (inner("string"), r#"{"x":"y"}"#),
+            ]);
+            numbers.push((json!({ "type": "array", "items": "int" }), "[1]"));
+            numbers
+        }
+        "raw" => vec![(json!("bytes"), r#""/wA=""#), (json!("string"), r#""abcd""#)],
+        "real" => vec![(json!("float"), "0.5"), (json!("double"), r#""NaN""#)],
+        _ => vec![(json!({ "type": "long", "logicalType": "timestamp-millis" }), r#""2026-03-01T10:00:00Z""#)],
+    }
+}
+
+fn simulate(seed: u64) {
+    let (mut topic, random) = (Topic::new(Mode::Append), Memory::failing(seed, 0));
+    let draw = |bound: usize| random.state.lock().draw(bound as u64) as usize;
+    let (has_avro, rewrites_one_in, mut examples) = (seed.is_multiple_of(2), [1, 1, 4][draw(3)], Vec::new());
+    for phase in 0..5 {
+        // Within a phase, the values of a field are mostly of one kind.
+        let kinds = [draw(KINDS.len()), draw(KINDS.len()), draw(KINDS.len())];
+        let is_undecoded = (phase == 0 || !has_avro) && draw(4) == 0;
+        if has_avro && phase > 0 && draw(3) > 0 {
+            let fields = ["a", "b", "raw", "real", "at"].map(|name| {
+                let mut types = avro_types(name);
+                (name, types.swap_remove(draw(types.len())))
+            });
+            topic.register(&record_of(&fields.clone().map(|(name, (of, _))| (name, of))));
+            examples.push(format!("{{{}}}", fields.map(|(name, (_, value))| format!(r#""{name}":{value}"#)).join(",")));
+        }
+        for _ in 0..=draw(4 + 3 * phase) {
+            match draw(12) {
+                0 => topic.log.push(None),
+                1 if is_undecoded => topic.log.push(Some(vec![255, 1])),
+                _ if is_undecoded => topic.produce(1, "hello"),
+                1..6 if !examples.is_empty() => {
+                    let version = draw(examples.len());
+                    topic.produce_avro(version, &examples[version]);
+                }
+                _ => {
+                    let mut members = vec![r#""at":1772359200000"#.to_owned()];
+                    for (name, kind) in ["a", "b", "c"].into_iter().zip(kinds).filter(|_| draw(4) > 0) {
+                        let values = KINDS[if draw(5) == 0 { draw(KINDS.len()) } else { kind }];
+                        members.push(format!(r#""{name}":{}"#, values[draw(values.len())]));
+                    }
+                    topic.produce(1, &format!("{{{}}}", members.join(",")));
+                }
+            }
+            if draw(6) == 0 {
+                topic.append();
+                if draw(rewrites_one_in) == 0 {
+                    topic.evolve();
+                }
+            }
+        }
+        if phase % 2 == 1 {
+            topic.check_query();
+        }
+    }
+    topic.sync();
+    topic.check_table();
+    topic.check_values();
+}
+
+#[test]
+fn the_table_and_the_log_agree_wherever_the_commits_fall() {
+    let chosen = std::env::var("SEEDS").ok().and_then(|text| {
+        let (first, end) = text.split_once("..")?;
+        Some(first.parse().ok()?..end.parse().ok()?)
+    });
+    let failed = chosen.unwrap_or(0..SEEDS).filter(|seed| std::panic::catch_unwind(|| simulate(*seed)).is_err());
+    let failed = failed.take(10).collect::<Vec<_>>();
+    assert!(failed.is_empty(), "these seeds fail: {failed:?}; run one with SEEDS=N..N+1");
+}
+
+#[test]
+fn a_test_message_does_not_leave_a_table_undecoded() {
+    let mut topic = Topic::new(Mode::Append);
+    topic.produce(1, "hello");
+    topic.sync();
+    topic.produce(3, r#"{"amount":5}"#);
+    topic.check_query();
+    assert!(topic.sync());
+    assert_eq!(topic.column("amount"), [Value::Null, json!("5"), json!("5"), json!("5")]);
+    assert_eq!(topic.column("kafka_value")[0], tools::base64::encode(b"hello"));
+}
+
+#[test]
+fn numbers_fit_text_and_are_numbers_again_if_they_prevail() {
+    let mut topic = Topic::new(Mode::Append);
+    topic.produce(1, r#"{"zip":10115}"#);
+    topic.sync();
+    topic.produce(1, r#"{"zip":"01067"}"#);
+    assert!(!topic.sync(), "misfits do not outnumber the others yet");
+    topic.produce(1, r#"{"zip":"01067"}"#);
+    assert!(topic.sync());
+    assert_eq!(topic.column("zip"), ["10115", "01067", "01067"]);
+    assert!(topic.column("kafka_error").iter().all(Value::is_null));
+    topic.produce(2, r#"{"zip":1}"#);
+    assert!(topic.sync());
+    assert_eq!(topic.column("zip")[..2], [json!("10115"), Value::Null]);
+    assert_eq!(topic.column("kafka_value")[1], tools::base64::encode(br#"{"zip":"01067"}"#));
+}
+
+#[test]
+fn a_value_without_fields_and_an_object_that_was_empty_get_fields() {
+    let mut topic = Topic::new(Mode::Append);
+    topic.register(&json!("bytes"));
+    topic.produce_avro(0, r#""/wA=""#);
+    topic.sync();
+    for value in [r#"{"any":{},"list":[]}"#, r#"{"any":{"n":1},"list":"x"}"#, r#"{"list":"y"}"#] {
+        topic.produce(1, value);
+        topic.sync();
+    }
+    assert_eq!(topic.column("any")[1..3], [json!({}), json!({ "n": "1" })]);
+    assert_eq!(topic.column("list")[2..], ["x", "y"]);
+    assert_eq!(topic.column("kafka_value")[0], tools::base64::encode(br#"{"milena.rebuilt":"$bytes:/wA="}"#));
+}
+
+fn debezium_event(column: &Value, value: &str) -> String {
+    let mut column = column.clone();
+    column["field"] = json!("balance");
+    let after = json!({ "type": "struct", "field": "after", "optional": true, "fields": [
+        column,
+        { "type": "bytes", "field": "raw" },
+        { "type": "string", "field": "note", "optional": true, "default": "none" },
+    ] });
+    let schema = json!({ "type": "struct", "fields": [after, { "type": "string", "field": "op" }] });
+    format!(r#"{{"schema":{schema},"payload":{{"after":{{"balance":{value},"raw":"/wA=","note":null}},"op":"c"}}}}"#)
+}
+
+fn connect_decimal(scale: u8) -> Value {
+    let parameters = json!({ "scale": scale.to_string(), "connect.decimal.precision": "12" });
+    json!({ "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": parameters })
+}
+
+#[test]
+fn a_keyed_table_follows_altered_columns_and_its_deleted_rows_stay_deleted() {
+    let mut topic = Topic::new(Mode::Debezium);
+    topic.produce(3, &debezium_event(&connect_decimal(2), r#""CfY=""#));
+    topic.sync();
+    let table = topic.table();
+    let file = finish(topic.process.manifests.files(&table)).unwrap().remove(0);
+    let deletes = finish(deletes::write(&table, &file, &RoaringBitmap::from([1]))).unwrap();
+    let added = vec![(file.spec, deletes)];
+    assert!(
+        topic.commit(&table, &Change { operation: Operation::Overwrite, added, begun: now(), ..Change::default() })
+    );
+    for (column, value) in [(connect_decimal(4), r#""CfY=""#), (json!({ "type": "string" }), r#""free""#)] {
+        topic.produce(1, &debezium_event(&column, value));
+        assert!(topic.sync());
+    }
+    assert_eq!(topic.column("kafka_offset"), ["0", "2", "3", "4"]);
+    assert_eq!(topic.column("balance"), ["25.5", "25.5", "0.255", "free"]);
+    for row in topic.rows() {
+        let others = json!(["raw", "note", "kafka_key_bytes", "kafka_error", "kafka_value"].map(|name| &row[name]));
+        assert_eq!(others, json!(["/wA=", null, "aw==", null, null]));
+    }
+    assert!(finish(topic.process.manifests.files(&topic.table())).unwrap().iter().all(|file| file.is_data()));
+}
+
+/// Makes it a table of an earlier release.
+fn forget_sample(topic: &Topic) {
+    let update = iceberg::TableUpdate::RemoveProperties { removals: vec![SAMPLE.to_owned()] };
+    finish(topic.process.catalog.commit(&topic.table(), vec![update])).unwrap();
+}
+
+#[test]
+fn only_the_command_opens_the_envelopes_of_an_old_table() {
+    let mut topic = Topic { typing: Typing::Legacy, ..Topic::new(Mode::Append) };
+    topic.key = br#"{"schema":{"type":"int32"},"payload":7}"#.to_vec();
+    topic.produce(2, &debezium_event(&connect_decimal(2), r#""CfY=""#));
+    topic.produce(1, &debezium_event(&json!({ "type": "int32" }), "3"));
+    topic.produce(1, "hello");
+    topic.log.push(None);
+    topic.sync();
+    forget_sample(&topic);
+    assert!(!topic.evolve());
+    assert_eq!(topic.rows()[0]["payload"]["after"]["balance"], "CfY=");
+    assert!(topic.command());
+    topic.check_table();
+    assert_eq!(topic.rows()[0]["after"], json!({ "balance": "25.5", "raw": "/wA=" }));
+    assert_eq!((topic.columns().typing, &topic.column("kafka_key")[0]), (Typing::Declared, &json!("7")));
+    assert!(!topic.evolve());
+}
+
+#[test]
+fn the_command_applies_logical_types_to_an_old_table_of_avro() {
+    let mut topic = Topic { typing: Typing::Legacy, ..Topic::new(Mode::Append) };
+    let date = json!({ "type": "int", "connect.name": "io.debezium.time.Date" });
+    topic.register(&record_of(&[("born", date), ("raw", json!("bytes"))]));
+    topic.produce_avro(0, r#"{"born":7425,"raw":"/wA="}"#);
+    topic.sync();
+    assert_eq!(topic.column("born"), ["7425"]);
+    assert!(topic.command());
+    assert_eq!(topic.column("born"), ["1990-05-01"]);
+    topic.check_table();
+    assert!(!topic.command());
+}
+
+#[test]
+fn an_old_table_is_counted_once_and_a_large_one_is_left_to_the_command() {
+    let mut topic = Topic::new(Mode::Append);
+    topic.produce(1, "hello");
+    topic.sync();
+    topic.produce(2, r#"{"amount":5}"#);
+    topic.append();
+    assert!(matches!(topic.due(0), Some(Due::TooLarge(_))));
+    forget_sample(&topic);
+    assert!(topic.due(0).is_none() && matches!(topic.due(NO_LIMIT), Some(Due::Count)));
+    assert!(topic.evolve());
+    topic.check_table();
+}
+
+#[test]
+fn a_rewrite_fails_rather_than_lose_columns_whose_schema_is_gone() {
+    let mut topic = Topic::new(Mode::Append);
+    for (version, (of, value)) in [("long", "1"), ("double", "0.5")].into_iter().enumerate() {
+        topic.register(&record_of(&[("id", json!("int")), ("n", json!(of))]));
+        topic.produce_avro(version, &format!(r#"{{"id":1,"n":{value}}}"#));
+        topic.append();
+    }
+    topic.versions.pop();
+    let count = || topic.store.state.lock().files.len();
+    let before = count();
+    let error = finish(topic.rewritten(&topic.table())).unwrap_err();
+    assert!(error.to_string().contains("offset 1 of partition 0"), "{error}");
+    assert_eq!(count(), before);
+}
+
+#[test]
+fn a_rewrite_loses_to_an_append_and_is_harmless_if_killed_at_any_step() {
+    use futures::FutureExt as _;
+    let mut topic = Topic::new(Mode::Append);
+    for value in [r#"{"n":1}"#, r#"{"n":0.5}"#] {
+        topic.produce(1, value);
+        topic.append();
+    }
+    let table = topic.table();
+    let change = finish(topic.rewritten(&table)).unwrap();
+    topic.produce(1, r#"{"n":2}"#);
+    topic.append();
+    assert!(!topic.commit(&table, &change));
+    for steps in 0.. {
+        let table = topic.table();
+        let mut rewrite = Box::pin(async { topic.rewritten(&table).await?.commit(topic.process.base(&table)).await });
+        for _ in 0..steps {
+            if (&mut rewrite).now_or_never().is_some() {
+                break;
+            }
+        }
+        drop(rewrite);
+        topic.check_values();
+        if topic.due(NO_LIMIT).is_none() {
+            break;
+        }
+    }
+    topic.check_table();
+}
+
+#[test]
+fn a_pause_makes_the_commits_under_way_lose() {
+    let mut topic = Topic::new(Mode::Append);
+    topic.produce(1, r#"{"n":1}"#);
+    topic.sync();
+    let (before, catalog) = (topic.table(), &topic.process.catalog);
+    let job = Job { catalog, registry: REGISTRY, sizes: SIZES, is_dry_run: false, progress: Progress::default() };
+    let paused = finish(job.pause(&before, true)).unwrap();
+    assert!(rewrite::is_paused(&paused) && !topic.commit(&before, &Change::default()));
+    finish(job.pause(&paused, true)).unwrap();
+    assert!(topic.commit(&paused, &finish(topic.rewritten(&paused)).unwrap()), "renewing the pause is no conflict");
+    assert!(!rewrite::is_paused(&finish(job.pause(&paused, false)).unwrap()));
+}
+
+#[test]
+fn a_type_that_keeps_changing_costs_a_constant_factor() {
+    let (mut census, mut rewrites) = (Census::new(Mode::Append), 0);
+    for rows in (1..=1000).map(|commit| commit * 100_000) {
+        census.sample.assume(&Values::Text, 100_000);
+        if census.can_afford(rows) {
+            (census.rewritten, rewrites) = (census.rewritten + rows, rewrites + 1);
+        }
+        assert!(census.rewritten <= 4 * rows);
+    }
+    assert!((10..40).contains(&rewrites), "{rewrites}");
+}
+
+#[test]
+fn the_saved_sample_is_bounded_and_a_corrupt_one_is_ignored() {
+    let mut topic = Topic::new(Mode::Append);
+    let members = |value: &str| (0..150).map(|key| format!(r#""k{key}":{value}"#)).collect::<Vec<_>>().join(",");
+    topic.produce(1, &format!(r#"{{"{}":1,{}}}"#, "x".repeat(200_000), members(&format!("{{{}}}", members("1")))));
+    let mut sample = Sample::new(&[]);
+    sample.push(&topic.record(0), &mut Decoder::default());
+    let saved = sample.save();
+    assert!(saved.to_string().len() < 100_000);
+    assert!(Sample::load(Mode::Append, &saved).is_some());
+    for (key, value) in [("json", json!({ "lists": -1 })), ("declared", json!([{ "a": ["decimal", 99, 0] }, "long"]))] {
+        let mut corrupt = saved.clone();
+        corrupt[key] = value;
+        assert!(Sample::load(Mode::Append, &corrupt).is_none());
+    }
+}
