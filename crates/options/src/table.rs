@@ -51,8 +51,8 @@ pub enum TableAction {
     /// Rewrite a table so that its column types match its values and schemas
     ///
     /// `milena table sync` does this itself for tables up to 1 GiB. The command also decodes Kafka Connect's envelopes
-    /// and logical types in tables of earlier releases, which replaces the columns schema and payload. It reads only the
-    /// table and the schema registry, and keeps every value. Writers pause until it has made its single commit.
+    /// and logical types in tables of earlier releases, which replaces the columns schema and payload. It reads only
+    /// the table and the schema registry, and keeps every value. Writers pause until it has made its single commit.
     #[command(after_help = format!("{REWRITE_HELP}\n\n{EXIT_CODES}"))]
     Rewrite(TableRewrite),
     /// Delete a table and its files; the topic is not affected

@@ -108,8 +108,8 @@ impl Job<'_> {
             log(&table.name, "the table was changed during the rewrite");
         }
         bail!(
-            "no changes were made: the rewrite took more than 12 hours, or other programs keep changing the table; stop \
-             them and try again"
+            "no changes were made: the rewrite took more than 12 hours, or other programs keep changing the table; \
+             stop them and try again"
         )
     }
 
@@ -173,7 +173,7 @@ pub(in crate::table) async fn run(
         outcome = job.run(&user, &table) => outcome,
         never = job.renew_pause(&table) => match never {},
         never = job.show_progress(&name) => match never {},
-        () = stop => Err(anyhow::anyhow!("interrupted; the table is consistent, and has either its old or its new columns")),
+        () = stop => Err(anyhow::anyhow!("interrupted; the table has either its old or its new columns")),
     };
     if !options.dry_run {
         match job.pause(&table, false).await {
