@@ -62,7 +62,7 @@ pub(crate) use self::{
     catalog::{Catalog, Table, name_of},
     census::Census,
     columns::Columns,
-    convert::{Conversion, Converter, Registry},
+    convert::{Conversion, Converter, Registry, has_envelopes},
     deletes::Deleted,
     error::TableError,
     keyed::table_name,

@@ -178,7 +178,7 @@ impl Classifier {
             return if is_json_null(record, decoder) { Operation::Delete } else { Operation::Upsert };
         }
         let mut probe = Probe::default();
-        if bytes.trim_ascii() == NULL {
+        if is_json_null(record, decoder) {
             Operation::Delete
         } else if decoder.value(bytes, record, &mut probe).is_err() {
             Operation::Upsert
@@ -196,7 +196,9 @@ const NULL: &[u8] = b"null";
 pub(super) fn is_json_null<'a>(record: &Record<'a, impl Headers<'a>>, decoder: &mut Decoder) -> bool {
     let Some(bytes) = record.value.filter(|bytes| may_be_null(bytes)) else { return false };
     let mut probe = Probe::default();
-    bytes.trim_ascii() == NULL || decoder.value(bytes, record, &mut probe).is_ok() && probe.is_null
+    bytes.trim_ascii() == NULL
+        || decoder.is_null_envelope(bytes)
+        || decoder.value(bytes, record, &mut probe).is_ok() && probe.is_null
 }
 
 /// Rules out nearly all values by their first and last bytes, so that `upsert` rarely decodes anything.

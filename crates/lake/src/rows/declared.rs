@@ -22,7 +22,7 @@ use self::{convert::Converter, logical::Logical};
 use super::columns::Type;
 
 /// Which declarations decide the columns.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Typing {
     #[default]
     Declared,

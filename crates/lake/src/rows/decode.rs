@@ -114,7 +114,12 @@ impl Decoder {
 
     /// The type that the last value's envelope declares, once for each schema.
     pub(crate) fn take_new_envelope(&mut self) -> Option<&Type> {
-        self.value_envelopes.take_new()
+        self.value_envelopes.take_new().filter(|_| self.subject.typing == Typing::Declared)
+    }
+
+    /// Whether a value is an envelope around `null`. That deletes its key under either typing.
+    pub(super) fn is_null_envelope(&mut self, bytes: &[u8]) -> bool {
+        self.value_envelopes.open(bytes).is_some_and(|payload| matches!(payload.encoded, Encoded::Json(b"null")))
     }
 
     /// The id that has to be passed to [`Self::learn`] before this part of the record is decoded.

@@ -10,6 +10,7 @@
 
 mod duplicates;
 mod map;
+mod nulls;
 mod superseded;
 mod table;
 #[cfg(test)]
@@ -50,6 +51,7 @@ use super::{
 };
 use crate::rows::{
     change::{Change, Classifier, Mode, UNDECODABLE_KEY},
+    declared::Typing,
     decode::{Record, as_text},
 };
 
@@ -214,8 +216,8 @@ impl Drop for Partition {
     }
 }
 
-/// Keys look different to a user who cannot decode them.
-type Name = (Uuid, String, Access, Mode);
+/// Keys look different to a user who cannot decode them, and events look different under each typing.
+type Name = (Uuid, String, Access, Mode, Typing);
 
 #[derive(Debug)]
 struct KeptTopic {
@@ -232,7 +234,7 @@ pub(super) struct Kept {
 }
 
 fn name(source: &Source) -> Name {
-    (source.topic.id, source.topic.name.clone(), source.access, source.layout.mode)
+    (source.topic.id, source.topic.name.clone(), source.access, source.layout.mode, source.decoder.typing())
 }
 
 impl Kept {

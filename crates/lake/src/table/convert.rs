@@ -94,7 +94,7 @@ impl Loader {
 }
 
 /// Whether the columns hold Kafka Connect's envelope, as in a table of an earlier release.
-pub(super) fn has_envelopes(values: &Values) -> bool {
+pub(crate) fn has_envelopes(values: &Values) -> bool {
     let Values::Decoded(Type::Struct(fields)) = values else { return false };
     let is_schema = matches!(fields.get(SCHEMA), Some(Type::Struct(schema)) if schema.contains_key("type"));
     is_schema && fields.contains_key(PAYLOAD)

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     output::values::{Cells, write_object},
-    rows::{Rows, debezium, layout::Layout, sample::Sample},
+    rows::{Rows, debezium, declared::Typing, layout::Layout, sample::Sample},
 };
 
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
@@ -168,4 +168,20 @@ fn a_row_may_have_more_fields_than_a_nested_object() {
     let event = json!({"op": "c", "after": after}).to_string();
     let rows = batch(Mode::Debezium, b"k", &[event.as_bytes()], &mut Decoder::default());
     assert_eq!(row(&rows, 0)["c299"], 299);
+}
+
+#[test]
+fn an_enveloped_null_deletes_under_either_typing() {
+    for value in [r#"{"schema":{"type":"int32"},"payload":null}"#, r#"{ "payload" : null , "schema" : null }"#] {
+        for typing in [Typing::Declared, Typing::Legacy] {
+            let mut decoder = Decoder::new(&[], typing);
+            for mode in [Mode::Upsert, Mode::Debezium] {
+                let record = record(Some(b"k"), Some(value.as_bytes()));
+                assert_eq!(Classifier::new(mode).classify(&record, &mut decoder), Change::Delete(b"k"), "{value}");
+            }
+            assert!(typing == Typing::Declared || decoder.take_new_envelope().is_none());
+            let stored = batch(Mode::Append, b"k", &[br#"{"a":1}"#, value.as_bytes()], &mut decoder);
+            assert!(row(&stored, 1)["kafka_value"].is_string());
+        }
+    }
 }

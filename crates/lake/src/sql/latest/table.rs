@@ -19,6 +19,7 @@ use registry::codec::Part;
 use super::{
     Share,
     map::Hashes,
+    nulls,
     superseded::{ChangedKeys, KeyHash, LastRows, Place, StoredKeys, Superseded, bare_record},
 };
 use crate::{
@@ -179,6 +180,8 @@ impl<'a> TableRows<'a> {
         let columns = ViewColumns::new(&self.source.layout, &out.projection, self.files.stored.columns.mode());
         let own = [Meta::Partition, Meta::Offset, Meta::Error, self.key_column()].map(Meta::name);
         let names = columns.names.iter().map(String::as_str).chain(own).collect::<Vec<_>>();
+        let nullable = nulls::columns(&columns.layout, self.share.mode, &self.files.stored.columns);
+        let names = names.into_iter().chain(nullable.iter().map(String::as_str)).collect::<Vec<_>>();
         let mut scan = self.scan(&columns.layout, &names)?;
         let has_current_rows = |file: usize| self.superseded.count(file) < self.files.parts[file].file.rows;
         while !out.is_done()
@@ -186,6 +189,7 @@ impl<'a> TableRows<'a> {
         {
             let batch = filter_record_batch(&batch, &self.current(&batch, first, out))?;
             let (rows, errors) = columns.convert(&batch)?;
+            nulls::check(&self.source, &batch, &nullable);
             if columns.has_fields {
                 let partitions = batch[Meta::Partition.name()].as_primitive::<Int32Type>();
                 let offsets = batch[Meta::Offset.name()].as_primitive::<Int64Type>();
