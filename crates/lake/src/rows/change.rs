@@ -11,6 +11,7 @@ use super::{
     columns::Type,
     debezium::AFTER,
     decode::{Decoder, Record, RowSink},
+    keys,
 };
 
 /// How the records of a topic become rows.
@@ -69,10 +70,20 @@ impl Mode {
         if self != Self::Debezium {
             return Some(Key { bytes, is_undecodable: false });
         }
-        Some(match decoder.decoded_key(record, text) {
-            Some(decoded) => Key { bytes: decoded.as_bytes(), is_undecodable: false },
-            None => Key { bytes, is_undecodable: record.framed(Part::Key).is_some() },
-        })
+        let is_decoded = decoder.decoded_key(record, text).is_some();
+        let is_undecodable = !is_decoded && record.framed(Part::Key).is_some();
+        Some(Key { bytes: self.normalized((!is_decoded).then_some(bytes), text), is_undecodable })
+    }
+
+    /// The form in which a key is compared. `undecoded` is `None` if the key has been decoded into `text`.
+    pub(crate) fn normalized<'a>(self, undecoded: Option<&'a [u8]>, text: &'a mut String) -> &'a [u8] {
+        if self == Self::Debezium
+            && let Some(normalized) = keys::normalized(undecoded.unwrap_or(text.as_bytes()))
+        {
+            *text = normalized;
+            return text.as_bytes();
+        }
+        undecoded.unwrap_or(text.as_bytes())
     }
 }
 

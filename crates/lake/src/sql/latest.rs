@@ -36,7 +36,7 @@ use registry::codec::Part;
 
 pub(super) use self::table::find as find_table;
 use self::{
-    duplicates::Duplicates,
+    duplicates::{Conflict, Duplicates, Sighting},
     map::{Entry, Hashes, Keys, Map},
     superseded::KeyHash,
     table::{Files, TableRows},
@@ -53,6 +53,7 @@ use crate::rows::{
     change::{Change, Classifier, Mode, UNDECODABLE_KEY},
     declared::Typing,
     decode::{Record, as_text},
+    keys::KeyFields,
 };
 
 /// How long a topic that was too large is not tried again.
@@ -76,21 +77,33 @@ pub(super) struct Share {
     compares_text: bool,
     /// Shared by all threads of a scan. `None` if the topic has a single partition.
     duplicates: Option<Arc<Mutex<Duplicates>>>,
+    key_fields: Arc<Mutex<KeyFields>>,
     /// The memory for a map that is not kept, and as much again for the rows of the table.
     bytes_max: usize,
 }
 
 impl Share {
-    fn check_duplicate(&self, source: &Source, partition: i32, key: &[u8]) {
-        let Some(other) = self.duplicates.as_ref().and_then(|all| all.lock().add(partition, key)) else { return };
+    /// Takes a current row or a delete, and warns if a row may have outlived its key.
+    fn check_key(&self, source: &Source, key: &[u8], sighting: Sighting) {
+        let topic = &source.topic.name;
+        if self.mode == Mode::Debezium {
+            let mut fields = self.key_fields.lock();
+            if fields.add(key) {
+                source.run.note(fields.warning().map(|warning| format!("in topic '{topic}', {warning}")));
+            }
+        }
+        let what = match self.duplicates.as_ref().and_then(|all| all.lock().add(key, sighting)) {
+            None => return,
+            Some(Conflict::TwoRows(one, other)) => format!("partitions {one} and {other}"),
+            Some(Conflict::MissedDelete { row, delete }) => {
+                format!("partition {row} that a later record in partition {delete} did not delete")
+            }
+        };
         let key = as_text(key, &mut String::new()).chars().take(KEY_SHOWN_MAX).collect::<String>();
         source.run.note(Some(format!(
-            "key '{key}' of topic '{}' has a row in partitions {} and {}, and other keys may have too\nA record only \
-             replaces or deletes a row in its own partition. Adding partitions moves keys, and leaves their old rows \
-             behind.",
-            source.topic.name,
-            other.min(partition),
-            other.max(partition),
+            "key '{key}' of topic '{topic}' has a row in {what}, and other keys may have too\nA record only replaces \
+             or deletes a row in its own partition. Adding partitions or changing the schema of the key moves keys, \
+             and leaves their old rows behind."
         )));
     }
 }
@@ -143,6 +156,7 @@ pub(super) async fn share(
         mode: source.layout.mode,
         compares_text: files.as_ref().is_some_and(|files| !files.stored.columns.mode().is_keyed()),
         duplicates: (!has_one_partition).then(|| Arc::new(Mutex::new(duplicates))),
+        key_fields: Arc::default(),
         bytes_max: engine.limits.map_bytes / (workers + 2 * usize::from(files.is_some())),
         files,
     };
@@ -478,13 +492,14 @@ async fn send(
             if source.access == Access::Denied && record.framed(Part::Key).is_some() {
                 warn_of_undecodable_keys(&source);
             }
-            key = superseded::key_text(&record, &mut out.decoder, &mut text);
+            key = superseded::key_text(share.mode, &record, &mut out.decoder, &mut text);
         }
         if let Some(table) = &mut table {
             table.supersede(KeyHash::new(partition, key), out).await?;
         }
-        if record.value.is_some() {
-            share.check_duplicate(&source, partition, key);
+        let is_live = record.value.is_some();
+        share.check_key(&source, key, Sighting { partition, timestamp: record.timestamp, is_live });
+        if is_live {
             out.push(&record).await?;
         }
     }

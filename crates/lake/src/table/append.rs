@@ -252,6 +252,11 @@ impl<'a> Append<'a> {
                         }
                         return Err(TableError::Truncate { partition, offset: record.offset });
                     }
+                    if let change::Change::Upsert(key) | change::Change::Delete(key) = change
+                        && self.columns.mode() == change::Mode::Debezium
+                    {
+                        changes.key_fields.add(key);
+                    }
                     has_row = matches!(change, change::Change::Upsert(_));
                     changes.push(partition, record.offset, change);
                 }

@@ -41,7 +41,7 @@ use super::{
     sync::log,
     upkeep::{Sizes, delete_all},
 };
-use crate::rows::{change::Mode, layout::Meta};
+use crate::rows::{change::Mode, keys::KeyFields, layout::Meta};
 
 /// The table property with the mode. An append-only table does not have it.
 pub(super) const MODE: &str = "milena.mode";
@@ -87,6 +87,9 @@ impl Table {
 pub(crate) struct Progress {
     /// Records without a key, and those that are not change events.
     pub(crate) skipped: i64,
+    /// Only in Debezium mode.
+    #[serde(default, skip_serializing_if = "KeyFields::is_empty")]
+    pub(super) key_fields: KeyFields,
     /// When the table last had all records of its topic, in milliseconds.
     pub(super) current_at: i64,
     /// The partitions that may have had tombstones which the writer never saw.
@@ -146,7 +149,7 @@ pub(super) struct Keyed {
     resources: Resources,
     indexes: BTreeMap<Arc<str>, Index>,
     deletes: BTreeMap<Arc<str>, KnownDeletes>,
-    /// Whether a commit has left a key live in two partitions.
+    /// Whether a commit has left a key live in one partition, and changed it in another.
     pub(super) has_duplicates: bool,
     /// The last snapshot that needed no maintenance.
     maintained: Option<i64>,

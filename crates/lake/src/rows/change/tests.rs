@@ -185,3 +185,19 @@ fn an_enveloped_null_deletes_under_either_typing() {
         }
     }
 }
+
+#[test]
+fn only_debezium_ignores_the_scale_of_a_key() {
+    let mut decoder = Decoder::default();
+    for scale in [2, 4] {
+        let decimal = json!({ "type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale });
+        let schema = json!({ "type": "record", "name": "K", "fields": [{ "name": "id", "type": decimal }] });
+        let avro = framed(&mut decoder, Part::Key, scale, Format::Avro, &schema.to_string(), r#"{"id":1.5}"#);
+        for key in [&avro[..], br#"{"id":1.500}"#] {
+            for (mode, identity) in [(Mode::Upsert, key), (Mode::Debezium, br#"{"id":1.5}"#)] {
+                let mut classifier = Classifier::new(mode);
+                assert_eq!(classifier.classify(&record(Some(key), None), &mut decoder), Change::Delete(identity));
+            }
+        }
+    }
+}

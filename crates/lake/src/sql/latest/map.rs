@@ -3,7 +3,7 @@
 //! A [`Change`] says which key a record has. A query names keys as `kafka_key` shows them.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, VecDeque},
     hash::BuildHasher as _,
     sync::{Arc, LazyLock},
 };
@@ -15,6 +15,7 @@ use crate::rows::{
     Headers,
     change::Change,
     decode::{Record, parse_hex},
+    keys::normalized,
 };
 
 /// Beside its bytes, an entry has a count of references, the allocator's header and rounding, and its place in the
@@ -23,6 +24,9 @@ const ENTRY_OVERHEAD: usize = 16 + 16 + 32;
 
 /// Passes end here: a share of keys this small that does not fit has no chance.
 const HALVINGS_MAX: u32 = 16;
+
+/// How many deletes a map remembers to detect those that missed a row in another partition.
+const DELETES_MAX: usize = 1024;
 
 pub(super) fn hash(bytes: &[u8]) -> u64 {
     // Producers choose the keys, so they must not know the hashes.
@@ -95,14 +99,19 @@ impl Entry {
 #[derive(Debug)]
 pub(crate) struct Keys {
     texts: BTreeSet<String>,
-    /// The keys without a schema that are shown as one of the texts.
+    /// The keys of changes that may be shown as one of the texts.
     bytes: BTreeSet<Vec<u8>>,
 }
 
 impl Keys {
     pub(super) fn new(texts: BTreeSet<String>) -> Self {
-        let bytes =
-            texts.iter().flat_map(|text| [Some(text.clone().into_bytes()), parse_hex(text)]).flatten().collect();
+        let bytes = texts
+            .iter()
+            .flat_map(|text| {
+                [Some(text.clone().into_bytes()), parse_hex(text), normalized(text.as_bytes()).map(String::into_bytes)]
+            })
+            .flatten()
+            .collect();
         Self { texts, bytes }
     }
 
@@ -143,6 +152,8 @@ pub(super) struct Map {
     has_undecoded: bool,
     /// Whether a table has older rows. Then a key without a row keeps an entry without a value, to hide its old row.
     follows_table: bool,
+    /// Otherwise only the last deletes keep such an entry. These are their hashes and offsets, the oldest first.
+    deletes: VecDeque<(u64, i64)>,
     pub(super) is_truncated: bool,
     pub(super) has_skipped: bool,
     hashes: Hashes,
@@ -158,7 +169,9 @@ impl Map {
 
     /// A table that grows is there twice for a moment.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes + (self.entries.allocation_size() + self.decoded.allocation_size()) / 2 * 3
+        self.bytes
+            + (self.entries.allocation_size() + self.decoded.allocation_size()) / 2 * 3
+            + self.deletes.capacity() * size_of::<(u64, i64)>()
     }
 
     /// Takes the next record. `decoded` is there if the key of the change has a schema, and has the text if that
@@ -194,7 +207,10 @@ impl Map {
         }
         let value = record.value.filter(|_| is_wanted && matches!(change, Change::Upsert(_)));
         if value.is_none() && !self.follows_table {
-            return;
+            if !is_wanted {
+                return;
+            }
+            self.add_delete(own, record.offset);
         }
         let entry = Entry::new(&Record { value, ..record.clone() }, key, &mut self.room);
         self.bytes += entry.bytes();
@@ -209,11 +225,23 @@ impl Map {
         }
     }
 
+    fn add_delete(&mut self, own: u64, offset: i64) {
+        if self.deletes.len() == DELETES_MAX
+            && let Some((own, offset)) = self.deletes.pop_front()
+            && let Ok(oldest) = self.entries.find_entry(own, |entry| entry.offset() == offset)
+        {
+            self.bytes -= oldest.remove().0.bytes();
+        }
+        self.deletes.push_back((own, offset));
+    }
+
     fn retain(&mut self, is_kept: impl Fn(&Entry) -> bool) {
         self.entries.retain(|entry| is_kept(entry));
         self.entries.shrink_to_fit(|entry| hash(entry.key()));
         self.bytes = self.entries.iter().map(Entry::bytes).sum();
         self.decoded.retain(|(_, own)| self.entries.iter_hash(*own).any(|entry| hash(entry.key()) == *own));
+        self.deletes.retain(|(own, offset)| self.entries.find(*own, |entry| entry.offset() == *offset).is_some());
+        self.deletes.shrink_to_fit();
         self.decoded.shrink_to_fit(|pair| pair.0);
     }
 
@@ -254,6 +282,18 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn only_the_last_deletes_are_remembered() {
+        let mut map = Map::default();
+        for offset in 0..2 * DELETES_MAX as i64 {
+            let (key, headers) = (offset.to_be_bytes(), std::iter::empty());
+            let record = Record { partition: 0, offset, timestamp: 7, key: Some(&key), value: None, headers };
+            map.put(&record, Change::Delete(&key), None, None);
+        }
+        let entries = map.entries(None);
+        assert_eq!((entries.len(), entries.iter().map(Entry::offset).min()), (DELETES_MAX, Some(DELETES_MAX as i64)));
+    }
+
     proptest! {
         #[test]
         fn passes_together_have_the_last_value_of_each_key_once(
@@ -275,7 +315,7 @@ mod tests {
                 for entry in map.entries(None) {
                     let Record { key, value, headers, .. } = entry.record(0);
                     prop_assert_eq!(headers.collect::<Vec<_>>(), [Header { key: b"h", value }]);
-                    found.push((key.unwrap()[0], value.unwrap()[0]));
+                    found.extend(value.map(|value| (key.unwrap()[0], value[0])));
                 }
             }
             found.sort_unstable();

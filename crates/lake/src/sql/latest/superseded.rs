@@ -6,12 +6,12 @@ use std::{hash::BuildHasher as _, sync::LazyLock};
 
 use datafusion::arrow::{
     array::{Array as _, ArrayRef, AsArray as _, BooleanBufferBuilder, Int32Array, RecordBatch},
-    datatypes::{Int32Type, Int64Type},
+    datatypes::{Int32Type, Int64Type, TimestampMicrosecondType},
 };
 use hashbrown::{HashTable, hash_table::Entry};
 use protocol::records::Header;
 
-use super::map::Hashes;
+use super::{duplicates::Sighting, map::Hashes};
 use crate::rows::{
     Headers,
     change::{Classifier, Mode, Operation},
@@ -94,14 +94,15 @@ impl Superseded {
 pub(super) struct StoredKeys<'a> {
     partitions: &'a Int32Array,
     keys: &'a ArrayRef,
+    mode: Mode,
     text: String,
 }
 
 impl<'a> StoredKeys<'a> {
     /// `column` is `kafka_key_bytes` in a keyed table. An append table only has `kafka_key`.
-    pub(super) fn new(batch: &'a RecordBatch, column: Meta) -> Self {
+    pub(super) fn new(batch: &'a RecordBatch, column: Meta, mode: Mode) -> Self {
         let partitions = batch[Meta::Partition.name()].as_primitive();
-        Self { partitions, keys: &batch[column.name()], text: String::new() }
+        Self { partitions, keys: &batch[column.name()], mode, text: String::new() }
     }
 
     pub(super) fn partition(&self, row: usize) -> i32 {
@@ -117,18 +118,29 @@ impl<'a> StoredKeys<'a> {
         };
         // Earlier releases stored a key with Connect's envelope.
         let stored = texts.value(row).as_bytes();
-        Some(decoder.decoded_key(&bare_record(Some(stored), None), &mut self.text).map_or(stored, str::as_bytes))
+        let is_decoded = decoder.decoded_key(&bare_record(Some(stored), None), &mut self.text).is_some();
+        Some(self.mode.normalized((!is_decoded).then_some(stored), &mut self.text))
     }
+}
+
+/// The batch must have `kafka_partition` and `kafka_timestamp`.
+pub(super) fn sighting(batch: &RecordBatch, row: usize, is_live: bool) -> Sighting {
+    let partition = batch[Meta::Partition.name()].as_primitive::<Int32Type>().value(row);
+    let times = batch[Meta::Timestamp.name()].as_primitive::<TimestampMicrosecondType>();
+    Sighting { partition, timestamp: if times.is_valid(row) { times.value(row) / 1000 } else { -1 }, is_live }
 }
 
 /// The key of a record in the form that [`StoredKeys`] returns for an append table.
 pub(super) fn key_text<'a: 'b, 'b>(
+    mode: Mode,
     record: &Record<'a, impl Headers<'a>>,
     decoder: &mut Decoder,
     text: &'b mut String,
 ) -> &'b [u8] {
-    let is_decoded = decoder.decoded_key(record, text).is_some();
-    if is_decoded { text.as_bytes() } else { as_text(record.key.unwrap_or_default(), text).as_bytes() }
+    if decoder.decoded_key(record, text).is_none() {
+        *text = as_text(record.key.unwrap_or_default(), &mut String::new()).to_owned();
+    }
+    mode.normalized(None, text)
 }
 
 pub(super) fn bare_record<'a>(
@@ -170,15 +182,23 @@ impl LastRows {
     pub(super) fn columns(mode: Mode, generation: i32) -> (Layout, Vec<&'static str>) {
         let operation = (mode == Mode::Debezium).then_some(Operation::FIELD);
         let fields = operation.iter().map(|name| ((*name).to_owned(), Type::Text)).collect();
-        let meta = [Meta::Partition, Meta::Offset, Meta::Key, Meta::Tombstone, Meta::Value];
+        let meta = [Meta::Partition, Meta::Offset, Meta::Timestamp, Meta::Key, Meta::Tombstone, Meta::Value];
         let meta = meta.into_iter().chain((generation > 0).then_some(Meta::Generation)).map(Meta::name);
         let layout = Layout::new(Values::Decoded(Type::Struct(fields))).with_generation(generation);
         (layout, operation.into_iter().chain(meta).collect())
     }
 
-    /// `first` is the place of the first row. The decoder must know the schemas that `kafka_value` names.
-    pub(super) fn add(&mut self, batch: &RecordBatch, first: Place, decoder: &mut Decoder, lost: &mut Superseded) {
-        let (mut keys, classifier) = (StoredKeys::new(batch, Meta::Key), Classifier::new(self.mode));
+    /// `first` is the place of the first row. The decoder must know the schemas that `kafka_value` names. Returns
+    /// the rows that delete their key.
+    pub(super) fn add(
+        &mut self,
+        batch: &RecordBatch,
+        first: Place,
+        decoder: &mut Decoder,
+        lost: &mut Superseded,
+    ) -> Vec<usize> {
+        let mut deletes = Vec::new();
+        let (mut keys, classifier) = (StoredKeys::new(batch, Meta::Key, self.mode), Classifier::new(self.mode));
         let offsets = batch[Meta::Offset.name()].as_primitive::<Int64Type>();
         let generations = batch.column_by_name(Meta::Generation.name()).map(|it| it.as_primitive::<Int32Type>());
         let tombstones = batch[Meta::Tombstone.name()].as_boolean();
@@ -204,12 +224,14 @@ impl LastRows {
             }
             match (operation, key) {
                 (Operation::Upsert | Operation::Delete, Some(key)) => {
+                    deletes.extend((operation == Operation::Delete).then_some(row));
                     self.compete(LastRow { key: KeyHash::new(partition, key), order, place }, lost);
                 }
                 (Operation::Truncate, _) => self.truncate = self.truncate.max(Some((order, partition))),
                 _ => self.has_skipped = true,
             }
         }
+        deletes
     }
 
     fn compete(&mut self, new: LastRow, lost: &mut Superseded) {

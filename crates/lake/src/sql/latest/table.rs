@@ -20,7 +20,7 @@ use super::{
     Share,
     map::Hashes,
     nulls,
-    superseded::{ChangedKeys, KeyHash, LastRows, Place, StoredKeys, Superseded, bare_record},
+    superseded::{ChangedKeys, KeyHash, LastRows, Place, StoredKeys, Superseded, bare_record, sighting},
 };
 use crate::{
     rows::{
@@ -127,7 +127,12 @@ impl<'a> TableRows<'a> {
             for original in batch[Meta::Value.name()].as_binary::<i32>().iter().flatten() {
                 self.source.prepare(&bare_record(None, Some(original)), Part::Value, &mut out.decoder).await?;
             }
-            last.add(&batch, first, &mut out.decoder, &mut self.superseded);
+            let mut keys = StoredKeys::new(&batch, Meta::Key, self.share.mode);
+            for row in last.add(&batch, first, &mut out.decoder, &mut self.superseded) {
+                if let Some(key) = keys.key(row, &mut out.decoder) {
+                    self.share.check_key(&self.source, key, sighting(&batch, row, false));
+                }
+            }
             while !self.reserve(last.bytes()) {
                 passes.push(last.halve().ok_or(SqlError::Memory)?);
             }
@@ -160,7 +165,7 @@ impl<'a> TableRows<'a> {
         let layout = Layout::of_table(self.files.stored.columns.mode(), Values::Bytes);
         let mut scan = self.scan(&layout, &[Meta::Partition.name(), self.key_column().name()])?;
         while let Some((batch, first)) = scan.next(|_| true).await? {
-            let mut keys = StoredKeys::new(&batch, self.key_column());
+            let mut keys = StoredKeys::new(&batch, self.key_column(), self.share.mode);
             for row in 0..batch.num_rows() {
                 let partition = keys.partition(row);
                 if keys.key(row, &mut out.decoder).is_some_and(|key| self.changed.contains(partition, key)) {
@@ -178,7 +183,7 @@ impl<'a> TableRows<'a> {
             return Ok(());
         }
         let columns = ViewColumns::new(&self.source.layout, &out.projection, self.files.stored.columns.mode());
-        let own = [Meta::Partition, Meta::Offset, Meta::Error, self.key_column()].map(Meta::name);
+        let own = [Meta::Partition, Meta::Offset, Meta::Timestamp, Meta::Error, self.key_column()].map(Meta::name);
         let names = columns.names.iter().map(String::as_str).chain(own).collect::<Vec<_>>();
         let nullable = nulls::columns(&columns.layout, self.share.mode, &self.files.stored.columns);
         let names = names.into_iter().chain(nullable.iter().map(String::as_str)).collect::<Vec<_>>();
@@ -206,7 +211,7 @@ impl<'a> TableRows<'a> {
     }
 
     fn current(&self, batch: &RecordBatch, first: Place, out: &mut Output) -> BooleanArray {
-        let mut keys = StoredKeys::new(batch, self.key_column());
+        let mut keys = StoredKeys::new(batch, self.key_column(), self.share.mode);
         let is_current = |row| {
             let partition = keys.partition(row);
             if self.files.ignored.contains(&partition)
@@ -215,7 +220,7 @@ impl<'a> TableRows<'a> {
                 return false;
             }
             let key = keys.key(row, &mut out.decoder).filter(|key| !self.changed.contains(partition, key));
-            key.inspect(|key| self.share.check_duplicate(&self.source, partition, key)).is_some()
+            key.inspect(|key| self.share.check_key(&self.source, key, sighting(batch, row, true))).is_some()
         };
         (0..batch.num_rows()).map(is_current).collect::<Vec<_>>().into()
     }

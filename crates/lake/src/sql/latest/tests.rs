@@ -10,7 +10,7 @@ use proptest::{prelude::*, test_runner::RngSeed};
 use protocol::records::Header;
 
 use super::{
-    duplicates::Duplicates,
+    duplicates::{Conflict, Duplicates, Sighting},
     map::{Hashes, Map},
     superseded::{ChangedKeys, KeyHash, LastRows, Place, StoredKeys, Superseded, key_text},
 };
@@ -105,12 +105,12 @@ fn current(mode: Mode, events: &[Event], log: Range<usize>, files: &[RecordBatch
     let (mut changed, mut offsets) = (ChangedKeys::default(), Vec::new());
     for entry in map.entries(None) {
         let record = entry.record(0);
-        changed.insert(KeyHash::new(0, key_text(&record, &mut decoder, &mut String::new())));
+        changed.insert(KeyHash::new(0, key_text(mode, &record, &mut decoder, &mut String::new())));
         offsets.extend(record.value.map(|_| record.offset));
     }
     let superseded = derive(mode, files, halvings);
     for (file, batch) in files.iter().enumerate().filter(|_| !map.is_truncated) {
-        let mut keys = StoredKeys::new(batch, Meta::Key);
+        let mut keys = StoredKeys::new(batch, Meta::Key, mode);
         for row in (0..batch.num_rows()).filter(|row| !superseded.contains(Place { file, row: *row })) {
             if !changed.contains(0, keys.key(row, &mut decoder).unwrap()) {
                 offsets.push(batch[Meta::Offset.name()].as_primitive::<Int64Type>().value(row));
@@ -166,8 +166,22 @@ fn a_later_generation_is_newer_than_any_offset() {
 fn moved_keys_are_found_even_if_not_all_keys_fit() {
     for keys_max in [10_000, 100] {
         let mut duplicates = Duplicates::new(keys_max);
-        assert!((0..2000_i32).all(|key| duplicates.add(key % 2, &key.to_be_bytes()).is_none()));
-        let moved = (0..2000_i32).step_by(2).filter_map(|key| duplicates.add(2, &key.to_be_bytes()));
-        assert_eq!(moved.collect::<Vec<_>>(), [0]);
+        let live = |partition| Sighting { partition, timestamp: 0, is_live: true };
+        assert!((0..2000_i32).all(|key| duplicates.add(&key.to_be_bytes(), live(key % 2)).is_none()));
+        let moved = (0..2000_i32).step_by(2).filter_map(|key| duplicates.add(&key.to_be_bytes(), live(2)));
+        assert_eq!(moved.collect::<Vec<_>>(), [Conflict::TwoRows(0, 2)]);
+    }
+}
+
+#[test]
+fn a_later_delete_in_another_partition_is_found_in_any_order() {
+    let row = Sighting { partition: 0, timestamp: 5, is_live: true };
+    let missed = Some(Conflict::MissedDelete { row: 0, delete: 1 });
+    for (partition, timestamp, expected) in [(1, 6, missed), (1, 4, None), (0, 6, None)] {
+        let delete = Sighting { partition, timestamp, is_live: false };
+        for order in [[row, delete], [delete, row]] {
+            let mut duplicates = Duplicates::new(10);
+            assert_eq!(order.map(|sighting| duplicates.add(b"k", sighting)), [None, expected]);
+        }
     }
 }

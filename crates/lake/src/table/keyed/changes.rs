@@ -11,7 +11,7 @@ use std::{
     ops::Range,
 };
 
-use crate::rows::change::Change;
+use crate::rows::{change::Change, keys::KeyFields};
 
 /// Identifies a key within a partition. Rows are matched by these 128 bits alone: among a billion keys, the chance of
 /// any collision is below 1 in 10^20.
@@ -70,6 +70,7 @@ pub(in crate::table) struct Changes {
     /// The partitions in which an offset had no record.
     pub(super) gaps: BTreeSet<i32>,
     pub(in crate::table) has_undecodable_keys: bool,
+    pub(in crate::table) key_fields: KeyFields,
 }
 
 impl Changes {
@@ -77,7 +78,16 @@ impl Changes {
         let (changes, confirmed, provisional, gaps) = Default::default();
         // The last batch overshoots the limit, which must not make the vector double its capacity.
         let limit = bytes_max / size_of::<KeyChange>() / 16 * 15;
-        Self { hasher, changes, limit, confirmed, provisional, gaps, has_undecodable_keys: false }
+        Self {
+            hasher,
+            changes,
+            limit,
+            confirmed,
+            provisional,
+            gaps,
+            has_undecodable_keys: false,
+            key_fields: KeyFields::default(),
+        }
     }
 
     /// The records of a partition must come in the order of their offsets.
@@ -157,7 +167,7 @@ pub(super) struct Latest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Deleted,
-    /// It stays, and its key gets a row in another partition too.
+    /// It stays, and its key is written or deleted in another partition.
     Duplicated,
 }
 
@@ -166,10 +176,10 @@ impl Latest {
         self.keys.is_empty()
     }
 
-    /// Whether the commit itself leaves a key live in two partitions.
+    /// Whether the commit itself leaves a key live in one partition, and changes it in another.
     pub(super) fn has_duplicates(&self) -> bool {
         let mut same_key = self.keys.chunk_by(|one, other| one.hash.has_same_key(other.hash));
-        same_key.any(|changes| changes.iter().filter(|change| change.is_upsert).count() > 1)
+        same_key.any(|changes| changes.len() > 1 && changes.iter().any(|change| change.is_upsert))
     }
 
     /// The changes whose [`KeyHash::high`] is within these inclusive bounds, if there are any.
@@ -197,7 +207,7 @@ impl Window<'_> {
             if change.hash == row {
                 return Some(Effect::Deleted);
             }
-            if change.is_upsert && change.hash.has_same_key(row) {
+            if change.hash.has_same_key(row) {
                 effect = Some(Effect::Duplicated);
             }
         }

@@ -91,6 +91,10 @@ impl Writer {
         if is_complete {
             progress.current_at = round.started_at;
         }
+        progress.key_fields.merge(&changes.key_fields);
+        if let Some(warning) = progress.key_fields.warning() {
+            self.warn_once(keyed, &warning);
+        }
         if changes.has_undecodable_keys {
             self.warn_once(keyed, UNDECODABLE_KEY);
         }
@@ -101,8 +105,9 @@ impl Writer {
         if keyed.has_duplicates {
             self.warn_once(
                 keyed,
-                "a key has rows in more than one partition, possibly because partitions were added to the topic. As \
-                 with compaction, a record replaces or deletes only the row in its own partition",
+                "a key has a row in one partition and a record in another, possibly because partitions were added to \
+                 the topic or the key's schema changed. As with compaction, a record replaces or deletes only the row \
+                 in its own partition",
             );
         }
         Ok(())

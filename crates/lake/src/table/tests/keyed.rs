@@ -347,12 +347,13 @@ fn the_newest_write_wins_when_offsets_go_backward() {
 #[test]
 fn a_key_belongs_to_its_partition_and_is_reported_if_two_have_it() {
     use Event::{Delete, Put};
-    let cases: [(&[&[Logged]], bool); 6] = [
+    let cases: [(&[&[Logged]], bool); 7] = [
         (&[&[(0, 0, Put(1)), (1, 0, Put(1))]], true),
         (&[&[(0, 0, Put(1))], &[(1, 0, Put(1))]], true),
         (&[&[(0, 0, Put(1))], &[(1, 0, Put(2))]], false),
-        (&[&[(0, 0, Put(1))], &[(1, 0, Delete(1))]], false),
-        (&[&[(0, 0, Put(1))], &[(0, 1, Delete(1)), (1, 0, Put(1))]], false),
+        (&[&[(0, 0, Put(1))], &[(1, 0, Delete(1))]], true),
+        (&[&[(0, 0, Put(1)), (1, 0, Delete(1))]], true),
+        (&[&[(0, 0, Put(1))], &[(0, 1, Delete(1)), (1, 0, Delete(1))]], false),
         (&[&[(0, 0, Put(1)), (0, 1, Put(2)), (0, 2, Delete(1))], &[(1, 0, Put(1))]], false),
     ];
     for (commits, is_reported) in cases {
