@@ -242,14 +242,41 @@ async fn plan_for(
     query: &ast::Statement,
     context: (&Arc<Progress>, Option<&Round>),
 ) -> Result<(Arc<Run>, SessionState, LogicalPlan), SqlError> {
-    match plan_with(Typing::Declared, user, state, query, context).await {
-        Err(error) if envelopes::may_be_legacy(query, &error) => {
-            let planned = plan_with(Typing::Legacy, user, state, query, context).await.map_err(|_| error)?;
-            planned.0.note(Some(envelopes::LEGACY_WARNING.to_owned()));
-            Ok(planned)
-        }
-        planned => planned,
+    if envelopes::opens_key(query)
+        && let Ok(legacy) = Box::pin(plan_with(Typing::Legacy, user, state, query, context)).await
+    {
+        legacy.0.note(Some(envelopes::KEY_WARNING.to_owned()));
+        return Ok(legacy);
     }
+    let declared = plan_with(Typing::Declared, user, state, query, context).await;
+    let warning = match &declared {
+        Err(error) if envelopes::may_be_legacy(query, error) => envelopes::LEGACY_WARNING,
+        Err(SqlError::Invalid(_) | SqlError::Failed(_)) if depends_on_typing(user, state, query) => {
+            envelopes::TYPES_WARNING
+        }
+        Ok((_, planned, plan)) if depends_on_typing(user, state, query) && !has_valid_types(planned, plan) => {
+            envelopes::TYPES_WARNING
+        }
+        _ => return declared,
+    };
+    match Box::pin(plan_with(Typing::Legacy, user, state, query, context)).await {
+        Ok((run, state, plan)) if declared.is_err() || has_valid_types(&state, &plan) => {
+            run.note(Some(warning.to_owned()));
+            Ok((run, state, plan))
+        }
+        _ => declared,
+    }
+}
+
+/// Whether the subject of one of the query's topics declares other types than it did in earlier releases.
+fn depends_on_typing(user: &User, state: &SessionState, query: &ast::Statement) -> bool {
+    let tables = state.resolve_table_references(&parser::Statement::Statement(Box::new(query.clone())));
+    tables.is_ok_and(|tables| tables.iter().any(|table| user.depends_on_typing(table.table())))
+}
+
+/// DataFusion finds most type errors only after planning.
+fn has_valid_types(state: &SessionState, plan: &LogicalPlan) -> bool {
+    state.analyzer().execute_and_check(plan.clone(), state.config_options(), |_, _| {}).is_ok()
 }
 
 async fn plan_with(

@@ -52,6 +52,8 @@ pub(crate) struct Sampled {
     pub(crate) is_empty: bool,
     /// Why most values stay undecoded although they begin like a schema id.
     pub(crate) doubt: Option<String>,
+    /// Whether its subject declares other types under [`Typing::Legacy`].
+    depends_on_typing: bool,
     id: Uuid,
     at: Instant,
 }
@@ -123,6 +125,12 @@ impl User {
         Ok(Sampled { layout: Arc::new(sampled.layout.widened(&widenings)), ..sampled })
     }
 
+    /// `false` for a topic that has not been sampled.
+    pub(super) fn depends_on_typing(&self, topic: &str) -> bool {
+        let slot = self.columns.lock().get(topic).cloned();
+        slot.is_some_and(|slot| slot.known.lock().0.as_ref().is_some_and(|known| known.depends_on_typing))
+    }
+
     /// The columns of a change stream whose rows have too many fields for a nested column. They are not kept.
     pub(super) async fn sampled_rows(&self, topic: &Topic, progress: &Progress) -> Result<Layout, SqlError> {
         let rows = self.sample(topic, Mode::Debezium, Typing::Declared, progress).await?.layout.values.clone();
@@ -169,7 +177,9 @@ impl User {
     ) -> Result<Sampled, SqlError> {
         let lease = self.lease().await?;
         let access = self.schemas.access(&lease.cluster).await?;
-        let decoder = Decoder::new(&self.schemas.versions(access, &topic.name).await?, typing);
+        let versions = self.schemas.versions(access, &topic.name).await?;
+        let decoder = Decoder::new(&versions, typing);
+        let depends_on_typing = Decoder::new(&versions, Typing::Legacy).declared() != decoder.declared();
         let mut sample = Sample::for_mode(mode, decoder.declared());
         // A query may leave out the partitions that have no leader.
         let mut led = led_partitions(topic);
@@ -182,7 +192,16 @@ impl User {
         lease.end();
         let (is_empty, layout) = (sample.is_empty(), Layout::new(sample.finish()));
         let doubt = doubt.filter(|_| !layout.is_decoded());
-        Ok(Sampled { layout: Arc::new(layout), decoder, access, is_empty, doubt, id: topic.id, at: Instant::now() })
+        Ok(Sampled {
+            layout: Arc::new(layout),
+            decoder,
+            access,
+            is_empty,
+            doubt,
+            depends_on_typing,
+            id: topic.id,
+            at: Instant::now(),
+        })
     }
 
     /// Adds the records that a table does not have yet to its sample.
