@@ -80,10 +80,9 @@ fn each_type_becomes_its_column() {
             "text",
             r#""34028236692093846346337460743176821145.6""#,
         ),
-        (variable_decimal(), r#"{"scale":6,"value":"B1vNFQ=="}"#, "text", r#""123.456789""#),
-        (variable_decimal(), r#"{"value":"9g==","scale":-1}"#, "text", r#""-100""#),
-        (variable_decimal(), r#"{"scale":5000,"value":"AQ=="}"#, "text", r#""{\"scale\":5000,\"value\":\"AQ==\"}""#),
-        (variable_decimal(), "null", "text", "null"),
+        (variable_decimal(), r#"{"scale":6,"value":"B1vNFQ=="}"#, "decimal(38, 18)", "123.456789000000000000"),
+        (variable_decimal(), r#"{"value":"9g==","scale":-1}"#, "decimal(38, 18)", "-100.000000000000000000"),
+        (variable_decimal(), "null", "decimal(38, 18)", "null"),
         (connect("int32", "Date"), "7425", "date", r#""1990-05-01""#),
         (connect("int32", "Time"), "36672123", "time", r#""10:11:12.123""#),
         (connect("int64", "Timestamp"), "-1", "timestamptz", r#""1969-12-31T23:59:59.999Z""#),
@@ -138,6 +137,10 @@ fn a_value_that_its_column_cannot_hold_keeps_the_original() {
         (json!({ "type": "float" }), "0.123456789 1e39"),
         (json!({ "type": "int32" }), r#""1""#),
         (variable_decimal(), r#"{"scale":1} {"scale":1,"value":"?"} {"scale":[],"value":""} {"more":1}"#),
+        (
+            variable_decimal(),
+            r#"{"scale":19,"value":"AQ=="} {"scale":-20,"value":"AQ=="} {"scale":5000,"value":"AQ=="}"#,
+        ),
         (map("int32", json!({ "type": "int32" })), r#"[[1,2,3]] [1] {"1":2}"#),
     ] {
         for value in values.split(' ') {

@@ -122,8 +122,8 @@ impl Logical {
                 };
                 Type::decimal(whole, fraction)
             }
-            // No decimal column holds every scale.
-            Self::VariableScaleDecimal => Type::Json,
+            // No decimal column holds every such number, but text would compare and sort them wrongly.
+            Self::VariableScaleDecimal => Type::Decimal { precision: PRECISION_MAX, scale: 18 },
             Self::Date => Type::Date,
             Self::Time(_) => Type::Time,
             Self::Timestamp { is_local, .. } => Type::Timestamp { is_local },

@@ -22,6 +22,9 @@ const WIDE_DIGITS: i16 = DECIMAL256_MAX_PRECISION as i16;
 /// More decimal places would leave too few digits before the point. Such results are doubles.
 const SCALE_MAX: i16 = 50;
 
+/// With more decimal places, as from two `decimal(38, 18)`, ordinary products would overflow the narrow type.
+const PRODUCT_SCALE_MAX: i16 = 28;
+
 /// PostgreSQL gives a quotient between 0.0001 and 1 this many decimal places, and larger quotients fewer.
 const QUOTIENT_SCALE: i16 = 20;
 
@@ -203,6 +206,7 @@ pub(super) fn arithmetic(
     // Arrow adds a digit for the carry.
     let widens = is_unconstrained && (has_wide || result.precision() >= NARROW_DIGITS)
         || result.scale > NARROW_DIGITS
+        || operator == Operator::Multiply && result.precision() > NARROW_DIGITS && result.scale > PRODUCT_SCALE_MAX
         || has_wide && left_digits.union(right_digits).precision() > WIDE_DIGITS;
     widens.then(|| [left_digits.wide_decimal(), right_digits.wide_decimal()])
 }
