@@ -21,6 +21,8 @@ use super::{
 /// How much of a field's name an error repeats.
 const NAME_MAX: usize = 100;
 
+const DAY_MICROS: i64 = 86_400_000_000;
+
 /// A value with parts that has begun.
 enum Open {
     /// `next` is the field that followed the last one, which is usually the next to come.
@@ -178,6 +180,11 @@ impl Builder {
                 return self.push_bytes(id, text.as_bytes()).map(|()| true);
             }
             (Type::Text, _, Scalar::Number(text)) => return self.push_bytes(id, text.as_bytes()).map(|()| true),
+            (Type::Text, ..) if !matches!(value, Scalar::Bytes(_)) => {
+                let mut text = String::new();
+                value.write(&mut text);
+                return self.push_bytes(id, text.as_bytes()).map(|()| true);
+            }
             (Type::Bytes, _, Scalar::Bytes(bytes)) => return self.push_bytes(id, bytes).map(|()| true),
             (Type::Long, Data::I64(values), _) => numbers::long(value).map(|number| values.push(number)),
             (Type::Double, Data::F64(values), _) => numbers::double(value).map(|number| values.push(number)),
@@ -200,6 +207,9 @@ impl Builder {
                 let micros = i128::from(seconds) * 1_000_000 + i128::from(nanos / 1000);
                 i64::try_from(micros).ok().map(|micros| values.push(micros))
             }
+            (Type::Timestamp { .. }, Data::I64(values), Scalar::Date(days)) => {
+                i64::from(days).checked_mul(DAY_MICROS).map(|micros| values.push(micros))
+            }
             (Type::Json, ..) => {
                 self.aside.begin(Some(id));
                 self.aside.scalar(value);
@@ -218,7 +228,9 @@ impl Builder {
             (Data::F32(stored), _) => Precision::of_float(value, stored[stored.len() - 1]),
             (Data::I64(_), Scalar::Time(nanos)) => Precision::of_nanos(nanos),
             // The column has the value but not its type, which a rewrite of the table would need.
-            (Data::Bytes { .. }, Scalar::Number(_)) if self.arrays.0[id].of == Type::Text => Precision::Limited,
+            (Data::Bytes { .. }, Scalar::Text(_)) => Precision::Exact,
+            (Data::Bytes { .. }, _) if self.arrays.0[id].of == Type::Text => Precision::Limited,
+            (Data::I64(_), Scalar::Date(_)) => Precision::Limited,
             (Data::I64(_), Scalar::Timestamp { is_local, .. })
                 if self.arrays.0[id].of != (Type::Timestamp { is_local }) =>
             {

@@ -6,6 +6,8 @@ use datafusion::arrow::datatypes::{self as arrow, DataType, TimeUnit};
 use indexmap::IndexMap;
 use schema::Shape;
 
+use super::declared::Typing;
+
 /// How many fields a topic has at most, at all levels together.
 pub(crate) const FIELDS_MAX: usize = 1000;
 /// Values below this level are JSON text.
@@ -113,6 +115,11 @@ impl Type {
         self.digits().is_some() || matches!(self, Self::Float | Self::Double)
     }
 
+    /// Whether a text column takes its values.
+    fn is_printable(&self) -> bool {
+        self.is_number() || matches!(self, Self::Bool | Self::Date | Self::Time | Self::Timestamp { .. })
+    }
+
     /// The number of its fields, at all levels together.
     pub(crate) fn field_count(&self) -> usize {
         match self {
@@ -124,14 +131,27 @@ impl Type {
 
     /// A type that holds the values of both.
     pub(crate) fn unite(self, other: Self) -> Self {
+        self.unite_under(other, Typing::Declared)
+    }
+
+    /// Earlier releases had JSON text for all mixtures with text, and of dates and timestamps.
+    pub(super) fn unite_under(self, other: Self, typing: Typing) -> Self {
+        let (unite, is_declared) = (|one: Self, other| one.unite_under(other, typing), typing == Typing::Declared);
         match (self, other) {
             (one, Self::Unknown) | (Self::Unknown, one) => one,
-            (Self::List(one), Self::List(other)) => Self::List(Box::new(one.unite(*other))),
-            (Self::Map(one), Self::Map(other)) => Self::Map(Box::new(one.unite(*other))),
-            (Self::Struct(one), Self::Struct(other)) => Self::Struct(merged(one, other, Self::unite)),
+            (Self::List(one), Self::List(other)) => Self::List(Box::new(unite(*one, *other))),
+            (Self::Map(one), Self::Map(other)) => Self::Map(Box::new(unite(*one, *other))),
+            (Self::Struct(one), Self::Struct(other)) => Self::Struct(merged(one, other, unite)),
             (one, other) if one == other => one,
             (Self::Int | Self::Long, Self::Int | Self::Long) => Self::Long,
             (Self::Text | Self::Bytes, Self::Text | Self::Bytes) => Self::Bytes,
+            (Self::Text, other) | (other, Self::Text) if is_declared && other.is_printable() => Self::Text,
+            (Self::Date, other @ Self::Timestamp { .. }) | (other @ Self::Timestamp { .. }, Self::Date)
+                if is_declared =>
+            {
+                other
+            }
+            (Self::Timestamp { .. }, Self::Timestamp { .. }) if is_declared => Self::Timestamp { is_local: false },
             (one, other) => match (one.digits(), other.digits()) {
                 (Some(one), Some(other)) => Self::decimal(one.0.max(other.0), one.1.max(other.1)),
                 _ if one.is_number() && other.is_number() => Self::Double,
@@ -216,7 +236,7 @@ impl Type {
     }
 }
 
-fn merged(mut one: Fields, other: Fields, merge: fn(Type, Type) -> Type) -> Fields {
+fn merged(mut one: Fields, other: Fields, merge: impl Fn(Type, Type) -> Type) -> Fields {
     for (name, added) in other {
         let field = one.entry(name).or_insert(Type::Unknown);
         *field = merge(std::mem::replace(field, Type::Unknown), added);

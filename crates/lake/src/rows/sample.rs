@@ -12,7 +12,7 @@ use super::{
     change::Mode,
     columns::{DEPTH_MAX, FIELDS_MAX, PRECISION_MAX, Type},
     debezium::After,
-    declared::Encoded,
+    declared::{Encoded, Typing},
     decode::{Decoder, Payload, Record, is_like_an_object, text_of},
     layout::Values,
     numbers,
@@ -224,18 +224,18 @@ impl Sample {
             texts: 0,
             binaries: 0,
         };
-        declared.iter().for_each(|of| sample.declare(of));
+        declared.iter().for_each(|of| sample.declare(of, Typing::Declared));
         sample
     }
 
-    fn declare(&mut self, of: &Type) {
+    fn declare(&mut self, of: &Type, typing: Typing) {
         if *of == self.last_declared {
             return;
         }
         self.last_declared = of.clone();
         let of = self.mode.row_type(of.clone());
         let united = if matches!(of, Type::Struct(_)) { &mut self.records } else { &mut self.others };
-        *united = std::mem::replace(united, Type::Unknown).unite(of);
+        *united = std::mem::replace(united, Type::Unknown).unite_under(of, typing);
         // Each envelope may declare other fields.
         if united.field_count() > DECLARED_FIELDS_MAX {
             *united = std::mem::replace(united, Type::Unknown).bounded();
@@ -245,10 +245,11 @@ impl Sample {
     /// The decoder has to know the schema that the value names.
     pub(crate) fn push<'a>(&mut self, record: &Record<'a, impl Headers<'a>>, decoder: &mut Decoder) {
         let Some(bytes) = record.value else { return };
+        let typing = decoder.typing();
         if let Some(framed) = record.framed(Part::Value)
             && let Ok(payload) = decoder.framed_value(framed)
         {
-            payload.reading.iter().for_each(|reading| self.declare(&reading.column_type));
+            payload.reading.iter().for_each(|reading| self.declare(&reading.column_type, typing));
             if matches!(payload.encoded, Encoded::Json(json) if is_like_an_object(json)) && is_valid(payload) {
                 self.push_json(payload);
             }
@@ -273,7 +274,7 @@ impl Sample {
                 self.push_json(payload);
             }
             if let Some(of) = declared {
-                self.declare(of);
+                self.declare(of, Typing::Declared);
                 return true;
             }
         } else if !decoder.binary_value(bytes).is_some_and(is_valid) {
@@ -281,7 +282,7 @@ impl Sample {
         }
         // Without the subject, a timestamp in plain JSON would look like text.
         if !std::mem::replace(&mut self.has_subject, true) {
-            decoder.declared().iter().for_each(|of| self.declare(of));
+            self.declare_subject(decoder);
         }
         true
     }

@@ -61,8 +61,10 @@ pub(super) fn parse(text: &str, column: &Type) -> Option<Scalar<'static>> {
         Type::Time => time::parse_time(local).map(Scalar::Time),
         Type::Timestamp { is_local } => {
             let with_offset = if is_local { None } else { time::parse_timestamp(text, false) };
-            let (seconds, nanos) = with_offset.or_else(|| time::parse_timestamp(local, true))?;
-            from_seconds(seconds, nanos, is_local)
+            match with_offset.or_else(|| time::parse_timestamp(local, true)) {
+                Some((seconds, nanos)) => from_seconds(seconds, nanos, is_local),
+                None => parse(text, &Type::Date),
+            }
         }
         _ => None,
     }

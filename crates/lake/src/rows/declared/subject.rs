@@ -62,7 +62,10 @@ impl Subject {
 
         let (records, others): (Vec<_>, Vec<_>) =
             versions.iter().map(|version| version.plan.column_type()).partition(|of| matches!(of, Type::Struct(_)));
-        let types = [records, others].into_iter().filter_map(|types| types.into_iter().reduce(Type::unite)).collect();
+        let types = [records, others]
+            .into_iter()
+            .filter_map(|types| types.into_iter().reduce(|one, other| one.unite_under(other, typing)))
+            .collect();
 
         let mut renames = indexmap::IndexSet::<_, foldhash::fast::FixedState>::default();
         for (index, version) in versions.iter().enumerate() {

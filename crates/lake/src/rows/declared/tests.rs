@@ -193,3 +193,27 @@ fn old_avro_records_get_the_default_with_which_a_field_was_added() {
         ],
     );
 }
+
+#[test]
+fn a_column_that_is_altered_to_text_or_to_a_timestamp_has_that_type() {
+    let logical = |of: &str, name: &str| format!("{{'type':'{of}','logicalType':'{name}'}}");
+    let (date, local) = (logical("int", "date"), logical("long", "local-timestamp-micros"));
+    let (zoned, midnight) = (logical("long", "timestamp-micros"), "'2026-03-01T00:00:00'");
+    let utc = "'2026-03-01T00:00:00Z'";
+    for (old, new, values, column, first) in [
+        ("'int'", "'string'", ["10115", "'01067'"], "a text", "'10115'"),
+        ("'boolean'", "'string'", ["true", "'yes'"], "a text", "'true'"),
+        (&date, "'string'", ["'2026-03-01'", "'soon'"], "a text", "'2026-03-01'"),
+        (&date, &local, ["'2026-03-01'", midnight], "a timestamp", midnight),
+        (&local, &zoned, [midnight, utc], "a timestamptz", utc),
+    ] {
+        let versions = [old, new].map(|of| avro(&[&format!("a {of}")]));
+        let records = values.map(|value| format!("{{'a':{value}}}"));
+        let topic = one_of_each(&versions, &[&records[0], &records[1]]);
+        assert_eq!(topic.columns(), column);
+        let expected = [first, values[1]].map(|value| json(&format!("{{'a':{value},'kafka_error':null}}")));
+        assert_eq!(topic.rows(&["a", "kafka_error"]), expected);
+        let legacy = Topic::new(&versions, Typing::Legacy, topic.values);
+        assert_eq!(legacy.rows(&["a"])[1], format!(r#"{{"a":{}}}"#, serde_json::json!(json(values[1]))));
+    }
+}

@@ -298,7 +298,7 @@ impl Sample {
     }
 
     pub(crate) fn declare_subject(&mut self, decoder: &Decoder) {
-        decoder.declared().iter().for_each(|of| self.declare(of));
+        decoder.declared().iter().for_each(|of| self.declare(of, decoder.typing()));
     }
 
     /// Whether plain JSON has had numbers in a column that was promoted from `old` to `new`, and that may have rejected

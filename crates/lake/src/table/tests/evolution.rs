@@ -424,6 +424,12 @@ fn avro_types(field: &str) -> Vec<(Value, &'static str)> {
         }
         "raw" => vec![(json!("bytes"), r#""/wA=""#), (json!("string"), r#""abcd""#)],
         "real" => vec![(json!("float"), "0.5"), (json!("double"), r#""NaN""#)],
+        "day" => vec![
+            (json!({ "type": "int", "logicalType": "date" }), r#""2026-03-01""#),
+            (json!({ "type": "long", "logicalType": "local-timestamp-millis" }), r#""2026-03-01T10:00:00""#),
+            (json!({ "type": "long", "logicalType": "timestamp-millis" }), r#""2026-03-01T10:00:00Z""#),
+            (json!("string"), r#""soon""#),
+        ],
         _ => vec![(json!({ "type": "long", "logicalType": "timestamp-millis" }), r#""2026-03-01T10:00:00Z""#)],
     }
 }
@@ -437,7 +443,7 @@ fn simulate(seed: u64) {
         let kinds = [draw(KINDS.len()), draw(KINDS.len()), draw(KINDS.len())];
         let is_undecoded = (phase == 0 || !has_avro) && draw(4) == 0;
         if has_avro && phase > 0 && draw(3) > 0 {
-            let fields = ["a", "b", "raw", "real", "at"].map(|name| {
+            let fields = ["a", "b", "raw", "real", "day", "at"].map(|name| {
                 let mut types = avro_types(name);
                 (name, types.swap_remove(draw(types.len())))
             });
@@ -569,8 +575,9 @@ fn a_keyed_table_follows_altered_columns_and_its_deleted_rows_stay_deleted() {
     assert_eq!(topic.column("kafka_offset"), ["0", "2", "3", "4"]);
     assert_eq!(topic.column("balance"), ["25.5", "25.5", "0.255", "free"]);
     for row in topic.rows() {
-        let others = json!(["raw", "note", "kafka_key_bytes", "kafka_error", "kafka_value"].map(|name| &row[name]));
-        assert_eq!(others, json!(["/wA=", null, "aw==", null, null]));
+        let others = json!(["raw", "note", "kafka_key_bytes", "kafka_error"].map(|name| &row[name]));
+        assert_eq!(others, json!(["/wA=", null, "aw==", null]));
+        assert_eq!(row["kafka_value"].is_null(), row["balance"] == "free", "numbers in text keep their original");
     }
     assert!(finish(topic.process.manifests.files(&topic.table())).unwrap().iter().all(|file| file.is_data()));
 }
