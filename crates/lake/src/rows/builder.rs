@@ -273,8 +273,10 @@ impl Builder {
                 let place = if node.path.is_empty() { "the value".to_owned() } else { shown(&node.path, None) };
                 let is_time = matches!(node.of, Type::Date | Type::Time | Type::Timestamp { .. });
                 let may_be_time = is_time && matches!(found, Type::Long | Type::Text);
+                let may_be_base64 = node.of == Type::Bytes && matches!(found, Type::Map(_));
                 let (found, due) = (kind(&found), kind(&node.of));
                 self.pushed = Pushed::Misfit(match found == due {
+                    _ if may_be_base64 => format!("{place} is neither bytes nor valid base64"),
                     _ if may_be_time => format!("{place} is {found}, not {due} that its column can hold"),
                     true => format!("{place} is {found} that its column cannot hold"),
                     false => format!("{place} is {found}, not {due}"),

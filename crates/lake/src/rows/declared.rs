@@ -129,7 +129,7 @@ impl Plan {
                 _ => logical::annotate(inner(shape), annotation),
             },
             Shape::Date => native(Logical::Date),
-            Shape::Bytes => native(Logical::Bytes),
+            Shape::Bytes if typing == Typing::Declared => native(Logical::Bytes),
             Shape::Float if format != Format::Json => native(Logical::NonFinite(Type::Float)),
             Shape::Double if format != Format::Json => native(Logical::NonFinite(Type::Double)),
             Shape::List(items) => Self::List(Box::new(inner(items))),

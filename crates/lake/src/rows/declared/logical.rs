@@ -4,7 +4,7 @@
 //! the original in `kafka_value`.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use schema::{Annotation, Full, Scalar, Sink};
+use schema::{Annotation, Full, Nested, Scalar, Sink};
 
 use super::Plan;
 use crate::rows::{
@@ -133,7 +133,10 @@ impl Logical {
     /// `buffer` saves an allocation for each value.
     pub(super) fn convert(&self, value: Scalar<'_>, buffer: &mut Vec<u8>, sink: &mut impl Sink) -> Result<(), Full> {
         let converted = match *self {
-            Self::Bytes => bytes(value, buffer).map(Scalar::Bytes),
+            Self::Bytes => match bytes(value, buffer) {
+                None if matches!(value, Scalar::Text(_)) => return invalid_base64(value, sink),
+                decoded => decoded.map(Scalar::Bytes),
+            },
             Self::NonFinite(_) => non_finite(value),
             Self::Float => float(value).or_else(|| non_finite(value)),
             Self::Decimal { scale, .. } => match bytes(value, buffer) {
@@ -161,6 +164,15 @@ pub(super) fn bytes<'a>(value: Scalar<'a>, buffer: &'a mut Vec<u8>) -> Option<&'
         }
         _ => None,
     }
+}
+
+/// A column of bytes would take the text itself, so it is wrapped in a record, which that column rejects.
+fn invalid_base64(text: Scalar<'_>, sink: &mut impl Sink) -> Result<(), Full> {
+    sink.begin(Nested::Record)?;
+    if sink.field("invalid_base64")? {
+        sink.scalar(text)?;
+    }
+    sink.end(Nested::Record)
 }
 
 pub(super) fn is_decimal(unscaled: &[u8], scale: i32) -> bool {

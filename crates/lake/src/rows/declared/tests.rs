@@ -217,3 +217,14 @@ fn a_column_that_is_altered_to_text_or_to_a_timestamp_has_that_type() {
         assert_eq!(legacy.rows(&["a"])[1], format!(r#"{{"a":{}}}"#, serde_json::json!(json(values[1]))));
     }
 }
+
+#[test]
+fn text_for_bytes_must_be_base64_except_under_legacy_typing() {
+    let versions = [avro(&["blob 'bytes'", "n 'int'"])];
+    let topic = with_plain_json(&versions, &["{'blob':'test','n':1}", "{'blob':'hello','n':2}"]);
+    let rows = topic.rows(&["blob", "n", "kafka_error"]);
+    assert_eq!(rows[0], json("{'blob':'test','n':1,'kafka_error':null}"));
+    assert_eq!(rows[1], r#"{"blob":null,"n":2,"kafka_error":"'blob' is neither bytes nor valid base64"}"#);
+    let legacy = Topic::new(&versions, Typing::Legacy, topic.values);
+    assert_rows(&legacy, &["blob"], &["{'blob':'dGVzdA=='}", "{'blob':'aGVsbG8='}"]);
+}
