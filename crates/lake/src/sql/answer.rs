@@ -312,7 +312,7 @@ async fn plan_in_any_case(
 ) -> Result<(SessionState, LogicalPlan), SqlError> {
     use SqlError::{Invalid, NoColumn, Refused};
     let mut respelled = query.clone();
-    dialect::match_relations(&mut respelled);
+    dialect::match_relations(&mut respelled, run.user.engine.dialect);
     if run.user.engine.dialect == Dialect::Postgres {
         match_columns(run, state, &mut respelled).await?;
         return plan_once(run, state.clone(), &respelled).await;

@@ -36,16 +36,33 @@ struct Spellings {
     fixed: HashMap<String, BTreeSet<String>>,
     /// The first spelling of each unquoted alias.
     aliases: HashMap<String, String>,
+    /// In PostgreSQL's dialect, the quoted aliases with uppercase letters. Only a quoted name can refer to them.
+    exact: HashSet<String>,
+    dialect: Dialect,
 }
 
 impl Spellings {
+    fn new(dialect: Dialect) -> Self {
+        Self { dialect, ..Self::default() }
+    }
+
+    /// Adds a name that the statement defines, in the spelling that it has there.
+    fn add_definition(&mut self, name: &Ident) {
+        let has_uppercase = name.value.bytes().any(|byte| byte.is_ascii_uppercase());
+        if self.dialect == Dialect::Postgres && name.quote_style.is_some() && has_uppercase {
+            self.exact.insert(name.value.clone());
+        } else {
+            self.add_fixed(&name.value);
+        }
+    }
+
     fn add_fixed(&mut self, name: &str) {
         self.fixed.entry(name.to_ascii_lowercase()).or_default().insert(name.to_owned());
     }
 
     fn add_alias(&mut self, alias: &Ident) {
         match alias.quote_style {
-            Some(_) => self.add_fixed(&alias.value),
+            Some(_) => self.add_definition(alias),
             None => _ = self.aliases.entry(alias.value.to_ascii_lowercase()).or_insert_with(|| alias.value.clone()),
         }
     }
@@ -58,7 +75,9 @@ impl Spellings {
             Some(fixed) => fixed.get(&name.value).or_else(|| fixed.get(&lowercase)).or(Some(&name.value)),
             None => self.aliases.get(&lowercase),
         };
-        let Some(spelling) = spelling.cloned() else { return false };
+        let Some(spelling) = spelling.cloned() else {
+            return name.quote_style.is_some() && self.exact.contains(&name.value);
+        };
         if name.quote_style.is_none() {
             name.value = spelling;
         }
@@ -83,11 +102,11 @@ fn alias_of(factor: &mut TableFactor) -> Option<&mut TableAlias> {
 }
 
 /// Spells each reference to a common table expression like its definition. All other relations are then topics.
-pub(in crate::sql) fn match_relations(statement: &mut ast::Statement) {
-    _ = statement.visit(&mut CommonTables);
+pub(in crate::sql) fn match_relations(statement: &mut ast::Statement, dialect: Dialect) {
+    _ = statement.visit(&mut CommonTables(dialect));
 }
 
-struct CommonTables;
+struct CommonTables(Dialect);
 
 impl VisitorMut for CommonTables {
     type Break = ();
@@ -102,13 +121,13 @@ impl VisitorMut for CommonTables {
             });
         }
         let Some(mut with) = query.with.take() else { return ControlFlow::Continue(()) };
-        let mut visible = Spellings::default();
+        let mut visible = Spellings::new(self.0);
         for table in &mut with.cte_tables {
             if with.recursive {
-                visible.add_fixed(&table.alias.name.value);
+                visible.add_definition(&table.alias.name);
             }
             respell_references(&mut table.query, &visible);
-            visible.add_fixed(&table.alias.name.value);
+            visible.add_definition(&table.alias.name);
         }
         respell_references(query, &visible);
         query.with = Some(with);
@@ -118,7 +137,7 @@ impl VisitorMut for CommonTables {
 
 /// Respells columns, struct fields, table aliases and windows. `topics` has the columns of the statement's topics.
 pub(in crate::sql) fn match_columns(statement: &mut ast::Statement, topics: &[(String, SchemaRef)], dialect: Dialect) {
-    let mut names = Names::default();
+    let mut names = Names { relations: Spellings::new(dialect), columns: Spellings::new(dialect), ..Names::default() };
     for (topic, schema) in topics {
         for field in schema.fields() {
             names.columns.add_fixed(field.name());

@@ -59,8 +59,7 @@ fn postgres_names_match_those_of_postgresql() {
                 &["case", "extract", "btrim", "date", "max", "unnest"],
             ),
             ("SELECT * FROM (SELECT count(*), max(id) AS Top FROM orders) o", &["count", "top"]),
-            // PostgreSQL would require quotes here.
-            (r#"SELECT userid FROM (SELECT 1 AS "userId") u"#, &["userId"]),
+            (r#"SELECT "userId" FROM (SELECT 1 AS "userId") u"#, &["userId"]),
         ],
     );
 }
