@@ -10,12 +10,12 @@ use datafusion::{
         error::ArrowError,
     },
     common::{
-        Result,
+        Result, ScalarValue,
         config::ConfigOptions,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
     logical_expr::{
-        ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+        Cast, ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
         Volatility,
     },
     physical_expr::{
@@ -30,6 +30,7 @@ use datafusion::{
 };
 
 use super::types::Digits;
+use crate::sql::spelling::Named;
 
 pub(super) const NAME: &str = "divide";
 
@@ -39,8 +40,36 @@ const GROUP_DIGITS: i16 = 4;
 /// PostgreSQL computes at least about this many digits of a quotient.
 const SIGNIFICANT_DIGITS: i16 = 16;
 
+/// PostgreSQL gives a quotient between 0.0001 and 1 this many decimal places, and larger quotients fewer.
+const PLACES_MIN: i16 = 20;
+
+/// All rows share one type, so a small quotient of columns has fewer digits. Rounding it below this is an error.
+const KEPT_DIGITS_MIN: i16 = 8;
+
 static POWERS_OF_TEN: LazyLock<Vec<i256>> =
     LazyLock::new(|| std::iter::successors(Some(i256::ONE), |power| power.checked_mul(i256::from(10))).collect());
+
+/// The decimal places that a quotient needs. An operand that is not a literal is assumed to be 1.
+pub(super) fn places(dividend: &Expr, divisor: &Expr) -> i16 {
+    let [dividend, divisor] = [dividend, divisor].map(|operand| literal(operand).unwrap_or(Decimal::ONE));
+    dividend.places(divisor).unwrap_or(0).max(PLACES_MIN)
+}
+
+/// The magnitude of a literal, which may be negated or cast.
+fn literal(expr: &Expr) -> Option<Decimal> {
+    match expr {
+        Expr::Literal(value, _) => {
+            let digits = Digits::of(&value.data_type())?;
+            let ScalarValue::Decimal256(Some(unscaled), ..) = value.cast_to(&digits.wide_decimal()).ok()? else {
+                return None;
+            };
+            Some(Decimal { unscaled, scale: digits.scale })
+        }
+        Expr::Negative(expr) | Expr::Cast(Cast { expr, .. }) => literal(expr),
+        Expr::ScalarFunction(call) if call.name() == Named::CAST => literal(call.args.first()?),
+        _ => None,
+    }
+}
 
 /// The operands must have the type of the result, unless that is a decimal.
 pub(super) fn divide(dividend: Expr, divisor: Expr, result: DataType) -> Expr {
@@ -121,7 +150,8 @@ fn divide_decimals(dividends: &ArrayRef, divisors: &ArrayRef, scale: i16) -> Res
         }
         let dividend = Decimal { unscaled: dividend, scale: dividend_scale };
         let quotient = dividend.divide(Decimal { unscaled: divisor, scale: divisor_scale }, scale);
-        quotient.ok_or_else(|| ArrowError::ArithmeticOverflow("the quotient is too large for a decimal".to_owned()))
+        let why = "the quotient is too large or too small for a decimal; CAST an operand to DOUBLE PRECISION";
+        quotient.ok_or_else(|| ArrowError::ArithmeticOverflow(why.to_owned()))
     })?;
     quotients.with_precision_and_scale(76, scale as i8)
 }
@@ -137,6 +167,8 @@ struct Decimal {
 }
 
 impl Decimal {
+    const ONE: Self = Self { unscaled: i256::ONE, scale: 0 };
+
     /// The position and the value of the first group of digits that is not zero.
     fn leading_group(self) -> Option<(i16, i256)> {
         let magnitude = self.unscaled.checked_abs()?;
@@ -152,17 +184,25 @@ impl Decimal {
         Some((position, value))
     }
 
-    /// The unscaled quotient for a type of this scale, or `None` on overflow.
+    /// The decimal places that PostgreSQL gives a quotient.
+    fn places(self, divisor: Self) -> Option<i16> {
+        let ((position, value), (divisor_position, divisor_value)) = (self.leading_group()?, divisor.leading_group()?);
+        let groups = position - divisor_position - i16::from(value <= divisor_value);
+        Some((SIGNIFICANT_DIGITS - groups * GROUP_DIGITS).max(self.scale).max(divisor.scale))
+    }
+
+    /// The unscaled quotient for a type of this scale, or `None` if the type cannot hold it.
     ///
     /// PostgreSQL chooses the decimal places of each quotient from its magnitude. Rounding at the same place gives the
     /// same value, with trailing zeros.
     fn divide(self, divisor: Self, scale: i16) -> Option<i256> {
-        let ((position, value), (divisor_position, divisor_value)) = (self.leading_group()?, divisor.leading_group()?);
-        let groups = position - divisor_position - i16::from(value <= divisor_value);
-        let places = (SIGNIFICANT_DIGITS - groups * GROUP_DIGITS).max(self.scale).max(divisor.scale).min(scale);
+        let places = self.places(divisor)?.min(scale);
         let numerator = self.unscaled.checked_abs()?.checked_mul(power_of_ten(places - self.scale + divisor.scale)?)?;
         let denominator = divisor.unscaled.checked_abs()?;
         let rounded = numerator.checked_add(denominator >> 1u8)?.checked_div(denominator)?;
+        if rounded < power_of_ten(KEPT_DIGITS_MIN - 1)? && numerator.checked_rem(denominator)? != i256::ZERO {
+            return None;
+        }
         let magnitude = rounded.checked_mul(power_of_ten(scale - places)?)?;
         let is_negative = self.unscaled.is_negative() != divisor.unscaled.is_negative();
         if is_negative { magnitude.checked_neg() } else { Some(magnitude) }

@@ -25,9 +25,6 @@ const SCALE_MAX: i16 = 50;
 /// With more decimal places, as from two `decimal(38, 18)`, ordinary products would overflow the narrow type.
 const PRODUCT_SCALE_MAX: i16 = 28;
 
-/// PostgreSQL gives a quotient between 0.0001 and 1 this many decimal places, and larger quotients fewer.
-const QUOTIENT_SCALE: i16 = 20;
-
 /// The digits of an exact number type.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Digits {
@@ -212,7 +209,8 @@ pub(super) fn arithmetic(
 }
 
 /// The type of a quotient in PostgreSQL's dialect. `None` unless the operands are numbers.
-pub(super) fn quotient(dividend: &DataType, divisor: &DataType) -> Option<DataType> {
+/// A decimal has at least this many decimal places.
+pub(super) fn quotient(dividend: &DataType, divisor: &DataType, places: i16) -> Option<DataType> {
     let (dividend, divisor) = match (dividend, divisor) {
         (DataType::Null, other) | (other, DataType::Null) => (other, other),
         both => both,
@@ -227,7 +225,7 @@ pub(super) fn quotient(dividend: &DataType, divisor: &DataType) -> Option<DataTy
         let is_small = |operand: &DataType| matches!(operand, DataType::Int8 | DataType::Int16 | DataType::Int32);
         return Some(if is_small(dividend) && is_small(divisor) { DataType::Int32 } else { DataType::Int64 });
     }
-    let scale = QUOTIENT_SCALE.max(dividend_digits.scale).max(divisor_digits.scale);
+    let scale = places.max(dividend_digits.scale).max(divisor_digits.scale);
     if scale + divisor_digits.scale > SCALE_MAX {
         return Some(DataType::Float64);
     }

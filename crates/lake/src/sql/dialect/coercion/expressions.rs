@@ -246,7 +246,8 @@ impl Coercion {
             let has_decimal = from.iter().any(DataType::is_decimal) && from.iter().all(DataType::is_numeric);
             return has_decimal && cast_all(operands, &from, &[DataType::Float64, DataType::Float64]);
         }
-        let Some(quotient) = types::quotient(&from[0], &from[1]) else { return false };
+        let places = division::places(&*operands[0], &*operands[1]);
+        let Some(quotient) = types::quotient(&from[0], &from[1], places) else { return false };
         if !quotient.is_decimal() {
             cast_all(operands, &from, &[quotient.clone(), quotient.clone()]);
         }
