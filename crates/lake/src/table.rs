@@ -17,6 +17,7 @@
 //! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`. `resume`: `table resume`.
 
 mod append;
+mod backfill;
 mod catalog;
 mod census;
 mod columns;

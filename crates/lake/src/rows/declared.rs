@@ -16,8 +16,8 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use schema::{Format, Shape, Sink, Undecodable};
 
-pub(crate) use self::subject::Rename;
 pub(super) use self::subject::Subject;
+pub(crate) use self::subject::{AddedDefault, Rename};
 use self::{convert::Converter, logical::Logical};
 use super::columns::Type;
 

@@ -11,7 +11,7 @@ use super::{
     builder::Builder,
     columns::Type,
     connect::Envelopes,
-    declared::{Encoded, Reading, Rename, Subject, Typing},
+    declared::{AddedDefault, Encoded, Reading, Rename, Subject, Typing},
     rebuilt,
 };
 
@@ -110,6 +110,11 @@ impl Decoder {
     /// The fields that the subject has renamed. It emits only their latest names.
     pub(crate) fn renames(&self) -> &[Rename] {
         &self.subject.renames
+    }
+
+    /// The fields that the subject has added with a default, among these paths.
+    pub(crate) fn added_defaults(&self, is_wanted: impl Fn(&[String]) -> bool) -> Vec<AddedDefault> {
+        self.subject.added_defaults(&is_wanted)
     }
 
     /// The type that the last value's envelope declares, once for each schema.

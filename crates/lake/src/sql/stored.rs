@@ -299,7 +299,13 @@ impl Stored {
         let (schema, naming) = (layout.schema(), self.columns.naming(layout));
         let condition = conjunction(conditions.iter().cloned())?;
         let condition = state.create_physical_expr(condition, &DFSchema::try_from(Arc::clone(&schema)).ok()?).ok()?;
-        let bounds = Bounds { files, columns: &self.columns, schema: &schema, naming: &naming };
+        let bounds = Bounds {
+            files,
+            columns: &self.columns,
+            conversion: self.conversion.as_deref(),
+            schema: &schema,
+            naming: &naming,
+        };
         PruningPredicate::try_new(condition, Arc::clone(&schema)).ok()?.prune(&bounds).ok()
     }
 
@@ -349,6 +355,7 @@ impl Stored {
 struct Bounds<'a> {
     files: &'a [Entry],
     columns: &'a Columns,
+    conversion: Option<&'a Conversion>,
     schema: &'a SchemaRef,
     naming: &'a Fields,
 }
@@ -357,6 +364,9 @@ impl Bounds<'_> {
     fn of(&self, column: &Column, choose: fn(&(i32, Datum, Datum)) -> &Datum) -> Option<ArrayRef> {
         let (index, field) = self.schema.column_with_name(&column.name)?;
         let id = self.columns.schema.as_struct().field_by_name(self.naming[index].name())?.id;
+        if self.conversion.is_some_and(|conversion| conversion.backfills(self.naming[index].name())) {
+            return None;
+        }
         let unknown = ScalarValue::try_from(field.data_type()).ok()?;
         let bound = |file: &Entry| {
             let datum = choose(file.bounds.iter().find(|bounds| bounds.0 == id)?);

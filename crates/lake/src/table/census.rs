@@ -11,7 +11,8 @@ use iceberg::spec::TableMetadata;
 use serde_json::{Value, json};
 
 use super::{
-    Columns, TableError,
+    Columns, Offsets, TableError,
+    backfill::Backfill,
     growth::{Bounds, Grown, grow},
 };
 use crate::rows::{
@@ -38,6 +39,7 @@ pub(crate) struct Census {
     pub(super) is_assumed: bool,
     /// Some rows have a `kafka_error` although they would fit the columns now.
     pub(super) has_stale_errors: bool,
+    pub(super) backfills: Vec<Backfill>,
     /// The rows that all rewrites have written.
     pub(super) rewritten: u64,
 }
@@ -47,13 +49,14 @@ pub(crate) struct Census {
 pub(crate) struct Target {
     pub(crate) columns: Columns,
     pub(super) grown: Grown,
+    pub(super) lacks_defaults: bool,
     pub(super) has_stale_errors: bool,
 }
 
 impl Target {
     /// Whether the existing files are wrong for these columns.
     pub(super) fn needs_rewrite(&self) -> bool {
-        self.columns.needs_rewrite || self.has_stale_errors
+        self.columns.needs_rewrite || self.has_stale_errors || self.lacks_defaults
     }
 }
 
@@ -65,7 +68,13 @@ pub(super) fn stored_rows(metadata: &TableMetadata) -> u64 {
 
 impl Census {
     pub(super) fn new(mode: Mode) -> Self {
-        Self { sample: Sample::for_mode(mode, &[]), is_assumed: false, has_stale_errors: false, rewritten: 0 }
+        Self {
+            sample: Sample::for_mode(mode, &[]),
+            is_assumed: false,
+            has_stale_errors: false,
+            backfills: Vec::new(),
+            rewritten: 0,
+        }
     }
 
     /// `columns` are those of the table, with the decoder's renames applied.
@@ -77,9 +86,17 @@ impl Census {
             census
         });
         census.sample.rename(decoder.renames());
+        census.backfills.iter_mut().for_each(|backfill| backfill.rename(decoder.renames()));
+        // Plain JSON gets no defaults. The sample still knows a column that another engine has dropped.
+        let has_typed_rows = (census.is_assumed || census.sample.has_declared()) && stored_rows(metadata) > 0;
+        let known = has_typed_rows.then(|| [columns.values.clone(), census.sample.decoded_values()]);
         census.sample.forget_dropped(&columns.values);
         census.sample.declare_subject(decoder);
         census.sample.pin(&columns.values, census.is_assumed);
+        if let Some((known, offsets)) = known.zip(Offsets::of(metadata).ok()) {
+            let current = census.sample.decoded_values();
+            census.backfills.extend(Backfill::of_new_fields(columns.mode(), known, current, decoder, &offsets));
+        }
         census
     }
 
@@ -89,6 +106,7 @@ impl Census {
             sample: Sample::load(mode, &saved)?,
             is_assumed: saved["assumed"] == true,
             has_stale_errors: saved["stale"] == true,
+            backfills: serde_json::from_value(saved["backfills"].clone()).unwrap_or_default(),
             rewritten: saved["rewritten"].as_u64()?,
         })
     }
@@ -97,6 +115,7 @@ impl Census {
         let mut saved = self.sample.save();
         saved["assumed"] = json!(self.is_assumed);
         saved["stale"] = json!(self.has_stale_errors);
+        saved["backfills"] = json!(self.backfills);
         saved["rewritten"] = json!(self.rewritten);
         (SAMPLE.to_owned(), saved.to_string())
     }
@@ -144,7 +163,12 @@ impl Census {
         let grown = grow(&mut columns.values.clone(), values.clone(), bounds);
         let has_stale_errors =
             self.has_stale_errors || grown.frees_misfits || self.sample.may_fit_now(&columns.values, &values);
-        Ok(Target { columns: columns.with(values)?, grown, has_stale_errors })
+        Ok(Target {
+            columns: columns.with(values)?,
+            grown,
+            lacks_defaults: !self.backfills.is_empty(),
+            has_stale_errors,
+        })
     }
 
     /// Whether a rewrite that no wider type requires is worth its cost yet.

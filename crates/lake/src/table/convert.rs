@@ -12,13 +12,16 @@ use datafusion::arrow::{
 use registry::codec::Part;
 
 use super::{
-    Columns, Entry, Reader, Route, TableError, by_name,
+    Columns, Entry, Reader, Route, TableError,
+    backfill::Backfill,
+    by_name,
     census::{Census, Target},
 };
 use crate::{
     rows::{
         Headers, Pushed, Rows,
         columns::Type,
+        declared::AddedDefault,
         decode::{Decoder, Record},
         layout::{Layout, Meta, Values},
         stored::{PAYLOAD, Rebuild, SCHEMA, StoredRows, bytes_of},
@@ -107,6 +110,10 @@ pub(crate) struct Conversion {
     rebuild: Rebuild,
     /// Whether keys may have been stored undecoded.
     decodes_keys: bool,
+    backfills: Vec<Backfill>,
+    /// The columns that they change.
+    backfilled: Vec<String>,
+    is_resumed: bool,
     layout: Arc<Layout>,
     /// The columns of `layout` that are decoded again, and those of the files that are copied.
     decoded: Vec<usize>,
@@ -146,7 +153,11 @@ impl Conversion {
         let copied = (0..stored.len()).filter(|index| is_copied(stored[*index].name())).collect::<Vec<_>>();
         let sources = decoded.iter().map(|index| &naming[*index]).chain(copied.iter().map(|index| &stored[*index]));
         let route = Route::new(&sources.cloned().collect::<Fields>(), schema.fields(), by_name);
+        let backfilled = census.backfills.iter().flat_map(|backfill| backfill.fields(new.mode(), &new.values));
         Ok(Self {
+            backfills: census.backfills.clone(),
+            backfilled: backfilled.map(|index| naming[index].name().clone()).collect(),
+            is_resumed: old.is_meta(Meta::Generation.name()),
             decodes_keys: is_retyped || !loader.layout.is_decoded() && layout.is_decoded(),
             loader,
             rebuild,
@@ -163,10 +174,16 @@ impl Conversion {
         &self.loader.schema
     }
 
+    /// Whether a column gets values that the statistics of its files do not include.
+    pub(crate) fn backfills(&self, column: &str) -> bool {
+        self.backfilled.iter().any(|name| name == column)
+    }
+
     /// Whether some of these columns of the target may differ from what a file has, or come with other errors.
     pub(crate) fn affects(&self, wanted: &Schema, file: &Entry) -> bool {
         wanted.fields().iter().any(|field| match field.name().as_str() {
             name if name == Meta::Error.name() || name == Meta::Value.name() => true,
+            name if self.backfills(name) => true,
             name if name == Meta::Key.name() => self.decodes_keys,
             name if self.copied.iter().any(|index| self.loader.schema.field(*index).name() == name) => false,
             // Fields are compared with their IDs, which change with the type.
@@ -179,6 +196,8 @@ impl Conversion {
 pub(crate) struct Converter {
     conversion: Arc<Conversion>,
     decoder: Decoder,
+    /// For each backfill.
+    defaults: Vec<Vec<AddedDefault>>,
     rows: Rows,
     batch_bytes: usize,
     /// A batch of the file, and its next row. Decoded rows can be much larger than stored ones.
@@ -188,7 +207,8 @@ pub(crate) struct Converter {
 impl Converter {
     pub(crate) fn new(conversion: Arc<Conversion>, decoder: Decoder, batch_bytes: usize) -> Result<Self, TableError> {
         let rows = Rows::new(Arc::clone(&conversion.layout), &conversion.decoded)?;
-        Ok(Self { conversion, decoder, rows, batch_bytes, current: None })
+        let defaults = conversion.backfills.iter().map(|backfill| backfill.defaults(&decoder)).collect();
+        Ok(Self { conversion, decoder, defaults, rows, batch_bytes, current: None })
     }
 
     /// The next rows of a reader that was opened with [`Conversion::stored_schema`].
@@ -211,7 +231,7 @@ impl Converter {
         };
         let mut end = first;
         while end < stored.len() && (end == first || self.rows.bytes() < self.batch_bytes) {
-            self.push(&stored, end).map_err(|why| cannot_convert(&batch, end, &why))?;
+            self.push(&batch, &stored, end).map_err(|why| cannot_convert(&batch, end, &why))?;
             end += 1;
         }
         let decoded = self.rows.finish()?;
@@ -230,9 +250,22 @@ impl Converter {
         Ok(Some(self.conversion.route.batch(&converted, &self.conversion.schema)?))
     }
 
+    /// The rebuilt value of a row with the defaults that it lacks, if it lacks any.
+    fn with_defaults(&self, batch: &RecordBatch, row: usize, value: &[u8]) -> Option<String> {
+        let backfills = self.conversion.backfills.iter().zip(&self.defaults);
+        let due = backfills.filter(|(backfill, _)| backfill.covers(batch, row, self.conversion.is_resumed));
+        let mut filled = None::<String>;
+        for default in due.flat_map(|(_, defaults)| defaults) {
+            filled = default.fill(filled.as_ref().map_or(value, String::as_bytes)).or(filled);
+        }
+        filled
+    }
+
     /// Fails rather than lose something that the row has.
-    fn push(&mut self, stored: &StoredRows, row: usize) -> Result<(), String> {
+    fn push(&mut self, batch: &RecordBatch, stored: &StoredRows, row: usize) -> Result<(), String> {
         if let Some(value) = stored.original(row) {
+            let filled = value.record().value.and_then(|bytes| self.with_defaults(batch, row, bytes));
+            let value = filled.as_ref().map_or(value, |text| stored.with_value(row, Some(text.as_bytes())));
             let pushed = self.rows.push(&value.record(), &mut self.decoder);
             // Without its schema, the original would be no substitute for the columns.
             if pushed != Pushed::Fits && self.conversion.loader.layout.is_decoded() && stored.has_fields(row) {
@@ -242,6 +275,7 @@ impl Converter {
             self.rows.push(&stored.with_value(row, None).record(), &mut self.decoder);
         } else {
             let text = stored.rebuild(row, &self.conversion.rebuild, &self.decoder).map_err(|why| why.to_string())?;
+            let text = self.with_defaults(batch, row, text.as_bytes()).unwrap_or(text);
             self.rows.push(&stored.with_value(row, Some(text.as_bytes())).record(), &mut self.decoder);
         }
         Ok(())

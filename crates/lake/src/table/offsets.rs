@@ -147,6 +147,11 @@ impl Offsets {
         }
     }
 
+    /// The next offset of each partition.
+    pub(super) fn all(&self) -> Vec<i64> {
+        self.next.iter().map(|next| next.offset.0).collect()
+    }
+
     /// A partition that is newer than the table begins at 0.
     pub(crate) fn get(&self, partition: i32) -> OffsetAndEpoch {
         self.next.get(partition as usize).copied().unwrap_or(Offset::ZERO.into())

@@ -68,7 +68,7 @@ pub(super) async fn due(base: Base<'_>, is_partial: bool, bytes_max: u64) -> Res
     if census.is_assumed && is_small && (has_errors(&files) || !matches!(columns.values, Values::Decoded(_))) {
         return Ok(Some(Due::Count));
     }
-    let changes = is_due.then(|| describe(&columns, &target.columns));
+    let changes = is_due.then(|| describe(&columns, &target));
     Ok(changes.map(if is_small { Due::Rewrite } else { Due::TooLarge }))
 }
 
@@ -76,12 +76,14 @@ fn has_errors(files: &[Entry]) -> bool {
     files.iter().any(|file| file.is_data() && file.rows_with_errors != Some(0))
 }
 
-fn describe(old: &Columns, new: &Columns) -> String {
+fn describe(old: &Columns, target: &Target) -> String {
+    let new = &target.columns;
     let changes = old.changes(new);
     match (&old.values, &new.values) {
         (Values::Text | Values::Bytes, Values::Decoded(_)) => "most values can be decoded".to_owned(),
         (_, Values::Text) => "most values are plain text".to_owned(),
         (_, Values::Bytes) => "most values are binary".to_owned(),
+        _ if changes.is_empty() && target.lacks_defaults => "older rows lack the default of a new field".to_owned(),
         _ if changes.is_empty() => "some rows with errors fit the columns now".to_owned(),
         _ => changes.join(", "),
     }
@@ -223,6 +225,7 @@ impl<'a> Rewrite<'a> {
         assert_eq!(self.progress.done.load(Relaxed), self.progress.total.load(Relaxed), "every row is accounted for");
         self.census.rewritten = self.census.rewritten.saturating_add(rows);
         self.census.has_stale_errors = false;
+        self.census.backfills.clear();
         change.properties = vec![self.census.property(), target.columns.property()];
         Ok(Change { columns: Some(target.columns), ..change })
     }

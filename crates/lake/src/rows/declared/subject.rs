@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schema::{Format, Schema};
 
-use super::{Field, Input, Plan, Reading, Record, Typing, UsesDefault};
-use crate::rows::columns::Type;
+use super::{Encoded, Field, Input, Plan, Reading, Record, Typing, UsesDefault};
+use crate::rows::{columns::Type, rebuilt};
 
 /// The message that a Protobuf subject describes.
 const FIRST_MESSAGE: &[u32] = &[0];
@@ -20,6 +20,22 @@ pub(crate) struct Rename {
     pub(crate) path: Vec<String>,
     pub(crate) from: String,
     pub(crate) to: String,
+}
+
+/// A field that older values lack, and that has a default.
+#[derive(Debug)]
+pub(crate) struct AddedDefault {
+    /// As in [`Rename`], but including the field itself.
+    pub(crate) path: Vec<String>,
+    reading: Reading,
+}
+
+impl AddedDefault {
+    /// Adds the field to a value that was rebuilt from a table's columns. `None` for any other value.
+    pub(crate) fn fill(&self, value: &[u8]) -> Option<String> {
+        let json = rebuilt::open(value)?;
+        rebuilt::write(|sink| self.reading.decode(Encoded::Rebuilt(json), sink)).ok()
+    }
 }
 
 #[derive(Debug)]
@@ -110,6 +126,22 @@ impl Subject {
         Some(Reading::new(plan, Input::Native))
     }
 
+    /// The fields that were added with a default, for the paths that are wanted. Stored rows do not tell which record
+    /// type they have, so a subject with several has none.
+    pub(in crate::rows) fn added_defaults(&self, is_wanted: &dyn Fn(&[String]) -> bool) -> Vec<AddedDefault> {
+        let mut added = Vec::<AddedDefault>::new();
+        if !self.versions.windows(2).all(|pair| pair[1].continues(&pair[0].schema, &pair[0].name)) {
+            return added;
+        }
+        for version in &self.versions {
+            let is_new = |path: &[String]| is_wanted(path) && added.iter().all(|known| known.path != path);
+            let found = find_defaults(&version.plan, &mut Vec::new(), &is_new);
+            let default = |(path, plan)| AddedDefault { path, reading: Reading::new(plan, Input::Native) };
+            added.extend(found.into_iter().map(default));
+        }
+        added
+    }
+
     /// The plan of a Protobuf message in the first of these versions that has it.
     fn resolved_message(&self, versions: &[Version], name: &str) -> Option<Plan> {
         let plan = |Version { schema, .. }: &Version| plan_of(schema, &schema.message(name)?, self.typing);
@@ -191,6 +223,35 @@ fn find_renames(plan: &Plan, is_oldest: bool, path: &mut Vec<String>, found: &mu
         find_renames(&field.plan, is_oldest, path, found);
         path.pop();
     }
+}
+
+/// The paths of the fields that only later versions have, each with a plan that fills in just that field.
+fn find_defaults(
+    plan: &Plan,
+    path: &mut Vec<String>,
+    is_wanted: &dyn Fn(&[String]) -> bool,
+) -> Vec<(Vec<String>, Plan)> {
+    let record = match plan {
+        Plan::List(inner) | Plan::Map(inner) => {
+            let wrap = if matches!(plan, Plan::List(_)) { Plan::List } else { Plan::Map };
+            let found = find_defaults(inner, path, is_wanted).into_iter();
+            return found.map(|(path, inner)| (path, wrap(Box::new(inner)))).collect();
+        }
+        Plan::Record(record) => record,
+        _ => return Vec::new(),
+    };
+    let (mut found, only) = (Vec::new(), |field: Field| Plan::Record(Record::from_iter([field])));
+    for field in record.fields.values() {
+        path.push(field.column.clone());
+        if !field.is_later {
+            let inner = find_defaults(&field.plan, path, is_wanted).into_iter();
+            found.extend(inner.map(|(path, inner)| (path, only(Field::new(&field.column, inner)))));
+        } else if is_wanted(path) {
+            found.push((path.clone(), only(field.clone())));
+        }
+        path.pop();
+    }
+    found
 }
 
 /// Adds the fields of an older version to the plan for plain JSON, under the names that they had then.

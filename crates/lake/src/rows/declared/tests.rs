@@ -203,9 +203,9 @@ fn a_column_that_is_altered_to_text_or_to_a_timestamp_has_that_type() {
     for (old, new, values, column, first) in [
         ("'int'", "'string'", ["10115", "'01067'"], "a text", "'10115'"),
         ("'boolean'", "'string'", ["true", "'yes'"], "a text", "'true'"),
-        (&date, "'string'", ["'2026-03-01'", "'soon'"], "a text", "'2026-03-01'"),
-        (&date, &local, ["'2026-03-01'", midnight], "a timestamp", midnight),
-        (&local, &zoned, [midnight, utc], "a timestamptz", utc),
+        (date.as_str(), "'string'", ["'2026-03-01'", "'soon'"], "a text", "'2026-03-01'"),
+        (date.as_str(), local.as_str(), ["'2026-03-01'", midnight], "a timestamp", midnight),
+        (local.as_str(), zoned.as_str(), [midnight, utc], "a timestamptz", utc),
     ] {
         let versions = [old, new].map(|of| avro(&[&format!("a {of}")]));
         let records = values.map(|value| format!("{{'a':{value}}}"));

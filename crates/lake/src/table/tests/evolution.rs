@@ -6,7 +6,7 @@
 //!
 //! The generator avoids the known exceptions:
 //! - a list or object of nothing but nulls is null in a table that has no column for it yet;
-//! - stored rows get neither the default of a later Avro field, nor a later schema's new meaning of their plain JSON;
+//! - stored plain JSON does not get a later schema's new meaning, but gets later defaults if it is mixed with Avro;
 //! - a table with declared types never becomes undecoded.
 //!
 //! A table also never drops a field or narrows a column just because a later schema would allow it. About one seed in
@@ -178,6 +178,13 @@ impl Topic {
         assert!(
             self.commit(&table, &Change { added, columns, offsets, properties, begun: now(), ..Change::default() })
         );
+    }
+
+    fn apply_renames(&self) {
+        let table = self.table();
+        if let Some(columns) = self.columns().renamed(self.decoder().renames(), &table.metadata).unwrap() {
+            assert!(self.commit(&table, &Change { columns: Some(columns), begun: now(), ..Change::default() }));
+        }
     }
 
     fn commit(&self, table: &Table, change: &Change) -> bool {
@@ -493,6 +500,53 @@ fn the_table_and_the_log_agree_wherever_the_commits_fall() {
     let failed = chosen.unwrap_or(0..SEEDS).filter(|seed| std::panic::catch_unwind(|| simulate(*seed)).is_err());
     let failed = failed.take(10).collect::<Vec<_>>();
     assert!(failed.is_empty(), "these seeds fail: {failed:?}; run one with SEEDS=N..N+1");
+}
+
+#[test]
+fn old_rows_get_the_defaults_of_later_fields_wherever_the_commits_fall() {
+    // Each bit decides whether a step is followed by a rewrite.
+    for (mode, rewrites) in (0..8).map(|bits| (Mode::Append, bits)).chain([(Mode::Debezium, 0)]) {
+        let mut topic = Topic::new(mode);
+        let steps = [
+            (0, vec![r#"{"zip":1,"items":[{"x":1},{"x":2}]}"#]),
+            (1, vec![r#"{"zip":"01","items":[{"x":1}],"unit":null}"#, r#"{"zip":"02","items":[],"unit":"CHF"}"#]),
+            (2, vec![r#"{"zip":"03","items":[{"x":1,"day":"2026-03-01"}],"currency":null}"#]),
+        ];
+        for (version, rows) in steps {
+            let day = json!({ "name": "day", "type": { "type": "int", "logicalType": "date" }, "default": 1 });
+            let item_fields = [json!({ "name": "x", "type": "int" }), day];
+            let item = json!({ "type": "record", "name": "I", "fields": item_fields[..=version / 2] });
+            let zip = json!(if version == 0 { "int" } else { "string" });
+            let mut row = record_of(&[("zip", zip), ("items", json!({ "type": "array", "items": item }))]);
+            let name = if version == 1 { "unit" } else { "currency" };
+            let mut unit = json!({ "name": name, "type": ["string", "null"], "default": "EUR" });
+            if version == 2 {
+                unit["aliases"] = json!(["unit"]);
+            }
+            row["fields"].as_array_mut().unwrap().extend((version > 0).then_some(unit));
+            if mode == Mode::Debezium {
+                row["name"] = json!("Row");
+                row = record_of(&[("after", row), ("op", json!("string"))]);
+            }
+            topic.register(&row);
+            if version > 0 {
+                topic.apply_renames();
+                topic.check_query();
+            }
+            for row in rows {
+                let event = format!(r#"{{"after":{row},"op":"c"}}"#);
+                topic.produce_avro(version, if mode == Mode::Debezium { &event } else { row });
+            }
+            topic.append();
+            topic.check_query();
+            if rewrites >> version & 1 == 1 {
+                topic.evolve();
+            }
+        }
+        topic.evolve();
+        topic.check_table();
+        assert_eq!(topic.column("currency"), [json!("EUR"), Value::Null, json!("CHF"), Value::Null]);
+    }
 }
 
 #[test]
