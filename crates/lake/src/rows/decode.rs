@@ -164,7 +164,11 @@ impl Decoder {
     #[inline]
     pub(super) fn json_value<'a>(&'a mut self, bytes: &'a [u8]) -> Payload<'a> {
         if let Some(json) = rebuilt::open(bytes) {
-            return Payload { encoded: Encoded::Rebuilt(json), reading: None, is_enveloped: false };
+            return Payload {
+                encoded: Encoded::Rebuilt(json),
+                reading: self.subject.rebuilt.as_ref(),
+                is_enveloped: false,
+            };
         }
         let plain = Payload { encoded: Encoded::Json(bytes), reading: self.subject.json.as_ref(), is_enveloped: false };
         match self.subject.typing {

@@ -58,6 +58,8 @@ pub(in crate::rows) struct Subject {
     pub(in crate::rows) renames: Vec<Rename>,
     /// For plain JSON, which may follow any version.
     pub(in crate::rows) json: Option<Reading>,
+    /// For rebuilt values, which have their types but may predate a rename.
+    pub(in crate::rows) rebuilt: Option<Reading>,
     /// For values of the latest version that have no schema ID.
     latest: Option<Reading>,
 }
@@ -96,10 +98,15 @@ impl Subject {
         let json = versions.last().map(|latest| {
             let mut all = json_plan(&latest.plan);
             versions.iter().rev().for_each(|version| add_json_fields(&mut all, &version.plan));
+            all
+        });
+        let rebuilt = json.clone().filter(|_| !renames.is_empty()).map(|mut all| {
+            drop_conversions(&mut all);
             Reading::new(all, Input::Json)
         });
+        let json = json.map(|all| Reading::new(all, Input::Json));
         let latest = versions.last().map(|latest| Reading::new(latest.plan.clone(), Input::Native));
-        Self { typing, versions, types, renames, json, latest }
+        Self { typing, versions, types, renames, json, rebuilt, latest }
     }
 
     pub(in crate::rows) fn is_json_schema(&self) -> bool {
@@ -285,5 +292,17 @@ fn json_plan(plan: &Plan) -> Plan {
             Plan::Record(own.map(|field| Field::new(&field.column, json_plan(&field.plan))).collect())
         }
         other => other.clone(),
+    }
+}
+
+/// Leaves only the renames of a plan.
+fn drop_conversions(plan: &mut Plan) {
+    match plan {
+        Plan::Plain(_) => {}
+        Plan::Logical { logical, .. } => *plan = Plan::Plain(logical.column_type()),
+        Plan::List(inner) | Plan::Map(inner) => drop_conversions(inner),
+        Plan::Record(record) | Plan::Tuple(record) => {
+            record.fields.values_mut().for_each(|field| drop_conversions(&mut field.plan));
+        }
     }
 }
