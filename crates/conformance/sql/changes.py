@@ -93,7 +93,40 @@ def with_tables(site: Site) -> None:
         expect(f"a deleted topic with {mode}", rows, [(key, "a") for key in range(1, 5)])
 
 
+def stale_rows(site: Site) -> None:
+    site.create("missed", 2)
+    site.write("missed", [plain({"id": 1, "name": "a"}, "1"), plain(None, "1", 1)])
+    warning = "has a row in partition 0 that a later record in partition 1 did not delete"
+    expect_in("a missed delete", warning, names(site, "latest.missed")[1])
+    site.run("table", "sync", "--once", "missed", "--warehouse", "missed")
+    site.run("topic", "trim", "missed", "--all", "--yes")
+    expect_in("a missed delete in a table", warning, names(site, "latest.missed", "--warehouse", "missed")[1])
+
+    site.create("renamed")
+    site.write("renamed", [event("c", 1, "a"), plain({"op": "d"}, '{"number":1}')])
+    expect_in("a renamed key", "some keys have the fields (id) and others (number)", names(site, "debezium.renamed")[1])
+
+
+def released_queries(site: Site) -> None:
+    """Earlier releases kept Connect's envelope, and ignored the formats of JSON Schema."""
+    site.create("wrapped")
+    site.write("wrapped", [event("c", 1, "a")])
+    expect("a key's envelope", site.answer("SELECT kafka_key->'payload'->>'id' AS id FROM wrapped")[0], [{"id": "1"}])
+    site.write("wrapped", [Record(enveloped({"type": "int32"}, None), event("d", 1).key)])
+    expect("an enveloped null", site.answer("SELECT payload FROM latest.wrapped")[0], [])
+
+    site.create("dated")
+    schema = {"type": "object", "properties": {"at": {"type": "string", "format": "date-time"}}}
+    site.run("schema", "add", "dated-value", "-", "--format", "json", given=json.dumps(schema).encode())
+    site.write("dated", [plain({"at": "2026-03-01T10:00:00Z"})])
+    for condition in ["at LIKE '2026-03%'", "starts_with(at, '2026-03')"]:
+        expect(condition, site.answer(f"SELECT count(*) AS n FROM dated WHERE {condition}")[0], [{"n": 1}])
+    site.refuses("SELECT at * true FROM dated", "Timestamp")
+
+
 def current_rows(site: Site) -> str:
     from_the_log(site)
+    stale_rows(site)
+    released_queries(site)
     with_tables(site)
     return "from the log, an append table and keyed tables"
