@@ -72,8 +72,9 @@ pub(crate) fn memory(text: &str) -> Result<u64, String> {
 const HELP: &str = "\
 Each topic is a table, and each committed record is a row. The fields of the value are its columns, followed by \
 kafka_partition, kafka_offset, kafka_timestamp, kafka_key and others. latest.TOPIC has the latest record per key, \
-and raw.TOPIC has the raw bytes. Put names with dots or hyphens in double quotes. With --warehouse or --catalog, a \
-query reads the Iceberg table written by `milena table sync`, and only newer records from the log.
+debezium.TOPIC has the current rows of a Debezium source table, and raw.TOPIC has the raw bytes. Put names with dots \
+or hyphens in double quotes. With --warehouse or --catalog, a query reads the Iceberg table written by \
+`milena table sync`, and only newer records from the log.
 
 Examples:
   milena sql \"SELECT country, sum(amount) FROM orders GROUP BY country\"
