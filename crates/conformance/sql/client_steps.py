@@ -117,6 +117,7 @@ def with_asyncpg(port: int) -> Results:
         ("SELECT id FROM orders WHERE amount > $1 AND paid = $2 AND weight < $3 ORDER BY 1", Decimal("9.5"), True, 4.5),
         ("SELECT count(*) FROM orders WHERE id = ANY($1::bigint[]) OR day = ANY($2)", [], [DAY, None]),
         ("SELECT note FROM orders GROUP BY note HAVING count(*) > $1 ORDER BY note", 2),
+        ("SELECT sqrt($1) AS root", 6.25),
         ("SELECT substr(note, $1, $2) FROM orders WHERE id = coalesce($3, id)", 2, 3, 5),
         (
             "SELECT CASE WHEN paid THEN $1 ELSE id END AS n FROM orders WHERE upper(note) = upper($2) ORDER BY 1",

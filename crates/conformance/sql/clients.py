@@ -142,6 +142,13 @@ def without_equivalent(site: Site) -> str:
         expect("a second read of latest", steps.sqlstate(lambda: count("latest.stock")), "40001")
         connection.execute("ROLLBACK")
         expect("after the transaction", [count("stock"), count("latest.stock")], [(3,)] * 2)
+        connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        count("stock")
+        site.write("stock", [plain({"n": 4}, "d", 0)])
+        expect("a first read of latest after its topic", steps.sqlstate(lambda: count("latest.stock")), "40001")
+        connection.execute("ROLLBACK")
+        shifted = connection.execute("SELECT extract(hour FROM %s::timestamp)", ["2026-03-01 10:00:00+02:00"])
+        expect("the hour of a parameter with an offset, in the default dialect", shifted.fetchone(), (8,))
         for statement in ["BEGIN ISOLATION LEVEL SERIALIZABLE", "SELECT pg_advisory_lock(1)", "LISTEN news"]:
             rejected = steps.sqlstate(lambda statement=statement: connection.execute(statement.encode()))
             expect(f"whether {statement} is rejected", rejected is not None, True)

@@ -54,7 +54,7 @@ impl Session {
     async fn rows(&mut self, mut statement: Statement) -> Result<Box<Rows>, PgError> {
         let (user, server) = (Arc::clone(&self.user), Arc::clone(&self.server));
         let (state, rereads) =
-            self.isolate(if let Statement::Query(query) = &statement { Some(query) } else { None })?;
+            self.isolate(if let Statement::Query(query) = &statement { Some(query) } else { None }).await?;
         if let Statement::Query(query) = &mut statement {
             self.resolve_session_functions(query, Purpose::Execute)?;
             strings::rewrite(query);

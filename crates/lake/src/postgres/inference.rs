@@ -18,7 +18,7 @@ use datafusion::{
 use super::{
     error::{NOT_SUPPORTED, PgError},
     nodes,
-    parameters::{self, OID, OID_ARRAY},
+    parameters::{self, OID, OID_ARRAY, UUID},
     session::Session,
     types::PgType,
 };
@@ -62,10 +62,23 @@ impl Session {
     }
 }
 
+/// In the default dialect, `$1::timestamp` converts text with an offset to UTC, as the cast of a literal does. Such a
+/// parameter therefore stays text. As a timestamp, it would lose its offset, as in PostgreSQL.
+pub(super) fn keep_offsets(tree: &ast::Statement, oids: &mut [i32], is_binary: impl Fn(usize) -> bool) {
+    let mut cast_to = oids.to_vec();
+    _ = tree.visit(&mut FromSyntax(&mut cast_to));
+    for (index, oid) in oids.iter_mut().enumerate() {
+        if *oid == 0 && cast_to[index] == PgType::Timestamp as i32 && !is_binary(index) {
+            *oid = PgType::Text as i32;
+        }
+    }
+}
+
 /// The engine infers a type from the other operand of a comparison. So parameters of known types become typed nulls,
 /// and `x = ANY($1)` becomes `x = $1`. Returns the indexes of such arrays.
 fn prepare_for_planning(query: &mut ast::Statement, oids: &[i32]) -> BTreeSet<usize> {
     let mut arrays = BTreeSet::new();
+    parameters::cast_uuids_to_text(query);
     _ = ast::visit_expressions_mut(query, |expr| {
         if let Some(&oid) = parameters::index(expr).and_then(|index| oids.get(index)).filter(|oid| **oid != 0)
             && let Ok(null) = parameters::literal(oid, None, false)
@@ -92,11 +105,9 @@ fn types_in(plan: &LogicalPlan) -> BTreeMap<String, DataType> {
         let schema = merge_schema(&node.inputs());
         node.apply_expressions(|expr| {
             expr.apply(|expr| {
-                if let Some((operands, of)) = operand_type(expr, &schema) {
-                    for operand in operands {
-                        if let logical_expr::Expr::Placeholder(parameter) = operand {
-                            types.entry(parameter.id.clone()).or_insert_with(|| of.clone());
-                        }
+                for (operand, of) in operand_types(expr, &schema) {
+                    if let logical_expr::Expr::Placeholder(parameter) = operand {
+                        types.entry(parameter.id.clone()).or_insert(of);
                     }
                 }
                 Ok(TreeNodeRecursion::Continue)
@@ -106,32 +117,43 @@ fn types_in(plan: &LogicalPlan) -> BTreeMap<String, DataType> {
     types
 }
 
-/// Some operands of an expression, and the type for those of them that are parameters.
-fn operand_type<'a>(
-    expr: &'a logical_expr::Expr,
-    schema: &DFSchema,
-) -> Option<(Vec<&'a logical_expr::Expr>, DataType)> {
+/// Some operands of an expression, each with the type that it gets if it is a parameter.
+fn operand_types<'a>(expr: &'a logical_expr::Expr, schema: &DFSchema) -> Vec<(&'a logical_expr::Expr, DataType)> {
     use logical_expr::Expr::{BinaryExpr, Case, Cast, Placeholder, ScalarFunction};
     let operands: Vec<_> = match expr {
         // Planning has added it, because the casts of the statement have already given their parameters a type.
-        Cast(cast) => return Some((vec![&*cast.expr], cast.field.data_type().clone())),
+        Cast(cast) => return vec![(&*cast.expr, cast.field.data_type().clone())],
         BinaryExpr(binary) => vec![&*binary.left, &*binary.right],
         Case(case) => case.when_then_expr.iter().map(|(_, then)| &**then).chain(case.else_expr.as_deref()).collect(),
         ScalarFunction(call) if UNIFYING_FUNCTIONS.contains(&call.name()) => call.args.iter().collect(),
         ScalarFunction(call) if call.args.iter().any(|argument| matches!(argument, Placeholder(_))) => {
-            let is_accepted = |null: &ScalarValue| {
-                let typed =
-                    call.args.iter().map(|it| if let Placeholder(_) = it { lit(null.clone()) } else { it.clone() });
-                call.func.call(typed.collect()).get_type(schema).is_ok()
-            };
-            // Without an oid, a parameter is text already.
-            let needs_integers = !is_accepted(&ScalarValue::Utf8(None)) && is_accepted(&ScalarValue::Int64(None));
-            return needs_integers.then(|| (call.args.iter().collect(), DataType::Int64));
+            return call.args.iter().zip(numeric_arguments(call, schema)).collect();
         }
-        _ => return None,
+        _ => return Vec::new(),
     };
-    let of = operands.iter().filter_map(|operand| operand.get_type(schema).ok()).find(|of| !of.is_null())?;
-    Some((operands, of))
+    let of = operands.iter().filter_map(|operand| operand.get_type(schema).ok()).find(|of| !of.is_null());
+    operands.into_iter().filter_map(|operand| Some((operand, of.clone()?))).collect()
+}
+
+/// The type of each argument, if the parameters of a call have to be numbers. A client truncates a fraction to fit an
+/// integer, so a parameter is a double wherever the function takes one.
+fn numeric_arguments(call: &logical_expr::expr::ScalarFunction, schema: &DFSchema) -> Vec<DataType> {
+    let with_parameters = |null: ScalarValue| {
+        let is_parameter = |argument: &logical_expr::Expr| matches!(argument, logical_expr::Expr::Placeholder(_));
+        call.args.iter().map(|it| if is_parameter(it) { lit(null.clone()) } else { it.clone() }).collect::<Vec<_>>()
+    };
+    let is_accepted = |arguments| call.func.call(arguments).get_type(schema).is_ok();
+    let integers = with_parameters(ScalarValue::Int64(None));
+    // Without an oid, a parameter is text already.
+    if is_accepted(with_parameters(ScalarValue::Utf8(None))) || !is_accepted(integers.clone()) {
+        return Vec::new();
+    }
+    let type_of = |index: usize| {
+        let mut arguments = integers.clone();
+        arguments[index] = lit(ScalarValue::Float64(None));
+        if is_accepted(arguments) { DataType::Float64 } else { DataType::Int64 }
+    };
+    (0..integers.len()).map(type_of).collect()
 }
 
 /// Takes types from casts and row counts. As in Postgres, the first use of a parameter decides.
@@ -181,6 +203,7 @@ fn oid_of(of: &ast::DataType) -> i32 {
             }
         }
         _ if is_oid(of) => OID,
+        ast::DataType::Uuid => UUID,
         _ => scalar_type(of) as i32,
     }
 }
@@ -203,5 +226,54 @@ fn scalar_type(of: &ast::DataType) -> PgType {
         Sql::Timestamp(..) => PgType::Timestamp,
         Sql::Interval { .. } => PgType::Interval,
         _ => PgType::Text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::{
+        prelude::SessionContext,
+        sql::sqlparser::{dialect::PostgreSqlDialect, parser::Parser},
+    };
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    fn parse(query: &str) -> ast::Statement {
+        Parser::parse_sql(&PostgreSqlDialect {}, query).unwrap().remove(0)
+    }
+
+    #[test]
+    fn a_parameter_is_a_double_wherever_the_function_takes_one() {
+        let state = SessionContext::new().state();
+        for (call, expected) in [
+            ("radians($1)", &[DataType::Float64][..]),
+            ("sqrt($1)", &[DataType::Float64]),
+            ("ln($1)", &[DataType::Float64]),
+            ("round($1, $2)", &[DataType::Float64, DataType::Int64]),
+            ("substr('abc', $1, $2)", &[DataType::Int64, DataType::Int64]),
+            ("repeat('a', $1)", &[DataType::Int64]),
+            ("left('a', $1)", &[DataType::Int64]),
+        ] {
+            let plan = state.create_logical_plan(&format!("SELECT {call}")).now_or_never().unwrap().unwrap();
+            assert_eq!(Vec::from_iter(types_in(&plan).into_values()), expected, "{call}");
+        }
+    }
+
+    #[test]
+    fn only_untyped_text_that_is_cast_to_a_timestamp_keeps_its_offset() {
+        let (text, timestamp) = (PgType::Text as i32, PgType::Timestamp as i32);
+        let mut oids = [0, 0, timestamp, 0];
+        let tree = parse("SELECT $1::timestamp, $2::timestamp, $3::timestamp, $4::int");
+        keep_offsets(&tree, &mut oids, |index| index == 1);
+        assert_eq!(oids, [text, 0, timestamp, 0]);
+    }
+
+    #[test]
+    fn a_uuid_parameter_is_text() {
+        let (mut tree, mut oids) = (parse("SELECT $1::uuid"), [0]);
+        _ = tree.visit(&mut FromSyntax(&mut oids));
+        parameters::substitute(&mut tree, &[parameters::literal(oids[0], Some(&[0xab; 16]), true).unwrap()]).unwrap();
+        assert_eq!(tree.to_string(), "SELECT 'abababab-abab-abab-abab-abababababab'::TEXT");
     }
 }

@@ -12,7 +12,7 @@ use schema::Scalar;
 use super::{
     error::{NOT_SUPPORTED, PgError, error},
     messages::{Fields, utf8},
-    nodes::{array_of, cast, text},
+    nodes::{array_of, cast, text, without_parentheses},
     types::{EPOCH_DAYS, EPOCH_MICROS, PgType},
 };
 use crate::rows::decode::parse_hex;
@@ -22,7 +22,7 @@ const TEXTS: [i32; 5] = [18, 19, 705, 1042, 1043];
 const VARCHAR_ARRAY: i32 = 1015;
 pub(super) const OID: i32 = 26;
 pub(super) const OID_ARRAY: i32 = 1028;
-const UUID: i32 = 2950;
+pub(super) const UUID: i32 = 2950;
 
 /// The index of a placeholder.
 pub(super) fn index(expr: &Expr) -> Option<usize> {
@@ -40,8 +40,21 @@ pub(super) fn count(statement: &ast::Statement) -> usize {
     count
 }
 
+/// The engine has no type for UUIDs, and columns have them as text.
+pub(super) fn cast_uuids_to_text(statement: &mut ast::Statement) {
+    _ = visit_expressions_mut(statement, |expr| {
+        if let Expr::Cast { expr: value, data_type: of @ DataType::Uuid, .. } = expr
+            && index(without_parentheses(value)).is_some()
+        {
+            *of = DataType::Text;
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
 /// A value that is used often must not blow a statement up.
 pub(super) fn substitute(statement: &mut ast::Statement, values: &[Expr]) -> Result<(), PgError> {
+    cast_uuids_to_text(statement);
     let sizes = values.iter().map(|value| value.to_string().len()).collect::<Vec<_>>();
     let mut left = 4 * crate::sql::statement::BYTES_MAX;
     let done = visit_expressions_mut(statement, |expr| {

@@ -305,6 +305,9 @@ impl Session {
             ));
         }
         if let Some(tree) = statement.as_mut().and_then(Command::tree) {
+            if self.user.engine.dialect == options::Dialect::Milena {
+                super::inference::keep_offsets(tree, &mut oids, |index| binary.is_binary(index));
+            }
             self.infer_parameters(tree, &mut oids).await?;
         }
         let literal = |(index, (oid, value)): (usize, (i32, Option<&[u8]>))| {

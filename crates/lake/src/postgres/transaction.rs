@@ -4,7 +4,7 @@
 //! query of a topic fixes that topic's offsets for the whole transaction.
 //!
 //! The keyed views, `latest` and `debezium`, cannot stop at fixed offsets, because compaction may have replaced a
-//! record by a later one. If a transaction reads such a view again and its topic has grown, the query fails.
+//! record by a later one. A query of such a view fails if its topic has grown since an earlier query fixed it.
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
@@ -32,7 +32,7 @@ pub(super) struct Transaction {
     keyed_views: BTreeSet<(View, String)>,
 }
 
-/// The keyed views that a query reads for the second time in its transaction.
+/// The keyed views that a query reads after an earlier query has fixed the offsets of their topics.
 #[derive(Default)]
 pub(super) struct Rereads {
     snapshot: Arc<Snapshot>,
@@ -104,7 +104,7 @@ impl Session {
     }
 
     /// The engine's state for the next query of this transaction, and what to verify about its rows.
-    pub(super) fn isolate(&mut self, query: Option<&ast::Statement>) -> Result<(SessionState, Rereads), PgError> {
+    pub(super) async fn isolate(&mut self, query: Option<&ast::Statement>) -> Result<(SessionState, Rereads), PgError> {
         let mut state = self.server.state.clone();
         self.transaction.has_queried = true;
         if self.settings.get(ISOLATION)?.1 != REPEATABLE_READ {
@@ -112,8 +112,13 @@ impl Session {
         }
         let snapshot = Arc::clone(self.transaction.snapshot.get_or_insert_default());
         state.config_mut().set_extension(Arc::clone(&snapshot));
-        let views = query.map(keyed_views).unwrap_or_default().into_iter();
-        let views = views.filter(|view| !self.transaction.keyed_views.insert(view.clone())).collect();
+        let mut views = Vec::new();
+        for view in query.map(keyed_views).unwrap_or_default() {
+            // An open cursor may not have fixed its topic yet.
+            if !self.transaction.keyed_views.insert(view.clone()) || snapshot.is_pinned(&view.1).await {
+                views.push(view);
+            }
+        }
         Ok((state, Rereads { snapshot, views }))
     }
 }

@@ -66,6 +66,11 @@ impl Snapshot {
         self.tables.lock().entry(name.to_owned()).or_insert(loaded).clone()
     }
 
+    /// Whether a topic with this name, in any case, has fixed offsets.
+    pub(crate) async fn is_pinned(&self, name: &str) -> bool {
+        self.topics.lock().await.keys().any(|topic| topic.eq_ignore_ascii_case(name))
+    }
+
     /// Whether a topic with this name, in any case, has records beyond its fixed offsets.
     pub(crate) async fn is_behind(&self, user: &User, name: &str) -> Result<bool, SqlError> {
         let (topics, lease) = (self.topics.lock().await, user.lease().await?);
