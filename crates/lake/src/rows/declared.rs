@@ -2,9 +2,11 @@
 //!
 //! - [`Plan`]: the declared type of each place in a value, and the column that each field goes to.
 //! - `logical`: the logical types of Kafka Connect, Debezium, Avro and JSON Schema.
+//! - `agreement`: the logical types that hold for every version of a subject.
 //! - `convert`: applies a plan to the events of a value.
 //! - `subject`: follows fields through the versions of a subject.
 
+mod agreement;
 mod convert;
 pub(super) mod logical;
 mod subject;

@@ -177,9 +177,14 @@ impl Decoder {
         }
     }
 
-    /// The inside of a rebuilt value, converted as the subject's plain JSON would be.
+    /// The inside of a rebuilt value, with the logical types that all versions of the subject agree on.
     pub(super) fn redeclared<'a>(&'a self, json: &'a [u8]) -> Payload<'a> {
-        Payload { encoded: Encoded::Rebuilt(json), reading: self.subject.json.as_ref(), is_enveloped: false }
+        Payload { encoded: Encoded::Rebuilt(json), reading: self.subject.redeclared.as_ref(), is_enveloped: false }
+    }
+
+    /// A field whose stored numbers [`Self::redeclared`] cannot interpret, because their unit depends on the version.
+    pub(crate) fn ambiguous_field(&self) -> Option<&str> {
+        self.subject.ambiguous_field.as_deref()
     }
 
     /// A value without a schema ID, as the latest version of the subject, if that is Avro or Protobuf.

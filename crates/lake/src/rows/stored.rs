@@ -19,7 +19,7 @@ use super::{
     change::{Mode, Operation},
     columns::{Fields, Type},
     debezium::AFTER,
-    decode::{Decoder, Record, RowSink, parse_hex},
+    decode::{Decoder, Record, RowSink, parse_hex, text_of},
     layout::{Layout, Meta, Values},
     rebuilt,
 };
@@ -69,7 +69,8 @@ impl RowSink for Discard {
 
 /// The bytes of a key or header, from the way in which a table shows them.
 pub(crate) fn bytes_of(text: &str) -> Vec<u8> {
-    parse_hex(text).unwrap_or_else(|| text.as_bytes().to_vec())
+    // Text is never shown in hex, so `\x41` stands for itself.
+    parse_hex(text).filter(|bytes| text_of(bytes).is_none()).unwrap_or_else(|| text.as_bytes().to_vec())
 }
 
 /// A batch with all columns of a layout.
@@ -83,6 +84,8 @@ pub(crate) struct StoredRows {
     headers: MapArray,
     tombstones: BooleanArray,
     originals: BinaryArray,
+    /// Which rows come from an earlier generation. Empty if none does.
+    earlier: Vec<bool>,
     /// Only a rebuild needs them, and they are costly for decimals.
     cells: Option<Vec<Cells>>,
 }
@@ -100,6 +103,7 @@ impl StoredRows {
             headers: column(Meta::Headers).as_map().clone(),
             tombstones: column(Meta::Tombstone).as_boolean().clone(),
             originals: column(Meta::Value).as_binary().clone(),
+            earlier: Vec::new(),
             cells: None,
         }
     }
@@ -116,8 +120,28 @@ impl StoredRows {
         self.fields.iter().any(|field| field.is_valid(row))
     }
 
-    /// The value of a row, if the table has its bytes.
+    pub(crate) fn set_earlier(&mut self, earlier: Vec<bool>) {
+        self.earlier = earlier;
+    }
+
+    pub(crate) fn is_earlier(&self, row: usize) -> bool {
+        self.earlier.get(row) == Some(&true)
+    }
+
+    /// The bytes of a value that must not be decoded: its schema ID is from an earlier generation, and may mean another
+    /// schema in the current registry.
+    pub(crate) fn opaque(&self, row: usize) -> Option<&[u8]> {
+        let value = self.is_earlier(row).then(|| self.stored_value(row))??;
+        let is_framed = value.record().framed(Part::Value).is_some();
+        value.bytes.filter(|_| is_framed)
+    }
+
+    /// The value of a row, if the table has its bytes and they may be decoded.
     pub(crate) fn original(&self, row: usize) -> Option<Value<'_>> {
+        self.stored_value(row).filter(|_| self.opaque(row).is_none())
+    }
+
+    fn stored_value(&self, row: usize) -> Option<Value<'_>> {
         let bytes = match &self.values {
             _ if self.originals.is_valid(row) => self.originals.value(row),
             Values::Text if self.fields[0].is_valid(row) => self.fields[0].as_string::<i32>().value(row).as_bytes(),

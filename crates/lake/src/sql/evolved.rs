@@ -49,7 +49,7 @@ impl Stored {
         // An earlier attempt of the query may have met a record that the sample lacks.
         let records = run.user.widened(&topic.name, &Layout::new(of_records(mode, census.values(&own.values, &fixed))));
         let target = census.target(&own, records.keyed_view(mode).values)?;
-        let conversion = Conversion::needed(&own, &target, &census)?.map(Arc::new);
+        let conversion = Conversion::needed(&own, &target, &census, self.offsets.generation())?.map(Arc::new);
         Ok(Self { columns: target.columns, conversion, ..self.clone() })
     }
 }

@@ -11,14 +11,14 @@ use datafusion::arrow::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::Offsets;
+use super::{Offsets, columns::VALUE};
 use crate::rows::{
     change::Mode,
     columns::{NAME_MAX, Type},
     debezium::events_of,
     declared::{AddedDefault, Rename},
     decode::Decoder,
-    layout::{Meta, Values},
+    layout::{Layout, Meta, Values},
 };
 
 /// The rows before some offsets lack the defaults of some fields.
@@ -74,6 +74,16 @@ impl Backfill {
         let Values::Decoded(Type::Struct(fields)) = rows else { return vec![0] };
         let names = self.paths.iter().filter_map(|path| path.get(usize::from(mode == Mode::Debezium)));
         names.filter_map(|name| fields.get_index_of(name)).collect()
+    }
+
+    /// The paths of its fields, starting at the columns of a table.
+    pub(super) fn column_paths(&self, layout: &Layout) -> Vec<Vec<String>> {
+        let has_fields = matches!(layout.values, Values::Decoded(Type::Struct(_)));
+        let of_path = |path: &Vec<String>| {
+            let inner = path.iter().skip(usize::from(layout.mode == Mode::Debezium)).cloned();
+            (!has_fields).then(|| VALUE.to_owned()).into_iter().chain(inner).collect()
+        };
+        self.paths.iter().map(of_path).collect()
     }
 
     pub(super) fn defaults(&self, decoder: &Decoder) -> Vec<AddedDefault> {

@@ -190,6 +190,7 @@ impl Columns {
     }
 
     pub(crate) fn of(metadata: &TableMetadata) -> Result<Self, TableError> {
+        super::rollback::check(metadata)?;
         let damaged = || TableError::Invalid(format!("table property {COLUMNS} is missing or corrupt"));
         let noted = metadata.properties().get(COLUMNS).and_then(|text| serde_json::from_str::<Value>(text).ok());
         let mut noted = noted.filter(Value::is_object).ok_or_else(damaged)?;
@@ -262,6 +263,18 @@ impl Columns {
         let sources = metadata.partition_specs_iter().flat_map(|spec| spec.fields());
         let columns = sources.filter_map(|field| self.schema.as_struct().field_by_id(field.source_id));
         columns.filter(|column| !self.is_meta(&column.name)).map(|it| self.notes.field("", it).to_owned()).collect()
+    }
+
+    /// The columns that another engine has added to a table whose values have no fields. Elsewhere, they are fields.
+    pub(super) fn foreign(&self) -> impl Iterator<Item = &NestedFieldRef> {
+        let has_fields = matches!(self.values, Values::Decoded(Type::Struct(_)));
+        let columns = self.schema.as_struct().fields().iter();
+        columns.filter(move |column| !has_fields && column.name != VALUE && !self.is_meta(&column.name))
+    }
+
+    /// Whether values become columns in the same way, so that columns with the same name correspond.
+    pub(super) fn has_same_kind(&self, other: &Self) -> bool {
+        kind_of(&self.values) == kind_of(&other.values)
     }
 
     /// The same with only its `kafka_` columns.

@@ -26,6 +26,7 @@ use super::{
     offsets::{SEQUENCE, SNAPSHOT, ancestry},
     retention,
     rewrite::is_paused,
+    rollback::{self, REWRITE_SEQUENCE},
     upkeep::{SWEPT_AFTER_MS, delete_all},
 };
 
@@ -174,6 +175,7 @@ impl Change {
     /// Writes the manifests of a snapshot.
     async fn updates(&self, table: &Table, listing: &Listing, id: i64) -> Result<Vec<TableUpdate>, TableError> {
         let (metadata, mut updates) = (&table.metadata, Vec::new());
+        rollback::check(metadata)?;
         let (mut schema, mut properties) =
             (Arc::clone(metadata.current_schema()), HashMap::from_iter(self.properties.clone()));
         if let Some(columns) = self.columns.as_ref().filter(|new| new.schema.as_struct() != schema.as_struct()) {
@@ -182,6 +184,9 @@ impl Change {
             updates.push(TableUpdate::AddSchema { schema: Schema::clone(&schema) });
             updates.push(TableUpdate::SetCurrentSchema { schema_id: TableMetadataBuilder::LAST_ADDED });
             properties.extend([columns.property()]);
+            if columns.needs_rewrite {
+                properties.insert(REWRITE_SEQUENCE.to_owned(), metadata.next_sequence_number().to_string());
+            }
         }
         let offsets = self.offsets.clone().map_or_else(|| Offsets::of(metadata), Ok)?.texts();
         properties.extend(offsets.clone());

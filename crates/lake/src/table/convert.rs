@@ -1,12 +1,13 @@
 //! Reads the files of a table as if it had other columns. Rewrites store the result, and queries use it directly.
 //!
 //! Each row is decoded again, from its `kafka_value` or else from its columns, by the code that decodes records. So it
-//! gets the `kafka_error` and `kafka_value` that it would have got from the log. Its other `kafka_` columns are copied.
+//! gets the `kafka_error` and `kafka_value` that it would have got from the log. Its other `kafka_` columns are copied,
+//! and `preserve` keeps what other engines have written.
 
 use std::sync::Arc;
 
 use datafusion::arrow::{
-    array::{ArrayRef, AsArray as _, RecordBatch, StringBuilder},
+    array::{Array as _, ArrayRef, AsArray as _, LargeBinaryArray, RecordBatch, StringArray, StringBuilder},
     datatypes::{Fields, Int32Type, Int64Type, Schema, SchemaRef},
 };
 use registry::codec::Part;
@@ -16,12 +17,14 @@ use super::{
     backfill::Backfill,
     by_name,
     census::{Census, Target},
+    preserve::Merger,
 };
 use crate::{
     rows::{
         Headers, Pushed, Rows,
+        change::UNDECODABLE_KEY,
         columns::Type,
-        declared::AddedDefault,
+        declared::{AddedDefault, Typing},
         decode::{Decoder, Record},
         layout::{Layout, Meta, Values},
         stored::{PAYLOAD, Rebuild, SCHEMA, StoredRows, bytes_of},
@@ -32,6 +35,8 @@ use crate::{
 /// How many schema IDs are looked up for a table of undecoded values, in one append or one count of its rows. Bytes
 /// that begin like an ID by chance can name millions.
 pub(super) const SPECULATIVE_LOOKUPS: usize = 100;
+
+const EARLIER_SCHEMA: &str = "its schema ID belongs to an earlier topic, which may have had another registry";
 
 /// The schema registry, as one user sees it for one topic.
 #[derive(Clone, Copy, Debug)]
@@ -80,19 +85,26 @@ impl Registry<'_> {
 pub(super) struct Loader {
     layout: Arc<Layout>,
     route: Route,
+    /// That of the current topic.
+    generation: i32,
     /// What to read.
     pub(super) schema: SchemaRef,
 }
 
 impl Loader {
-    pub(super) fn new(columns: &Columns) -> Result<Self, TableError> {
+    pub(super) fn new(columns: &Columns, generation: i32) -> Result<Self, TableError> {
         let (layout, schema) = (Layout::of_table(columns.mode(), columns.values.clone()), columns.arrow()?);
         let route = Route::new(schema.fields(), &columns.naming(&layout), by_name);
-        Ok(Self { layout: Arc::new(layout), route, schema })
+        Ok(Self { layout: Arc::new(layout), route, generation, schema })
     }
 
     pub(super) fn load(&self, batch: &RecordBatch) -> Result<StoredRows, TableError> {
-        Ok(StoredRows::new(&self.layout, &self.route.batch(batch, &self.layout.schema())?))
+        let mut rows = StoredRows::new(&self.layout, &self.route.batch(batch, &self.layout.schema())?);
+        if let Some(generations) = batch.column_by_name(Meta::Generation.name()).filter(|_| self.generation > 0) {
+            let generations = generations.as_primitive::<Int32Type>().iter();
+            rows.set_earlier(generations.map(|generation| generation.unwrap_or(0) < self.generation).collect());
+        }
+        Ok(rows)
     }
 }
 
@@ -114,6 +126,8 @@ pub(crate) struct Conversion {
     /// The columns that they change.
     backfilled: Vec<String>,
     is_resumed: bool,
+    /// The columns of values that the table has both before and after.
+    preserved: Vec<String>,
     layout: Arc<Layout>,
     /// The columns of `layout` that are decoded again, and those of the files that are copied.
     decoded: Vec<usize>,
@@ -125,12 +139,17 @@ pub(crate) struct Conversion {
 
 impl Conversion {
     /// `None` if the files are already right for the target.
-    pub(crate) fn needed(old: &Columns, target: &Target, census: &Census) -> Result<Option<Self>, TableError> {
-        target.needs_rewrite().then(|| Self::new(old, target, census)).transpose()
+    pub(crate) fn needed(
+        old: &Columns,
+        target: &Target,
+        census: &Census,
+        generation: i32,
+    ) -> Result<Option<Self>, TableError> {
+        target.needs_rewrite().then(|| Self::new(old, target, census, generation)).transpose()
     }
 
-    pub(super) fn new(old: &Columns, target: &Target, census: &Census) -> Result<Self, TableError> {
-        let (loader, new) = (Loader::new(old)?, &target.columns);
+    pub(super) fn new(old: &Columns, target: &Target, census: &Census, generation: i32) -> Result<Self, TableError> {
+        let (loader, new) = (Loader::new(old, generation)?, &target.columns);
         let (layout, schema) = (Layout::of_table(new.mode(), new.values.clone()), new.arrow()?);
         let is_retyped = old.typing != new.typing;
         let rebuild = if is_retyped && has_envelopes(&old.values) {
@@ -149,7 +168,12 @@ impl Conversion {
             decoded.push(layout.schema().index_of(name)?);
         }
         let (stored, naming) = (loader.schema.fields(), new.naming(&layout));
-        let is_copied = |name: &str| old.is_meta(name) && !redone.contains(&name);
+        let is_foreign = |name: &str| old.has_same_kind(new) && old.foreign().any(|column| column.name == name);
+        let is_copied = |name: &str| old.is_meta(name) && !redone.contains(&name) || is_foreign(name);
+        let keeps_names = old.has_same_kind(new) && !matches!(rebuild, Rebuild::Envelope);
+        let is_preserved =
+            |name: &&String| keeps_names && !old.is_meta(name) && !is_foreign(name) && schema.index_of(name).is_ok();
+        let preserved = stored.iter().map(|field| field.name()).filter(is_preserved).cloned().collect();
         let copied = (0..stored.len()).filter(|index| is_copied(stored[*index].name())).collect::<Vec<_>>();
         let sources = decoded.iter().map(|index| &naming[*index]).chain(copied.iter().map(|index| &stored[*index]));
         let route = Route::new(&sources.cloned().collect::<Fields>(), schema.fields(), by_name);
@@ -159,6 +183,7 @@ impl Conversion {
             backfilled: backfilled.map(|index| naming[index].name().clone()).collect(),
             is_resumed: old.is_meta(Meta::Generation.name()),
             decodes_keys: is_retyped || !loader.layout.is_decoded() && layout.is_decoded(),
+            preserved,
             loader,
             rebuild,
             layout: Arc::new(layout),
@@ -241,13 +266,81 @@ impl Converter {
         let schema = Schema::new(fields.cloned().collect::<Fields>());
         if self.conversion.decodes_keys {
             let index = schema.index_of(Meta::Key.name())?;
-            columns[index] = self.decode_keys(&columns[index], registry).await?;
+            columns[index] = self.decode_keys(&columns[index], &stored, first, registry).await?;
         }
         let converted = RecordBatch::try_new(Arc::new(schema), columns)?;
         assert_eq!(converted.num_rows(), end - first, "each stored row becomes one row");
+        let converted = self.conversion.route.batch(&converted, &self.conversion.schema)?;
+        let converted = self.preserve(converted, &batch.slice(first, end - first), &stored, first)?;
         self.current = (end < stored.len()).then_some((batch, stored, end));
         tokio::task::yield_now().await;
-        Ok(Some(self.conversion.route.batch(&converted, &self.conversion.schema)?))
+        Ok(Some(converted))
+    }
+
+    /// Restores the stored cells and originals that decoding has not reproduced. `old` starts at the row `first`.
+    fn preserve(
+        &self,
+        converted: RecordBatch,
+        old: &RecordBatch,
+        stored: &StoredRows,
+        first: usize,
+    ) -> Result<RecordBatch, TableError> {
+        let (rows, originals) = (0..old.num_rows(), old[Meta::Value.name()].as_binary::<i64>());
+        let opaque = rows.clone().map(|row| stored.opaque(first + row).filter(|_| self.conversion.layout.is_decoded()));
+        let opaque = opaque.collect::<Vec<_>>();
+        if originals.null_count() == originals.len() && opaque.iter().all(Option::is_none) {
+            return Ok(converted);
+        }
+        let is_redecoded = rows.clone().map(|row| originals.is_valid(row) && opaque[row].is_none()).collect();
+        let mut merger = Merger::new(is_redecoded, old, &converted);
+        for backfill in &self.conversion.backfills {
+            let covered = rows.clone().map(|row| backfill.covers(old, row, self.conversion.is_resumed));
+            merger.defaults.push((backfill.column_paths(&self.conversion.layout), covered.collect()));
+        }
+        let (schema, mut columns) = (converted.schema(), converted.columns().to_vec());
+        for name in &self.conversion.preserved {
+            let (index, field) = (schema.index_of(name)?, old.schema_ref().field_with_name(name)?);
+            columns[index] = merger.column(&[], field, &old[name.as_str()], schema.field(index), &columns[index])?;
+            if let Some(row) = merger.lost {
+                let why = format!("column '{name}' gets another type, but has a value that kafka_value lacks");
+                return Err(cannot_convert(old, row, &why));
+            }
+        }
+        let values = converted[Meta::Value.name()].as_binary::<i64>().iter().enumerate();
+        let values =
+            values.map(|(row, new)| opaque[row].or(new).or_else(|| merger.differs[row].then(|| originals.value(row))));
+        columns[schema.index_of(Meta::Value.name())?] = Arc::new(values.collect::<LargeBinaryArray>());
+        let [old_errors, new_errors] = [old, &converted].map(|batch| batch[Meta::Error.name()].as_string::<i32>());
+        let errors = old_errors.iter().zip(new_errors).zip(&opaque).map(|((old, new), opaque)| match opaque {
+            None => new,
+            Some(_) if self.conversion.loader.layout.is_decoded() => old,
+            Some(_) => Some(EARLIER_SCHEMA),
+        });
+        columns[schema.index_of(Meta::Error.name())?] = Arc::new(errors.collect::<StringArray>());
+        Ok(RecordBatch::try_new(schema, columns)?)
+    }
+
+    /// Converts a row from its columns alone. [`Self::preserve`] adds its original.
+    fn push_opaque(
+        &mut self,
+        batch: &RecordBatch,
+        stored: &StoredRows,
+        row: usize,
+        original: &[u8],
+    ) -> Result<(), String> {
+        if !self.conversion.layout.is_decoded() {
+            self.rows.push(&stored.with_value(row, Some(original)).record(), &mut self.decoder);
+            return Ok(());
+        }
+        let has_columns = self.conversion.loader.layout.is_decoded() && stored.has_fields(row);
+        let text = has_columns.then(|| stored.rebuild(row, &self.conversion.rebuild, &self.decoder));
+        let text = text.transpose().map_err(|why| why.to_string())?;
+        let text = text.map(|text| self.with_defaults(batch, row, text.as_bytes()).unwrap_or(text));
+        match self.rows.push(&stored.with_value(row, text.as_ref().map(String::as_bytes)).record(), &mut self.decoder) {
+            Pushed::Fits => Ok(()),
+            Pushed::Misfit(why) if why == UNDECODABLE_KEY => Ok(()),
+            _ => Err(format!("its columns do not fit the new types, and {EARLIER_SCHEMA}")),
+        }
     }
 
     /// The rebuilt value of a row with the defaults that it lacks, if it lacks any.
@@ -271,6 +364,8 @@ impl Converter {
             if pushed != Pushed::Fits && self.conversion.loader.layout.is_decoded() && stored.has_fields(row) {
                 value.check(&mut self.decoder)?;
             }
+        } else if let Some(original) = stored.opaque(row) {
+            self.push_opaque(batch, stored, row, original)?;
         } else if stored.is_tombstone(row) {
             self.rows.push(&stored.with_value(row, None).record(), &mut self.decoder);
         } else {
@@ -281,14 +376,29 @@ impl Converter {
         Ok(())
     }
 
-    async fn decode_keys(&mut self, keys: &ArrayRef, registry: Registry<'_>) -> Result<ArrayRef, TableError> {
+    /// `keys` start at the row `first`. Those that cannot be decoded keep their text.
+    async fn decode_keys(
+        &mut self,
+        keys: &ArrayRef,
+        stored: &StoredRows,
+        first: usize,
+        registry: Registry<'_>,
+    ) -> Result<ArrayRef, TableError> {
         let (mut decoded, mut text) = (StringBuilder::new(), String::new());
-        for key in keys.as_string::<i32>() {
+        for (row, key) in (first..).zip(keys.as_string::<i32>()) {
             let bytes = key.map(bytes_of);
             let headers = std::iter::empty();
             let record = Record { partition: 0, offset: 0, timestamp: -1, key: bytes.as_deref(), value: None, headers };
-            registry.prepare(&record, Part::Key, &mut self.decoder).await?;
-            decoded.append_option(self.decoder.key(&record, &mut text));
+            let may_decode = match record.framed(Part::Key) {
+                Some(_) => !stored.is_earlier(row),
+                None => self.decoder.typing() == Typing::Declared,
+            };
+            if may_decode {
+                registry.prepare(&record, Part::Key, &mut self.decoder).await?;
+                decoded.append_option(self.decoder.decoded_key(&record, &mut text).or(key));
+            } else {
+                decoded.append_option(key);
+            }
         }
         Ok(Arc::new(decoded.finish()))
     }

@@ -19,7 +19,7 @@ use iceberg::spec::Operation;
 
 pub(super) use self::automatic::Rewrites;
 use super::{
-    Columns, Deleted, Entry, Reader, Table, TableError,
+    Columns, Deleted, Entry, Offsets, Reader, Table, TableError,
     census::{Census, Target, stored_rows},
     commit::{Base, Change},
     convert::{Conversion, Converter, Loader, Registry, SPECULATIVE_LOOKUPS, has_envelopes},
@@ -107,6 +107,7 @@ pub(super) struct Rewrite<'a> {
     /// The table's columns, with the subject's renames applied.
     old: Columns,
     typing: Typing,
+    generation: i32,
     decoder: Decoder,
     census: Census,
 }
@@ -133,7 +134,8 @@ impl<'a> Rewrite<'a> {
         }
         let files = base.manifests.files(base.table).await?;
         let deleted = Deleted::of(base.table, &files).await?;
-        Ok(Self { base, registry, sizes, progress, files, deleted, old, typing, decoder, census })
+        let generation = Offsets::of(metadata)?.generation();
+        Ok(Self { base, registry, sizes, progress, files, deleted, old, typing, generation, decoder, census })
     }
 
     pub(super) fn changes_typing(&self) -> bool {
@@ -160,7 +162,7 @@ impl<'a> Rewrite<'a> {
 
     /// Replaces the counts of the sample with those of the rows that the table has now.
     pub(super) async fn count(&mut self) -> Result<(), TableError> {
-        let (loader, mut lookups) = (Loader::new(&self.old)?, SPECULATIVE_LOOKUPS);
+        let (loader, mut lookups) = (Loader::new(&self.old, self.generation)?, SPECULATIVE_LOOKUPS);
         self.census.sample.clear_counts();
         self.census.is_assumed = false;
         self.start_pass(false);
@@ -203,7 +205,26 @@ impl<'a> Rewrite<'a> {
             columns = columns.without_values()?;
         }
         columns.typing = self.typing;
-        self.census.target(&columns, self.census.values(&columns.values, &fixed))
+        let target = self.census.target(&columns, self.census.values(&columns.values, &fixed))?;
+        self.check_lossless(&target.columns)?;
+        Ok(target)
+    }
+
+    fn check_lossless(&self, new: &Columns) -> Result<(), TableError> {
+        if let Some(column) = self.old.foreign().find(|column| new.schema.field_by_id(column.id).is_none()) {
+            return Err(TableError::Invalid(format!(
+                "a rewrite would remove column '{}', which another engine has added; copy and drop it first",
+                column.name
+            )));
+        }
+        let redeclares = self.changes_typing() && matches!(self.old.values, Values::Decoded(_));
+        match self.decoder.ambiguous_field() {
+            Some(field) if redeclares => Err(TableError::Invalid(format!(
+                "cannot convert field '{field}': its logical type differs between the versions of the schema, and \
+                 the table does not record the version of each row"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Whether a rewrite could change any row.
@@ -231,7 +252,7 @@ impl<'a> Rewrite<'a> {
     }
 
     async fn write_files(&self, target: &Target, change: &mut Change) -> Result<(), TableError> {
-        let conversion = Arc::new(Conversion::new(&self.old, target, &self.census)?);
+        let conversion = Arc::new(Conversion::new(&self.old, target, &self.census, self.generation)?);
         let mut converter = Converter::new(Arc::clone(&conversion), self.decoder.clone(), self.sizes.batch)?;
         self.start_pass(true);
         for group in merge::by_partition(&self.files).into_iter().flat_map(merge::packed) {

@@ -161,6 +161,8 @@ pub(super) async fn drop_before(base: Base<'_>, time: i64) -> Result<Option<Chan
 /// Removes the refs and snapshots that have expired. Returns whether there were any.
 pub(super) async fn expire(base: Base<'_>, now: i64) -> Result<bool, TableError> {
     let table = base.table;
+    // The snapshots that could repair the table must stay.
+    super::rollback::check(&table.metadata)?;
     let Some(Expired { refs, snapshots }) = expire::plan(&table.metadata, now)? else { return Ok(false) };
     let mut updates = refs.into_iter().map(|ref_name| TableUpdate::RemoveSnapshotRef { ref_name }).collect::<Vec<_>>();
     if !snapshots.is_empty() {

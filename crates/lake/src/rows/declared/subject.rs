@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schema::{Format, Schema};
 
-use super::{Encoded, Field, Input, Plan, Reading, Record, Typing, UsesDefault};
+use super::{
+    Encoded, Field, Input, Plan, Reading, Record, Typing, UsesDefault,
+    agreement::{Agreement, retain_logical},
+};
 use crate::rows::{columns::Type, rebuilt};
 
 /// The message that a Protobuf subject describes.
@@ -58,8 +61,12 @@ pub(in crate::rows) struct Subject {
     pub(in crate::rows) renames: Vec<Rename>,
     /// For plain JSON, which may follow any version.
     pub(in crate::rows) json: Option<Reading>,
-    /// For rebuilt values, which have their types but may predate a rename.
+    /// For values that were rebuilt from a table's columns. They have their types, but may have former names.
     pub(in crate::rows) rebuilt: Option<Reading>,
+    /// The same for those that were stored without their logical types.
+    pub(in crate::rows) redeclared: Option<Reading>,
+    /// See [`Agreement::ambiguous_field`].
+    pub(in crate::rows) ambiguous_field: Option<String>,
     /// For values of the latest version that have no schema ID.
     latest: Option<Reading>,
 }
@@ -100,13 +107,18 @@ impl Subject {
             versions.iter().rev().for_each(|version| add_json_fields(&mut all, &version.plan));
             all
         });
-        let rebuilt = json.clone().filter(|_| !renames.is_empty()).map(|mut all| {
-            drop_conversions(&mut all);
-            Reading::new(all, Input::Json)
-        });
-        let json = json.map(|all| Reading::new(all, Input::Json));
+        let agreement = Agreement::of(versions.iter().map(|version| &version.plan));
+        let with_logical = |is_kept: &dyn Fn(&[String]) -> bool| {
+            let mut plan = json.clone()?;
+            retain_logical(&mut plan, &mut Vec::new(), is_kept);
+            Some(Reading::new(plan, Input::Json))
+        };
+        let rebuilt = with_logical(&|_| false).filter(|_| !renames.is_empty());
+        let redeclared = with_logical(&|path| agreement.holds(path));
+        let ambiguous_field = agreement.ambiguous_field();
+        let json = json.map(|plan| Reading::new(plan, Input::Json));
         let latest = versions.last().map(|latest| Reading::new(latest.plan.clone(), Input::Native));
-        Self { typing, versions, types, renames, json, rebuilt, latest }
+        Self { typing, versions, types, renames, json, rebuilt, redeclared, ambiguous_field, latest }
     }
 
     pub(in crate::rows) fn is_json_schema(&self) -> bool {
@@ -292,17 +304,5 @@ fn json_plan(plan: &Plan) -> Plan {
             Plan::Record(own.map(|field| Field::new(&field.column, json_plan(&field.plan))).collect())
         }
         other => other.clone(),
-    }
-}
-
-/// Leaves only the renames of a plan.
-fn drop_conversions(plan: &mut Plan) {
-    match plan {
-        Plan::Plain(_) => {}
-        Plan::Logical { logical, .. } => *plan = Plan::Plain(logical.column_type()),
-        Plan::List(inner) | Plan::Map(inner) => drop_conversions(inner),
-        Plan::Record(record) | Plan::Tuple(record) => {
-            record.fields.values_mut().for_each(|field| drop_conversions(&mut field.plan));
-        }
     }
 }

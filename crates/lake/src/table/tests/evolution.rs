@@ -12,6 +12,8 @@
 //! A table also never drops a field or narrows a column just because a later schema would allow it. About one seed in
 //! sixty beyond the default range ends with such a wider table, which this test reports as a difference.
 
+mod preservation;
+
 use std::{collections::BTreeSet, sync::Arc};
 
 use datafusion::arrow::array::{AsArray as _, RecordBatch};
@@ -273,7 +275,7 @@ impl Topic {
             Census::open(&self.table().metadata, &self.columns(), &decoder, &BTreeSet::new()).unwrap();
         (self.synced()..self.log.len()).for_each(|offset| census.sample.push(&self.record(offset), &mut decoder));
         let target = census.target(&own, census.values(&own.values, &BTreeSet::new())).unwrap();
-        let mut batches = self.read(&target.columns, Conversion::needed(&own, &target, &census).unwrap());
+        let mut batches = self.read(&target.columns, Conversion::needed(&own, &target, &census, 0).unwrap());
         batches.push(self.decode(&target.columns.values, self.synced()));
         (target.columns.values, as_json(&batches))
     }
