@@ -7,7 +7,7 @@ from pathlib import Path
 
 import catalog
 from engines import both_read, listed, sync
-from programs import Row, Site, expect, expect_in, plain
+from programs import Row, Site, dev, expect, expect_in, plain
 from tables import DAY
 
 PLACE = ("--warehouse", "history")
@@ -59,6 +59,27 @@ def recreated_topic(site: Site) -> str:
     sync(site, "reborn", *PLACE, "--mode", "upsert")
     both_read(str(site.home / "history/kafka/reborn_latest"), [rows[1], *rows[3:]])
     return "deleted, re-created and resumed"
+
+
+def another_cluster(site: Site) -> str:
+    """Two clusters share a warehouse, and use the same topic name."""
+    place = ("--warehouse", str(site.home / "shared"))
+    site.create("orders")
+    site.write("orders", [plain({"n": 1}, "a")])
+    sync(site, "orders", *place)
+    sync(site, "orders", *place, "--mode", "upsert")
+    with dev(site.milena, site.home / "staging") as other:
+        other.refuses("SELECT n FROM orders", "table 'orders' belongs to another cluster", *place)
+        expect("the list", other.rows("SHOW TABLES", *place), [])
+        other.create("orders")
+        other.write("orders", [plain({"n": 2}, "b")])
+        found, warnings = other.answer("SELECT n FROM orders; SELECT n FROM latest.orders", *place)
+        expect("only the log", found, [{"n": 2}, {"n": 2}])
+        expect_in("the warning", "table resume orders", warnings)
+        other.run("table", "resume", "orders", "--yes", *place)
+        other.run("topic", "delete", "orders", "--yes")
+        expect("after a resume", other.answer("SELECT n FROM latest.orders", *place)[0], [{"n": 1}])
+    return "its tables are not read until a resume"
 
 
 def new_partitioning(site: Site) -> str:

@@ -40,6 +40,7 @@ def main() -> None:
         "partitions": tables.partitions,
         "troubles": tables.troubles,
         "re-created topic": history.recreated_topic,
+        "another cluster": history.another_cluster,
         "new partitioning": history.new_partitioning,
         "upserts": keyed.killed_writers,
         "change events": keyed.change_events,

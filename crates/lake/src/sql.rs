@@ -48,5 +48,5 @@ pub(crate) use run::{Log, Progress, held_back, logs};
 pub(crate) use schemas::Access;
 pub(crate) use snapshot::Snapshot;
 pub(crate) use topics::{View, quoted, type_name};
-pub(crate) use user::{User, topic};
+pub(crate) use user::{User, cluster_id, topic};
 use workaround::Workaround;

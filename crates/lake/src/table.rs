@@ -14,12 +14,14 @@
 //! - `keyed`: tables with one row for each key.
 //! - `convert` reads files as if they had other columns, and `rewrite` stores the result.
 //! - `writer`: one table. `sync`: all of them. `groups`: their lag. `repartition`: a new partition spec.
+//! - `cluster`: which cluster a table belongs to.
 //! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`. `resume`: `table resume`.
 
 mod append;
 mod backfill;
 mod catalog;
 mod census;
+mod cluster;
 mod columns;
 mod commit;
 mod convert;

@@ -25,6 +25,7 @@ const QUESTIONS: [&str; 22] = [
     "partitions",
     "troubles",
     "re-created topic",
+    "another cluster",
     "new partitioning",
     "upserts",
     "change events",

@@ -1,7 +1,8 @@
 //! Topics that were deleted, but still have a table.
 //!
 //! The table's store does not know the user, so the broker decides: a user sees such a table only with READ on the
-//! topic's name. Everyone else gets the same response as for a name that never had a table.
+//! topic's name, and only in the cluster that the table belongs to. A user without READ gets the same response as for a
+//! name that never had a table.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +24,7 @@ use super::{SqlError, User, View, quoted};
 use crate::{
     rows::change::Mode,
     shell::warn,
-    table::{Catalog, TableError, table_name},
+    table::{Catalog, Table, TableError, table_name},
 };
 
 /// READ in a set of authorized operations (KIP-430).
@@ -56,37 +57,57 @@ pub(super) fn check_view(topic: &Topic, view: View, has_table: bool) -> Result<(
     Err(SqlError::Refused(format!("cannot read {schema}.{name}: the topic was deleted, and {why}")))
 }
 
+/// Where the rows of a table come from.
+#[derive(Debug)]
+struct Origin {
+    topic: String,
+    cluster_id: Option<String>,
+}
+
+impl Origin {
+    /// `None` for a table that Milena did not create.
+    fn of(table: &Table) -> Option<Self> {
+        Some(Self { topic: table.topic()?.to_owned(), cluster_id: table.cluster_id().map(str::to_owned) })
+    }
+
+    fn is_in(&self, cluster_id: &str) -> bool {
+        self.cluster_id.as_deref() == Some(cluster_id)
+    }
+}
+
 /// The topics of a catalog's tables, regardless of the user.
 #[derive(Debug, Default)]
 pub(super) struct Listing {
-    /// By table name. `None` for a table that Milena did not create.
-    topics: BTreeMap<String, Option<String>>,
+    /// By table name.
+    origins: BTreeMap<String, Option<Origin>>,
     refreshed_at: Option<Instant>,
 }
 
 impl Listing {
     /// A catalog that cannot be listed must not hide the topics that exist, so failures are only logged.
-    async fn topics(&mut self, catalog: &dyn Catalog) -> BTreeSet<String> {
+    async fn topics(&mut self, catalog: &dyn Catalog, cluster_id: &str) -> BTreeSet<String> {
         if self.refreshed_at.is_none_or(|at| at.elapsed() > LISTING_TTL) {
-            if let Err(error) = self.refresh(catalog).await {
+            if let Err(error) = self.refresh(catalog, cluster_id).await {
                 warn(format!("tables of deleted topics may be missing from the list: {error}"));
             }
             self.refreshed_at = Some(Instant::now());
         }
-        self.topics.values().flatten().cloned().collect()
+        let own = self.origins.values().flatten().filter(|origin| origin.is_in(cluster_id));
+        own.map(|origin| origin.topic.clone()).collect()
     }
 
-    /// A table never changes its topic, so only new tables are loaded.
-    async fn refresh(&mut self, catalog: &dyn Catalog) -> Result<(), TableError> {
+    /// Loads the new tables, and those that a writer or a resume may have tied to this cluster since.
+    async fn refresh(&mut self, catalog: &dyn Catalog, cluster_id: &str) -> Result<(), TableError> {
         let names = catalog.names().await?.into_iter().collect::<BTreeSet<_>>();
-        self.topics.retain(|name, _| names.contains(name));
-        let new = names.into_iter().filter(|name| !self.topics.contains_key(name));
+        self.origins
+            .retain(|name, origin| names.contains(name) && origin.as_ref().is_none_or(|it| it.is_in(cluster_id)));
+        let new = names.into_iter().filter(|name| !self.origins.contains_key(name));
         let loads = new.map(|name| async move { catalog.load(&name).await }).collect::<Vec<_>>();
         let mut loads = futures::stream::iter(loads).buffer_unordered(CONCURRENT_LOADS);
         let mut result = Ok(());
         while let Some(loaded) = loads.next().await {
             match loaded {
-                Ok(Some(table)) => _ = self.topics.insert(table.name.clone(), table.topic().map(str::to_owned)),
+                Ok(Some(table)) => _ = self.origins.insert(table.name.clone(), Origin::of(&table)),
                 Ok(None) => {}
                 Err(error) => result = Err(error),
             }
@@ -103,19 +124,24 @@ impl User {
         if !self.may_read_name(name).await? {
             return Ok(None);
         }
+        let (cluster_id, mut refusal) = (self.cluster_id().await?, None);
         // Both keyed modes use the same table name.
         for mode in [Mode::Append, Mode::Upsert] {
-            if tables.catalog.load(&table_name(name, mode)).await?.is_some_and(|table| table.topic() == Some(name)) {
-                return Ok(Some(placeholder(name)));
+            let table = tables.catalog.load(&table_name(name, mode)).await?;
+            match table.filter(|table| table.topic() == Some(name)).map(|table| table.check_cluster(&cluster_id)) {
+                Some(Ok(())) => return Ok(Some(placeholder(name))),
+                Some(Err(why)) => _ = refusal.get_or_insert(why),
+                None => {}
             }
         }
-        Ok(None)
+        refusal.map_or(Ok(None), |why| Err(SqlError::Refused(format!("topic '{name}' does not exist, and {why}"))))
     }
 
     /// The topics that this user may read, and that have a table but are not among the sorted `existing` ones.
     pub(super) async fn deleted_topics(&self, existing: &[String]) -> Result<Vec<String>, SqlError> {
         let Some(tables) = &self.engine.tables else { return Ok(Vec::new()) };
-        let mut names = tables.listing.lock().await.topics(&*tables.catalog).await;
+        let cluster_id = self.cluster_id().await?;
+        let mut names = tables.listing.lock().await.topics(&*tables.catalog, &cluster_id).await;
         names.retain(|name| existing.binary_search(name).is_err());
         self.readable_names(names).await
     }

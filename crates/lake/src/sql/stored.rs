@@ -104,7 +104,7 @@ impl Tables {
         authorize(&run.user, topic).await?;
         let table = run.table_version(&topic.name, self.catalog.load(&name_of(&topic.name)).await?);
         let stored = match table.map(|table| (table.check_name(&topic.name), table)) {
-            Some((Ok(()), table)) => self.open(run, topic, table)?.map(Arc::new),
+            Some((Ok(()), table)) => self.open(run, topic, table).await?.map(Arc::new),
             other => {
                 let why = other.and_then(|it| it.0.err()).map_or("it has no table".to_owned(), |why| why.to_string());
                 run.note(Some(format!("reading topic '{}' from the log only: {why}", topic.name)));
@@ -124,7 +124,7 @@ impl Tables {
         authorize(&run.user, topic).await?;
         let stored = match run.table_version(&key, self.catalog.load(&table_name(&topic.name, mode)).await?) {
             Some(table) if table.check_name(&topic.name).is_ok() && Columns::of(&table.metadata)?.mode() == mode => {
-                self.open(run, topic, table)?.map(Arc::new)
+                self.open(run, topic, table).await?.map(Arc::new)
             }
             _ => None,
         };
@@ -133,8 +133,15 @@ impl Tables {
 
     /// If the topic was re-created, the query sees the table as if it had been resumed. `None` if the table cannot be
     /// combined with this topic.
-    fn open(&self, run: &Run, topic: &Topic, table: Table) -> Result<Option<Stored>, SqlError> {
+    async fn open(&self, run: &Run, topic: &Topic, table: Table) -> Result<Option<Stored>, SqlError> {
         let (mut columns, mut offsets) = (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?);
+        // Without the table's own topic, the user's permission on the name counts only in the table's cluster.
+        if (is_deleted(topic) || table.check(topic).is_err())
+            && let Err(why) = table.check_cluster(&run.user.cluster_id().await?)
+        {
+            run.note((!is_deleted(topic)).then(|| format!("reading topic '{}' from the log only: {why}", topic.name)));
+            return Ok(None);
+        }
         if is_deleted(topic) {
             run.note(Some(format!("topic '{}' does not exist, so the result has only its table's rows", topic.name)));
         } else {
@@ -142,8 +149,8 @@ impl Tables {
                 Ok(None) => {}
                 Ok(Some(resumed)) => {
                     run.note(Some(format!(
-                        "table '{0}' contains records from an earlier topic '{1}' or from another cluster, and is no \
-                         longer updated; the result combines it with the current topic\nTo continue the table, run \
+                        "table '{0}' contains records from an earlier topic '{1}', and is no longer updated; the \
+                         result combines it with the current topic\nTo continue the table, run \
                          `milena table resume {0}`.",
                         table.name, topic.name
                     )));

@@ -90,6 +90,13 @@ impl User {
         Ok(names)
     }
 
+    pub(super) async fn cluster_id(&self) -> Result<String, SqlError> {
+        let lease = self.lease().await?;
+        let id = cluster_id(&lease.cluster).await?;
+        lease.end();
+        Ok(id)
+    }
+
     /// A topic as it is now. It never creates one.
     pub(crate) async fn topic(&self, name: &str) -> Result<Option<Topic>, SqlError> {
         if metadata::topic_name::check(name).is_err() {
@@ -113,6 +120,11 @@ pub(crate) async fn topic(cluster: &Cluster, name: &str) -> Result<Option<Topic>
             code => return Err(SqlError::of_topic(name, ClusterError::Topic { topic: topic.name, code })),
         }
     }
+}
+
+/// Empty if the brokers do not report one.
+pub(crate) async fn cluster_id(cluster: &Cluster) -> Result<String, SqlError> {
+    Ok(metadata(cluster, Some(&[])).await?.cluster_id)
 }
 
 async fn metadata(cluster: &Cluster, topics: Option<&[&str]>) -> Result<Metadata, ClusterError> {

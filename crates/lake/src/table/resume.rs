@@ -15,7 +15,7 @@ use serde_json::json;
 use tools::{human, target::Target};
 
 use super::{
-    Catalog, Columns, Manifests, Offsets, Table, TableError,
+    Catalog, Columns, Manifests, Offsets, Table, TableError, cluster,
     commit::{Base, Change},
     list::{self, Consent},
     name_of,
@@ -54,7 +54,12 @@ impl Resumed {
 }
 
 /// Resumes the table with this topic, unless another process does so first.
-pub(super) async fn commit(catalog: &dyn Catalog, planned: &Table, topic: &Topic) -> Result<(), TableError> {
+pub(super) async fn commit(
+    catalog: &dyn Catalog,
+    planned: &Table,
+    topic: &Topic,
+    cluster_id: &str,
+) -> Result<(), TableError> {
     let (manifests, generation) = (Manifests::default(), Offsets::of(&planned.metadata)?.generation());
     for _ in 0..ATTEMPTS_MAX {
         let table = catalog.load(&planned.name).await?;
@@ -67,7 +72,8 @@ pub(super) async fn commit(catalog: &dyn Catalog, planned: &Table, topic: &Topic
             let why = "the table was resumed or rolled back by another process; run the command again";
             return Err(TableError::Invalid(why.to_owned()));
         }
-        let change = Change { columns: Some(columns), offsets: Some(offsets), ..Change::default() };
+        let properties = vec![cluster::property(topic, cluster_id)];
+        let change = Change { columns: Some(columns), offsets: Some(offsets), properties, ..Change::default() };
         if let Some(table) = change.commit(Base { catalog, manifests: &manifests, table: &table }).await? {
             return catalog.publish(&table).await;
         }
@@ -75,10 +81,11 @@ pub(super) async fn commit(catalog: &dyn Catalog, planned: &Table, topic: &Topic
     Err(TableError::Invalid("other writers keep changing the table; stop them and run the command again".to_owned()))
 }
 
-async fn current_topic(target: &Target, name: &str) -> Result<Topic> {
+/// The topic, and the ID of its cluster.
+async fn current_topic(target: &Target, name: &str) -> Result<(Topic, String)> {
     let cluster = Cluster::connect(target.options.clone().with_failover()).await?;
     match sql::topic(&cluster, name).await? {
-        Some(topic) => Ok(topic),
+        Some(topic) => Ok((topic, sql::cluster_id(&cluster).await?)),
         None => bail!("topic '{name}' does not exist; create it before resuming its table"),
     }
 }
@@ -95,7 +102,7 @@ pub(super) async fn run(
     let Some(table) = table else {
         bail!("table '{name}' does not exist in namespace {namespace}{}", list::keyed_hint(catalog, typed).await)
     };
-    let topic = match table.topic() {
+    let (topic, cluster_id) = match table.topic() {
         None => bail!("cannot resume table '{name}': it was not created by Milena"),
         Some(topic) if typed != name && typed != topic => {
             bail!("table '{name}' belongs to topic '{topic}', not to '{typed}'")
@@ -118,14 +125,17 @@ pub(super) async fn run(
              kafka_generation {generation} and count as newer. {caveat}",
             topic.name
         )?;
+        if table.cluster_id().is_some_and(|own| own != cluster_id) {
+            writeln!(io::stdout(), "The table belongs to another cluster, which can no longer use it afterward.")?;
+        }
     }
     let is_done = is_needed && consent.is_given("Resume the table?")?;
     if is_done {
         // The prompt may have been open for a long time.
-        if current_topic(target, &topic.name).await?.id != topic.id {
+        if current_topic(target, &topic.name).await?.0.id != topic.id {
             bail!("no changes were made: topic '{}' was re-created again", topic.name);
         }
-        commit(catalog, &table, &topic).await?;
+        commit(catalog, &table, &topic, &cluster_id).await?;
     }
     let output = if consent.is_json {
         json!({

@@ -22,6 +22,7 @@ use super::{
     Catalog, Census, Columns, Manifests, Offsets, Table, TableError,
     append::{Append, Source, Stop},
     catalog::{CommitError, NewTable, TOPIC, TOPIC_ID},
+    cluster,
     commit::{Base, Change},
     groups::Groups,
     keyed::{self, Keyed, Resources, Round},
@@ -35,7 +36,7 @@ use super::{
 };
 use crate::{
     rows::{change::Mode, columns::Type, decode::Decoder, layout::Values},
-    sql::{Log, Progress, SqlError, User, held_back, logs},
+    sql::{Log, Progress, SqlError, User, cluster_id, held_back, logs},
 };
 
 /// How often unused files are looked for.
@@ -137,21 +138,23 @@ impl Writer {
         if let (false, Some(warning)) = (self.is_held_back.swap(warning.is_some(), Relaxed), warning) {
             log(&self.name, &format!("warning: {warning}"));
         }
-        let table = match self.load(&topic).await? {
+        let cluster_id = cluster_id(&lease.cluster).await?;
+        let mut table = match self.load(&topic).await? {
             Some(table) => Some(table),
-            None if others.is_empty() => self.create(&topic, &logs).await?,
+            None if others.is_empty() => self.create(&topic, &cluster_id, &logs).await?,
             None => None,
         };
-        if let Some(table) = &table {
+        if let Some(table) = &mut table {
             self.shared.catalog.publish(table).await?;
-            // A partitioning that does not fit is reported, but the topic's records must still reach the table.
+            // A failure of these two steps is reported, but the topic's records must still reach the table.
+            let recorded = cluster::record(&*self.shared.catalog, table, &topic, &cluster_id).await;
             let repartitioned = match self.shared.repartitions {
                 true => repartition(&*self.shared.catalog, table, &self.shared.partitioning).await,
                 false => Ok(table.clone()),
             };
             let round = Round { cluster: &lease.cluster, topic: &topic, logs, started_at };
             self.fill(&round, repartitioned.as_ref().unwrap_or(table).clone()).await?;
-            repartitioned?;
+            recorded.and(repartitioned)?;
         }
         lease.end();
         match others.first().map(|partition| TopicPartition::new(&topic.name, partition.index)) {
@@ -165,7 +168,7 @@ impl Writer {
     }
 
     /// `None` while nothing tells the columns.
-    async fn create(&self, topic: &Topic, logs: &[Log]) -> Result<Option<Table>, TableError> {
+    async fn create(&self, topic: &Topic, cluster_id: &str, logs: &[Log]) -> Result<Option<Table>, TableError> {
         let Shared { user, catalog, partitioning, mode, .. } = &*self.shared;
         let sampled = user.sampled(topic, Some(std::time::Instant::now()), &Progress::default()).await?;
         if sampled.is_empty && logs.iter().all(|log| log.offsets.is_empty()) {
@@ -196,7 +199,7 @@ impl Writer {
         let fixed = fixed.map(|(key, value)| (key.to_owned(), value));
         let properties = fixed
             .chain(offsets.texts())
-            .chain([columns.property(), Census::new(*mode).property()])
+            .chain([columns.property(), Census::new(*mode).property(), cluster::property(topic, cluster_id)])
             .collect::<HashMap<_, _>>();
         let new = NewTable { spec: partitioning.spec(&columns.schema)?, schema: (*columns.schema).clone(), properties };
         let created = catalog.create(&self.name, new).await;

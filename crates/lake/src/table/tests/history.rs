@@ -26,7 +26,7 @@ use crate::{
     table::{
         Catalog as _, Columns, Offsets, Reader, Resumed, Table, TableError,
         catalog::{TOPIC, TOPIC_ID},
-        now,
+        cluster, now,
         offsets::OFFSETS,
         repartition::repartition,
         resume, upkeep,
@@ -51,7 +51,7 @@ fn synced(store: &Memory) -> Process {
 }
 
 fn resume_with(process: &Process, id: u8) -> Result<(), TableError> {
-    finish(resume::commit(&process.catalog, &load(process), &topic(NAME, id)))
+    finish(resume::commit(&process.catalog, &load(process), &topic(NAME, id), &format!("cluster {id}")))
 }
 
 /// The generation and offset of each row, in order.
@@ -112,15 +112,34 @@ fn each_resume_starts_a_generation_that_survives_maintenance() {
 }
 
 #[test]
+fn only_a_writer_of_the_same_topic_records_the_cluster() {
+    let process = synced(&Memory::default());
+    let record =
+        |id, cluster_id| finish(cluster::record(&process.catalog, &mut load(&process), &topic(NAME, id), cluster_id));
+    let accepted = || ["a", "b", ""].map(|cluster_id| load(&process).check_cluster(cluster_id).is_ok());
+    assert!(record(2, "b").is_err());
+    record(1, "").unwrap();
+    assert_eq!(accepted(), [false; 3]);
+    record(1, "a").unwrap();
+    assert_eq!(accepted(), [true, false, false]);
+    let file = load(&process).file;
+    record(1, "a").unwrap();
+    assert_eq!(load(&process).file, file, "a known cluster needs no commit");
+}
+
+#[test]
 fn a_rollback_undoes_a_resume() {
     let process = synced(&Memory::default());
+    finish(cluster::record(&process.catalog, &mut load(&process), &topic(NAME, 1), "cluster 1")).unwrap();
     let before = load(&process).metadata.current_snapshot_id().unwrap();
     resume_with(&process, 2).unwrap();
     finish(process.append(3)).unwrap();
+    assert_eq!(load(&process).cluster_id(), Some("cluster 2"));
     let reference = SnapshotReference::new(before, SnapshotRetention::branch(None, None, None));
     let rollback = TableUpdate::SetSnapshotRef { ref_name: MAIN_BRANCH.to_owned(), reference };
     finish(process.catalog.commit(&load(&process), vec![rollback])).unwrap();
     assert_eq!([1, 2].map(|id| load(&process).check(&topic(NAME, id)).is_ok()), [true, false]);
+    assert_eq!(load(&process).cluster_id(), Some("cluster 1"));
     resume_with(&process, 2).unwrap();
     finish(process.append(4)).unwrap();
     assert_eq!(positions(&process), expected(&[2, 4]));
@@ -156,7 +175,7 @@ fn a_resume_that_is_overtaken_or_killed_at_any_step_happens_once() {
             let store = Memory::default();
             let (writer, other) = (synced(&store), Process::new(&store));
             let (table, new_topic) = (load(&other), topic(NAME, 2));
-            let mut resuming = Box::pin(resume::commit(&other.catalog, &table, &new_topic));
+            let mut resuming = Box::pin(resume::commit(&other.catalog, &table, &new_topic, "cluster 2"));
             if advance(&mut resuming, steps) {
                 break;
             }
