@@ -108,10 +108,12 @@ def missed_tombstones(outer: Site) -> str:
 
 
 def delete_behind_the_writer(site: Site) -> str:
-    configs = ["cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0"]
+    configs = ["cleanup.policy=compact,delete", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0"]
     site.create("expiring", 1, *configs)
+    append = ("--warehouse", "append")
     site.write("expiring", (plain({"id": key}, str(key)) for key in range(10)))
     sync(site, "expiring", *UPSERT)
+    sync(site, "expiring", *append)
     site.write("expiring", [plain(None, "3"), plain({"id": 40}, "4")])
 
     def is_compacted() -> bool:
@@ -122,4 +124,9 @@ def delete_behind_the_writer(site: Site) -> str:
     until("the tombstone is gone", is_compacted)
     sync(site, "expiring", *UPSERT)
     both_read(location(site, "expiring_latest"), [{"id": key} for key in [0, 1, 2, 40, 5, 6, 7, 8, 9]])
+
+    site.run("topic", "trim", "expiring", "--before-offset", "2", "--yes")
+    rows, warnings = site.answer("SELECT id FROM latest.expiring ORDER BY id", *append)
+    expect("with an append table", [row["id"] for row in rows], [0, 1, 2, 5, 6, 7, 8, 9, 40])
+    expect_in("its older rows", "may be stale", warnings)
     return "the row is deleted without its tombstone"

@@ -193,11 +193,20 @@ fn warn_of_undecodable_keys(source: &Source) {
     source.run.note(Some(format!("for some records of topic '{}', {UNDECODABLE_KEY}", source.topic.name)));
 }
 
+/// What reading a log has shown about it.
+#[derive(Clone, Copy, Debug, Default)]
+struct Coverage {
+    /// Retention has overtaken the reader up to this offset.
+    missed_until: i64,
+    has_gaps: bool,
+}
+
 /// A map, the memory that it has, and how far it has read.
 #[derive(Debug)]
 struct Partition {
     map: Map,
     position: Option<OffsetAndEpoch>,
+    coverage: Coverage,
     /// Whether a change depends on a schema that was not found. It may be found later, so the map cannot be kept.
     is_provisional: bool,
     memory: MemoryReservation,
@@ -206,6 +215,10 @@ struct Partition {
 }
 
 impl Partition {
+    fn new(map: Map, memory: MemoryReservation, total: Option<Arc<AtomicUsize>>) -> Self {
+        Self { map, position: None, coverage: Coverage::default(), is_provisional: false, memory, total }
+    }
+
     /// Returns whether there is memory for the map as it is now.
     fn account(&mut self, bytes_max: usize) -> bool {
         let (old, new) = (self.memory.size(), self.map.bytes());
@@ -219,6 +232,7 @@ impl Partition {
 
     fn clear(&mut self) {
         (self.map, self.position, self.is_provisional) = (Map::default(), None, false);
+        self.coverage = Coverage::default();
         let freed = self.memory.free();
         self.total.iter().for_each(|total| _ = total.fetch_sub(freed, Relaxed));
     }
@@ -263,7 +277,7 @@ impl Kept {
         }
         let new = || {
             let (memory, total) = (source.run.user.engine.reservation("latest"), Some(Arc::clone(&self.bytes)));
-            Arc::new(Partition { map: Map::default(), position: None, is_provisional: false, memory, total }.into())
+            Arc::new(Partition::new(Map::default(), memory, total).into())
         };
         Some(Arc::clone(topic.partitions.entry(index).or_insert_with(new)))
     }
@@ -305,7 +319,7 @@ pub(super) async fn read(cluster: &Cluster, share: &Share, out: &mut Output) -> 
         }
     }
     match table {
-        Some(table) => table.send(out).await,
+        Some(table) => table.send(cluster, out).await,
         None => Ok(()),
     }
 }
@@ -366,7 +380,7 @@ async fn read_in_passes(
     while let Some(hashes) = open.pop().filter(|_| !out.is_done()) {
         let memory = out.source.run.user.engine.reservation("latest");
         let map = Map::of(hashes, table.is_some());
-        let mut partition = Partition { map, position: None, is_provisional: false, memory, total: None };
+        let mut partition = Partition::new(map, memory, None);
         let make_room = |partition: &mut Partition| loop {
             if partition.account(share.bytes_max) {
                 return true;
@@ -383,8 +397,11 @@ async fn read_in_passes(
         if partition.map.has_skipped {
             warn_of_skipped(&out.source, share.mode);
         }
-        if let Some(table) = table.as_mut().filter(|_| partition.map.is_truncated) {
-            table.truncate();
+        if let Some(table) = &mut table {
+            table.cover(log, partition.coverage);
+            if partition.map.is_truncated {
+                table.truncate();
+            }
         }
         send(log.partition, partition.map.entries(share.keys.as_deref()), share, table.as_deref_mut(), out).await?;
     }
@@ -410,7 +427,7 @@ async fn catch_up(
     let source = Arc::clone(&out.source);
     let (run, failed, mut text) = (&source.run, |error| source.failed(error), String::new());
     let (mode, mut classifier) = (source.layout.mode, Classifier::new(source.layout.mode));
-    let (is_new, mut is_compacted) = (partition.position.is_none(), false);
+    let is_new = partition.position.is_none();
     let from = partition.position.filter(|it| it.offset >= log.offsets.start).unwrap_or(log.offsets.start.into());
     run.progress.add_work((log.offsets.end.0 - from.offset.0).max(0));
     let (range, bytes) = ((from, log.offsets.end), run.user.engine.limits.fetch_bytes);
@@ -418,6 +435,9 @@ async fn catch_up(
     while let Some(chunk) = reader.next().await.map_err(failed)? {
         if source.stored.is_some() {
             run.add_missed(&source.topic.name, &chunk.missed);
+        }
+        if !chunk.missed.is_empty() {
+            partition.coverage.missed_until = chunk.missed.end.0;
         }
         let mut next = chunk.offsets.start;
         for batch in chunk.batches().map_err(failed)? {
@@ -427,7 +447,7 @@ async fn catch_up(
             if !is_whole && !is_new {
                 return Ok(Outcome::Outdated);
             }
-            is_compacted |= !is_whole;
+            partition.coverage.has_gaps |= !is_whole;
             next = batch.header.next_offset();
             // The reader's position is behind this batch, whatever its end was.
             for record in batch.records(chunk.offsets.start..Offset(i64::MAX)) {
@@ -456,7 +476,7 @@ async fn catch_up(
         partition.position = Some(reader.position());
         run.progress.advance(&chunk);
     }
-    if is_compacted && source.stored.as_ref().is_some_and(|stored| stored.columns.mode().is_keyed()) {
+    if partition.coverage.has_gaps && source.stored.as_ref().is_some_and(|stored| stored.columns.mode().is_keyed()) {
         run.note(Some(format!(
             "topic '{}' was compacted beyond the end of its table, so the result may have rows whose tombstones are \
              gone\nRun `milena table sync` with --mode {} to update the table.",

@@ -287,8 +287,12 @@ impl Stored {
         }));
         let dropped = self.table.metadata.properties().get(DROPPED_BEFORE).and_then(|text| text.parse().ok());
         run.note(dropped.map(|time| {
+            let effect = match source.layout.mode.is_keyed() {
+                true => ", so keys that were last written before then may be missing or stale",
+                false => "",
+            };
             format!(
-                "--keep dropped rows older than {} from the table of topic '{topic}'",
+                "--keep dropped rows older than {} from the table of topic '{topic}'{effect}",
                 instant::show(Timestamp(time))
             )
         }));

@@ -2,7 +2,7 @@
 //!
 //! Keys are compared by a 128-bit hash, so memory does not depend on their length. No IO happens here.
 
-use std::{hash::BuildHasher as _, sync::LazyLock};
+use std::{collections::BTreeMap, hash::BuildHasher as _, sync::LazyLock};
 
 use datafusion::arrow::{
     array::{Array as _, ArrayRef, AsArray as _, BooleanBufferBuilder, Int32Array, RecordBatch},
@@ -148,6 +148,38 @@ pub(super) fn bare_record<'a>(
     value: Option<&'a [u8]>,
 ) -> Record<'a, std::iter::Empty<Header<'a>>> {
     Record { partition: 0, offset: 0, timestamp: -1, key, value, headers: std::iter::empty() }
+}
+
+/// The part of an append table that the log also covers. The log alone decides about its rows: if it no longer has the
+/// record, compaction has found a newer one, possibly a tombstone that the table never got and that is gone too.
+#[derive(Debug)]
+pub(super) struct Overlap {
+    generation: i32,
+    /// By partition: the offset from which the log was read.
+    starts: BTreeMap<i32, i64>,
+}
+
+impl Overlap {
+    pub(super) fn new(generation: i32) -> Self {
+        Self { generation, starts: BTreeMap::new() }
+    }
+
+    /// Retention may advance between two passes over a log. Only the later start holds for all keys.
+    pub(super) fn add(&mut self, partition: i32, start: i64) {
+        let known = self.starts.entry(partition).or_insert(start);
+        *known = start.max(*known);
+    }
+
+    /// Tells for each row of a batch whether it is in the overlap.
+    pub(super) fn rows<'a>(&'a self, batch: &'a RecordBatch) -> impl Fn(usize) -> bool + 'a {
+        let partitions = batch[Meta::Partition.name()].as_primitive::<Int32Type>();
+        let offsets = batch[Meta::Offset.name()].as_primitive::<Int64Type>();
+        let generations = (self.generation > 0).then(|| batch[Meta::Generation.name()].as_primitive::<Int32Type>());
+        move |row| {
+            generations.is_none_or(|all| all.is_valid(row) && all.value(row) == self.generation)
+                && self.starts.get(&partitions.value(row)).is_some_and(|start| offsets.value(row) >= *start)
+        }
+    }
 }
 
 /// The generation and the offset of a row.

@@ -1,11 +1,12 @@
 //! The rows that an Iceberg table adds to those from the log: those of the keys that the log does not change.
 //!
 //! A keyed table has one row for each key, and the log is read from the table's offsets. An append table has every
-//! record, so the last row of each key is derived first. It only supplies keys that the log no longer has, because
-//! `--keep` or another engine may have removed rows that the log still has.
+//! record, so the last row of each key is derived first. It only supplies rows from before the start of the log:
+//! `--keep` may have removed rows that the log still has, and the table may have missed a tombstone.
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use client::{Admin, Cluster};
 use datafusion::{
     arrow::{
         array::{Array as _, ArrayRef, AsArray as _, BooleanArray, RecordBatch, RecordBatchOptions},
@@ -17,10 +18,10 @@ use datafusion::{
 use registry::codec::Part;
 
 use super::{
-    Share,
+    Coverage, Share,
     map::Hashes,
     nulls,
-    superseded::{ChangedKeys, KeyHash, LastRows, Place, StoredKeys, Superseded, bare_record, sighting},
+    superseded::{ChangedKeys, KeyHash, LastRows, Overlap, Place, StoredKeys, Superseded, bare_record, sighting},
 };
 use crate::{
     rows::{
@@ -31,8 +32,9 @@ use crate::{
     },
     sql::{
         SqlError,
+        deleted::is_deleted,
         evolved::FileReader,
-        run::Run,
+        run::{Log, Run},
         scan::{Output, Source},
         stored::{self, Projection, Stored, Tables},
     },
@@ -81,6 +83,9 @@ pub(super) struct TableRows<'a> {
     superseded: Superseded,
     /// The changed keys whose rows are not in `superseded` yet.
     changed: ChangedKeys,
+    /// Empty for a keyed table.
+    overlap: Overlap,
+    has_log_gaps: bool,
     is_truncated: bool,
     memory: MemoryReservation,
 }
@@ -89,7 +94,18 @@ impl<'a> TableRows<'a> {
     pub(super) async fn new(share: &'a Share, files: &'a Files, out: &mut Output) -> Result<Self, SqlError> {
         let (source, (superseded, changed)) = (Arc::clone(&out.source), Default::default());
         let memory = source.run.user.engine.reservation("latest");
-        let mut rows = Self { source, share, files, superseded, changed, is_truncated: false, memory };
+        let overlap = Overlap::new(files.stored.offsets.generation());
+        let mut rows = Self {
+            source,
+            share,
+            files,
+            superseded,
+            changed,
+            overlap,
+            has_log_gaps: false,
+            is_truncated: false,
+            memory,
+        };
         if !files.stored.columns.mode().is_keyed() {
             let mut passes = vec![Hashes::ALL];
             while let Some(hashes) = passes.pop() {
@@ -149,6 +165,14 @@ impl<'a> TableRows<'a> {
         Ok(())
     }
 
+    /// One pass has read the log of this partition.
+    pub(super) fn cover(&mut self, log: &Log, coverage: Coverage) {
+        if !self.files.stored.columns.mode().is_keyed() {
+            self.overlap.add(log.partition, log.offsets.start.0.max(coverage.missed_until));
+            self.has_log_gaps |= coverage.has_gaps;
+        }
+    }
+
     /// The log has a truncate event, which is newer than any row that only the table has.
     pub(super) fn truncate(&mut self) {
         self.is_truncated = true;
@@ -178,12 +202,15 @@ impl<'a> TableRows<'a> {
     }
 
     /// Sends the rows that are still current.
-    pub(super) async fn send(self, out: &mut Output) -> Result<(), SqlError> {
+    pub(super) async fn send(self, cluster: &Cluster, out: &mut Output) -> Result<(), SqlError> {
         if self.is_truncated {
             return Ok(());
         }
-        let columns = ViewColumns::new(&self.source.layout, &out.projection, self.files.stored.columns.mode());
-        let own = [Meta::Partition, Meta::Offset, Meta::Timestamp, Meta::Error, self.key_column()].map(Meta::name);
+        let (mode, generation) = (self.files.stored.columns.mode(), self.files.stored.offsets.generation());
+        let columns = ViewColumns::new(&self.source.layout, &out.projection, mode, generation);
+        let own = [Meta::Partition, Meta::Offset, Meta::Timestamp, Meta::Error, self.key_column()].into_iter();
+        let own = own.chain((generation > 0).then_some(Meta::Generation)).map(Meta::name).collect::<Vec<_>>();
+        let mut may_be_stale = !mode.is_keyed() && !is_deleted(&self.source.topic);
         let names = columns.names.iter().map(String::as_str).chain(own).collect::<Vec<_>>();
         let nullable = nulls::columns(&columns.layout, self.share.mode, &self.files.stored.columns);
         let names = names.into_iter().chain(nullable.iter().map(String::as_str)).collect::<Vec<_>>();
@@ -204,17 +231,41 @@ impl<'a> TableRows<'a> {
                 }
             }
             if rows.num_rows() > 0 {
+                if std::mem::take(&mut may_be_stale) {
+                    self.warn_if_compacted(cluster).await;
+                }
                 out.send(rows, scan.batch_rows()).await;
             }
         }
         Ok(())
     }
 
+    /// An append table does not notice a tombstone that was compacted away before its writer came to it.
+    async fn warn_if_compacted(&self, cluster: &Cluster) {
+        let topic = self.source.topic.name.as_str();
+        let is_compacted = match Admin::new(cluster.clone()).describe_topic_configs(&[topic], ["cleanup.policy"]).await
+        {
+            Ok(configs) => configs.get(topic).is_some_and(|[policy]| policy.contains("compact")),
+            // A query does not need the permission to describe configs.
+            Err(_) => self.has_log_gaps,
+        };
+        self.source.run.note(is_compacted.then(|| {
+            format!(
+                "topic '{topic}' is compacted, so the rows that only its append table has may be stale\nThat table \
+                 misses the records that are compacted away while it is not synced. Run `milena table sync` with \
+                 --mode {} to keep a table of the current rows.",
+                self.share.mode.name()
+            )
+        }));
+    }
+
     fn current(&self, batch: &RecordBatch, first: Place, out: &mut Output) -> BooleanArray {
         let mut keys = StoredKeys::new(batch, self.key_column(), self.share.mode);
+        let is_in_log = self.overlap.rows(batch);
         let is_current = |row| {
             let partition = keys.partition(row);
             if self.files.ignored.contains(&partition)
+                || is_in_log(row)
                 || self.superseded.contains(Place { file: first.file, row: first.row + row })
             {
                 return false;
@@ -274,12 +325,13 @@ struct ViewColumns<'a> {
 }
 
 impl<'a> ViewColumns<'a> {
-    fn new(view: &'a Layout, projection: &[usize], table_mode: Mode) -> Self {
+    fn new(view: &'a Layout, projection: &[usize], table_mode: Mode, generation: i32) -> Self {
         let is_nested = view.mode == Mode::Debezium && !table_mode.is_keyed();
         let layout = match is_nested {
             true => Layout::new(debezium::events_of(view.values.clone())),
             false => Layout::of_table(table_mode, view.values.clone()),
         };
+        let layout = layout.with_generation(generation);
         let has_fields = projection.iter().any(|index| *index < view.field_count());
         let mut columns =
             Self { view, projection: projection.to_vec(), layout, names: Vec::new(), is_nested, has_fields };

@@ -12,7 +12,7 @@ use protocol::records::Header;
 use super::{
     duplicates::{Conflict, Duplicates, Sighting},
     map::{Hashes, Map},
-    superseded::{ChangedKeys, KeyHash, LastRows, Place, StoredKeys, Superseded, key_text},
+    superseded::{ChangedKeys, KeyHash, LastRows, Overlap, Place, StoredKeys, Superseded, key_text},
 };
 use crate::rows::{
     Rows,
@@ -160,6 +160,24 @@ fn a_later_generation_is_newer_than_any_offset() {
     };
     let superseded = derive(Mode::Upsert, &[file(1, 5), file(2, 0), file(0, 9)], 0);
     assert_eq!([0, 1, 2].map(|file| superseded.count(file)), [1, 0, 1]);
+}
+
+#[test]
+fn the_log_covers_only_rows_of_its_generation_from_its_start() {
+    let events = [Event { key: 2, value: 0 }; 4];
+    let mut overlap = Overlap::new(2);
+    overlap.add(0, 2);
+    overlap.add(0, 1);
+    for (generation, expected) in [(1, [false; 4]), (2, [false, false, true, true])] {
+        let layout = Arc::new(LastRows::columns(Mode::Upsert, generation).0);
+        let projection = (0..layout.schema().fields().len()).collect::<Vec<_>>();
+        let mut rows = Rows::new(layout, &projection).unwrap();
+        for offset in 0..events.len() {
+            rows.push(&record(&events, offset), &mut Decoder::default());
+        }
+        let batch = rows.finish().unwrap();
+        assert_eq!([0, 1, 2, 3].map(overlap.rows(&batch)), expected);
+    }
 }
 
 #[test]
