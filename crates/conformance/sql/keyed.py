@@ -2,6 +2,7 @@
 
 import random
 import time
+from pathlib import Path
 
 import catalog
 from engines import both_read, listed, service, static, sync
@@ -124,6 +125,14 @@ def delete_behind_the_writer(site: Site) -> str:
     until("the tombstone is gone", is_compacted)
     sync(site, "expiring", *UPSERT)
     both_read(location(site, "expiring_latest"), [{"id": key} for key in [0, 1, 2, 40, 5, 6, 7, 8, 9]])
+
+    # This is the state of the table if its writer is killed just before the verification commits.
+    table = static(location(site, "expiring_latest"))
+    metadata = Path(table.metadata_location.removeprefix("file://"))
+    metadata.write_text(metadata.read_text().replace('unverified\\":[]', 'unverified\\":[0]'))
+    expect_in("unverified", "may have missed tombstones", site.answer("SELECT id FROM latest.expiring", *PLACE)[1])
+    sync(site, "expiring", *UPSERT)
+    expect("verified", site.values("SELECT count(*) FROM latest.expiring", *PLACE), [9])
 
     site.run("topic", "trim", "expiring", "--before-offset", "2", "--yes")
     rows, warnings = site.answer("SELECT id FROM latest.expiring ORDER BY id", *append)

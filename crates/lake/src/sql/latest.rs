@@ -121,8 +121,13 @@ pub(super) async fn share(
     let is_resumed = source.stored.as_ref().is_some_and(|stored| stored.offsets.generation() > 0);
     if let Some(stored) = &source.stored {
         let is_keyed = stored.columns.mode().is_keyed();
-        if stored.offsets.keyed.as_ref().is_some_and(|progress| progress.skipped > 0) {
-            warn_of_skipped(source, source.layout.mode);
+        if let Some(progress) = &stored.offsets.keyed {
+            if progress.skipped > 0 {
+                warn_of_skipped(source, source.layout.mode);
+            }
+            if !progress.unverified.is_empty() {
+                warn_of_unverified(source);
+            }
         }
         // An append table adds nothing to a log that still has its beginning.
         let needs_table = |log: &Log| is_keyed || is_resumed || log.offsets.start > Offset::ZERO;
@@ -187,6 +192,15 @@ fn warn_of_skipped(source: &Source, mode: Mode) {
             source.topic.name
         )
     }));
+}
+
+fn warn_of_unverified(source: &Source) {
+    source.run.note(Some(format!(
+        "the table of topic '{}' may have missed tombstones, so the result may have deleted rows\nRun `milena table \
+         sync` with --mode {}, which checks the table against the topic once it has caught up.",
+        source.topic.name,
+        source.layout.mode.name()
+    )));
 }
 
 fn warn_of_undecodable_keys(source: &Source) {

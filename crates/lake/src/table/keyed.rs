@@ -28,7 +28,11 @@ use roaring::RoaringBitmap;
 use serde::{Deserialize, Serialize};
 use tools::human::counted;
 
-pub(super) use self::{changes::Changes, tombstones::Retained, writer::Round};
+pub(super) use self::{
+    changes::Changes,
+    tombstones::{Retained, Verification},
+    writer::Round,
+};
 use self::{
     changes::KeyHasher,
     index::{Index, PageFile},
@@ -93,7 +97,7 @@ pub(crate) struct Progress {
     /// When the table last had all records of its topic, in milliseconds.
     pub(super) current_at: i64,
     /// The partitions that may have had tombstones which the writer never saw.
-    pub(super) unverified: BTreeSet<i32>,
+    pub(crate) unverified: BTreeSet<i32>,
 }
 
 impl Progress {
@@ -153,6 +157,8 @@ pub(super) struct Keyed {
     pub(super) has_duplicates: bool,
     /// The last snapshot that needed no maintenance.
     maintained: Option<i64>,
+    /// The one that the current round has started.
+    pub(super) verification: Option<Verification>,
     /// Those that were logged.
     warnings: BTreeSet<String>,
 }
@@ -160,7 +166,7 @@ pub(super) struct Keyed {
 impl Keyed {
     pub(super) fn new(resources: Resources) -> Self {
         let (indexes, deletes, warnings) = Default::default();
-        Self { resources, indexes, deletes, has_duplicates: false, maintained: None, warnings }
+        Self { resources, indexes, deletes, has_duplicates: false, maintained: None, verification: None, warnings }
     }
 
     /// Forgets the files that have left the table, and indexes the new ones.

@@ -221,6 +221,10 @@ impl Writer {
         let (cluster, topic, mut logs) = (round.cluster, round.topic, round.logs.clone());
         let (mut keyed, mut may_evolve) = (self.keyed.lock().await, true);
         let (user, mut failure, mut is_first, mut last) = (&self.shared.user, None, true, None);
+        if let Some(keyed) = &mut *keyed {
+            // A round that failed may have left one behind.
+            keyed.verification = None;
+        }
         loop {
             // The table is reloaded after each commit, and may have been resumed with another topic since.
             table.check(topic)?;
@@ -247,10 +251,15 @@ impl Writer {
                 if std::mem::take(&mut self.rewrites.lock().is_partial) {
                     continue;
                 }
-                let finished = match &mut *keyed {
-                    Some(keyed) => self.finish_round(keyed, round, table).await,
-                    None => Ok(()),
-                };
+                let Some(keyed) = &mut *keyed else { return failure.map_or(Ok(()), Err) };
+                match self.start_verification(keyed, round, &offsets).await {
+                    Ok(ends) => logs = ends,
+                    Err(error) => _ = failure.get_or_insert(error),
+                }
+                if !logs.is_empty() {
+                    continue;
+                }
+                let finished = self.finish_round(keyed, round, table).await;
                 return failure.map_or(finished, Err);
             }
             if let Some(keyed) = keyed.as_ref().filter(|_| !is_first && failure.is_none()) {

@@ -3,11 +3,17 @@
 //! A compacted topic keeps a tombstone for at least `delete.retention.ms`. A writer that is away for longer finds only
 //! a gap. But compaction has then also removed the record that the tombstone deleted, so the table drops the rows whose
 //! offsets have disappeared from the log.
+//!
+//! A record also disappears when a newer one replaces it, even while the log is being read. So the ends are fetched
+//! after the read, and rows are dropped only once the table has all records up to them.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use client::{Admin, Cluster, cluster::Topic, consumer::RangeReader};
-use protocol::types::TopicPartition;
+use protocol::types::{LeaderEpoch, TopicPartition};
 use roaring::RoaringTreemap;
 
 use super::{Keyed, positions_where};
@@ -41,6 +47,8 @@ pub(super) async fn retention_ms(cluster: &Cluster, topic: &str) -> (Option<i64>
 pub(in crate::table) struct Retained {
     pub(in crate::table) range: Range<i64>,
     pub(in crate::table) offsets: RoaringTreemap,
+    /// The table's [`Offsets::leader_min`] at the time. Under a later leader, these offsets may have other records.
+    pub(in crate::table) leader: LeaderEpoch,
 }
 
 impl Retained {
@@ -54,13 +62,13 @@ impl Retained {
     ) -> Result<Self, SqlError> {
         let failed = |error| SqlError::of_topic(&topic.name, error);
         let (start, end) = (log.offsets.start, table.get(log.partition).offset);
-        let mut retained = Self { range: start.0..end.0, offsets: RoaringTreemap::new() };
+        let leader = table.leader_min(log.partition);
+        let mut retained = Self { range: start.0..end.0, offsets: RoaringTreemap::new(), leader };
         if retained.range.is_empty() {
             return Ok(retained);
         }
         let partition = (TopicPartition::new(&topic.name, log.partition), topic.id);
-        let mut reader = RangeReader::new(cluster, partition, (start.into(), end), bytes)
-            .not_before(table.leader_min(log.partition));
+        let mut reader = RangeReader::new(cluster, partition, (start.into(), end), bytes).not_before(leader);
         while let Some(chunk) = reader.next().await.map_err(failed)? {
             // Rows outlive retention, which may advance meanwhile.
             if !chunk.missed.is_empty() {
@@ -82,25 +90,56 @@ impl Retained {
     }
 }
 
+/// What was read from the unverified partitions, until the table has caught up.
+#[derive(Debug)]
+pub(in crate::table) struct Verification {
+    retained: BTreeMap<i32, Retained>,
+    /// Fetched after all of `retained` was read.
+    ends: Vec<Log>,
+    /// The partitions that may have lost further tombstones since they were read.
+    pub(super) outdated: BTreeSet<i32>,
+}
+
+impl Verification {
+    pub(in crate::table) fn new(retained: BTreeMap<i32, Retained>, ends: Vec<Log>) -> Self {
+        Self { retained, ends, outdated: BTreeSet::new() }
+    }
+
+    /// The partitions in which a missing record proves that its key was deleted. Pure.
+    fn conclusive(&self, offsets: &Offsets) -> BTreeMap<i32, &Retained> {
+        let reached = self.ends.iter().filter(|log| offsets.get(log.partition).offset >= log.offsets.end);
+        reached
+            .filter_map(|log| Some((log.partition, self.retained.get(&log.partition)?)))
+            .filter(|(partition, retained)| retained.leader == offsets.leader_min(*partition))
+            .collect()
+    }
+}
+
 impl Keyed {
-    /// The change that deletes the rows whose records were compacted away, and marks these partitions as verified.
+    /// The change that deletes the rows whose records were compacted away, and marks their partitions as verified.
+    /// `None` if the table has not caught up in any partition.
     pub(in crate::table) async fn drop_compacted(
         &mut self,
         base: Base<'_>,
-        partitions: &BTreeMap<i32, Retained>,
-    ) -> Result<Change, TableError> {
+        verification: &Verification,
+    ) -> Result<Option<Change>, TableError> {
         let (table, files) = (base.table, base.manifests.files(base.table).await?);
         let (mut offsets, mut stale) = (Offsets::of(&table.metadata)?, Vec::new());
+        let partitions = verification.conclusive(&offsets);
+        if partitions.is_empty() {
+            return Ok(None);
+        }
         let is_compacted = |partition, offset| partitions.get(&partition).is_some_and(|log| log.is_compacted(offset));
         for file in files.iter().filter(|file| file.is_data()) {
             stale.push((file.clone(), positions_where(table, file, offsets.generation(), is_compacted).await?));
         }
-        offsets.keyed.get_or_insert_default().unverified.retain(|partition| !partitions.contains_key(partition));
+        let unverified = &mut offsets.keyed.get_or_insert_default().unverified;
+        unverified.retain(|partition| !partitions.contains_key(partition) || verification.outdated.contains(partition));
         let mut change = Change { offsets: Some(offsets), begun: crate::table::now(), ..Change::default() };
         if let Err(error) = self.delete(table, &DeleteFiles::new(&files), stale, &mut change).await {
             change.discard(table).await;
             return Err(error);
         }
-        Ok(change)
+        Ok(Some(change))
     }
 }

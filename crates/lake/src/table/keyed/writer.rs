@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use client::{Cluster, cluster::Topic};
 use tools::human::counted;
 
-use super::{Changes, Keyed, Retained, tombstones};
+use super::{Changes, Keyed, Retained, Verification, tombstones};
 use crate::{
     rows::change::UNDECODABLE_KEY,
-    sql::Log,
+    sql::{Log, logs},
     table::{
         Offsets, Table, TableError,
         commit::{Base, Change},
@@ -78,7 +78,7 @@ impl Writer {
         let is_complete = round.is_complete(offsets);
         let progress = offsets.keyed.get_or_insert_default();
         progress.skipped += changes.skipped();
-        if !changes.gaps.is_subset(&progress.unverified) {
+        if !changes.gaps.is_subset(&progress.unverified) || keyed.verification.is_some() && !changes.gaps.is_empty() {
             let (retention, failure) = tombstones::retention_ms(round.cluster, &round.topic.name).await;
             if let Some(why) = failure {
                 let text = format!("cannot read the topic's delete.retention.ms, so one day is assumed: {why}");
@@ -86,6 +86,9 @@ impl Writer {
             }
             if retention.is_some_and(|retention| now() - progress.current_at > retention) {
                 progress.unverified.extend(&changes.gaps);
+                if let Some(verification) = &mut keyed.verification {
+                    verification.outdated.extend(&changes.gaps);
+                }
             }
         }
         if is_complete {
@@ -157,42 +160,51 @@ impl Writer {
         round: &Round<'_>,
         mut table: Table,
     ) -> Result<(), TableError> {
+        let verified = self.finish_verification(keyed, round.topic, &mut table).await;
         if keyed.maintained == table.metadata.current_snapshot_id() {
-            return Ok(());
+            return verified;
         }
-        let verified = self.verify(keyed, round, &mut table).await;
         self.compact(keyed, round.topic, &mut table, false).await?;
         if !self.shared.is_once {
             // Now rather than during the next commit, which would delay its records.
             keyed.index(&table, &self.manifests.files(&table).await?).await?;
         }
-        if verified? {
-            keyed.maintained = table.metadata.current_snapshot_id();
-        }
-        Ok(())
+        keyed.maintained = table.metadata.current_snapshot_id();
+        verified
     }
 
-    /// Applies the deletes whose tombstones the writer may have missed. Returns whether all partitions are verified.
-    async fn verify(&self, keyed: &mut Keyed, round: &Round<'_>, table: &mut Table) -> Result<bool, TableError> {
-        let offsets = Offsets::of(&table.metadata)?;
+    /// Reads the partitions whose tombstones the writer may have missed, at most once in a round. Returns the ends that
+    /// the table must reach before [`Self::finish_round`] can apply the deletes.
+    pub(in crate::table) async fn start_verification(
+        &self,
+        keyed: &mut Keyed,
+        round: &Round<'_>,
+        offsets: &Offsets,
+    ) -> Result<Vec<Log>, TableError> {
         let unverified = offsets.keyed.clone().unwrap_or_default().unverified;
-        // A record also disappears when a newer one replaces it, so the table must have the newer ones first.
-        if unverified.is_empty() || !round.is_complete(&offsets) {
-            return Ok(unverified.is_empty());
+        if unverified.is_empty() || keyed.verification.is_some() || !round.is_complete(offsets) {
+            return Ok(Vec::new());
         }
         let partitions = counted(unverified.len() as i64, "partition");
         log(&self.name, &format!("compaction may have removed unread tombstones; reading {partitions} again"));
         let mut retained = BTreeMap::new();
         for log in round.logs.iter().filter(|log| unverified.contains(&log.partition)) {
-            let read = Retained::read(round.cluster, round.topic, log, &offsets, self.shared.sizes.batch).await?;
+            let read = Retained::read(round.cluster, round.topic, log, offsets, self.shared.sizes.batch).await?;
             retained.insert(log.partition, read);
         }
-        let change = keyed.drop_compacted(self.base(table), &retained).await?;
-        let is_committed = self.advance(round.topic, table, &change).await?;
-        if is_committed {
+        let ends = logs(round.cluster, &round.topic.name, &Vec::from_iter(retained.keys().copied())).await?;
+        keyed.verification = Some(Verification::new(retained, ends.clone()));
+        Ok(ends)
+    }
+
+    /// Applies the deletes that the round's verification has found, if it has one.
+    async fn finish_verification(&self, keyed: &mut Keyed, topic: &Topic, table: &mut Table) -> Result<(), TableError> {
+        let Some(verification) = keyed.verification.take() else { return Ok(()) };
+        let Some(change) = keyed.drop_compacted(self.base(table), &verification).await? else { return Ok(()) };
+        if self.advance(topic, table, &change).await? {
             let deleted = counted(change.deleted_rows as i64, "row");
             log(&self.name, &format!("deleted {deleted} that compaction removed from the topic"));
         }
-        Ok(is_committed)
+        Ok(())
     }
 }

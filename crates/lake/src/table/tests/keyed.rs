@@ -7,7 +7,7 @@ use datafusion::arrow::{
     datatypes::{Int32Type, Int64Type},
 };
 use iceberg::spec::{Operation, Snapshot, TableMetadata};
-use protocol::types::Offset;
+use protocol::types::{LeaderEpoch, Offset};
 
 use super::{Memory, NAME, Process, SIZES, finish, with_fields};
 use crate::{
@@ -17,13 +17,14 @@ use crate::{
         decode::{Decoder, Record},
         layout::{Layout, Meta},
     },
+    sql::Log,
     table::{
         Catalog as _, Columns, Deleted, Entry, Offsets, Reader, Route, Table, TableError, by_name,
         catalog::NewTable,
         commit::Change,
         deletes::DeleteFiles,
         files::Files,
-        keyed::{Keyed, MODE, Progress, Resources, Retained},
+        keyed::{Keyed, MODE, Progress, Resources, Retained, Verification},
         manifests, now,
         offsets::OFFSETS,
         partitioning::Partitioning,
@@ -181,6 +182,13 @@ impl Writer {
         let data = change.added.iter().map(|(spec, file)| Entry::uncommitted(*spec, file)).filter(Entry::is_data);
         let added = data.map(|file| file.rows).sum::<u64>();
         assert_eq!(live_rows(&table) + added - change.deleted_rows, live_rows(&self.current()));
+    }
+
+    /// Returns whether the verification was conclusive.
+    fn drop_compacted(&mut self, verification: &Verification) -> bool {
+        let table = self.current();
+        let change = finish(self.keyed.drop_compacted(self.process.base(&table), verification)).unwrap();
+        change.is_some_and(|change| finish(self.commit(&table, &change)).unwrap())
     }
 
     fn files(&self) -> Vec<Entry> {
@@ -367,6 +375,36 @@ fn a_key_belongs_to_its_partition_and_is_reported_if_two_have_it() {
     }
 }
 
+/// Partition 0 has these offsets within the range, and ends at `end` after they were read.
+fn verification(range: Range<i64>, offsets: &[u64], end: i64) -> Verification {
+    let retained = Retained { range, offsets: offsets.iter().copied().collect(), leader: LeaderEpoch::NONE };
+    Verification::new([(0, retained)].into(), vec![Log { partition: 0, offsets: Offset(0)..Offset(end) }])
+}
+
+#[test]
+fn a_key_that_is_replaced_during_a_verification_is_never_missing() {
+    let mut writer = Writer::new(&Memory::default());
+    writer.write(&puts(0, 0..3));
+    // Key 1 was deleted. Key 2 is written again during the read, and its old record is compacted away.
+    let verification = verification(0..3, &[0], 4);
+    assert!(!writer.drop_compacted(&verification));
+    writer.write(&puts(3, [2]));
+    assert!(writer.drop_compacted(&verification));
+    assert_eq!(writer.live(), [(0, 0, 0), (0, 2, 3)]);
+}
+
+#[test]
+fn a_verification_does_not_apply_after_the_log_has_lost_records() {
+    let mut writer = Writer::new(&Memory::default());
+    writer.write(&puts(0, 0..3));
+    let table = writer.current();
+    let mut offsets = Offsets::of(&table.metadata).unwrap();
+    offsets.seek(0, Offset(1).into(), LeaderEpoch(1));
+    assert!(finish(writer.commit(&table, &Change { offsets: Some(offsets), ..Change::default() })).unwrap());
+    writer.write(&puts(1, 10..13));
+    assert!(!writer.drop_compacted(&verification(0..3, &[0], 4)));
+}
+
 #[test]
 fn only_rows_that_compaction_removed_from_the_current_topic_are_dropped() {
     let mut writer = Writer::new(&Memory::default());
@@ -378,10 +416,7 @@ fn only_rows_that_compaction_removed_from_the_current_topic_are_dropped() {
     assert!(finish(writer.commit(&table, &resume)).unwrap());
     writer.write(&[puts(0, 0..6), vec![(1, 2, Event::Put(9))]].concat());
 
-    let retained = [(0, Retained { range: 1..5, offsets: [1, 4].into_iter().collect() })].into();
-    let table = writer.current();
-    let change = finish(writer.keyed.drop_compacted(writer.process.base(&table), &retained)).unwrap();
-    assert!(finish(writer.commit(&table, &change)).unwrap());
+    assert!(writer.drop_compacted(&verification(1..5, &[1, 4], 6)));
     let keys = writer.live().into_iter().map(|(_, key, _)| key).collect::<Vec<_>>();
     assert_eq!(keys, [0, 1, 4, 5, 100, 101, 102, 103, 104, 105, 9]);
 }
