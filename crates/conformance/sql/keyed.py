@@ -99,6 +99,12 @@ def change_events(site: Site) -> str:
     expect("the exit code", code, 1)
     expect_in("a truncate", "truncate event at offset 1 of partition 1", log)
     expect_in("a key in two partitions", "more than one partition", log)
+    # Neither the other partition nor the loss of the event lets the table advance.
+    site.run("topic", "trim", "split", "--all", "--yes")
+    site.write("split", [event("c", 3)])
+    code, _, log = site.attempt("table", "sync", "--once", "split", "--mode", "debezium", *PLACE)
+    expect(log, (code, "table delete split_latest" in log), (1, True))
+    site.refuses("SELECT * FROM debezium.split", "truncate event at offset 1 of partition 1", *PLACE)
     both_read(location(site, "split_latest"), [{"id": 1}, {"id": 1}])
     return "updates, deletes and truncates"
 

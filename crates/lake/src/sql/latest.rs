@@ -122,6 +122,9 @@ pub(super) async fn share(
     if let Some(stored) = &source.stored {
         let is_keyed = stored.columns.mode().is_keyed();
         if let Some(progress) = &stored.offsets.keyed {
+            if let Some((partition, offset)) = progress.stopped_at {
+                return Err(ambiguous_truncate(source, partition, offset));
+            }
             if progress.skipped > 0 {
                 warn_of_skipped(source, source.layout.mode);
             }

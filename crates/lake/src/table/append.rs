@@ -167,7 +167,10 @@ impl<'a> Append<'a> {
             }
             let stop = match self.take(partition, (&chunk, reader.position().epoch)).await {
                 Err(TableError::Read(error)) => Some(Stop::Unreadable(error)),
-                Err(error @ TableError::Truncate { .. }) => Some(Stop::Blocked(error)),
+                Err(error @ TableError::Truncate { offset, .. }) => {
+                    self.offsets.keyed.get_or_insert_default().stopped_at = Some((partition, offset));
+                    Some(Stop::Blocked(error))
+                }
                 stop => stop?,
             };
             if stop.is_some() {
@@ -250,7 +253,8 @@ impl<'a> Append<'a> {
                         if left.start.0 < record.offset {
                             self.flush(partition, Offset(record.offset), batch.header.partition_leader_epoch).await?;
                         }
-                        return Err(TableError::Truncate { partition, offset: record.offset });
+                        let table = self.table.name.clone();
+                        return Err(TableError::Truncate { table, partition, offset: record.offset });
                     }
                     if let change::Change::Upsert(key) | change::Change::Delete(key) = change
                         && self.columns.mode() == change::Mode::Debezium

@@ -22,7 +22,7 @@ pub(crate) enum TableError {
     /// It was there a moment ago.
     Gone,
     /// The next record is a truncate event, and the topic has several partitions.
-    Truncate { partition: i32, offset: i64 },
+    Truncate { table: String, partition: i32, offset: i64 },
     /// A rewrite has asked writers to wait.
     Paused,
     /// Snapshots must expire before the next append.
@@ -38,11 +38,12 @@ impl TableError {
                  --warehouse or --catalog, and the same --namespace.",
                 operands(&[table])
             )),
-            Self::Truncate { .. } => Some(
-                "To rebuild the table, delete both the topic and the table, and let Debezium take a new snapshot. Give \
-                 the new topic one partition, or add t to Debezium's skipped.operations."
-                    .to_owned(),
-            ),
+            Self::Truncate { table, .. } => Some(format!(
+                "The table is no longer updated. To rebuild it, run `milena table delete {}`, re-create the topic, and \
+                 let Debezium take a new snapshot. Give the new topic one partition, or add t to Debezium's \
+                 skipped.operations.",
+                operands(&[table])
+            )),
             Self::Read(error @ SqlError::Denied { .. }) => error.hint(),
             _ => None,
         }
@@ -58,7 +59,7 @@ impl fmt::Display for TableError {
             Self::Recreated { table, topic } => {
                 write!(f, "table '{table}' contains records from an earlier topic '{topic}' or from another cluster")
             }
-            Self::Truncate { partition, offset } => write!(
+            Self::Truncate { partition, offset, .. } => write!(
                 f,
                 "cannot apply the truncate event at offset {offset} of partition {partition}: the topic has several \
                  partitions, so it is unknown which of their records came before it"

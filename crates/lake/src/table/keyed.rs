@@ -38,7 +38,7 @@ use self::{
     index::{Index, PageFile},
 };
 use super::{
-    Entry, Reader, Table, TableError,
+    Entry, Offsets, Reader, Table, TableError,
     commit::{Base, Change},
     deletes::{self, DeleteFiles},
     read,
@@ -74,6 +74,14 @@ impl Table {
         mode_of(&self.metadata)
     }
 
+    /// Fails if a truncate event has stopped the table.
+    pub(super) fn check_not_stopped(&self) -> Result<(), TableError> {
+        match Offsets::of(&self.metadata)?.keyed.and_then(|progress| progress.stopped_at) {
+            Some((partition, offset)) => Err(TableError::Truncate { table: self.name.clone(), partition, offset }),
+            None => Ok(()),
+        }
+    }
+
     pub(crate) fn check_mode(&self, wanted: Mode) -> Result<(), TableError> {
         let (name, own) = (&self.name, self.mode()?);
         if own == wanted {
@@ -98,6 +106,10 @@ pub(crate) struct Progress {
     pub(super) current_at: i64,
     /// The partitions that may have had tombstones which the writer never saw.
     pub(crate) unverified: BTreeSet<i32>,
+    /// The partition and offset of a truncate event that cannot be applied. The table never advances again, not even
+    /// after the topic has lost the event.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stopped_at: Option<(i32, i64)>,
 }
 
 impl Progress {

@@ -71,6 +71,7 @@ async fn compare(table: &Table, cluster: &Cluster, into: &mut Value) -> Result<(
     let (name, offsets) = (table.topic().unwrap_or_default(), Offsets::of(&table.metadata)?);
     let topic =
         sql::topic(cluster, name).await?.ok_or_else(|| SqlError::NoTopic { name: name.to_owned(), like: None })?;
+    table.check_not_stopped()?;
     table.check(&topic)?;
     let logs = sql::logs(cluster, name, &topic.partitions.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
     let (mut behind, mut missed) = (0, offsets.missed);

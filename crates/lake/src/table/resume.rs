@@ -39,6 +39,8 @@ impl Resumed {
             Err(TableError::Recreated { .. }) => {}
             other => return other.map(|()| None),
         }
+        // Its rows from before the truncate event would stay forever.
+        table.check_not_stopped()?;
         let (before, id) = (Offsets::of(&table.metadata)?, topic.id.to_string());
         if table.topic_ids(&before).any(|earlier| earlier == id) {
             return Err(TableError::Invalid(format!(

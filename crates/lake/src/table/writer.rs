@@ -234,6 +234,7 @@ impl Writer {
             if is_paused(&table) {
                 return Err(TableError::Paused);
             }
+            table.check_not_stopped()?;
             let offsets = Offsets::of(&table.metadata)?;
             self.shared.groups.note(&self.name, topic, &offsets);
             // One Fetch checks for lost records if the offset is past the end, or at it under a newer leader.
