@@ -613,6 +613,24 @@ fn connect_decimal(scale: u8) -> Value {
 }
 
 #[test]
+fn an_integer_column_widens_in_a_keyed_table_with_delete_files() {
+    for wider in ["2.5", "18446744073709551616"] {
+        let mut topic = Topic::new(Mode::Upsert);
+        (1..=3).for_each(|n| topic.produce(1, &format!(r#"{{"n":{n}}}"#)));
+        topic.sync();
+        let table = topic.table();
+        let file = finish(topic.process.manifests.files(&table)).unwrap().remove(0);
+        let added = vec![(file.spec, finish(deletes::write(&table, &file, &RoaringBitmap::from([1]))).unwrap())];
+        let change = Change { operation: Operation::Overwrite, added, begun: now(), ..Change::default() };
+        assert!(topic.commit(&table, &change));
+        topic.produce(1, &format!(r#"{{"n":{wider}}}"#));
+        assert!(topic.sync(), "{wider}");
+        assert_eq!(topic.column("n"), ["1", "3", wider]);
+        assert!(topic.column("kafka_error").iter().all(Value::is_null));
+    }
+}
+
+#[test]
 fn a_keyed_table_follows_altered_columns_and_its_deleted_rows_stay_deleted() {
     let mut topic = Topic::new(Mode::Debezium);
     topic.produce(3, &debezium_event(&connect_decimal(2), r#""CfY=""#));
