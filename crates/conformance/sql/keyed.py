@@ -98,7 +98,7 @@ def change_events(site: Site) -> str:
     code, _, log = site.attempt("table", "sync", "--once", "split", "--mode", "debezium", *PLACE)
     expect("the exit code", code, 1)
     expect_in("a truncate", "truncate event at offset 1 of partition 1", log)
-    expect_in("a key in two partitions", "more than one partition", log)
+    expect_in("a key in two partitions", "a record in another", log)
     # Neither the other partition nor the loss of the event lets the table advance.
     site.run("topic", "trim", "split", "--all", "--yes")
     site.write("split", [event("c", 3)])
