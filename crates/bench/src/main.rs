@@ -56,6 +56,7 @@ mod tiers;
 mod tls;
 mod topics;
 mod transactions;
+mod upserts;
 mod usage;
 mod verified;
 mod wire;
@@ -152,6 +153,7 @@ fn main() -> Result<()> {
             Row::Registry => registry::run(&mut launches, cli.rounds)?,
             Row::Repair => repair::run(&mut launches, cli.rounds, cli.volume(), home)?,
             Row::Sql => sql::run(&mut launches, cli.rounds, cli.volume.unwrap_or(200) << 20)?,
+            Row::Upserts => upserts::run(&mut launches, cli.rounds, cli.volume.unwrap_or(1000) << 20)?,
             Row::Soak => soak::run(&mut launches, &cli.soak()).inspect_err(|_| keep(&mut directory))?,
             Row::Fleet => fleet::run(&mut launches, &cli.fleet()).inspect_err(|_| keep(&mut directory))?,
             Row::Scale => scale::run(&mut launches, &cli.scale())?,

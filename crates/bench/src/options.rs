@@ -41,7 +41,8 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
 /// Without a ROW, runs all of them except `compressed`, `console`, `fleet`, `logins`, `objects`, `perf-test`, `quotas`,
-/// `registry`, `repair`, `replication`, `scale`, `soak` and `sql`. An option that none of the rows uses is refused.
+/// `registry`, `repair`, `replication`, `scale`, `soak`, `sql` and `upserts`. An option that none of the rows uses is
+/// rejected.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -186,6 +187,7 @@ impl Cli {
         ensure!(!cli.rows.contains(&Row::Registry) || !cli.milena.is_empty(), "the row registry needs --milena PATH");
         ensure!(!cli.rows.contains(&Row::Console) || !cli.milena.is_empty(), "the row console needs --milena PATH");
         ensure!(!cli.rows.contains(&Row::Sql) || !cli.milena.is_empty(), "the row sql needs --milena PATH");
+        ensure!(!cli.rows.contains(&Row::Upserts) || !cli.milena.is_empty(), "the row upserts needs --milena PATH");
         if cli.rows.contains(&Row::Repair) {
             ensure!(!cli.milena.is_empty(), "the row repair needs --milena PATH");
             ensure!(
@@ -239,7 +241,7 @@ impl Cli {
             "cycles" | "scale" | "set" | "dimension" | "time_limit" | "brokers" | "replicas" => false,
             "kafka" | "floor" | "tls" | "volume" if [Row::Registry, Row::Console].contains(&row) => false,
             "floor" | "tls" | "volume" if row == Row::Logins => false,
-            "kafka" | "floor" | "tls" if [Row::Sql, Row::Repair].contains(&row) => false,
+            "kafka" | "floor" | "tls" if [Row::Sql, Row::Upserts, Row::Repair].contains(&row) => false,
             "floor" if row == Row::Quotas => false,
             "case" | "nodes" | "rate" | "seconds" => row == Row::Neighbours,
             "address" => row.is_data() || row == Row::Neighbours,

@@ -57,6 +57,8 @@ pub(crate) enum Row {
     Registry,
     /// `milena sql` over 200 MiB of JSON, next to kcat into DuckDB; needs milena-lake beside the binary
     Sql,
+    /// `milena table sync --mode upsert` with ten million keys, next to `append`; needs milena-lake beside the binary
+    Upserts,
     /// Time until a node accepts records again after kill -9, with a log of 8 GiB
     Recovery,
     /// CPU of produce, tail reads and cold reads; and the repair of one batch in a segment of --volume

@@ -78,6 +78,10 @@ pub(crate) fn resident_mib(pid: u32) -> Result<f64> {
     Ok(status_field(pid, "VmRSS:")? / 1024.0)
 }
 
+pub(crate) fn peak_resident_mib(pid: u32) -> Result<f64> {
+    Ok(status_field(pid, "VmHWM:")? / 1024.0)
+}
+
 /// The resident memory that is not backed by files.
 pub(crate) fn anonymous_mib(pid: u32) -> Result<f64> {
     Ok(status_field(pid, "RssAnon:")? / 1024.0)
