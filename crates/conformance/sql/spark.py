@@ -63,7 +63,8 @@ def of_java(spark: SparkSession, folder: Path) -> catalog.Backend:
     return backend
 
 
-def reads_and_deletes(site: Site, jar: str) -> str:
+def session(site: Site, jar: str) -> SparkSession:
+    """The checks of one process share a session, which ends with the process."""
     os.environ["SPARK_LOCAL_IP"] = "127.0.0.1"
     settings = {
         "spark.driver.extraClassPath": jar,
@@ -74,20 +75,25 @@ def reads_and_deletes(site: Site, jar: str) -> str:
         "spark.sql.warehouse.dir": str(site.home / "spark"),
         "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
     }
-    spark = SparkSession.builder.master("local[1]").config(map=dict(settings)).getOrCreate()
+    return SparkSession.builder.master("local[1]").config(map=dict(settings)).getOrCreate()
 
-    def attach(name: str, **properties: str) -> None:
-        spark.conf.set(f"spark.sql.catalog.{name}", "org.apache.iceberg.spark.SparkCatalog")
-        for key, value in (properties | {"cache-enabled": "false"}).items():
-            spark.conf.set(f"spark.sql.catalog.{name}.{key}", value)
+
+def attach(spark: SparkSession, name: str, **properties: str) -> None:
+    spark.conf.set(f"spark.sql.catalog.{name}", "org.apache.iceberg.spark.SparkCatalog")
+    for key, value in (properties | {"cache-enabled": "false"}).items():
+        spark.conf.set(f"spark.sql.catalog.{name}.{key}", value)
+
+
+def reads_and_deletes(site: Site, jar: str) -> str:
+    spark = session(site, jar)
 
     def ask(sql: str) -> list[Row]:
         return [row.asDict(recursive=True) for row in spark.sql(sql).collect()]
 
     site.create("sparks", 2)
     place, fields = ("--catalog", "java.properties"), "id, amount, huge, note, customer, items, kafka_offset"
-    attach("folder", type="hadoop", warehouse=f"file://{site.home}/lake")
-    attach("java", type="hadoop", warehouse=f"file://{site.home}/java")
+    attach(spark, "folder", type="hadoop", warehouse=f"file://{site.home}/lake")
+    attach(spark, "java", type="hadoop", warehouse=f"file://{site.home}/java")
     with catalog.serving(of_java(spark, site.home / "java"), site.home / "java.properties"):
         for step in range(3):
             rows = [order(at) | {"amount": at / 2 if step == 2 else at} for at in range(step * 100, step * 100 + 100)]
@@ -97,7 +103,7 @@ def reads_and_deletes(site: Site, jar: str) -> str:
         due = site.rows(f"SELECT {fields} FROM sparks")
         due = [row | {"huge": row["huge"] and float(row["huge"])} for row in due]
         with service(site, "sparks", *FOLDER, "--listen", "127.0.0.1:0", interval="1s") as (_, said):
-            attach("served", type="rest", uri=address_in(said))
+            attach(spark, "served", type="rest", uri=address_in(said))
             for name in ["folder", "served", "java"]:
                 same_rows(name, ask(f"SELECT {fields} FROM {name}.kafka.sparks"), due)
             site.write("sparks", [plain({"id": 300}, None, 0, START)])
@@ -138,6 +144,4 @@ def reads_and_deletes(site: Site, jar: str) -> str:
             expect("a keyed table", sorted(found), list(levels.items()))
             if key == 1:
                 compact("levels_latest")
-    version = spark.version
-    spark.stop()
-    return f"Spark {version}: a folder, Milena's catalog, and deletes through Java's"
+    return f"Spark {spark.version}: a folder, Milena's catalog, and deletes through Java's"

@@ -24,6 +24,13 @@ def with_spark(site: Site) -> str:
     return spark.reads_and_deletes(site, os.environ["ICEBERG_JAR"])
 
 
+def with_debezium(site: Site) -> str:
+    import debezium
+
+    archives = Path(os.environ["DEBEZIUM"])
+    return debezium.pipeline(site, os.environ["CONNECT_CLASS_PATH"], archives, os.environ["ICEBERG_JAR"])
+
+
 def in_store(site: Site) -> str:
     return tables.in_store(site, os.environ["WAREHOUSE"])
 
@@ -55,6 +62,7 @@ def main() -> None:
         "rights": readers.rights,
         "architectures": readers.architectures,
         "Spark": with_spark,
+        "Debezium": with_debezium,
         "Google Cloud Storage": lambda site: tables.without_conditions(site, os.environ["WAREHOUSE"]),
         "Azure": in_store,
     }

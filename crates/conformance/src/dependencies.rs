@@ -115,6 +115,8 @@ pub const TABLES_PYTHON: Dependency = Dependency::new(
 );
 pub const SPARK_ICEBERG: Dependency =
     Dependency::new("spark-java", Source::Maven("org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"));
+pub const DEBEZIUM: Dependency =
+    Dependency::new("debezium", Source::Maven("io.debezium:debezium-connector-postgres:3.8.0.Final:tar.gz:plugin"));
 
 pub const MOTO: Dependency = Dependency::new("moto", Source::Pip("moto[server]==5.2.7"));
 pub const AZURITE: Dependency = Dependency::new("azurite", Source::Npm("azurite@3.35.0 @azure/storage-blob@12.29.1"));

@@ -11,7 +11,7 @@ use super::{
     verdicts,
 };
 use crate::{
-    dependencies::{SPARK_ICEBERG, TABLES_PYTHON},
+    dependencies::{DEBEZIUM, KAFKA_CONNECT, POSTGRESQL, SPARK_ICEBERG, TABLES_PYTHON},
     process,
 };
 
@@ -50,19 +50,22 @@ pub fn judge(milena: &Path, lake: &Path, home: &Path) -> Result<Verdicts> {
     ask(Command::new(python), &programs(milena, lake, home)?, (&store, home), &QUESTIONS)
 }
 
-/// The same for Spark, and for the other stores.
+/// The same for Spark, for a Debezium pipeline, and for the other stores.
 ///
 /// # Errors
 /// As for [`judge`].
 pub fn judge_engines(milena: &Path, lake: &Path, home: &Path) -> Result<Verdicts> {
     let python = TABLES_PYTHON.install()?;
     let (milena, jars, mut all) = (programs(milena, lake, home)?, SPARK_ICEBERG.install()?, Vec::new());
+    let (connect, debezium) = (KAFKA_CONNECT.kafka()?, DEBEZIUM.install()?);
+    POSTGRESQL.install()?;
     for (name, start) in objects::STORES {
         let store = start()?;
         let mut command = Command::new(&python);
         command.env("ICEBERG_JAR", jars.join("*")).env("WAREHOUSE", store.url);
-        let question = if name == "S3" { "Spark" } else { name };
-        all.extend(ask(command, &milena, (&store, &home.join(name.replace(' ', "-"))), &[question])?);
+        command.env("CONNECT_CLASS_PATH", connect.class_path()).env("DEBEZIUM", &debezium);
+        let questions = if name == "S3" { vec!["Spark", "Debezium"] } else { vec![name] };
+        all.extend(ask(command, &milena, (&store, &home.join(name.replace(' ', "-"))), &questions)?);
     }
     Ok(all)
 }

@@ -42,7 +42,7 @@ const CHECKS: &[Check] = &[
     check("server", Slots(1), rust::run).needs(&[TESTS]).groups(&[RUST]),
     check("packages", Slots(1), packages::run).needs(&[MILENA, LAKE, KERBEROS]).uses(&[IP]),
     check("engines", Slots(1), checks::engines).needs(&[MILENA, LAKE])
-        .uses(&[TABLES_PYTHON, SPARK_ICEBERG, MOTO, AZURITE]),
+        .uses(&[TABLES_PYTHON, SPARK_ICEBERG, MOTO, AZURITE, KAFKA_CONNECT, DEBEZIUM, POSTGRESQL]),
     check("postgres-clients", Slots(1), checks::postgres_clients).needs(&[MILENA, LAKE])
         .uses(&[POSTGRESQL, POSTGRES_PYTHON, POSTGRES_NODE]),
     check("directories", Slots(1), checks::directories).needs(&[MILENA]).uses(&[KAFKA, KAFKA_3]),
