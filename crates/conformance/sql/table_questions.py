@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import declared
 import evolution
 import history
 import keyed
@@ -43,6 +44,9 @@ def main() -> None:
         "new columns": tables.new_columns,
         "new schemas": tables.new_schemas,
         "changing types": evolution.changing_types,
+        "Connect envelopes": declared.connect_envelopes,
+        "registry types": declared.registry_types,
+        "new defaults": declared.new_defaults,
         "digits": tables.digits,
         "partitions": tables.partitions,
         "troubles": tables.troubles,

@@ -15,12 +15,15 @@ use crate::{
     process,
 };
 
-const QUESTIONS: [&str; 22] = [
+const QUESTIONS: [&str; 25] = [
     "killed writers",
     "S3",
     "new columns",
     "new schemas",
     "changing types",
+    "Connect envelopes",
+    "registry types",
+    "new defaults",
     "digits",
     "partitions",
     "troubles",
