@@ -159,7 +159,12 @@ pub(in crate::table) async fn run(
     table.check_name(topic)?;
     let engine = Arc::new(Engine::new(options.memory, options::Sample::Ends, false)?.for_tables());
     let user = User::connect(engine, target.options.clone(), registry).await?;
+    let is_followed = user.topic(topic).await?.is_some_and(|topic| table.check(&topic).is_ok());
     let lease = user.lease().await?;
+    if !is_followed {
+        // Another cluster's registry would decode the rows with unrelated schemas.
+        table.check_cluster(&crate::sql::cluster_id(&lease.cluster).await?)?;
+    }
     let access = user.schemas.access(&lease.cluster).await?;
     lease.end();
     let job = Job {
