@@ -244,7 +244,7 @@ fn take_changed(value: &mut Node, converted: &Node, from: &Type, to: &Type, incl
                 take_changed(item, converted, from, to, includes_json);
             }
         }
-        (_, Type::Text, Type::Bytes) => {}
+        (_, Type::Text, Type::Bytes) if !includes_json => {}
         _ if from == to || *to == Type::Json && !includes_json => {}
         _ => value.clone_from(converted),
     }

@@ -47,7 +47,7 @@ impl Stored {
         let (mut census, own) = Census::open(metadata, &own, decoder, &fixed)?;
         run.user.sample_rest(topic, &self.offsets, access, &mut census.sample, decoder, &run.progress).await?;
         // An earlier attempt of the query may have met a record that the sample lacks.
-        let records = run.user.widened(&topic.name, &Layout::new(of_records(mode, census.values(&own.values, &fixed))));
+        let records = run.user.widened(&topic.name, &Layout::new(of_records(mode, census.values(&own, &fixed))));
         let target = census.target(&own, records.keyed_view(mode).values)?;
         let conversion = Conversion::needed(&own, &target, &census, self.offsets.generation())?.map(Arc::new);
         Ok(Self { columns: target.columns, conversion, ..self.clone() })

@@ -18,6 +18,7 @@ use super::{
 use crate::rows::{
     Headers,
     change::Mode,
+    declared::Typing,
     decode::{Decoder, Record},
     layout::Values,
     sample::Sample,
@@ -123,7 +124,7 @@ impl Census {
     /// Makes the changes that need no rewrite. Returns whether there were any.
     fn extend(&mut self, values: &mut Values, sampled: Values, fixed: &BTreeSet<String>) -> bool {
         let old = values.clone();
-        let grown = grow(values, sampled, Bounds { fixed, may_rewrite: false });
+        let grown = grow(values, sampled, Bounds { fixed, may_rewrite: false, may_become_json: true });
         self.has_stale_errors |= grown.frees_misfits || self.sample.may_fit_now(&old, values);
         grown.has_changed
     }
@@ -142,9 +143,10 @@ impl Census {
     }
 
     /// The types of the sample, in the order of a table's own.
-    pub(crate) fn values(&self, own: &Values, fixed: &BTreeSet<String>) -> Values {
-        let mut values = own.clone();
-        grow(&mut values, self.sampled(own), Bounds { fixed, may_rewrite: true });
+    pub(crate) fn values(&self, own: &Columns, fixed: &BTreeSet<String>) -> Values {
+        let mut values = own.values.clone();
+        let bounds = Bounds { fixed, may_rewrite: true, may_become_json: own.typing != Typing::Legacy };
+        grow(&mut values, self.sampled(&own.values), bounds);
         values
     }
 
@@ -159,7 +161,7 @@ impl Census {
 
     /// What it takes to give a table these types.
     pub(crate) fn target(&self, columns: &Columns, values: Values) -> Result<Target, TableError> {
-        let bounds = Bounds { fixed: &BTreeSet::new(), may_rewrite: true };
+        let bounds = Bounds { fixed: &BTreeSet::new(), may_rewrite: true, may_become_json: true };
         let grown = grow(&mut columns.values.clone(), values.clone(), bounds);
         let has_stale_errors =
             self.has_stale_errors || grown.frees_misfits || self.sample.may_fit_now(&columns.values, &values);

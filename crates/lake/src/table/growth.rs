@@ -21,6 +21,8 @@ pub(super) struct Bounds<'a> {
     pub(super) fixed: &'a BTreeSet<String>,
     /// Otherwise, only changes that leave existing files valid are made.
     pub(super) may_rewrite: bool,
+    /// JSON text quotes its strings, which would break the queries on a table of an earlier release.
+    pub(super) may_become_json: bool,
 }
 
 /// What has changed.
@@ -132,7 +134,7 @@ impl Growth<'_> {
             // Existing files stay valid.
         } else if !own.has_column() && new.has_column() {
             self.grown.frees_misfits = true;
-        } else if !self.bounds.may_rewrite {
+        } else if !self.bounds.may_rewrite || new == Type::Json && !self.bounds.may_become_json {
             return;
         } else if own.clone().unite(new.clone()) == new {
             self.grown.widens = true;

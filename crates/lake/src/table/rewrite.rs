@@ -57,7 +57,7 @@ pub(super) async fn due(base: Base<'_>, is_partial: bool, bytes_max: u64) -> Res
     let metadata = &base.table.metadata;
     let columns = Columns::of(metadata)?;
     let census = Census::of(metadata, &columns, &Decoder::default());
-    let target = census.target(&columns, census.values(&columns.values, &columns.partition_fields(metadata)))?;
+    let target = census.target(&columns, census.values(&columns, &columns.partition_fields(metadata)))?;
     let is_due =
         target.needs_rewrite() && (target.grown.widens || !is_partial && census.can_afford(stored_rows(metadata)));
     if !is_due && !census.is_assumed {
@@ -205,7 +205,7 @@ impl<'a> Rewrite<'a> {
             columns = columns.without_values()?;
         }
         columns.typing = self.typing;
-        let target = self.census.target(&columns, self.census.values(&columns.values, &fixed))?;
+        let target = self.census.target(&columns, self.census.values(&columns, &fixed))?;
         self.check_lossless(&target.columns)?;
         Ok(target)
     }
@@ -218,6 +218,14 @@ impl<'a> Rewrite<'a> {
             )));
         }
         let redeclares = self.changes_typing() && matches!(self.old.values, Values::Decoded(_));
+        let is_from_schema = matches!(&self.old.values, Values::Decoded(whole) if whole.is_from_schema());
+        if redeclares && is_from_schema && !self.opens_envelopes() && self.decoder.declared().is_empty() {
+            return Err(TableError::Invalid(
+                "the table's columns come from a schema, but the registry has none for its topic; check --registry \
+                 and your permissions"
+                    .to_owned(),
+            ));
+        }
         match self.decoder.ambiguous_field() {
             Some(field) if redeclares => Err(TableError::Invalid(format!(
                 "cannot convert field '{field}': its logical type differs between the versions of the schema, and \

@@ -172,6 +172,11 @@ impl Type {
         }
     }
 
+    /// Whether it must have come from a schema.
+    pub(crate) fn is_from_schema(&self) -> bool {
+        self.declared_part(false).has_column()
+    }
+
     /// The part of it that sampling JSON never gives, so that something must have declared it.
     fn declared_part(&self, includes_json: bool) -> Self {
         let part = match self {

@@ -274,7 +274,7 @@ impl Topic {
         let (mut census, own) =
             Census::open(&self.table().metadata, &self.columns(), &decoder, &BTreeSet::new()).unwrap();
         (self.synced()..self.log.len()).for_each(|offset| census.sample.push(&self.record(offset), &mut decoder));
-        let target = census.target(&own, census.values(&own.values, &BTreeSet::new())).unwrap();
+        let target = census.target(&own, census.values(&own, &BTreeSet::new())).unwrap();
         let mut batches = self.read(&target.columns, Conversion::needed(&own, &target, &census, 0).unwrap());
         batches.push(self.decode(&target.columns.values, self.synced()));
         (target.columns.values, as_json(&batches))
@@ -693,6 +693,39 @@ fn the_command_applies_logical_types_to_an_old_table_of_avro() {
     assert_eq!(topic.column("born"), ["1990-05-01"]);
     topic.check_table();
     assert!(!topic.command());
+}
+
+#[test]
+fn the_command_needs_the_schemas_of_an_old_table() {
+    let mut topic = Topic { typing: Typing::Legacy, ..Topic::new(Mode::Append) };
+    topic.register(&record_of(&[("born", json!({ "type": "int", "connect.name": "io.debezium.time.Date" }))]));
+    topic.produce_avro(0, r#"{"born":7425}"#);
+    topic.sync();
+    (topic.typing, topic.versions) = (Typing::Declared, Vec::new());
+    let error = finish(topic.rewritten(&topic.table())).unwrap_err();
+    assert!(error.to_string().contains("--registry"), "{error}");
+}
+
+#[test]
+fn the_command_decodes_base64_in_an_old_table_of_json() {
+    let mut topic = Topic { typing: Typing::Legacy, ..Topic::new(Mode::Append) };
+    let schema = json!({ "type": "object", "properties": { "raw": { "type": "string", "connect.type": "bytes" } } });
+    topic.versions.push(Schema::parse(Format::Json, &schema.to_string(), &[]).unwrap());
+    topic.produce(1, r#"{"raw":"AQI="}"#);
+    topic.sync();
+    assert!(topic.command());
+    topic.check_table();
+}
+
+#[test]
+fn a_text_column_of_an_old_table_stays_text() {
+    let mut topic = Topic { typing: Typing::Legacy, ..Topic::new(Mode::Append) };
+    for (version, (of, value)) in [("string", r#""A1""#), ("int", "7")].into_iter().enumerate() {
+        topic.register(&record_of(&[("code", json!(of))]));
+        topic.produce_avro(version, &format!(r#"{{"code":{value}}}"#));
+        topic.sync();
+    }
+    assert_eq!(topic.column("code")[0], "A1");
 }
 
 #[test]

@@ -19,7 +19,7 @@ use crate::{
 };
 
 static NONE: BTreeSet<String> = BTreeSet::new();
-static FREE: Bounds<'static> = Bounds { fixed: &NONE, may_rewrite: false };
+static FREE: Bounds<'static> = Bounds { fixed: &NONE, may_rewrite: false, may_become_json: true };
 
 fn types(json: &str) -> Values {
     let (mut sample, value, headers) = (Sample::new(&[]), Some(json.as_bytes()), std::iter::empty());
@@ -68,7 +68,7 @@ fn names_do_not_clash_in_any_engine() {
 fn a_fraction_replaces_a_column_of_integers_unless_that_has_to_stay() {
     let records = [r#"{"n":1,"m":1}"#, r#"{"n":1.5}"#];
     assert_eq!(history(&records, Bounds { may_rewrite: true, ..FREE })[1], "12 m long, 13 n double!");
-    for bounds in [FREE, Bounds { fixed: &["n".to_owned()].into(), may_rewrite: true }] {
+    for bounds in [FREE, Bounds { fixed: &["n".to_owned()].into(), may_rewrite: true, ..FREE }] {
         assert_eq!(history(&records, bounds)[1], "11 n long, 12 m long");
     }
 }
