@@ -15,7 +15,7 @@ use crate::{
     process,
 };
 
-const QUESTIONS: [&str; 25] = [
+const QUESTIONS: [&str; 26] = [
     "killed writers",
     "S3",
     "new columns",

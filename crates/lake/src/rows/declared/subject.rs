@@ -133,7 +133,8 @@ impl Subject {
     /// How to read the values that were written with a schema. `None` if it has no such message.
     pub(in crate::rows) fn reading(&self, schema: &Schema, message: &[u32]) -> Option<Reading> {
         let (mut plan, name) = (plan_of(schema, message, self.typing)?, schema.name(message));
-        // A schema that is no version has been deleted, or is newer than all. Defaults are only right in the first case.
+        // A schema that is no version has been deleted, or is newer than all. Defaults are only right in the first
+        // case.
         let position = self.versions.iter().rposition(|version| version.schema.text() == schema.text());
         let later = &self.versions[position.map_or(0, |position| position + 1)..];
         if schema.format() == Format::Protobuf && message != FIRST_MESSAGE {
