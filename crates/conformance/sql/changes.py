@@ -65,28 +65,28 @@ def with_tables(site: Site) -> None:
     """Each warehouse has the tables of one mode. The log then loses most of what they have."""
     warehouses = {mode: ("--warehouse", f"changes-{mode}") for mode in ["append", "upsert", "debezium"]}
     site.create("flat")
-    site.create("events")
+    site.create("edits")
     site.write("flat", [plain({"id": key, "name": "a"}, str(key)) for key in range(5)] + [Record(b"null", b"0")])
-    site.write("events", [event("r", 9, "old"), event("t", 0), *(event("c", key, "a") for key in range(5))])
-    site.write("events", [event("d", 0), event("u", 4, UNAVAILABLE)])
-    for topic, mode in [("flat", "append"), ("flat", "upsert"), ("events", "append"), ("events", "debezium")]:
+    site.write("edits", [event("r", 9, "old"), event("t", 0), *(event("c", key, "a") for key in range(5))])
+    site.write("edits", [event("d", 0), event("u", 4, UNAVAILABLE)])
+    for topic, mode in [("flat", "append"), ("flat", "upsert"), ("edits", "append"), ("edits", "debezium")]:
         site.run("table", "sync", "--once", topic, "--mode", mode, *warehouses[mode])
-    for topic in ["flat", "events"]:
+    for topic in ["flat", "edits"]:
         site.run("topic", "trim", topic, "--all", "--yes")
     site.write("flat", [plain(None, "1"), plain({"id": 2, "name": "b"}, "2"), plain({"id": 5, "name": "b"}, "5")])
-    site.write("events", [event("d", 1, None, "int64"), event("u", 2, "b", "int64"), event("c", 5, "b", "int64")])
+    site.write("edits", [event("d", 1, None, "int64"), event("u", 2, "b", "int64"), event("c", 5, "b", "int64")])
 
     for mode in ["append", "upsert"]:
         found = names(site, "latest.flat", *warehouses[mode])
         expect(f"latest with {mode}", found, ([(2, "b"), (3, "a"), (4, "a"), (5, "b")], ""))
     for mode in ["append", "debezium"]:
-        rows, warnings = names(site, "debezium.events", *warehouses[mode])
+        rows, warnings = names(site, "debezium.edits", *warehouses[mode])
         expect(f"debezium with {mode}", rows, [(2, "b"), (3, "a"), (4, None), (5, "b")])
         expect_in(f"the warning with {mode}", "REPLICA IDENTITY FULL", warnings)
-        sql = """SELECT kafka_offset FROM debezium.events WHERE kafka_key IN ('{"id":1}', '{"id":2}', '{"id":3}')"""
+        sql = """SELECT kafka_offset FROM debezium.edits WHERE kafka_key IN ('{"id":1}', '{"id":2}', '{"id":3}')"""
         expect(f"a lookup with {mode}", sorted(site.values(sql, *warehouses[mode])), [5, 10])
-    site.write("events", [event("t", 0), event("c", 6, "c")])
-    expect("a truncate in the log", names(site, "debezium.events", *warehouses["debezium"]), ([(6, "c")], ""))
+    site.write("edits", [event("t", 0), event("c", 6, "c")])
+    expect("a truncate in the log", names(site, "debezium.edits", *warehouses["debezium"]), ([(6, "c")], ""))
     site.run("topic", "delete", "flat", "--yes")
     for mode in ["append", "upsert"]:
         rows, _ = names(site, "latest.flat", *warehouses[mode])

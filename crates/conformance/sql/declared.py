@@ -87,17 +87,17 @@ def registry_types(site: Site) -> str:
 
 
 def new_defaults(site: Site) -> str:
-    site.create("prices")
+    site.create("fares")
     fields: list[Row] = [{"name": "id", "type": "int"}]
     currency = {"name": "currency", "type": ["string", "null"], "default": "EUR"}
     rows: list[Row] = [{"id": 1, "currency": "EUR"}, {"id": 2, "currency": None}]
     for added, value in [([], {"id": 1}), ([currency], rows[1])]:
         schema = json.dumps({"type": "record", "name": "Price", "fields": fields + added})
-        site.run("schema", "add", "prices-value", "-", "--format", "avro", given=schema.encode())
-        site.run("produce", "prices", "--schema", "latest", given=json.dumps(value).encode())
+        site.run("schema", "add", "fares-value", "-", "--format", "avro", given=schema.encode())
+        site.run("produce", "fares", "--schema", "latest", given=json.dumps(value).encode())
         for options in [(), PLACE] if added else []:
-            found = site.rows("SELECT id, currency FROM prices ORDER BY id", *options)
+            found = site.rows("SELECT id, currency FROM fares ORDER BY id", *options)
             expect(f"a default with {options}", found, rows)
-        sync(site, "prices", *PLACE)
-    both_read(location(site, "prices"), rows)
+        sync(site, "fares", *PLACE)
+    both_read(location(site, "fares"), rows)
     return "rows from before the field"

@@ -64,21 +64,21 @@ def recreated_topic(site: Site) -> str:
 def another_cluster(site: Site) -> str:
     """Two clusters share a warehouse, and use the same topic name."""
     place = ("--warehouse", str(site.home / "shared"))
-    site.create("orders")
-    site.write("orders", [plain({"n": 1}, "a")])
-    sync(site, "orders", *place)
-    sync(site, "orders", *place, "--mode", "upsert")
+    site.create("tickets")
+    site.write("tickets", [plain({"n": 1}, "a")])
+    sync(site, "tickets", *place)
+    sync(site, "tickets", *place, "--mode", "upsert")
     with dev(site.milena, site.home / "staging") as other:
-        other.refuses("SELECT n FROM orders", "table 'orders' belongs to another cluster", *place)
+        other.refuses("SELECT n FROM tickets", "table 'tickets' belongs to another cluster", *place)
         expect("the list", other.rows("SHOW TABLES", *place), [])
-        other.create("orders")
-        other.write("orders", [plain({"n": 2}, "b")])
-        found, warnings = other.answer("SELECT n FROM orders; SELECT n FROM latest.orders", *place)
+        other.create("tickets")
+        other.write("tickets", [plain({"n": 2}, "b")])
+        found, warnings = other.answer("SELECT n FROM tickets; SELECT n FROM latest.tickets", *place)
         expect("only the log", found, [{"n": 2}, {"n": 2}])
-        expect_in("the warning", "table resume orders", warnings)
-        other.run("table", "resume", "orders", "--yes", *place)
-        other.run("topic", "delete", "orders", "--yes")
-        expect("after a resume", other.answer("SELECT n FROM latest.orders", *place)[0], [{"n": 1}])
+        expect_in("the warning", "table resume tickets", warnings)
+        other.run("table", "resume", "tickets", "--yes", *place)
+        other.run("topic", "delete", "tickets", "--yes")
+        expect("after a resume", other.answer("SELECT n FROM latest.tickets", *place)[0], [{"n": 1}])
     return "its tables are not read until a resume"
 
 

@@ -79,7 +79,7 @@ def change_events(site: Site) -> str:
     home.mkdir()
     backend, python = catalog.of_pyiceberg(home)
     place = ("--catalog", "keyed.properties")
-    site.create("accounts")
+    site.create("ledger")
     with catalog.serving(backend, site.home / "keyed.properties"):
         steps: list[tuple[list[Record], list[tuple[int, str | None]]]] = [
             ([event("r", key) for key in range(10)], [(key, None) for key in range(10)]),
@@ -87,11 +87,11 @@ def change_events(site: Site) -> str:
             ([event("c", 20), event("t"), event("c", 21), event("c", 22), event("d", 21)], [(22, None)]),
         ]
         for records, rows in steps:
-            site.write("accounts", records)
-            sync(site, "accounts", "--mode", "debezium", *place)
-            found = python.load_table("kafka.accounts_latest").scan().to_arrow().to_pylist()
+            site.write("ledger", records)
+            sync(site, "ledger", "--mode", "debezium", *place)
+            found = python.load_table("kafka.ledger_latest").scan().to_arrow().to_pylist()
             expect("the rows", sorted((row["id"], row.get("name")) for row in found), rows)
-        expect("the skipped records", listed(site, "accounts_latest", *place)["skipped"], 1)
+        expect("the skipped records", listed(site, "ledger_latest", *place)["skipped"], 1)
 
     site.create("split", 2)
     site.write("split", [event("c", 1), event("c", 1, 1), event("t", None, 1), event("c", 2, 1)])
