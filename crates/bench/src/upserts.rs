@@ -103,7 +103,7 @@ impl Source {
                 for key in keys.by_ref().take(BATCH_RECORDS) {
                     let (balance, city) = ((key + self.updates) * 7919 % 100_000, key % 300);
                     let value = format!(r#"{{"id":{key},"owner":"Owner {key}","city":"C{city}","balance":{balance}}}"#);
-                    let time = Timestamp(1_800_000_000_000);
+                    let time = Timestamp(1_700_000_000_000);
                     batch.append(time, Some(format!("account-{key}").as_bytes()), Some(value.as_bytes()), &[]);
                 }
                 let errors = self.connection.produce(&vec![(&self.topic, vec![partition as i32])], &batch.build())?;
