@@ -12,10 +12,10 @@ const EXPONENT_MAX: u16 = 1000;
 /// Names that differ only after this many bytes count as equal.
 const NAMES_BYTES_MAX: usize = 200;
 
-/// Spells the numbers of an object without exponents and trailing zeros, so that a change of a column's scale does not
-/// change its keys. `None` if the key stays as it is.
+/// Spells the numbers of an object without exponents and trailing zeros, and its integers without quotes, so that a
+/// change of a column's scale, or between integer and text, does not change its keys. `None` if the key stays as it is.
 pub(crate) fn normalized(key: &[u8]) -> Option<String> {
-    let may_change = key.windows(2).any(|pair| matches!(pair, [b'0'..=b'9', b'.' | b'e' | b'E']));
+    let may_change = key.windows(2).any(|pair| matches!(pair, [b'0'..=b'9', b'.' | b'e' | b'E' | b'"']));
     if !key.starts_with(b"{") || !may_change {
         return None;
     }
@@ -26,11 +26,20 @@ pub(crate) fn normalized(key: &[u8]) -> Option<String> {
         rest = &rest[start..];
         let length = if rest.starts_with('"') { string_length(rest)? } else { number_length(rest) };
         let token = &rest[..length];
-        out.push_str(plain_number(token).as_deref().unwrap_or(token));
         rest = &rest[length..];
+        match quoted_integer(token) {
+            Some(integer) if !rest.trim_start().starts_with(':') => out.push_str(integer),
+            _ => out.push_str(plain_number(token).as_deref().unwrap_or(token)),
+        }
     }
     out.push_str(rest);
     (out != text).then_some(out)
+}
+
+/// Only the one spelling that a cast to text gives, because `"01"` and `"1"` are different keys.
+fn quoted_integer(token: &str) -> Option<&str> {
+    let text = token.strip_prefix('"')?.strip_suffix('"')?;
+    text.parse::<i128>().is_ok_and(|integer| integer.to_string() == text).then_some(text)
 }
 
 /// Including its quotes.
@@ -140,6 +149,8 @@ mod tests {
             (r#"{"a":1.5000,"b":-100.00,"c":100}"#, Some(r#"{"a":1.5,"b":-100,"c":100}"#)),
             (r#"{"a":0E-8,"b":1.2E+3,"c":15e-3,"d":true}"#, Some(r#"{"a":0,"b":1200,"c":0.015,"d":true}"#)),
             (r#"{"1.0":"\"1.50é","b":2.0}"#, Some(r#"{"1.0":"\"1.50é","b":2}"#)),
+            (r#"{"1":"1","b":"-20"}"#, Some(r#"{"1":1,"b":-20}"#)),
+            (r#"{"a":"01","b":"+1","c":"-0","d":"1.0","e":"x1"}"#, None),
             (r#"{"a":1.5,"b":1e9999}"#, None),
             (r#"{"a":1.0,"b\"#, None),
             ("1.50", None),
