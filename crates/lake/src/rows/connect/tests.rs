@@ -80,9 +80,9 @@ fn each_type_becomes_its_column() {
             "text",
             r#""34028236692093846346337460743176821145.6""#,
         ),
-        (variable_decimal(), r#"{"scale":6,"value":"B1vNFQ=="}"#, "decimal(38, 18)", "123.456789000000000000"),
-        (variable_decimal(), r#"{"value":"9g==","scale":-1}"#, "decimal(38, 18)", "-100.000000000000000000"),
-        (variable_decimal(), "null", "decimal(38, 18)", "null"),
+        (variable_decimal(), r#"{"scale":6,"value":"B1vNFQ=="}"#, "decimal(38, 20)", "123.45678900000000000000"),
+        (variable_decimal(), r#"{"value":"9g==","scale":-1}"#, "decimal(38, 20)", "-100.00000000000000000000"),
+        (variable_decimal(), "null", "decimal(38, 20)", "null"),
         (connect("int32", "Date"), "7425", "date", r#""1990-05-01""#),
         (connect("int32", "Time"), "36672123", "time", r#""10:11:12.123""#),
         (connect("int64", "Timestamp"), "-1", "timestamptz", r#""1969-12-31T23:59:59.999Z""#),
@@ -139,7 +139,7 @@ fn a_value_that_its_column_cannot_hold_keeps_the_original() {
         (variable_decimal(), r#"{"scale":1} {"scale":1,"value":"?"} {"scale":[],"value":""} {"more":1}"#),
         (
             variable_decimal(),
-            r#"{"scale":19,"value":"AQ=="} {"scale":-20,"value":"AQ=="} {"scale":5000,"value":"AQ=="}"#,
+            r#"{"scale":21,"value":"AQ=="} {"scale":-18,"value":"AQ=="} {"scale":5000,"value":"AQ=="}"#,
         ),
         (map("int32", json!({ "type": "int32" })), r#"[[1,2,3]] [1] {"1":2}"#),
     ] {

@@ -122,8 +122,9 @@ impl Logical {
                 };
                 Type::decimal(whole, fraction)
             }
-            // No decimal column holds every such number, but text would compare and sort them wrongly.
-            Self::VariableScaleDecimal => Type::Decimal { precision: PRECISION_MAX, scale: 18 },
+            // No decimal column holds every such number, but text would compare and sort them wrongly. PostgreSQL
+            // gives ordinary quotients, such as `1 / 3.0`, 20 decimal places.
+            Self::VariableScaleDecimal => Type::Decimal { precision: PRECISION_MAX, scale: 20 },
             Self::Date => Type::Date,
             Self::Time(_) => Type::Time,
             Self::Timestamp { is_local, .. } => Type::Timestamp { is_local },

@@ -122,11 +122,11 @@ fn connect_names_in_avro_are_types() {
     ])];
     let value = "{'born':7425,'at':'2026-03-01T10:00:00Z','n':{'scale':2,'value':'CfY='}}";
     let topic = one_of_each(&versions, &[value]);
-    assert_eq!(topic.columns(), "born date, at timestamptz, n decimal(38, 18)");
+    assert_eq!(topic.columns(), "born date, at timestamptz, n decimal(38, 20)");
     assert_rows(
         &topic,
         &["born", "at", "n"],
-        &["{'born':'1990-05-01','at':'2026-03-01T10:00:00Z','n':25.500000000000000000}"],
+        &["{'born':'1990-05-01','at':'2026-03-01T10:00:00Z','n':25.50000000000000000000}"],
     );
     assert_rows(&Topic::new(&versions, Typing::Legacy, topic.values), &["born", "at", "n"], &[value]);
 }

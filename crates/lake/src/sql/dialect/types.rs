@@ -22,7 +22,7 @@ const WIDE_DIGITS: i16 = DECIMAL256_MAX_PRECISION as i16;
 /// More decimal places would leave too few digits before the point. Such results are doubles.
 const SCALE_MAX: i16 = 50;
 
-/// With more decimal places, as from two `decimal(38, 18)`, ordinary products would overflow the narrow type.
+/// With more decimal places, as from two `decimal(38, 20)`, ordinary products would overflow the narrow type.
 const PRODUCT_SCALE_MAX: i16 = 28;
 
 /// The digits of an exact number type.
