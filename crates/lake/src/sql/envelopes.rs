@@ -7,8 +7,9 @@ use datafusion::sql::sqlparser::ast;
 
 use super::SqlError;
 
-pub(super) const LEGACY_WARNING: &str = "the query refers to 'payload' or 'schema', so Kafka Connect's envelopes are read \
-    as plain JSON, without their declared types\nOmit 'payload.' from column names to get decimals, dates and timestamps.";
+pub(super) const LEGACY_WARNING: &str = "the query refers to 'payload' or 'schema', so Kafka Connect's envelopes are \
+    read as plain JSON, without their declared types\nOmit 'payload.' from column names to get decimals, dates and \
+    timestamps.";
 
 pub(super) const KEY_WARNING: &str = "the query takes 'payload' or 'schema' from kafka_key, so Kafka Connect's \
     envelopes in the log are read as plain JSON\nUse kafka_key->>'id' instead of kafka_key->'payload'->>'id'. In new \

@@ -150,8 +150,9 @@ impl Catalog for Rest {
     async fn commit(&self, base: &Table, updates: Vec<TableUpdate>) -> Result<(), CommitError> {
         let metadata = &base.metadata;
         let appends = updates.iter().any(|update| {
-matches!(update, TableUpdate::AddSnapshot { snapshot } if matches!(snapshot.summary().operation, Operation::Append | Operation::Overwrite))
-});
+            let TableUpdate::AddSnapshot { snapshot } = update else { return false };
+            matches!(snapshot.summary().operation, Operation::Append | Operation::Overwrite)
+        });
         if appends && let Some(warning) = size::of(metadata).and_then(size::check).map_err(CommitError::Refused)? {
             super::sync::log(&base.name, &warning);
         }

@@ -402,7 +402,10 @@ fn of_mixed_types(plan: &LogicalPlan) -> Option<Refusal> {
 /// The engine would count the sort keys as well.
 fn of_ordered_count(plan: &LogicalPlan) -> Option<Refusal> {
     let LogicalPlan::Aggregate(aggregate) = plan else { return None };
-    let is_ordered_count = |expr: &Expr| matches!(expr, Expr::AggregateFunction(call) if call.func.name() == "count" && !call.params.order_by.is_empty());
+    let is_ordered_count = |expr: &Expr| match expr {
+        Expr::AggregateFunction(call) => call.func.name() == "count" && !call.params.order_by.is_empty(),
+        _ => false,
+    };
     aggregate.aggr_expr.iter().any(is_ordered_count).then_some(("ORDER BY in count", "count without ORDER BY"))
 }
 
