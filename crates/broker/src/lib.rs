@@ -29,13 +29,14 @@
 //! | `random` | none | random numbers from one seed | |
 //! | `stall` | none | a lock that is held during disk work, and how long others wait for it | |
 //! | `outbox` | `answer` | requests to other nodes | `InterBrokerSendThread` |
+//! | `sources` | `outbox` | a client for the source cluster of a mirror | |
 //! | `pipeline` | `answer` | the order of requests on a connection | |
 //! | `quotas` | `logging`, `pace`, `published` | how much of their quotas clients have used | `ClientQuotaManager` |
 //! | `telemetry` | `published` | the metrics that clients push | `ClientMetricsManager` |
 //! | `request` | `answer`, `metrics`, `quotas`, `telemetry` | who asks, and which APIs a listener serves | `RequestContext`, `ApiVersionManager` |
 //! | `authenticator` | `answer`, `logging`, `outbox`, `published`, `request` | the login of a connection; who this node is at others | `SaslServerAuthenticator` |
 //! | `quorum` | `answer`, `failures`, `metrics`, `notify`, `outbox`, `published` | this node's replica of the metadata log | `KafkaRaftClient` |
-//! | `replicas` | `answer`, `failures`, `logging`, `metrics`, `notify`, `outbox`, `pace`, `published`, `quorum`, `random`, `stall` | partitions, their logs and directories | `ReplicaManager`, `Partition`, `LogManager` |
+//! | `replicas` | `answer`, `failures`, `logging`, `metrics`, `notify`, `outbox`, `pace`, `published`, `quorum`, `random`, `sources`, `stall` | partitions, their logs and directories | `ReplicaManager`, `Partition`, `LogManager` |
 //! | `broker` | `answer`, `failures`, `logging`, `notify`, `outbox`, `replicas`, `request` | what a broker asks of the controller | `BrokerLifecycleManager`, `ForwardingManager` |
 //! | `coordinators` | `answer`, `failures`, `logging`, `metrics`, `notify`, `outbox`, `published`, `random`, `replicas`, `request`, `stall` | groups, transactions and share states | `CoordinatorRuntime` |
 //! | `controller` | `answer`, `broker`, `logging`, `metrics`, `outbox`, `published`, `quorum`, `random` | decisions on metadata | `QuorumController` |
@@ -69,6 +70,7 @@ pub mod random;
 pub mod replicas;
 pub mod request;
 pub mod shares;
+pub mod sources;
 pub mod stall;
 pub mod telemetry;
 pub mod work;

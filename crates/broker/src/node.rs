@@ -420,6 +420,7 @@ impl Node {
                 let listener = image.cluster.broker(id)?.listener(&self.config.inter_broker_listener_name)?;
                 Some((listener.host.clone(), listener.port))
             }
+            Destination::Source(id) => self.outbox.source(id).map(|source| (source.host.clone(), source.port)),
         }
     }
 

@@ -17,10 +17,11 @@ use std::{
     fmt,
     net::SocketAddr,
     ops::RangeInclusive,
-    sync::LazyLock,
+    sync::{Arc, LazyLock, Weak},
     task::{Poll, Waker},
 };
 
+use metadata::mirror::MirrorConfig;
 use parking_lot::Mutex;
 use protocol::{
     Decode, Encode, EncodeError,
@@ -32,8 +33,10 @@ use protocol::{
 use crate::answer::{Promise, Ticket, promise};
 
 mod own;
+mod source;
 
 pub(crate) use own::OwnRequest;
+pub use source::{SourceConnection, SourceEndpoint, SourceId};
 
 /// How many requests may wait for one destination. Each part of a broker has one in flight, so it never gets near this
 /// limit.
@@ -67,6 +70,8 @@ pub enum Destination {
     Bootstrap(usize),
     /// The listener of a broker for other brokers (`inter.broker.listener.name`).
     Broker { id: BrokerId, purpose: Purpose },
+    /// A broker of another cluster, from which a mirror copies. See [`Outbox::source`].
+    Source(SourceId),
 }
 
 /// Why a broker connects to another one. Each purpose has a connection of its own, so that its requests do not wait for
@@ -106,6 +111,7 @@ impl fmt::Display for Destination {
             }
             Self::Bootstrap(at) => write!(f, "bootstrap server {}", at + 1),
             Self::Broker { id, .. } => write!(f, "broker {id}"),
+            Self::Source(_) => f.write_str("a source broker"),
         }
     }
 }
@@ -137,8 +143,12 @@ impl Versions {
     /// The latest version that both nodes know, if there is one.
     #[must_use]
     pub fn common(&self, api: &Api) -> Option<i16> {
+        self.common_up_to(api, api.max)
+    }
+
+    fn common_up_to(&self, api: &Api, limit: i16) -> Option<i16> {
         let &(min, max) = self.0.get(&api.key)?;
-        let latest = max.min(api.max);
+        let latest = max.min(api.max).min(limit);
         (latest >= min.max(api.min)).then_some(latest)
     }
 }
@@ -153,6 +163,7 @@ pub struct OutgoingRequest {
     pub api: &'static Api,
     /// The caller stops waiting for the response at this time.
     pub deadline: Monotonic,
+    max_version: i16,
     encode: Encoder,
 }
 
@@ -169,7 +180,7 @@ impl OutgoingRequest {
     /// # Errors
     /// [`NoResponse::Unsupported`]: the node does not know the API, or its latest version cannot express the request.
     pub fn frame(&self, versions: &Versions) -> Result<(Vec<u8>, i16), NoResponse> {
-        let version = versions.common(self.api).ok_or(NoResponse::Unsupported)?;
+        let version = versions.common_up_to(self.api, self.max_version).ok_or(NoResponse::Unsupported)?;
         let frame = (self.encode)(version, self.correlation_id).map_err(|_| NoResponse::Unsupported)?;
         Ok((frame, version))
     }
@@ -313,6 +324,8 @@ struct State {
     waiting: SortedMap<i32, Promise<Result<RawResponse, NoResponse>>>,
     /// The local addresses of this node's own connections to other nodes.
     connected_from: SortedSet<SocketAddr>,
+    last_source: u64,
+    sources: SortedMap<SourceId, Weak<SourceEndpoint>>,
 }
 
 /// The requests of one node to others. See the [module](self).
@@ -337,6 +350,20 @@ impl Outbox {
     where
         R: Request<'static> + Encode + Send + 'static,
     {
+        self.ask_up_to(destination, request, i16::MAX, deadline)
+    }
+
+    /// The same for a request whose later versions have another structure.
+    pub fn ask_up_to<R>(
+        &self,
+        destination: Destination,
+        request: R,
+        max_version: i16,
+        deadline: Monotonic,
+    ) -> PendingResponse
+    where
+        R: Request<'static> + Encode + Send + 'static,
+    {
         let api = Api::of(ApiKey(R::KEY)).expect("every request has an API");
         let (promise, ticket) = promise();
         let asked = PendingResponse { ticket, destination, deadline };
@@ -349,7 +376,7 @@ impl Outbox {
         state.last_id = state.last_id.checked_add(1).unwrap_or(0);
         let correlation_id = state.last_id;
         let encode = Box::new(move |version, id| api::request_frame(&request, version, id, None));
-        post.outgoing.push_back(OutgoingRequest { correlation_id, api, deadline, encode });
+        post.outgoing.push_back(OutgoingRequest { correlation_id, api, deadline, max_version, encode });
         state.waiting.insert(correlation_id, promise);
         let is_own = Destination::all_to(state.own_id).contains(&destination);
         let dispatcher = if is_own { &state.own_carrier } else { &state.dispatcher };
@@ -434,6 +461,36 @@ impl Outbox {
         let promise = self.0.lock().waiting.remove(&correlation_id);
         if let Some(promise) = promise {
             promise.keep(answer);
+        }
+    }
+
+    /// A new connection to a broker of `mirror`'s source. The driver opens it for the first request.
+    #[must_use]
+    pub fn connect_to_source(&self, mirror: &MirrorConfig, host: String, port: u16) -> SourceConnection {
+        let state = &mut *self.0.lock();
+        state.last_source += 1;
+        let id = SourceId(state.last_source);
+        let connection = SourceConnection::new(id, mirror.name.clone(), host, port, mirror.security.clone());
+        state.sources.insert(id, connection.downgrade());
+        connection
+    }
+
+    /// Where a [`Destination::Source`] leads; `None` if the broker has dropped the connection.
+    #[must_use]
+    pub fn source(&self, id: SourceId) -> Option<Arc<SourceEndpoint>> {
+        self.0.lock().sources.get(&id)?.upgrade()
+    }
+
+    /// Fails the queued requests of a source connection that has ended, and frees its queue. The driver calls this for
+    /// every such connection that it has carried, and again if another request appears.
+    pub fn close_source(&self, id: SourceId) {
+        let queue = {
+            let mut state = self.0.lock();
+            state.sources.remove(&id);
+            state.posts.remove(&Destination::Source(id))
+        };
+        for request in queue.into_iter().flat_map(|queue| queue.outgoing) {
+            self.answered(request.correlation_id, Err(NoResponse::Disconnected));
         }
     }
 

@@ -6,6 +6,7 @@
 //! - [`controller`]: requests decide on records, and records change the state.
 //! - [`config`]: every config that Kafka has, with its type, default and range.
 //! - [`balance`]: plans how to spread replicas and leaders evenly over the brokers.
+//! - [`mirror`]: cluster mirrors and the states of their topics.
 //! - [`authorizer`]: who may do what.
 //! - [`topic_name`]: which topic names are valid; [`authorized_operations`]: what clients may do without an authorizer.
 //!
@@ -18,6 +19,7 @@ pub mod config;
 pub mod controller;
 pub mod image;
 pub mod metadata_version;
+pub mod mirror;
 pub mod record;
 pub mod topic_name;
 

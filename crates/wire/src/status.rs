@@ -12,6 +12,7 @@ mod checks;
 mod clients;
 mod encoding;
 pub mod legacy;
+mod mirrors;
 mod repair;
 mod storage;
 mod tagged;
@@ -25,6 +26,10 @@ pub use checks::{
     PeerFailure, RecurringFailure, StalledFollower,
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
+pub use mirrors::{
+    MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, MirrorTopicStatus, SyncFault, SyncStatus,
+    SyncTask,
+};
 pub use repair::{RepairState, RepairStatus, RepairTotals, ScrubStatus};
 pub use storage::{RemoteStorageFailure, StorageStatus, UnreadableRecords, UntrackedSegments};
 
@@ -49,8 +54,10 @@ impl Sections {
     pub const CONTROLLERS: Self = Self(1 << 4);
     /// [`NodeStatus::retention_grace_ms`].
     pub const RETENTION: Self = Self(1 << 5);
+    /// [`NodeStatus::mirrors`]. `ClusterAction` suffices for this section too.
+    pub const MIRRORS: Self = Self(1 << 6);
     /// Everything that a diagnosis of the cluster needs.
-    pub const HEALTH: Self = Self(Self::CHECKS.0 | Self::STORAGE.0 | Self::QUOTAS.0);
+    pub const HEALTH: Self = Self(Self::CHECKS.0 | Self::STORAGE.0 | Self::QUOTAS.0 | Self::MIRRORS.0);
 
     #[must_use]
     pub const fn contains(self, other: Self) -> bool {
@@ -100,6 +107,8 @@ pub struct NodeStatus {
     pub controllers: Option<Vec<ControllerEndpoint>>,
     /// How long the broker waits before it enforces a stricter retention policy.
     pub retention_grace_ms: Option<u64>,
+    /// One for each mirror of the cluster. `None` from a node that does not support mirrors.
+    pub mirrors: Option<Vec<MirrorStatus>>,
 }
 
 impl NodeStatus {

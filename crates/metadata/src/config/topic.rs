@@ -2,12 +2,15 @@
 //!
 //! Source: Kafka `LogConfig`.
 
+use std::sync::Arc;
+
 use protocol::records::schema_ids::SubjectNameStrategy;
 
 use super::def::{ConfigDef, ResourceType};
 use super::layers::{BrokerLayers, Overrides};
 use super::table;
 use super::value::Value;
+use crate::mirror::TopicMirror;
 use protocol::sorted::SortedSet;
 
 /// All settings of a topic that a log or a leader uses. Created again whenever a config changes.
@@ -75,6 +78,8 @@ pub struct TopicConfig {
     pub local_retention_bytes: i64,
     /// `milena.durability`.
     pub durability: Durability,
+    /// `milena.mirror`.
+    pub mirror: Option<Arc<TopicMirror>>,
     /// `milena.record.validation`.
     pub record_validation: RecordValidation,
     /// For keys and for values: `confluent.….subject.name.strategy`, if `confluent.….schema.validation` is on.
@@ -233,6 +238,7 @@ impl TopicConfig {
                 "power-loss" => Durability::PowerLoss,
                 _ => Durability::Auto,
             },
+            mirror: TopicMirror::from_configs(overrides).map(Arc::new),
             record_validation: match read.text("milena.record.validation").as_str() {
                 "header" => RecordValidation::Header,
                 "full" => RecordValidation::Full,

@@ -26,6 +26,7 @@ structs! {
         10: connections,
         11: controllers,
         12: retention_grace_ms,
+        13: mirrors,
     }
     Bounded<T> { 0: items, 1: omitted }
     Range<T> { 0: start, 1: end }
@@ -63,6 +64,16 @@ structs! {
     QuotaUsage { 0: key, 1: limit, 2: rate, 3: throttled, 4: client, 5: entity, 6: is_throttled_now }
     QuotaEntityPart { 0: entity_type, 1: name }
     ControllerEndpoint { 0: node_id, 1: listener, 2: host, 3: port }
+
+    MirrorStatus { 0: name, 1: topics, 2: syncs }
+    MirrorTopicStatus { 0: topic, 1: partitions }
+    MirrorPartitionStatus {
+        0: partition, 1: revision, 2: is_settled, 3: destination_offset, 4: source_offset, 5: last_source_offset,
+        6: source_age_ms, 7: source_unchanged_ms, 8: lag_ms, 9: open_transactions, 10: fault,
+    }
+    MirrorFault { 0: kind, 1: detail }
+    SyncStatus { 0: task, 1: last_success_age_ms, 2: faults }
+    SyncFault { 0: resource, 1: fault }
 }
 
 enums! {
@@ -90,4 +101,20 @@ enums! {
         7: WriteCheckpoint,
         8: ReplicatePartition,
     }
+    MirrorFaultKind {
+        1: Unreachable,
+        2: Authentication,
+        3: Authorization,
+        4: Diverged { 0: offset },
+        5: TopicDeleted,
+        6: TopicRecreated,
+        7: ClusterChanged,
+        8: Unsupported,
+        9: Corrupt,
+        10: MissedCompaction,
+        11: SourceIsMirror,
+        12: TopicExists,
+        13: Destination,
+    }
+    SyncTask { 1: Topics, 2: Acls, 3: Offsets }
 }

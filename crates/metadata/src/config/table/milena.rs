@@ -100,6 +100,9 @@ configs! { pub(super) static TOPIC, Milena:
          to disk. `power-loss`: all in-sync replicas flush every write. `auto`: `machine-crash` for replicated topics, \
          `process-crash` for topics with one replica.",
         from [Synonym::same("milena.durability")];
+    "milena.mirror", String, "", Any, Resource, Works,
+        "The mirror that copies this topic from another cluster, and the topic's state in it; empty for none. Managed \
+         by `milena mirror`.";
     "milena.record.validation", String, "walk", OneOf(&["header", "walk", "full"]), Resource, Works,
         "How thoroughly the broker validates produced batches. `header`: lengths and checksum. `walk`: also the bounds \
          of every record in uncompressed batches. `full`: the same after decompressing compressed batches.",

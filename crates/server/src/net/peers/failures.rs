@@ -65,7 +65,7 @@ fn listener(destination: Destination) -> Destination {
     match destination {
         Destination::Quorum(id) | Destination::Controller(id) | Destination::Heartbeat(id) => Destination::Voters(id),
         Destination::Broker { id, .. } => Destination::Broker { id, purpose: Purpose::Certificates },
-        Destination::Voters(_) | Destination::Bootstrap(_) => destination,
+        Destination::Voters(_) | Destination::Bootstrap(_) | Destination::Source(_) => destination,
     }
 }
 
@@ -76,7 +76,7 @@ pub(super) fn id_of(destination: Destination) -> Option<BrokerId> {
         | Destination::Heartbeat(id)
         | Destination::Voters(id)
         | Destination::Broker { id, .. } => Some(id),
-        Destination::Bootstrap(_) => None,
+        Destination::Bootstrap(_) | Destination::Source(_) => None,
     }
 }
 

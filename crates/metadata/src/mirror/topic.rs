@@ -1,0 +1,167 @@
+//! The topic config `milena.mirror`, such as `name=dr,state=MIRRORING,revision=3,source.topic.id=...`.
+
+use std::{fmt, str::FromStr};
+
+use protocol::{
+    sorted::SortedMap,
+    types::{LeaderEpoch, Offset, Uuid},
+};
+
+use crate::image::{Configs, Image};
+
+pub const TOPIC_CONFIG: &str = "milena.mirror";
+
+/// What the leaders of a mirror topic have to do. `FAILED` is computed from their status, and never stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TopicState {
+    /// An existing topic has joined the mirror. Leaders compare their logs with the source's.
+    LogAlignment,
+    Mirroring,
+    Paused,
+    /// Leaders abort open transactions and append a producer reset.
+    Stopping,
+    /// The topic is writable, and nothing is copied.
+    Stopped,
+}
+
+impl TopicState {
+    pub const ALL: [Self; 5] = [Self::LogAlignment, Self::Mirroring, Self::Paused, Self::Stopping, Self::Stopped];
+
+    /// The name in KIP-1279.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::LogAlignment => "LOG_ALIGNMENT",
+            Self::Mirroring => "MIRRORING",
+            Self::Paused => "PAUSED",
+            Self::Stopping => "STOPPING",
+            Self::Stopped => "STOPPED",
+        }
+    }
+}
+
+impl fmt::Display for TopicState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// An operator's permission to delete a partition's records from `offset` on.
+///
+/// It covers only batches written before `leader_epoch`, so records copied after the truncation are never affected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Truncation {
+    pub offset: Offset,
+    /// A request names the partition's next leader epoch, which the controller then starts.
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// A topic's membership in a mirror.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicMirror {
+    pub name: String,
+    pub state: TopicState,
+    /// Starts at 1. The controller accepts only the next revision, so a change based on a stale value fails.
+    pub revision: u64,
+    /// `None` until it is known, and for sources without topic IDs.
+    pub source_topic_id: Option<Uuid>,
+    /// By partition.
+    pub truncations: SortedMap<i32, Truncation>,
+}
+
+impl TopicMirror {
+    #[must_use]
+    pub fn new(name: impl Into<String>, state: TopicState) -> Self {
+        Self { name: name.into(), state, revision: 1, source_topic_id: None, truncations: SortedMap::new() }
+    }
+
+    /// From a topic's dynamic configs. The controller stores only valid values.
+    #[must_use]
+    pub fn from_configs(configs: &Configs) -> Option<Self> {
+        configs.get(TOPIC_CONFIG)?.parse().ok()
+    }
+
+    #[must_use]
+    pub fn of_topic(image: &Image, topic: &str) -> Option<Self> {
+        Self::from_configs(image.configs.topic(topic)?)
+    }
+
+    /// The next revision, in `state`.
+    #[must_use]
+    pub fn next(&self, state: TopicState) -> Self {
+        Self { state, revision: self.revision.saturating_add(1), ..self.clone() }
+    }
+
+    /// Whether clients may not write to the topic.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.state != TopicState::Stopped
+    }
+}
+
+impl fmt::Display for TopicMirror {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "name={},state={},revision={}", self.name, self.state, self.revision)?;
+        if let Some(id) = self.source_topic_id {
+            write!(f, ",source.topic.id={id}")?;
+        }
+        for (index, (partition, truncation)) in self.truncations.iter().enumerate() {
+            let separator = if index == 0 { ",truncate=" } else { ";" };
+            write!(f, "{separator}{partition}:{}:{}", truncation.offset.0, truncation.leader_epoch.0)?;
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected name=NAME,state=STATE,revision=NUMBER; use `milena mirror` to change this config")]
+pub struct ParseTopicMirrorError;
+
+impl FromStr for TopicMirror {
+    type Err = ParseTopicMirrorError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        parse(text).ok_or(ParseTopicMirrorError)
+    }
+}
+
+/// Skips unknown fields, so that a value from a later release still keeps its topic read-only.
+fn parse(text: &str) -> Option<TopicMirror> {
+    let field = |name: &str| text.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
+    let truncation = |item: &str| {
+        let (partition, rest) = item.split_once(':')?;
+        let (offset, epoch) = rest.split_once(':')?;
+        let (offset, leader_epoch) = (Offset(offset.parse().ok()?), LeaderEpoch(epoch.parse().ok()?));
+        Some((partition.parse().ok()?, Truncation { offset, leader_epoch }))
+    };
+    let state = field("state")?;
+    Some(TopicMirror {
+        name: field("name")?.to_owned(),
+        state: TopicState::ALL.into_iter().find(|known| known.name() == state)?,
+        revision: field("revision")?.parse().ok()?,
+        source_topic_id: field("source.topic.id").map(str::parse).transpose().ok()?,
+        truncations: field("truncate")
+            .iter()
+            .flat_map(|list| list.split(';'))
+            .map(truncation)
+            .collect::<Option<_>>()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_format_is_stable() {
+        let text = "name=dr,state=LOG_ALIGNMENT,revision=3,source.topic.id=AAAAAAAAAAAAAAAAAAAABw,truncate=0:5:2;7:0:9";
+        let mirror: TopicMirror = text.parse().unwrap();
+        assert_eq!(mirror.truncations[&7], Truncation { offset: Offset(0), leader_epoch: LeaderEpoch(9) });
+        assert_eq!(mirror.to_string(), text);
+        assert_eq!(format!("{text},later=1").parse(), Ok(mirror));
+        for invalid in ["", "name=dr", "name=dr,state=FAILED,revision=1", "name=dr,state=PAUSED,revision=1,truncate=1"]
+        {
+            assert_eq!(invalid.parse::<TopicMirror>(), Err(ParseTopicMirrorError), "{invalid}");
+        }
+    }
+}
