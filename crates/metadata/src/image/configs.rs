@@ -10,6 +10,7 @@ use super::{Delta, PersistentMap, ReplayError};
 use crate::{
     MetadataRecord,
     config::{BrokerLayers, Overrides, ResourceType, table},
+    mirror::TopicMirror,
 };
 
 /// A resource that can have configs.
@@ -57,6 +58,8 @@ pub struct ConfigsImage {
     resources: PersistentMap<ConfigResource, Arc<Configs>>,
     /// The names of the topics that use tiered storage.
     tiered: PersistentMap<String, ()>,
+    /// The names of the topics that belong to a mirror.
+    mirrored: PersistentMap<String, ()>,
 }
 
 impl ConfigsImage {
@@ -108,6 +111,11 @@ impl ConfigsImage {
         self.tiered.keys().map(String::as_str)
     }
 
+    /// The names of the topics with `milena.mirror`, in any mirror and state, sorted.
+    pub fn mirror_topics(&self) -> impl Iterator<Item = &str> {
+        self.mirrored.keys().map(String::as_str)
+    }
+
     pub(super) fn replay(&mut self, record: &ConfigRecord<'_>, delta: &mut Delta) -> Result<(), ReplayError> {
         let kind = ResourceType::from_code(record.resource_type)
             .ok_or(ReplayError::Value { field: "ResourceType", value: i64::from(record.resource_type) })?;
@@ -143,6 +151,10 @@ impl ConfigsImage {
                 true => self.tiered.insert(resource.name.clone(), ()),
                 false => _ = self.tiered.remove(&resource.name),
             }
+            match self.get(&resource).is_some_and(|configs| TopicMirror::from_configs(configs).is_some()) {
+                true => self.mirrored.insert(resource.name.clone(), ()),
+                false => _ = self.mirrored.remove(&resource.name),
+            }
         }
         delta.configs_changed.insert(resource);
         Ok(())
@@ -153,6 +165,7 @@ impl ConfigsImage {
         let resource = ConfigResource::topic(name);
         if self.resources.remove(&resource) {
             self.tiered.remove(name);
+            self.mirrored.remove(name);
             delta.configs_changed.insert(resource);
         }
     }
