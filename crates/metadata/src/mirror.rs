@@ -4,6 +4,7 @@
 //! the cluster's defaults ([`MirrorConfig`]), and a mirror topic has the config `milena.mirror` ([`TopicMirror`]).
 
 mod config;
+pub mod readiness;
 mod topic;
 
 pub use config::{MirrorConfig, MirrorConfigError, Patterns, Phase, config_name, keys, split_config_name};
