@@ -101,7 +101,7 @@ impl ControlRecord {
             ControlRecordType::KRaftVoters => {
                 Self::KRaftVoters(VoterSet::from_record(&codec::decode::<VotersRecord<'_>>(value, 0)?))
             }
-            ControlRecordType::Abort | ControlRecordType::Commit => return Ok(None),
+            ControlRecordType::Abort | ControlRecordType::Commit | ControlRecordType::ProducerReset => return Ok(None),
         }))
     }
 }

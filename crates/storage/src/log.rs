@@ -61,6 +61,7 @@ mod lost_end;
 mod missing_files;
 mod moving;
 mod preserve;
+mod producer_reset;
 mod read;
 mod recovery;
 mod reindex;

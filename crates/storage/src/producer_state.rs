@@ -17,7 +17,8 @@
 //! After `2^31 - 1` comes 0.
 //!
 //! The state only changes through [`ProducerStates::apply`], from headers of batches that are in the log. The leader
-//! calls it after the write, and recovery calls it for each batch that it finds, so both reach the same state.
+//! calls it after the write, and recovery calls it for each batch that it finds, so both reach the same state. A
+//! producer reset (`log/producer_reset.rs`) empties it.
 //!
 //! For transactions, the log has to know where the oldest open one begins, because `read_committed` consumers stop
 //! there ([`ProducerStates::first_unstable`]). It is also careful about the first batch of a transaction
@@ -428,9 +429,18 @@ impl ProducerStates {
         staged.push((producer_id, producer));
     }
 
+    /// Whether [`apply`](Self::apply) may change anything for this batch. A replay need not read the others.
+    pub(crate) fn depends_on(&self, header: &BatchHeader) -> bool {
+        header.has_producer_id() || header.resets_producers() && !self.producers.is_empty()
+    }
+
     /// Applies a batch that is in the log. `marker` is the content of a control batch. Returns the transaction that it
     /// aborted.
     pub fn apply(&mut self, header: &BatchHeader, marker: Option<Marker>) -> Option<AbortedTxn> {
+        if header.resets_producers() {
+            // Transactions whose markers are not committed yet still hold back the last stable offset.
+            *self = Self { decided: std::mem::take(&mut self.decided), ..Self::default() };
+        }
         if !header.has_producer_id() {
             return None;
         }

@@ -81,6 +81,8 @@ pub(crate) struct Segment {
     pub(crate) aborted: Aborted,
     /// Whether there are transaction markers.
     pub(crate) has_markers: bool,
+    /// Whether the last batch that was appended or recovered [resets the producers](BatchHeader::resets_producers).
+    pub(crate) ends_with_reset: bool,
     /// Whether its state was loaded from its files.
     pub(crate) is_resumed: bool,
     /// Whether its file was deleted, so that the pinned handle is the only way to its batches.
@@ -254,6 +256,7 @@ impl Segment {
             dense_from: 0,
             aborted: Aborted::Unknown,
             has_markers: false,
+            ends_with_reset: false,
             is_resumed: false,
             is_unlinked: false,
             examined: Mutex::new(Examined::new(base, true)),
@@ -422,6 +425,7 @@ impl Segment {
         self.bytes_since_entry += size;
         self.digest.iter_mut().for_each(|digest| digest.add(header));
         self.has_markers |= header.attributes.is_control() && header.has_producer_id();
+        self.ends_with_reset = header.resets_producers();
         if position == 0 {
             self.first_timestamp = Some(header.max_timestamp);
         }

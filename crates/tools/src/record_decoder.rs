@@ -183,6 +183,7 @@ fn control_record(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Parts> {
         ControlRecordType::SnapshotFooter => Some(vec![("SnapshotFooter", read("SnapshotFooterRecord")?)]),
         ControlRecordType::KRaftVersion => Some(vec![("KRaftVersion", read("KRaftVersionRecord")?)]),
         ControlRecordType::KRaftVoters => Some(vec![("KRaftVoters", read("VotersRecord")?)]),
+        ControlRecordType::ProducerReset => Some(vec![("controlType:", "PRODUCER_RESET".into())]),
     }
 }
 

@@ -219,6 +219,14 @@ impl BatchHeader {
         self.producer_id.0 > ProducerId::NONE.0
     }
 
+    /// Whether the log forgets all producers at this batch. The header suffices to recognize a
+    /// [producer reset](super::ControlRecordType::ProducerReset), because the only other control batches without a
+    /// producer are those of the metadata log, which has no producers.
+    #[must_use]
+    pub fn resets_producers(&self) -> bool {
+        self.attributes.is_control() && !self.has_producer_id()
+    }
+
     /// When tombstones and transaction markers in this batch can be removed, if the cleaner has decided that (KIP-534).
     #[must_use]
     pub const fn delete_horizon(&self) -> Option<Timestamp> {

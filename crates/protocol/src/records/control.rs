@@ -23,6 +23,9 @@ pub enum ControlRecordType {
     KRaftVersion = 5,
     /// The voters of the quorum.
     KRaftVoters = 6,
+    /// A mirror has stopped, so the producer IDs before this record belong to another cluster. The number is Milena's
+    /// own, because Apache Kafka has not released KIP-1279's `MIRROR_PID_RESET`. Its clients skip unknown types.
+    ProducerReset = 1279,
 }
 
 /// The version of the keys that Kafka writes.
@@ -37,8 +40,8 @@ impl ControlRecordType {
         [a, b, c, d]
     }
 
-    /// The type of the record with this key; `None` if the key is malformed or Kafka 4.3 does not have the type, which
-    /// readers skip.
+    /// The type of the record with this key; `None` if the key is malformed or the type is unknown. Readers skip
+    /// such records.
     ///
     /// Later versions of the key only append fields, so everything after the type is ignored.
     #[must_use]
@@ -55,6 +58,7 @@ impl ControlRecordType {
             4 => Self::SnapshotFooter,
             5 => Self::KRaftVersion,
             6 => Self::KRaftVoters,
+            1279 => Self::ProducerReset,
             _ => return None,
         })
     }

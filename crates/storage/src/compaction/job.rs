@@ -185,7 +185,7 @@ impl CleanJob {
                     return Ok((aborted, records));
                 }
                 let is_control = header.attributes.is_control();
-                let marker = if is_control && header.record_count > 0 {
+                let marker = if is_control && header.record_count > 0 && !header.resets_producers() {
                     let marker = match walk.batch(&found)? {
                         Some(StoredBatch::Current(batch)) => Marker::of(&batch),
                         _ => None,

@@ -73,6 +73,12 @@ impl CleanedTransactions {
     /// Takes the next control batch, and returns whether it is still needed.
     pub fn marker_fate(&mut self, batch: &RecordBatch<'_>) -> MarkerFate {
         self.meet(batch.last_offset());
+        if batch.resets_producers() {
+            // It stays forever, because a replica that copies the log must forget the earlier producers too.
+            self.aborted.clear();
+            self.committed.clear();
+            return MarkerFate::Needed;
+        }
         if batch.record_count == 0 {
             // An empty batch that an earlier cleaning left.
             return MarkerFate::Idle;

@@ -100,6 +100,13 @@ struct Planned<'a> {
     marker: Option<Marker>,
 }
 
+impl Planned<'_> {
+    /// A transaction must be able to end on a full disk, and a mirror to stop: clients wait for both.
+    fn may_use_reserve(&self) -> bool {
+        self.marker.is_some() || self.header.resets_producers()
+    }
+}
+
 /// Batches that are written together to the active segment.
 #[derive(Default)]
 struct Group<'a> {
@@ -284,7 +291,11 @@ impl Log {
             rest = behind;
         }
         self.write(&mut group, now)?;
-        Ok(begin..self.end)
+        match self.roll_after_reset(now) {
+            Err(error) if !error.may_pass() => Err(error),
+            // The next append tries again.
+            _ => Ok(begin..self.end),
+        }
     }
 
     /// Records that batches may be missing from here on, because the leader's log was compacted, now or in the past.
@@ -348,8 +359,7 @@ impl Log {
     /// necessary.
     fn push<'a>(&mut self, group: &mut Group<'a>, planned: Planned<'a>, now: Timestamp) -> Result<(), AppendError> {
         let header = &planned.header;
-        // A transaction must be able to end on a full disk too: its producer and its readers wait for that.
-        let is_needed = self.config.headroom || planned.marker.is_some();
+        let is_needed = self.config.headroom || planned.may_use_reserve();
         if !is_needed && !self.shared.space.take(planned.bytes.len() as u64) {
             return Err(AppendError::DiskFull);
         }
@@ -387,6 +397,9 @@ impl Log {
         let size = active.size + group.bytes;
         if size == 0 {
             return false;
+        }
+        if group.batches.last().map_or_else(|| self.must_roll_after_reset(), |last| self.is_reset(&last.header)) {
+            return true;
         }
         let config = &self.config;
         let (offsets, times) = active.index_entries();
@@ -491,7 +504,7 @@ impl Log {
                 written => written,
             }
         };
-        let is_needed = self.config.headroom || group.batches.iter().any(|batch| batch.marker.is_some());
+        let is_needed = self.config.headroom || group.batches.iter().any(Planned::may_use_reserve);
         let written = if is_needed { self.shared.with_reserve(write) } else { write() };
         written.map_err(|error| self.shared.refusal(&error))?;
         active.touched = now;
@@ -502,6 +515,9 @@ impl Log {
             }
             self.verifications.written(&batch.header);
             self.refused.written(&batch.header);
+            if batch.header.resets_producers() {
+                (self.verifications, self.refused) = Default::default();
+            }
             self.end = batch.header.next_offset();
             let epoch = batch.header.partition_leader_epoch;
             if epoch > self.epochs.latest().unwrap_or(LeaderEpoch::NONE) {

@@ -55,7 +55,7 @@ impl Reindex {
             match chain.step()? {
                 Link::Batch(found) => {
                     self.rebuilt.note(&found.header, self.index_interval);
-                    let Some(producers) = self.producers.as_mut().filter(|_| found.header.has_producer_id()) else {
+                    let Some(producers) = self.producers.as_mut().filter(|it| it.depends_on(&found.header)) else {
                         continue;
                     };
                     let marker = match found.header.attributes.is_control() {

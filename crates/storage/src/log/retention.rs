@@ -335,6 +335,26 @@ impl Log {
         Ok(())
     }
 
+    /// Like [`truncate_to`](Self::truncate_to), for committed records that an operator has given up. It first lowers
+    /// the saved high watermark, or a restart would consider their replacements committed.
+    ///
+    /// # Errors
+    /// As for `truncate_to`.
+    pub fn truncate_committed(&mut self, to: Offset) -> Result<(), TruncateError> {
+        self.check_open().map_err(TruncateError::Offline)?;
+        let lowered = self.batch_start(to).and_then(|end| {
+            if self.shared.checkpoint(Checkpoint::HighWatermark, &self.partition) > Some(end) {
+                self.shared.set_checkpoint(Checkpoint::HighWatermark, &self.partition, Some(end));
+            }
+            self.shared.save(Checkpoint::HighWatermark)
+        });
+        lowered.map_err(|error| match self.shared.refusal(&error) {
+            AppendError::Offline(reason) => TruncateError::Offline(reason),
+            error => TruncateError::NotNow(error),
+        })?;
+        self.truncate_to(to)
+    }
+
     /// Whether there is room for a new file of `bytes`, and for a truncation after that.
     #[must_use]
     pub fn has_room_to_cut(&self, bytes: u64) -> bool {

@@ -37,7 +37,7 @@ pub(super) fn replay(
             }
             Link::End | Link::Torn { .. } => return Ok(aborted),
         };
-        if found.header.base_offset < from || !found.header.has_producer_id() {
+        if found.header.base_offset < from || !producers.depends_on(&found.header) {
             continue;
         }
         let mut marker = None;

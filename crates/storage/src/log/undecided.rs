@@ -54,6 +54,7 @@ impl Log {
             loop {
                 match chain.step()? {
                     Link::Batch(found) if found.header.base_offset >= offset => break,
+                    Link::Batch(found) if found.header.resets_producers() => open.clear(),
                     Link::Batch(found) if found.header.attributes.is_control() => {
                         open.remove(&found.header.producer_id);
                     }
