@@ -99,6 +99,8 @@ pub(crate) struct Batch {
     pub(crate) records: Vec<Record>,
     pub(crate) next: Offset,
     pub(crate) leader_epoch: LeaderEpoch,
+    /// Whether a mirror has stopped here, so that the earlier producer IDs are those of another cluster.
+    pub(crate) resets_producers: bool,
 }
 
 /// The first partition of `_schemas`, and what is around it.

@@ -334,7 +334,8 @@ fn batches(mut bytes: &[u8], from: Offset) -> Result<Vec<Batch>, Box<dyn std::er
         let (producer_id, epoch) = (batch.producer_id.0, batch.producer_epoch.0);
         let stamp = Stamp { producer_id, epoch, sequence: batch.base_sequence };
         let (next, leader_epoch) = (batch.next_offset(), batch.partition_leader_epoch);
-        all.extend((next > from).then_some(Batch { stamp, records, next, leader_epoch }));
+        let resets_producers = batch.resets_producers();
+        all.extend((next > from).then_some(Batch { stamp, records, next, leader_epoch, resets_producers }));
         (bytes, unpacked) = (rest, unpacked + body.len());
     }
     Ok(all)

@@ -106,6 +106,10 @@ impl<T: Topic> Reader<T> {
         if let Some((_, found @ None)) = self.watched.as_mut().filter(|(stamp, _)| *stamp == batch.stamp) {
             *found = Some(self.state.changes);
         }
+        if batch.resets_producers {
+            // Fencing those IDs would lock out the local producers that have or get the same ones.
+            self.state.claimants = Default::default();
+        }
         for record in &batch.records {
             if !self.state.replay(&record.key, record.value.as_deref()) {
                 let key = String::from_utf8_lossy(&record.key);

@@ -38,7 +38,7 @@ impl Partition {
         }
         self.producers.insert(stamp.producer_id, (stamp.epoch, stamp.sequence + records.len() as i32));
         let (base, next) = (self.end, self.end.plus(records.len() as i64));
-        self.batches.push(Batch { stamp, records, next, leader_epoch: LeaderEpoch(0) });
+        self.batches.push(Batch { stamp, records, next, leader_epoch: LeaderEpoch(0), resets_producers: false });
         self.end = next;
         Ok(base)
     }

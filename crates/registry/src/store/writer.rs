@@ -101,9 +101,15 @@ impl<'a, T: Topic> Writer<'a, T> {
     }
 
     async fn attempt(&mut self, jobs: &mut mpsc::UnboundedReceiver<Job>) -> Result<(), Failure> {
-        let mut claim = match self.claim.filter(|claim| Instant::now() < claim.until) {
-            // Only a program that knows no claims can have written since.
-            Some(claim) => self.reader.lock().await.read_to(Offset::ZERO).await.map(|()| claim)?,
+        let mut held = self.claim.filter(|claim| Instant::now() < claim.until);
+        if held.is_some() {
+            // Only a mirror, or a program that knows no claims, can have written since. A producer reset voids claims.
+            let mut reader = self.reader.lock().await;
+            reader.read_to(Offset::ZERO).await?;
+            held = held.filter(|claim| reader.state.claimants.contains(&claim.stamp.producer_id));
+        }
+        let mut claim = match held {
+            Some(claim) => claim,
             None => self.claim().await?,
         };
         self.claim = Some(claim);
