@@ -9,7 +9,7 @@
 //!
 //! Topics that are only compacted refuse the request (POLICY_VIOLATION), and so do internal topics
 //! (INVALID_TOPIC_EXCEPTION), and `__remote_log_metadata` while any topic is tiered
-//! (POLICY_VIOLATION).
+//! (POLICY_VIOLATION). Mirror topics reject it until their mirror is stopped (POLICY_VIOLATION).
 
 use std::{
     sync::Arc,

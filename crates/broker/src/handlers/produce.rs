@@ -19,6 +19,7 @@
 //!   clients retry (`milena.disk.reserve.bytes`).
 //! - If requests that wait for a stalled disk have used up the request memory, further batches for that disk get
 //!   KAFKA_STORAGE_ERROR at once.
+//! - Mirror topics are read-only until their mirror is stopped: POLICY_VIOLATION.
 //! - Clients may not write to internal topics: INVALID_TOPIC_EXCEPTION, except for the client `__admin_client`.
 //! - With fewer replicas in sync than `min.insync.replicas`, acks=-1 is NOT_ENOUGH_REPLICAS. If they become too few
 //!   while a batch waits, nothing is committed until enough return, and the batch may get REQUEST_TIMED_OUT. Apache
@@ -308,7 +309,10 @@ fn write(
         return Err(Refusal::Early(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
     let topic_config = partition.config();
-    let log_start = partition.begin_produce(asks.acks, records, now.wall).map_err(Refusal::Early)?;
+    let log_start = partition.begin_produce(asks.acks, records, now.wall).map_err(|error| match error {
+        AppendError::ReadOnly(_) => Refusal::Append { error, log_start: partition.log_start() },
+        error => Refusal::Early(error.code()),
+    })?;
     let validated = validate_produce(records, &topic_config.rules, now.wall)
         .map_err(|error| Refusal::Invalid { error, log_start })?;
     let attributes = validated.header.attributes;

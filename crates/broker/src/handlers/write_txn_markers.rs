@@ -7,6 +7,8 @@
 //!   [`storage::producer_state`] has the rules.
 //! - Transaction coordinators do not expect errors of other coordinators. If the group coordinator is not ready, the
 //!   error is NOT_LEADER_OR_FOLLOWER.
+//! - A mirror topic takes no markers for its source's transactions. A coordinator gets a success, because it has nothing
+//!   left to end there, and an operator gets POLICY_VIOLATION.
 //! - v2 has the `transaction.version` that the transaction was made in (KIP-1228).
 
 use std::task::{Poll, Waker};
@@ -58,7 +60,7 @@ pub fn handle(
             let topics = &mut response.markers[at].topics;
             let key = TopicKey::Name(topic.name.to_text().into());
             let partitions = topic.partition_indexes.iter().enumerate().map(|(p, &partition_index)| {
-                let error_code = match write(node, &key, partition_index, &end, now) {
+                let error_code = match write(node, &key, partition_index, &end, is_operator, now) {
                     Ok(ticket) => {
                         waits.push(((at, topics.len(), p), ticket));
                         ErrorCode::NONE
@@ -117,7 +119,14 @@ fn end_of(marker: &WritableTxnMarker<'_>) -> TransactionEnd {
     }
 }
 
-fn write(node: &Node, topic: &TopicKey, index: i32, end: &TransactionEnd, now: Now) -> Result<Marked, ErrorCode> {
+fn write(
+    node: &Node,
+    topic: &TopicKey,
+    index: i32,
+    end: &TransactionEnd,
+    is_operator: bool,
+    now: Now,
+) -> Result<Marked, ErrorCode> {
     let partition = node.replicas.topics.find_within(topic, index, LockTimeout::Long)?;
     if partition.topic() == CONSUMER_OFFSETS {
         return node.groups.host.mark(index, end, now).map_err(|code| match code {
@@ -128,13 +137,13 @@ fn write(node: &Node, topic: &TopicKey, index: i32, end: &TransactionEnd, now: N
         });
     }
     let written = partition.end_transaction(end, LeaderEpoch::NONE, now);
-    let (_, ticket, follows) = written.map_err(|error| {
+    let (offsets, ticket, follows) = written.map_err(|error| {
         // The coordinator retries twenty times a second, so this is not worth a warning.
         tracing::debug!(?partition, producer = %end.producer_id, %error, "a transaction marker was rejected");
         error.code()
     })?;
     node.follow(&partition, follows);
-    Ok(ticket)
+    if is_operator && offsets.is_empty() { Err(ErrorCode::POLICY_VIOLATION) } else { Ok(ticket) }
 }
 
 /// Markers that are in their logs, but not committed yet.

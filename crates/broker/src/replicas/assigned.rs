@@ -334,6 +334,14 @@ impl Replicas {
         usize::try_from(self.published.layers(image).int("num.replica.fetchers")).unwrap_or(1)
     }
 
+    /// The partition's term in `image`, if it has a new leader epoch. A mirror topic's state must not take effect before
+    /// that term, or a deposed leader could act on a state that its successor has not seen yet.
+    fn next_epoch(&self, image: &Image, partition: &Partition) -> Option<Term> {
+        let current = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
+        let term = self.term(image, current).unwrap_or_else(|| Term::of(current, self.published.broker_id()));
+        partition.with_assigned(|known| term.epoch > known.epoch).then_some(term)
+    }
+
     fn reconfigure(&self, image: &Image, delta: &Delta, now: Now) {
         let changed = &delta.configs_changed;
         let own_id = self.published.broker_id().0.to_string();
@@ -352,7 +360,9 @@ impl Replicas {
             for partition in topic.partitions() {
                 let becomes_tiered = config.remote.is_some() && partition.config().remote.is_none();
                 self.urgent.note_config(partition, &config.topic);
-                let follows = partition.set_config(Arc::clone(&config), self.random.u64());
+                let is_mirrored = config.topic.mirror.is_some() || partition.config().topic.mirror.is_some();
+                let term = is_mirrored.then(|| self.next_epoch(image, partition)).flatten();
+                let follows = partition.set_config(Arc::clone(&config), term, self.random.u64());
                 if let Some(dir) = partition.dir().filter(|_| becomes_tiered) {
                     // From now on, a restart believes a saved start that is below the first segment.
                     drop(self.log_starts.save(&dir));

@@ -26,7 +26,7 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use metadata::topic_name::has_state_of_brokers;
+use metadata::{mirror::TopicMirror, topic_name::has_state_of_brokers};
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode, bugs,
@@ -49,6 +49,7 @@ pub mod following;
 mod follows;
 mod leading;
 mod locking;
+mod mirroring;
 pub mod moving;
 mod reading;
 mod repairing;
@@ -61,6 +62,7 @@ mod transactions;
 mod waiter;
 
 use cleaning::CleanedOffsets;
+use mirroring::Mirroring;
 use repairing::RepairWaits;
 use role::Role;
 use waiter::Waiters;
@@ -68,6 +70,7 @@ use waiter::Waiters;
 pub use config::PartitionConfig;
 pub use follows::{Follows, Produced};
 pub use leading::{Appended, Committed, Deleted, standing};
+pub use mirroring::MirrorReadiness;
 pub use reading::{AtHole, Isolation, Read, ReadError, ReadRequest};
 pub use role::Term;
 pub(crate) use tiers::{LogView, RetentionView};
@@ -81,6 +84,8 @@ pub enum AppendError {
     NotLeader,
     /// Fewer replicas are in sync than `min.insync.replicas`.
     NotEnoughReplicas,
+    /// The topic belongs to this mirror, which has not stopped.
+    ReadOnly(Arc<TopicMirror>),
     /// The log refused the batch.
     Log(storage::AppendError),
 }
@@ -99,6 +104,7 @@ impl AppendError {
         let error = match self {
             Self::NotLeader => return ErrorCode::NOT_LEADER_OR_FOLLOWER,
             Self::NotEnoughReplicas => return ErrorCode::NOT_ENOUGH_REPLICAS,
+            Self::ReadOnly(_) => return ErrorCode::POLICY_VIOLATION,
             Self::Log(error) => error,
         };
         match error {
@@ -126,6 +132,7 @@ impl fmt::Display for AppendError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Log(error) => error.fmt(f),
+            Self::ReadOnly(mirror) => write!(f, "the topic is read-only until mirror {} is stopped", mirror.name),
             other => f.write_str(other.code().message()),
         }
     }
@@ -170,6 +177,8 @@ struct Inner {
     absence: following::Absence,
     /// As in the configuration.
     remote: Option<Arc<RemoteLogManager>>,
+    /// Set for mirror topics.
+    mirroring: Option<Box<Mirroring>>,
 }
 
 pub struct Partition {
@@ -421,7 +430,9 @@ impl Partition {
             repair: RepairWaits::default(),
             absence: following::Absence::default(),
             remote: config.remote.clone(),
+            mirroring: None,
         };
+        inner.update_mirroring(config);
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the
         // high watermark fall. Only requests for this partition wait for that.
         if inner.role.wants_sync() {
@@ -473,17 +484,22 @@ impl Partition {
     }
 
     /// Replaces the configuration. A log that is not open yet starts with the new one.
-    pub fn set_config(&self, config: Arc<PartitionConfig>, draw: u64) -> Follows {
+    ///
+    /// # Arguments
+    /// - `term`: a term from the same metadata image, which must take effect at the same moment.
+    pub fn set_config(&self, config: Arc<PartitionConfig>, term: Option<Term>, draw: u64) -> Follows {
         self.change(move |this, state| {
             this.config.store(Arc::clone(&config));
             // The cleaner reads the config without the lock, and may have cleared its flag before this store.
             this.schedule_all();
-            let State::Open(inner) = state else { return Follows::default() };
+            let follows = term.map_or_else(Follows::default, |term| state.change_term(term, this));
+            let State::Open(inner) = state else { return follows };
             let headroom = has_state_of_brokers(&this.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });
             inner.set_remote(&config);
             let is_moved = inner.role.leader().map(|leader| config.set(leader, &this.topic));
-            is_moved.map_or_else(Follows::default, |is_moved| inner.after(is_moved))
+            inner.update_mirroring(&config);
+            follows.and(Follows { sync: inner.has_mirror_work(), ..inner.after(is_moved == Some(true)) })
         })
     }
 
@@ -520,10 +536,12 @@ impl Partition {
 
     /// Records the high watermark for the next checkpoint.
     pub(crate) fn note_high_watermark(&self) {
-        if self.log_end() > Offset::ZERO
+        // Keep the lock, so that a truncation cannot lower the high watermark in between.
+        let inner = self.inner();
+        if inner.log.end() > Offset::ZERO
             && let Some(dir) = self.dir()
         {
-            dir.log_dir.set_checkpoint(Checkpoint::HighWatermark, &self.name(), self.high_watermark());
+            dir.log_dir.set_checkpoint(Checkpoint::HighWatermark, &self.name(), inner.role.high_watermark());
         }
     }
 

@@ -37,7 +37,8 @@ impl Node {
 
     /// Begins to sync a partition. The caller runs the job and passes the result to [`end_sync`](Self::end_sync).
     /// `None` if everything is synced.
-    pub(super) fn begin_sync(&self, partition: &Arc<Partition>) -> Option<SyncJob> {
+    pub(super) fn begin_sync(&self, partition: &Arc<Partition>, now: Now) -> Option<SyncJob> {
+        self.follow(partition, partition.do_mirror_work(now));
         let (job, follows) = partition.begin_sync();
         self.follow(partition, follows);
         job

@@ -130,13 +130,13 @@ impl Syncer {
 }
 
 impl Worker for Syncer {
-    fn step(&mut self, node: &Node, _: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
         if self.partition.is_none() {
             self.partition = sync_dir(node, self.index).large_syncs.take();
         }
         let Some(partition) = &self.partition else { return Step::Wait };
         match std::mem::take(&mut self.stage) {
-            Stage::Nothing => match node.begin_sync(partition) {
+            Stage::Nothing => match node.begin_sync(partition, now) {
                 Some(job) => self.stage = Stage::Begun(job),
                 None => self.partition = None,
             },

@@ -93,6 +93,11 @@ impl PartitionConfig {
         self.retention.is_delayed(self.grace_clock.at(now))
     }
 
+    /// Whether the log start offset follows a mirror's source instead of `retention.ms` and `retention.bytes`.
+    fn follows_source(&self) -> bool {
+        self.topic.mirror.as_ref().is_some_and(|mirror| mirror.is_read_only())
+    }
+
     /// Whether segments are copied to the remote store.
     #[must_use]
     pub fn copies(&self) -> bool {
@@ -118,8 +123,8 @@ impl PartitionConfig {
             max_compaction_lag_ms: topic.max_compaction_lag_ms,
             min_cleanable_ratio: topic.min_cleanable_ratio,
             compression: self.rules.compression,
-            retention_ms: topic.retention_ms,
-            retention_bytes: topic.retention_bytes,
+            retention_ms: if self.follows_source() { -1 } else { topic.retention_ms },
+            retention_bytes: if self.follows_source() { -1 } else { topic.retention_bytes },
             tiers: self.remote.as_ref().map(|_| {
                 let (ms, bytes) = topic.local_retention();
                 LocalRetention { ms, bytes }
@@ -159,8 +164,13 @@ impl PartitionConfig {
 impl Partition {
     /// The retention policy that this replica enforces now.
     pub(crate) fn retention_policy(&self, now: Monotonic) -> RetentionPolicy {
-        let is_nearly_full = self.dir().is_some_and(|dir| dir.space.is_nearly_full());
         let config = self.config.load();
+        let policy = self.scheduled_policy(&config, now);
+        if config.follows_source() { RetentionPolicy { ms: None, bytes: None, ..policy } } else { policy }
+    }
+
+    fn scheduled_policy(&self, config: &PartitionConfig, now: Monotonic) -> RetentionPolicy {
+        let is_nearly_full = self.dir().is_some_and(|dir| dir.space.is_nearly_full());
         config.retention.enforced(config.grace_clock.at(now), is_nearly_full)
     }
 
@@ -170,7 +180,9 @@ impl Partition {
     pub(super) fn enforce_retention(&self, inner: &mut Inner, now: Monotonic) -> RetentionPolicy {
         let (policy, config) = (self.retention_policy(now), self.config.load());
         let (retention_ms, retention_bytes) = (policy.ms.unwrap_or(-1), policy.bytes.unwrap_or(-1));
-        let (ms, bytes) = config.topic.local_retention_within(retention_ms, retention_bytes);
+        // Local retention deletes no records, so it also applies to mirror topics.
+        let total = self.scheduled_policy(&config, now);
+        let (ms, bytes) = config.topic.local_retention_within(total.ms.unwrap_or(-1), total.bytes.unwrap_or(-1));
         let log = *inner.log.config();
         inner.log.set_config(LogConfig {
             retention_ms,

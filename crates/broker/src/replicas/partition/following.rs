@@ -448,6 +448,10 @@ impl Partition {
             Next::AskForOffsets => return (Fetched::AskForOffsets, Follows::default()),
             Next::BeginBehindCopies => return (Fetched::BackOff(Why::Leader(error)), Follows::default()),
             Next::BackOff => return (Fetched::BackOff(Why::Leader(error)), Follows::default()),
+            Next::Truncate(to) if inner.may_truncate_committed(to) => {
+                tracing::info!(partition = ?self, from = %to, to = %end, "truncating a mirror topic like its leader");
+                inner.log.truncate_committed(to)
+            }
             Next::Truncate(to) if to < committed => inner.log.truncate_preserving(to).inspect(|()| {
                 lost = committed.0.abs_diff(to.0);
                 tracing::error!(

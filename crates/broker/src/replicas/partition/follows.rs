@@ -38,6 +38,20 @@ impl Follows {
         Self { sync: true, ..Self::default() }
     }
 
+    /// These side effects, and then those of a later change.
+    pub(super) fn and(mut self, later: Self) -> Self {
+        self.woken.extend(later.woken);
+        self.answered.extend(later.answered);
+        Self {
+            sync: self.sync || later.sync,
+            high_watermark: later.high_watermark.or(self.high_watermark),
+            proposes: self.proposes || later.proposes,
+            saves_start: self.saves_start || later.saves_start,
+            is_late: self.is_late || later.is_late,
+            ..self
+        }
+    }
+
     /// Answers the waiting requests.
     pub(crate) fn tell(self) {
         self.answered.into_iter().for_each(|(promise, answer)| promise.keep(answer));

@@ -67,16 +67,17 @@ impl Partition {
     /// Checks whether a producer may write `records`. Returns the start of the log.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER; with acks=-1 also NOT_ENOUGH_REPLICAS.
-    pub fn begin_produce(&self, acks: i16, records: &[u8], now: Timestamp) -> Result<Offset, ErrorCode> {
+    /// [`AppendError::NotLeader`], [`AppendError::ReadOnly`]; with acks=-1 also [`AppendError::NotEnoughReplicas`].
+    pub fn begin_produce(&self, acks: i16, records: &[u8], now: Timestamp) -> Result<Offset, AppendError> {
         let mut inner = self.inner();
+        inner.check_writable()?;
         let start = inner.log.start();
         let is_beginning = inner.is_beginning();
         let refusal = match inner.role.leader() {
-            None => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            Some(_) if is_beginning => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            None => return Err(AppendError::NotLeader),
+            Some(_) if is_beginning => AppendError::NotLeader,
             // If replicas leave the ISR after this check, the batch waits until enough are back.
-            Some(leader) if acks == -1 && !leader.has_enough_replicas() => ErrorCode::NOT_ENOUGH_REPLICAS,
+            Some(leader) if acks == -1 && !leader.has_enough_replicas() => AppendError::NotEnoughReplicas,
             Some(_) => return Ok(start),
         };
         // The producer's next batch may be on its way already, and must not overtake this one.
@@ -108,6 +109,7 @@ impl Partition {
         let view = RecordBatch::new(&batch.bytes).expect("it was validated");
         let mut guard = self.inner();
         let inner = &mut *guard;
+        inner.check_writable()?;
         let Role::Leader(leader) = &mut inner.role else { return Err(AppendError::NotLeader) };
         let origin = AppendOrigin::Client(begun);
         let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
@@ -247,10 +249,14 @@ impl Partition {
     /// starts are [saved](crate::replicas::log_starts::LogStarts::save).
     ///
     /// # Errors
-    /// [`ReadError::Log`] with `OutOfRange` for an offset that is not committed, or below -1; [`ReadError::NotLeader`].
+    /// [`ReadError::Log`] with `OutOfRange` for an offset that is not committed, or below -1; [`ReadError::NotLeader`];
+    /// [`ReadError::ReadOnly`].
     pub fn delete_records(&self, before: Offset) -> Result<Deleted, ReadError> {
         let mut inner = self.inner();
         inner.check_leader(LeaderEpoch::NONE)?;
+        if inner.read_only_mirror().is_some() {
+            return Err(ReadError::ReadOnly);
+        }
         let high_watermark = inner.role.high_watermark();
         let to = if before == Offset::NONE { high_watermark } else { before };
         if to < Offset::ZERO || to > high_watermark {

@@ -169,6 +169,8 @@ pub enum ReadError {
     Opening,
     /// The reader's [timeout](ReadRequest::lock_timeout) for the lock has expired.
     Stalled,
+    /// Records of a mirror topic cannot be deleted until its mirror is stopped.
+    ReadOnly,
 }
 
 impl ReadError {
@@ -189,6 +191,7 @@ impl ReadError {
             | Self::Stalled => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Moved { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
             Self::Opening => ErrorCode::REQUEST_TIMED_OUT,
+            Self::ReadOnly => ErrorCode::POLICY_VIOLATION,
             Self::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             Self::FencedEpoch => ErrorCode::FENCED_LEADER_EPOCH,
             Self::UnknownEpoch => ErrorCode::UNKNOWN_LEADER_EPOCH,

@@ -8,7 +8,7 @@
 use metadata::image::{LeaderRecoveryState, PartitionImage};
 use protocol::{
     ErrorCode, bugs,
-    types::{BrokerId, LeaderEpoch, Offset},
+    types::{BrokerId, LeaderEpoch, Now, Offset},
 };
 use replication::leader::Leader;
 
@@ -138,6 +138,14 @@ impl Inner {
         Follows { high_watermark, woken, answered, ..Follows::default() }
     }
 
+    /// The same after the leader has appended batches on its own initiative, or failed halfway.
+    pub(super) fn after_own_batches(&mut self, now: Now) -> Follows {
+        let is_moved = self.role.leader().is_some_and(|leader| leader.appended(self.log.end(), now.mono));
+        let mut follows = self.after(is_moved);
+        follows.woken.extend(self.waiters.take_all());
+        follows
+    }
+
     fn change_term(&mut self, term: Term, config: &PartitionConfig, topic: &str) -> Follows {
         let is_new_epoch = term.epoch > self.term.epoch;
         if term.isr != self.term.isr {
@@ -187,6 +195,26 @@ impl Inner {
     }
 }
 
+impl State {
+    pub(super) fn change_term(&mut self, term: Term, partition: &Partition) -> Follows {
+        match self {
+            Self::Pending(_, known) => {
+                if term.replaces(known) {
+                    *known = term;
+                }
+                Follows::default()
+            }
+            Self::Open(inner) if term.replaces(&inner.term) => {
+                let config = partition.config.load();
+                let follows = inner.change_term(term, &config, &partition.topic);
+                inner.update_mirroring(&config);
+                Follows { sync: follows.sync || inner.has_mirror_work(), ..follows }
+            }
+            Self::Open(_) | Self::Failed => Follows::default(),
+        }
+    }
+}
+
 impl Partition {
     /// Takes the role that the metadata assign. An older term changes nothing.
     pub fn change_term(&self, term: Term) -> Follows {
@@ -195,18 +223,7 @@ impl Partition {
             inbox.term.clone_from(&term);
         }
         drop(inbox);
-        self.change(|this, state| match state {
-            State::Pending(_, known) => {
-                if term.replaces(known) {
-                    *known = term;
-                }
-                Follows::default()
-            }
-            State::Open(inner) if term.replaces(&inner.term) => {
-                inner.change_term(term, &this.config.load(), &this.topic)
-            }
-            State::Open(_) | State::Failed => Follows::default(),
-        })
+        self.change(|this, state| state.change_term(term, this))
     }
 
     /// Looks at the newest term that the metadata have brought, without waiting for a disk.

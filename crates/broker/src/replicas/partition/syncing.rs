@@ -63,6 +63,9 @@ impl Partition {
         }
         // A worker for large syncs has the time to wait for it.
         let Some(mut inner) = self.try_inner(LockTimeout::Short) else { return (SmallSync::Large, Follows::default()) };
+        if inner.has_mirror_work() {
+            return (SmallSync::Large, Follows::default());
+        }
         let begun = inner.log.small_sync_job();
         if !matches!(begun, Ok(SmallSync::Large)) {
             // Clear this under the lock: later appends queue the partition again.
@@ -109,6 +112,7 @@ impl Partition {
     /// Whether another sync must follow the one that has ended: requests that arrived during it did not start one.
     fn must_sync_again(&self, inner: &Inner) -> bool {
         inner.role.wants_sync()
+            || inner.has_mirror_work()
             || self.checkpoint_wanted.load(Ordering::Acquire)
             || inner.position().is_some() && inner.must_sync(&self.config.load(), &self.topic)
     }

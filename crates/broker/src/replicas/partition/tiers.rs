@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use protocol::{
     bugs,
-    records::RecordBatch,
     types::{LeaderEpoch, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{PartitionKey, Retention, Segment};
-use storage::{AppendOrigin, Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
+use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
-use super::{AppendError, Follows, Inner, Partition, PartitionConfig, ReadError, Role, TransactionEnd};
+use super::{AppendError, Follows, Inner, Partition, PartitionConfig, ReadError, Role};
 use crate::{replicas::log_dirs::DataDir, stall::LockTimeout};
 
 /// What retention of a tiered log depends on.
@@ -50,13 +49,20 @@ impl Inner {
 
     /// See [`Partition::lacks_markers`].
     fn lacks_markers(&self) -> bool {
-        self.term.is_leader && self.log.open_in_copies().next().is_some() && !bugs::on("lost-markers-are-awaited")
+        // A mirror fetches the markers from its source again.
+        let is_lost = self.log.open_in_copies().next().is_some() && self.read_only_mirror().is_none();
+        self.term.is_leader && is_lost && !bugs::on("lost-markers-are-awaited")
     }
 
     /// Whether this leader has yet to begin behind its copies. Until then, it must neither write nor say where its log
     /// ends: one record would cut the history off, and consumers would give up their positions. And until it has
     /// aborted what is open there, the next commit of the same producer would count for those records, too.
+    ///
+    /// The leader of a mirror topic likewise serves nobody until it has carried out a truncation.
     pub(super) fn is_beginning(&self) -> bool {
+        if self.must_truncate() {
+            return true;
+        }
         let Some(remote) = &self.remote else { return false };
         if self.lacks_markers() {
             remote.abort_soon(self.key());
@@ -116,28 +122,19 @@ impl Partition {
     pub(crate) fn abort_open_in_copies(&self, now: Now) -> (Follows, Result<(), AppendError>) {
         let mut guard = self.inner();
         let inner = &mut *guard;
-        let lacks_markers = inner.lacks_markers();
-        let Some(leader) = inner.role.leader().filter(|_| lacks_markers) else { return (Follows::default(), Ok(())) };
-        let open = inner.log.open_in_copies().map(|(start, producer_id, producer)| {
-            // The epochs stay, so that neither the producer nor its coordinator is fenced.
-            let (producer_epoch, coordinator_epoch) = (producer.epoch, producer.coordinator_epoch);
-            (start, TransactionEnd { producer_id, producer_epoch, is_committed: false, coordinator_epoch, version: 0 })
-        });
-        let aborted = open.collect::<Vec<_>>().into_iter().try_for_each(|(start, end)| {
-            let batch = end.batch(now.wall);
-            let view = RecordBatch::new(&batch).expect("it was built here");
-            let origin = AppendOrigin::Marker(end.version);
-            let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
-            outcome.expect("an outcome for the batch").map(|_| {
+        if !inner.lacks_markers() {
+            return (Follows::default(), Ok(()));
+        }
+        let open = inner.log.open_in_copies().map(|(start, producer_id, _)| (start, producer_id));
+        let aborted = open.collect::<Vec<_>>().into_iter().try_for_each(|(start, producer)| {
+            inner.abort(producer, now.wall).map(|()| {
                 tracing::warn!(
-                    partition = ?self, producer = %end.producer_id, %start,
+                    partition = ?self, %producer, %start,
                     "aborted a transaction because its marker was lost with the records after the last remote segment"
                 );
             })
         });
-        let is_moved = leader.appended(inner.log.end(), now.mono);
-        let mut follows = Follows { sync: true, ..inner.after(is_moved) };
-        follows.woken.extend(inner.waiters.take_all());
+        let follows = Follows { sync: true, ..inner.after_own_batches(now) };
         (follows, aborted.map_err(|error| self.failed(inner, error)))
     }
 

@@ -15,7 +15,7 @@ use protocol::{
 };
 use storage::{AppendOrigin, VerificationGuard};
 
-use super::{AppendError, Follows, Partition};
+use super::{AppendError, Follows, Inner, Partition};
 use crate::answer::{Ticket, promise};
 
 /// Resolves once a marker is committed and on the disk.
@@ -38,7 +38,7 @@ pub struct TransactionEnd {
 
 impl TransactionEnd {
     /// Builds the batch with the marker.
-    pub(super) fn batch(&self, now: Timestamp) -> Vec<u8> {
+    fn batch(&self, now: Timestamp) -> Vec<u8> {
         let marker = EndTxnMarker { coordinator_epoch: self.coordinator_epoch };
         let value = prefixed(0, &marker, 0).expect("it has one version");
         let kind = if self.is_committed { ControlRecordType::Commit } else { ControlRecordType::Abort };
@@ -57,12 +57,27 @@ pub struct OpenTransaction {
     pub producer_id: ProducerId,
 }
 
+impl Inner {
+    /// Appends an abort marker that no coordinator has asked for. The caller must tell the leader about the new end.
+    pub(super) fn abort(&mut self, producer_id: ProducerId, now: Timestamp) -> Result<(), storage::AppendError> {
+        // The epochs stay, so that neither the producer nor its coordinator is fenced.
+        let producer = &self.log.producers().producers()[&producer_id];
+        let (producer_epoch, coordinator_epoch) = (producer.epoch, producer.coordinator_epoch);
+        let end = TransactionEnd { producer_id, producer_epoch, is_committed: false, coordinator_epoch, version: 0 };
+        let batch = end.batch(now);
+        let view = RecordBatch::new(&batch).expect("it was built here");
+        let outcome = self.log.append_as_leader(&[view], AppendOrigin::Marker(end.version), self.term.epoch, now).pop();
+        outcome.expect("an outcome for the batch").map(drop)
+    }
+}
+
 impl Partition {
-    /// The open transactions, oldest first. None if another node leads.
+    /// The open transactions, oldest first. None if another node leads, or if they are those of a mirror's source.
     #[must_use]
     pub fn open_transactions(&self) -> Vec<OpenTransaction> {
         let inner = self.inner();
-        let open = inner.log.producers().open_transactions().filter(|_| inner.term.is_leader);
+        let open =
+            inner.log.producers().open_transactions().filter(|_| inner.term.is_leader && inner.owns_transactions());
         open.map(|(start, producer_id)| OpenTransaction { start, producer_id }).collect()
     }
 
@@ -70,7 +85,7 @@ impl Partition {
     /// [`Log::begin_transaction`](storage::Log::begin_transaction).
     ///
     /// # Errors
-    /// [`AppendError::NotLeader`], or a newer epoch of the producer is known.
+    /// [`AppendError::NotLeader`], [`AppendError::ReadOnly`], or a newer epoch of the producer is known.
     pub fn begin_transaction(
         &self,
         producer: (ProducerId, ProducerEpoch),
@@ -82,6 +97,7 @@ impl Partition {
         if !inner.term.is_leader {
             return Err(AppendError::NotLeader);
         }
+        inner.check_writable()?;
         let begun = inner.log.begin_transaction(producer.0, producer.1, sequence, adds_partition, now.wall);
         begun.map_err(|error| AppendError::Log(error.into()))
     }
@@ -97,7 +113,8 @@ impl Partition {
     /// - `epoch`: the leader epoch that the caller knows; [`LeaderEpoch::NONE`] accepts any.
     ///
     /// # Returns
-    /// The marker's offsets, and a ticket that resolves once the marker is committed and on the disk.
+    /// The marker's offsets, and a ticket that resolves once the marker is committed and on the disk. The offsets are
+    /// empty if a mirror topic has skipped the marker. The ticket then covers an earlier attempt to write it.
     ///
     /// # Errors
     /// The log is as it was before, unless it is offline.
@@ -112,12 +129,17 @@ impl Partition {
         let mut guard = self.inner();
         let inner = &mut *guard;
         let is_asked = |current: LeaderEpoch| epoch == LeaderEpoch::NONE || current == epoch;
-        let is_beginning = inner.is_beginning();
+        let (is_beginning, takes_marker) = (inner.is_beginning(), inner.takes_marker(end.producer_id));
         let Some(leader) = inner.role.leader().filter(|leader| is_asked(leader.epoch()) && !is_beginning) else {
             return Err(AppendError::NotLeader);
         };
         if !leader.has_enough_replicas() {
             return Err(AppendError::NotEnoughReplicas);
+        }
+        if !takes_marker {
+            let (promise, ticket) = promise();
+            leader.wait_for_disk(promise);
+            return Ok((inner.log.end()..inner.log.end(), ticket, Follows { sync: true, ..inner.after(false) }));
         }
         let origin = AppendOrigin::Marker(end.version);
         let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
@@ -128,6 +150,7 @@ impl Partition {
         let is_moved = leader.appended(inner.log.end(), now.mono);
         let (promise, ticket) = promise();
         leader.wait_for_disk(promise);
+        inner.note_own_marker();
         // A committed marker may release old records to readers of committed data, so they all look again.
         let follows = inner.after(is_moved);
         let woken = inner.waiters.appended(batch.len() as i64, false).into_iter().chain(follows.woken).collect();
