@@ -148,6 +148,7 @@ impl GroupCoordinator {
             committed: now.wall,
             expires: retention_ms.map(|retention_ms| Timestamp(now.wall.0.saturating_add(retention_ms))),
             topic_id,
+            is_mirrored: false,
         })
     }
 

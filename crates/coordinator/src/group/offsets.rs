@@ -33,6 +33,8 @@ pub(super) struct CommittedOffset {
     pub expires: Option<Timestamp>,
     /// The id of the topic; zero if unknown.
     pub topic_id: Uuid,
+    /// Whether a mirror copied it, as opposed to a client that committed it here.
+    pub is_mirrored: bool,
 }
 
 /// Offsets by topic and partition.

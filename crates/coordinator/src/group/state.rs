@@ -284,6 +284,7 @@ impl State {
                     committed: value.commit_timestamp,
                     expires: None,
                     topic_id: Uuid::ZERO,
+                    is_mirrored: false,
                 });
                 self.replay_offset(at, &key.group, &key.topic, key.partition, offset);
             }
@@ -298,6 +299,7 @@ impl State {
                     committed: value.commit_timestamp,
                     expires: (value.expire_timestamp != Timestamp::NONE).then_some(value.expire_timestamp),
                     topic_id: value.topic_id,
+                    is_mirrored: value.is_mirrored,
                 });
                 self.replay_offset(at, &key.group, &key.topic, key.partition, offset);
             }

@@ -68,6 +68,7 @@ impl GroupCoordinator {
                         committed: now.wall,
                         expires: None,
                         topic_id,
+                        is_mirrored: false,
                     })
                 };
                 match store() {

@@ -68,6 +68,9 @@ pub struct OffsetCommitValue<'a> {
     /// The id of the topic; zero if unknown.
     #[field(versions = "4+", tag = 0, ignorable)]
     pub topic_id: Uuid,
+    /// Milena only: a mirror copied this offset from its source, so it is not the progress of a consumer here.
+    #[field(versions = "4+", tag = 20000, ignorable)]
+    pub is_mirrored: bool,
 }
 
 /// Type 2: a classic group.
