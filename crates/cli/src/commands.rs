@@ -23,6 +23,7 @@ pub(crate) mod group;
 pub(crate) mod health;
 pub(crate) mod help_files;
 pub(crate) mod lake;
+pub(crate) mod mirror;
 pub(crate) mod node;
 pub(crate) mod produce;
 pub(crate) mod profile;

@@ -80,6 +80,14 @@ impl Context {
         Ok(cluster)
     }
 
+    /// Connects for a command whose `--timeout` limits a long wait. A silent broker must not use up all of it.
+    pub(crate) async fn admin_for_waiting(&self) -> Result<Admin> {
+        let (mut options, limit) = (self.options.clone(), std::time::Duration::from_secs(15));
+        options.retry_for = options.retry_for.min(limit);
+        options.connect.request_timeout = options.connect.request_timeout.min(limit);
+        Ok(Admin::new(self.connect(options).await?))
+    }
+
     /// Connects to the cluster for administration.
     pub(crate) async fn admin(&self) -> Result<Admin> {
         Ok(Admin::new(self.cluster().await?))

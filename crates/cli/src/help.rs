@@ -7,7 +7,7 @@ pub(crate) const GROUPS: &[(&str, &[&str])] = &[
     ("Server", &["dev", "server", "format", "health", "console"]),
     ("Topics and records", &["topic", "produce", "consume", "group", "transaction"]),
     ("Schemas and analytics", &["schema", "sql", "table"]),
-    ("Cluster administration", &["cluster", "config", "controller", "feature", "storage"]),
+    ("Cluster administration", &["cluster", "mirror", "config", "controller", "feature", "storage"]),
     ("Security and quotas", &["acl", "user", "token", "quota"]),
     ("Utilities", &["profile", "dump-log", "wire", "random-uuid"]),
 ];

@@ -77,6 +77,7 @@ enum Command {
     User(commands::user::User),
     Token(commands::token::Token),
     Quota(commands::quota::Quota),
+    Mirror(commands::mirror::Mirror),
     Cluster(commands::cluster::Cluster),
     Controller(commands::controller::Controller),
     Feature(commands::feature::Feature),
@@ -172,6 +173,7 @@ fn run(typed: Vec<OsString>) -> ExitCode {
         }
         Command::Acl(command) => context::run(&command.shared, async |c| commands::acl::run(c, &command).await),
         Command::Token(command) => context::run(&command.shared, async |c| commands::token::run(c, &command).await),
+        Command::Mirror(command) => context::run(&command.shared, async |c| commands::mirror::run(c, &command).await),
         Command::Quota(command) => context::run(&command.shared, async |c| commands::quota::run(c, &command).await),
         Command::User(command) => context::run(&command.shared, async |c| commands::user::run(c, &command).await),
         Command::Console(mut command) => {

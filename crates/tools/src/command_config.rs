@@ -101,6 +101,38 @@ pub(crate) fn servers(path: &Path) -> Result<Vec<String>, String> {
     Ok(options.bootstrap)
 }
 
+/// The same configs with librdkafka's names replaced by Java's, for a broker that connects as this client.
+pub(crate) fn in_java_terms(properties: &Properties) -> Result<Properties, String> {
+    let mut translated = librdkafka::Translated::of(properties);
+    let mut added = translated.tls()?;
+    added.extend(translated.servers().map(|servers| ("bootstrap.servers", servers.to_owned())));
+    added.extend(properties.get("security.protocol").map(|name| ("security.protocol", name.trim().to_uppercase())));
+    let mechanism = translated.mechanism();
+    added.extend(mechanism.map(|name| ("sasl.mechanism", name.to_owned())));
+    if let Some(mechanism) = mechanism.and_then(Mechanism::from_name)
+        && properties.get("sasl.jaas.config").is_none()
+    {
+        let module = match translated.login()? {
+            Some((user, password)) => {
+                Some(Module::new(mechanism.login_module(), [("username", user), ("password", password)]))
+            }
+            None => translated.module(mechanism)?,
+        };
+        added.extend(module.map(|module| ("sasl.jaas.config", jaas_line(&module))));
+    }
+    let mut java = properties.clone();
+    java.edit(|entry| !translated.has_used(&entry.key));
+    added.iter().for_each(|(name, value)| java.set(name, value));
+    Ok(java)
+}
+
+fn jaas_line(module: &Module) -> String {
+    let quoted =
+        |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
+    let options = module.options().map(|(name, value)| format!(" {name}=\"{}\"", quoted(value)));
+    format!("{} required{};", module.class, options.collect::<String>())
+}
+
 fn is_nameless(entry: &Property) -> bool {
     let key = entry.key.as_str();
     !has_name(key, &entry.value) && !READ.contains(&key) && !WORDS.contains(&key) && table::find_broker(key).is_none()

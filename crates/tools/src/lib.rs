@@ -23,6 +23,7 @@ pub mod human;
 mod json;
 pub mod jvm_options;
 pub mod message;
+pub mod mirror;
 pub mod offsets;
 pub mod plan;
 pub mod produce;

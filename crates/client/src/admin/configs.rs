@@ -275,21 +275,7 @@ impl Admin {
         changes: &[ConfigChange],
         validate_only: bool,
     ) -> Result<(), AdminError> {
-        let request = IncrementalAlterConfigsRequest {
-            resources: vec![AlterConfigsResource {
-                resource_type: resource.kind as i8,
-                resource_name: (&resource.name).into(),
-                configs: changes
-                    .iter()
-                    .map(|change| AlterableConfig {
-                        name: (&change.name).into(),
-                        config_operation: change.op as i8,
-                        value: change.value.as_ref().map(Into::into),
-                    })
-                    .collect(),
-            }],
-            validate_only,
-        };
+        let request = IncrementalAlterConfigsRequest { resources: vec![to_alter(resource, changes)], validate_only };
         let node = match who_knows(resource) {
             Node::Any => Node::Controller,
             // Apache Kafka refuses this. Brokers of Milena also change the configs of another one that is down.
@@ -310,6 +296,34 @@ impl Admin {
         Ok(result?)
     }
 
+    /// Changes one config of each of many topics. Returns the topics that were rejected.
+    ///
+    /// # Errors
+    /// There was no response.
+    pub async fn alter_each_config(
+        &self,
+        changes: &[(ConfigResource, ConfigChange)],
+    ) -> Result<Vec<(String, Refusal)>, AdminError> {
+        let mut rejected = Vec::new();
+        for chunk in changes.chunks(TOPICS_MAX) {
+            let resources = chunk.iter().map(|(resource, change)| to_alter(resource, std::slice::from_ref(change)));
+            let request = IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only: false };
+            let attempt = async |connection: Connection| {
+                let answer = connection.change(&request, false).await?;
+                let results = answer.read::<IncrementalAlterConfigsRequest<'_>>()?.responses;
+                let refusals = results.iter().filter_map(|result| {
+                    let refusal = Refusal::check(result.error_code, result.error_message.as_ref()).err()?;
+                    Some((owned(&result.resource_name), refusal))
+                });
+                let refusals =
+                    if results.len() == chunk.len() { Ok(refusals.collect::<Vec<_>>()) } else { Err(unmentioned()) };
+                Ok(Attempt::of(refusals, results.iter().map(|result| result.error_code)))
+            };
+            rejected.extend(self.cluster.retrying(Node::Controller, attempt).await??);
+        }
+        Ok(rejected)
+    }
+
     /// The resources of this kind that have their own configs.
     ///
     /// # Errors
@@ -322,6 +336,19 @@ impl Admin {
         let names: SortedMap<String, ()> =
             response.config_resources.iter().map(|resource| (owned(&resource.resource_name), ())).collect();
         Ok(names.into_keys().collect())
+    }
+}
+
+fn to_alter<'a>(resource: &'a ConfigResource, changes: &'a [ConfigChange]) -> AlterConfigsResource<'a> {
+    let configs = changes.iter().map(|change| AlterableConfig {
+        name: (&change.name).into(),
+        config_operation: change.op as i8,
+        value: change.value.as_ref().map(Into::into),
+    });
+    AlterConfigsResource {
+        resource_type: resource.kind as i8,
+        resource_name: (&resource.name).into(),
+        configs: configs.collect(),
     }
 }
 

@@ -91,6 +91,13 @@ impl Patterns {
         self.patterns.is_empty()
     }
 
+    /// The text of a list with the expressions of both.
+    #[must_use]
+    pub fn union(&self, other: &Self) -> String {
+        let added = split(&other.text).filter(|pattern| split(&self.text).all(|own| own != *pattern));
+        split(&self.text).chain(added).collect::<Vec<_>>().join(",")
+    }
+
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text

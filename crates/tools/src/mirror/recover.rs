@@ -1,0 +1,326 @@
+//! Deletes the records of mirror topics that the source does not have, so that copying can continue.
+
+use std::{convert::Infallible, time::Duration};
+
+use client::{Admin, admin::OffsetSpec};
+use metadata::mirror::{Patterns, Phase, TopicMirror, Truncation};
+use protocol::{
+    ErrorCode,
+    sorted::SortedMap,
+    status::MirrorFaultKind,
+    types::{LeaderEpoch, Offset, TopicPartition, Uuid},
+};
+use serde_json::{Value as Json, json};
+use tokio::time::Instant;
+
+use super::{
+    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
+    report::describe_one,
+    transition::{confirm, poll, reasons, write},
+};
+use crate::{
+    Error, ToJson,
+    error::{Resource, ResultExt as _},
+    group,
+    plan::{self, Change, Plan, Progress, Value},
+};
+
+/// How many partitions of a topic one run truncates, which keeps the config within its size limit.
+const TRUNCATIONS_MAX: usize = 1000;
+
+/// The records to delete at the end of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cut {
+    pub partition: TopicPartition,
+    pub from: Offset,
+    /// The high watermark.
+    pub end: Offset,
+}
+
+/// Why truncation is not enough for a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RecopyReason {
+    #[error("it was recreated at the source")]
+    Recreated,
+    #[error("it may have missed tombstones or transaction markers")]
+    MissedCompaction,
+    #[error("it is compacted, so diverged records may have replaced older ones")]
+    Compacted,
+    #[error("it diverges before its local segments")]
+    BeforeLocalLog,
+}
+
+/// A topic to delete, which the mirror then creates and copies again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Recopy {
+    pub topic: String,
+    id: Uuid,
+    pub reason: RecopyReason,
+}
+
+/// A group whose committed offsets lie in the deleted ranges.
+#[derive(Clone, Debug)]
+pub struct LoweredGroup {
+    pub id: String,
+    is_share: bool,
+    pub offsets: SortedMap<TopicPartition, Offset>,
+}
+
+#[derive(Debug)]
+pub struct RecoverPlan {
+    pub mirror: String,
+    pub cuts: Vec<Cut>,
+    pub recopies: Vec<Recopy>,
+    pub groups: Vec<LoweredGroup>,
+    /// The failed partitions that this plan does not fix, with their reasons.
+    pub remaining: Vec<String>,
+    patterns: Option<Patterns>,
+    timeout: Duration,
+    is_applied: bool,
+}
+
+impl RecoverPlan {
+    pub async fn new(
+        admin: &Admin,
+        name: &str,
+        patterns: Option<&Patterns>,
+        timeout: Duration,
+        progress: &dyn Progress<Waiting>,
+    ) -> Result<Self, Error> {
+        let uncompared = |mirror: &Mirror, _| {
+            let topics = mirror.select(patterns)?.into_iter().filter(|topic| topic.is_copying());
+            let partitions = topics
+                .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+                .collect::<Vec<_>>();
+            let lines = reasons(partitions.iter().copied(), |topic, partition| {
+                let status = partition.status.as_ref().filter(|status| status.revision == topic.mirror.revision);
+                let is_known = status.is_some_and(|status| match &status.fault {
+                    Some(fault) => fault.kind.needs_operator(),
+                    None => status.is_settled && status.source_offset.is_some(),
+                });
+                (!is_known).then(|| partition.reason().unwrap_or_else(|| "the comparison is in progress".to_owned()))
+            });
+            // Truncating would spread to the source, which still copies from this cluster.
+            let is_mirrored = |partition: &MirrorPartition| {
+                partition.fault().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror)
+            };
+            match partitions.iter().any(|(_, partition)| is_mirrored(partition)) {
+                true => Err(MirrorGuard::NotCompared { mirror: name.to_owned(), reasons: lines }.into()),
+                false => Ok(lines),
+            }
+        };
+        let (mirror, reasons) = poll(admin, name, Instant::now() + timeout, progress, uncompared).await?;
+        if !reasons.is_empty() {
+            return Err(MirrorGuard::NotCompared { mirror: name.to_owned(), reasons }.into());
+        }
+        let mut plan = Self::of(admin, &mirror, patterns, timeout).await?;
+        plan.groups = groups_to_lower(admin, &plan.cuts).await?;
+        Ok(plan)
+    }
+
+    async fn of(admin: &Admin, mirror: &Mirror, patterns: Option<&Patterns>, timeout: Duration) -> Result<Self, Error> {
+        let topics = mirror.select(patterns)?.into_iter().filter(|topic| topic.is_copying()).collect::<Vec<_>>();
+        let diverged = topics.iter().flat_map(|topic| cuts_of(topic)).collect::<Vec<_>>();
+        let mut names = diverged.iter().map(|cut| &*cut.partition.topic).collect::<Vec<_>>();
+        names.dedup();
+        let policies = admin.describe_topic_configs(&names, ["cleanup.policy"]).await?;
+        let places = diverged.iter().map(|cut| (cut.partition.clone(), OffsetSpec::EarliestLocal)).collect();
+        let starts = admin.list_offsets(&places).await?;
+        let (mut cuts, mut recopies, mut others) = (Vec::new(), Vec::new(), Vec::new());
+        for topic in topics {
+            let has_fault = |kind| topic.partitions.iter().any(|it| it.fault().is_some_and(|fault| fault.kind == kind));
+            let own = cuts_of(topic).collect::<Vec<_>>();
+            let mut is_before_local_log = false;
+            for Cut { partition, from, .. } in &own {
+                let start = starts.get(partition).copied().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR));
+                is_before_local_log |=
+                    *from < start.prefixed(format!("cannot get the start offset of {partition}"))?.offset;
+            }
+            let is_compacted = policies.get(&topic.name).is_some_and(|[policy]| policy.contains("compact"));
+            let reason = [
+                (has_fault(MirrorFaultKind::TopicRecreated), RecopyReason::Recreated),
+                (has_fault(MirrorFaultKind::MissedCompaction), RecopyReason::MissedCompaction),
+                (is_compacted, RecopyReason::Compacted),
+                (is_before_local_log, RecopyReason::BeforeLocalLog),
+            ];
+            match reason.into_iter().find(|(applies, _)| *applies) {
+                Some(_) if mirror.config.phase != Phase::Active || !mirror.config.includes_topic(&topic.name) => {
+                    let (mirror, topic) = (mirror.name().to_owned(), topic.name.clone());
+                    return Err(MirrorGuard::WouldNotRecopy { mirror, topic }.into());
+                }
+                Some((_, reason)) => recopies.push(Recopy { topic: topic.name.clone(), id: topic.id, reason }),
+                None => {
+                    let own = &own[..own.len().min(TRUNCATIONS_MAX)];
+                    let is_cut = |index| own.binary_search_by_key(&index, |cut| cut.partition.partition).is_ok();
+                    others.extend(
+                        topic.partitions.iter().filter(|it| !is_cut(it.index)).map(|partition| (topic, partition)),
+                    );
+                    cuts.extend_from_slice(own);
+                }
+            }
+        }
+        Ok(Self {
+            mirror: mirror.name().to_owned(),
+            cuts,
+            recopies,
+            groups: Vec::new(),
+            remaining: reasons(others.into_iter(), |_, partition| partition.reason()),
+            patterns: patterns.cloned(),
+            timeout,
+            is_applied: false,
+        })
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.cuts.is_empty() && self.recopies.is_empty()
+    }
+
+    async fn recover(&mut self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
+        let name = self.mirror.clone();
+        let mirror = describe_one(admin, &name).await?;
+        let current = Self::of(admin, &mirror, self.patterns.as_ref(), self.timeout).await?;
+        if (&current.cuts, &current.recopies) != (&self.cuts, &self.recopies) {
+            return Err(plan::stale(format!("mirror '{name}'")));
+        }
+        // Lowered first: an offset beyond the cut would skip the records that are copied there next.
+        self.groups = groups_to_lower(admin, &self.cuts).await?;
+        self.is_applied = true;
+        for LoweredGroup { id, is_share, offsets } in &self.groups {
+            match is_share {
+                true => admin.set_share_offsets(id, offsets).await,
+                false => {
+                    admin
+                        .set_offsets(id, &offsets.iter().map(|(name, at)| (name.clone(), (*at).into())).collect())
+                        .await
+                }
+            }
+            .about(Resource::group(id))?;
+        }
+        let values = self.cuts.chunk_by(|a, b| a.partition.topic == b.partition.topic).filter_map(|cuts| {
+            let topic = mirror.topics.iter().find(|topic| topic.name == *cuts[0].partition.topic)?;
+            Some((topic.name.clone(), with_truncations(topic, cuts)))
+        });
+        let values = values.collect::<Vec<_>>();
+        let revisions = values.iter().map(|(topic, value)| (topic.clone(), value.revision)).collect();
+        let rejected = write(admin, values.into_iter().map(|(topic, value)| (topic, Some(value))).collect()).await?;
+        if let Some((_, error)) = rejected.into_iter().next() {
+            return Err(error);
+        }
+        let topics = self.recopies.iter().map(|recopy| &*recopy.topic).collect::<Vec<_>>();
+        if !topics.is_empty() {
+            for (topic, result) in admin.delete_topics(&topics).await? {
+                result.about(Resource::topic(topic))?;
+            }
+        }
+        let unfinished = |topic: &MirrorTopic, partition: &MirrorPartition| {
+            let is_cut = topic.mirror.truncations.contains_key(&partition.index);
+            let is_done =
+                partition.status.as_ref().is_some_and(|status| status.is_settled) && partition.diverged_at().is_none();
+            (is_cut && !is_done).then_some("the replicas are still truncating")
+        };
+        confirm(admin, &name, &revisions, self.timeout, progress, unfinished).await?;
+        let uncreated = |mirror: &Mirror, _| {
+            let is_back =
+                |recopy: &Recopy| mirror.topics.iter().any(|it| it.name == recopy.topic && it.id != recopy.id);
+            let missing = self.recopies.iter().filter(|recopy| !is_back(recopy));
+            Ok(missing.map(|recopy| format!("{}: not created again yet", recopy.topic)).collect())
+        };
+        match poll(admin, &name, Instant::now() + self.timeout, progress, uncreated).await? {
+            (_, reasons) if reasons.is_empty() => Ok(()),
+            (_, reasons) => Err(MirrorGuard::Unconfirmed { mirror: name, reasons }.into()),
+        }
+    }
+}
+
+pub(crate) fn can_fix(fault: MirrorFaultKind) -> bool {
+    matches!(
+        fault,
+        MirrorFaultKind::Diverged { .. } | MirrorFaultKind::TopicRecreated | MirrorFaultKind::MissedCompaction
+    )
+}
+
+fn cuts_of(topic: &MirrorTopic) -> impl Iterator<Item = Cut> {
+    topic.partitions.iter().filter_map(|partition| {
+        let (from, end) = (partition.diverged_at()?, partition.status.as_ref()?.destination_offset);
+        Some(Cut { partition: TopicPartition::new(&*topic.name, partition.index), from, end: end.max(from) })
+    })
+}
+
+/// The next revision. Earlier truncations stay while there is space, for replicas that have not applied them.
+fn with_truncations(topic: &MirrorTopic, cuts: &[Cut]) -> TopicMirror {
+    let mut next = topic.mirror.next(topic.mirror.state);
+    if next.truncations.len() + cuts.len() > TRUNCATIONS_MAX {
+        next.truncations.clear();
+    }
+    for cut in cuts {
+        if let Ok(at) = topic.partitions.binary_search_by_key(&cut.partition.partition, |partition| partition.index) {
+            let leader_epoch = LeaderEpoch(topic.partitions[at].leader_epoch.0.saturating_add(1));
+            next.truncations.insert(cut.partition.partition, Truncation { offset: cut.from, leader_epoch });
+        }
+    }
+    next
+}
+
+async fn groups_to_lower(admin: &Admin, cuts: &[Cut]) -> Result<Vec<LoweredGroup>, Error> {
+    if cuts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let cuts = cuts.iter().map(|cut| (&cut.partition, cut.from)).collect::<SortedMap<_, _>>();
+    let groups = group::list(admin).await?;
+    if groups.may_be_incomplete() {
+        return Err(MirrorGuard::HiddenGroups.into());
+    }
+    let mut lowered = Vec::new();
+    for group in groups.items {
+        let is_share = group.protocol_type == "share";
+        let positions = admin.group_offsets(&group.id, is_share).await.about(Resource::group(&*group.id))?.positions;
+        let beyond = positions.into_iter().filter_map(|(partition, position)| {
+            let cut = *cuts.get(&partition).filter(|cut| position.offset > **cut)?;
+            Some((partition, cut))
+        });
+        let offsets = beyond.collect::<SortedMap<_, _>>();
+        if offsets.is_empty() {
+            continue;
+        }
+        if !matches!(&*group.state, "Empty" | "Dead") {
+            return Err(MirrorGuard::ActiveGroup(group.id).into());
+        }
+        lowered.push(LoweredGroup { id: group.id, is_share, offsets });
+    }
+    Ok(lowered)
+}
+
+impl Plan for &mut RecoverPlan {
+    type Warning = Infallible;
+    type Event = Waiting;
+    type Outcome = ();
+
+    fn changes(&self) -> Vec<Change> {
+        let cuts = self.cuts.iter().map(|cut| Change::new(&cut.partition, cut.end.into(), cut.from.into()));
+        let recopies =
+            self.recopies.iter().map(|it| Change::new(&it.topic, Value::State("FAILED"), Value::State("copied again")));
+        cuts.chain(recopies).collect()
+    }
+
+    async fn apply(self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
+        plan::cancellable(progress, self.recover(admin, progress)).await
+    }
+}
+
+impl ToJson for RecoverPlan {
+    fn to_json(&self) -> Json {
+        let cuts = self.cuts.iter().map(|Cut { partition, from, end }| {
+            json!({ "topic": partition.topic, "partition": partition.partition, "diverged_at": from.0, "end_offset": end.0 })
+        });
+        let recopies = self.recopies.iter().map(|it| json!({ "topic": it.topic, "reason": it.reason.to_string() }));
+        json!({
+            "mirror": self.mirror,
+            "executed": self.is_applied,
+            "truncated_partitions": cuts.collect::<Json>(),
+            "recopied_topics": recopies.collect::<Json>(),
+            "lowered_groups": self.groups.iter().map(|group| &*group.id).collect::<Json>(),
+            "still_failed": self.remaining,
+        })
+    }
+}

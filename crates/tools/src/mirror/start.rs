@@ -1,0 +1,97 @@
+//! Turns existing topics into mirror topics, which fences their producers.
+
+use std::{convert::Infallible, time::Duration};
+
+use client::Admin;
+use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, config_name, keys};
+use serde_json::{Value as Json, json};
+
+use super::{
+    MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change,
+    report::{memberships, stored_one},
+    transition::{confirm, update},
+};
+use crate::{
+    Error, ToJson,
+    error::ResultExt as _,
+    plan::{self, Change, Plan, Progress, Value},
+};
+
+#[derive(Debug)]
+pub struct StartPlan {
+    pub mirror: String,
+    pub source: String,
+    /// The topics that become read-only.
+    pub topics: Vec<String>,
+    /// Those that already are. An earlier `start` may not have been confirmed.
+    started: Vec<String>,
+    /// The mirror's `topics.include` afterward, so that matching topics created at the source are copied too.
+    pub include: String,
+    timeout: Duration,
+    is_applied: bool,
+}
+
+impl StartPlan {
+    /// Without patterns, it takes the mirror's own.
+    pub async fn new(admin: &Admin, name: &str, patterns: Option<&Patterns>, timeout: Duration) -> Result<Self, Error> {
+        let mirror = stored_one(admin, name).await?;
+        let (own, exclude) = (&mirror.config.topics_include, &mirror.config.topics_exclude);
+        let patterns = patterns.unwrap_or(own);
+        let all = admin.topics(None).await?;
+        let names = all.iter().map(|topic| &topic.name);
+        let names = names.filter(|name| !name.starts_with("__") && patterns.matches(name) && !exclude.matches(name));
+        let (mut topics, mut started) = (Vec::new(), Vec::new());
+        for (topic, membership) in memberships(admin, names).await? {
+            match membership?.filter(TopicMirror::is_read_only) {
+                None => topics.push(topic),
+                Some(current) if current.name == name && current.state != TopicState::Stopping => started.push(topic),
+                Some(current) => return Err(MirrorGuard::OtherMirror { topic, mirror: current.name }.into()),
+            }
+        }
+        if topics.is_empty() && started.is_empty() {
+            return Err(MirrorGuard::NoTopics.into());
+        }
+        let (source, include) = (mirror.source().to_owned(), own.union(patterns));
+        Ok(Self { mirror: name.to_owned(), source, topics, started, include, timeout, is_applied: false })
+    }
+
+    async fn start(&mut self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
+        let name = &self.mirror;
+        self.is_applied = true;
+        let next = |current: Option<&TopicMirror>| match current {
+            Some(current) if current.is_read_only() => Some(current.clone()),
+            _ => Some(TopicMirror {
+                revision: current.map_or(1, |stopped| stopped.revision.saturating_add(1)),
+                ..TopicMirror::new(name, TopicState::LogAlignment)
+            }),
+        };
+        let revisions = update(admin, self.topics.iter().chain(&self.started).cloned().collect(), next).await?;
+        let include = config_change(config_name(name, keys::TOPICS_INCLUDE), Some(self.include.clone()));
+        let settings = [include, phase_change(name, Phase::Active)];
+        admin.alter_configs(&cluster_defaults(), &settings, false).await.requires(acls_to_change())?;
+        confirm(admin, name, &revisions, self.timeout, progress, |_, _| None).await.map(drop)
+    }
+}
+
+impl Plan for &mut StartPlan {
+    type Warning = Infallible;
+    type Event = Waiting;
+    type Outcome = ();
+
+    fn changes(&self) -> Vec<Change> {
+        self.topics
+            .iter()
+            .map(|topic| Change::new(topic, Value::State("writable"), Value::State("read-only")))
+            .collect()
+    }
+
+    async fn apply(self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
+        plan::cancellable(progress, self.start(admin, progress)).await
+    }
+}
+
+impl ToJson for StartPlan {
+    fn to_json(&self) -> Json {
+        json!({ "mirror": self.mirror, "executed": self.is_applied, "topics": self.topics, "topics_include": self.include })
+    }
+}
