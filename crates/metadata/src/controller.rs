@@ -42,6 +42,7 @@ pub mod features;
 pub mod internal_topics;
 mod leader_and_isr;
 pub mod log_dirs;
+pub mod mirrors;
 mod partition_change;
 mod placement;
 pub mod producer_ids;

@@ -5,10 +5,14 @@
 
 mod config;
 pub mod readiness;
+mod security;
 mod topic;
+mod transition;
 
+pub use self::security::{SourceSecurity, SourceSecurityError};
 pub use config::{MirrorConfig, MirrorConfigError, Patterns, Phase, config_name, keys, split_config_name};
 pub use topic::{ParseTopicMirrorError, TOPIC_CONFIG, TopicMirror, TopicState, Truncation};
+pub use transition::TransitionError;
 
 /// The topic configs whose effective values a mirror copies, and which clients cannot change until it has stopped.
 pub const COPIED_CONFIGS: &[&str] = &[

@@ -18,6 +18,8 @@ pub const TRANSACTION_STATE: &str = "__transaction_state";
 pub const SHARE_GROUP_STATE: &str = "__share_group_state";
 /// The topic that says which segments are in the remote store.
 pub const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
+/// The topic of the schema registry, which creates it with the settings that it needs.
+pub const SCHEMAS: &str = "_schemas";
 /// The metadata log, which clients cannot create or see.
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 

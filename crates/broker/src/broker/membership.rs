@@ -395,7 +395,7 @@ pub(crate) fn introduction(
         port: listener.port,
         security_protocol: listener.protocol.code(),
     };
-    let features = features::supported(config.unstable_feature_versions);
+    let features = features::registered(config.unstable_feature_versions);
     let features = features.into_iter().map(|(name, levels)| broker_registration::Feature {
         name: name.into(),
         min_supported_version: *levels.start(),

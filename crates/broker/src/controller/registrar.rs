@@ -96,6 +96,6 @@ pub(crate) fn registration_of(config: &ServerConfig, incarnation_id: Uuid) -> Co
         incarnation_id,
         zk_migration_ready: false,
         listeners: listeners.collect(),
-        features: features::supported(config.unstable_feature_versions),
+        features: features::registered(config.unstable_feature_versions),
     }
 }

@@ -15,6 +15,7 @@ use protocol::sorted::SortedSet;
 
 mod error;
 mod groups;
+mod mirrors;
 mod tiers;
 mod validate;
 
@@ -23,6 +24,7 @@ use super::layers::{BrokerLayers, Overrides};
 use super::table;
 
 pub use error::AlterError;
+pub use mirrors::{check_mirrors, is_managed};
 
 /// One entry of an IncrementalAlterConfigs request.
 #[derive(Clone, Copy, Debug)]
@@ -109,7 +111,8 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// Decides an AlterConfigs request for one resource. `request` holds all the configs that it will have.
+/// Decides an AlterConfigs request for one resource. `request` holds all the configs that it will have, except
+/// those of mirrors, which stay as they are.
 ///
 /// # Errors
 /// [`AlterError`], which knows Kafka's code. Nothing changes then.
@@ -125,12 +128,20 @@ pub fn replace_all(
     validate::resource_name(resource, resource_name)?;
     let set = request.iter().filter_map(|(name, value)| Some((*name, (*value)?)));
     let unchanged = |name: &str, value: &str| existing.get(name).is_some_and(|current| current == value);
+    // Tools send back what DescribeConfigs has returned, which includes the empty default.
+    let (managed, set): (Vec<_>, Vec<_>) = set.partition(|(name, _)| is_managed(resource, name));
+    if managed.iter().any(|(name, value)| existing.get(*name).map_or("", String::as_str) != *value) {
+        let reason = "AlterConfigs cannot change a mirror; use `milena mirror` or IncrementalAlterConfigs.".to_owned();
+        return Err(AlterError::Conflict { reason });
+    }
     let mut changes: Vec<(String, Option<String>)> = set
+        .into_iter()
         .filter(|(name, value)| resource == ResourceType::Broker || !unchanged(name, value))
         .map(|(name, value)| (name.to_owned(), Some(value.to_owned())))
         .collect();
     let kept = request.iter().map(|(name, _)| *name).collect::<SortedSet<_>>();
     let dropped = existing.keys().filter(|name| !kept.contains(name.as_str()));
+    let dropped = dropped.filter(|name| !mirrors::is_preserved(resource, existing, name));
     changes.extend(dropped.map(|name| (name.clone(), None)));
     validate::changes(resource, resource_name, existing, changes, standing)
 }

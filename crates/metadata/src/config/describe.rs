@@ -15,6 +15,7 @@ use super::layers::{BrokerLayers, Overrides};
 use super::properties::has_name;
 use super::table::{self, LISTENER_PREFIX};
 use super::value;
+use crate::mirror::split_config_name;
 
 /// One config of a resource as DescribeConfigs shows it.
 #[derive(Clone, Debug)]
@@ -208,12 +209,13 @@ pub fn describe_cluster_default(cluster_default: &Overrides) -> Vec<Entry> {
 }
 
 fn broker_entry(broker: BrokerLayers<'_>, name: &str, value: Option<String>) -> Entry {
-    let def = table::find_broker(name);
+    let def = table::find_stored(name);
     // An unknown config might be a secret.
     let is_sensitive = def.is_none_or(ConfigDef::is_sensitive);
     let synonyms = broker_synonyms(broker, name, is_sensitive);
     // A listener's own value is not dynamic under its full name.
-    let is_read_only = name.starts_with(LISTENER_PREFIX) || def.is_none_or(ConfigDef::is_read_only);
+    let is_read_only = name.starts_with(LISTENER_PREFIX)
+        || def.is_none_or(|def| def.is_read_only() && split_config_name(name).is_none());
     Entry {
         name: name.to_owned(),
         value: value.filter(|_| !is_sensitive),

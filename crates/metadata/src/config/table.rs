@@ -45,6 +45,7 @@ mod broker_transactions;
 mod group;
 mod internal;
 mod milena;
+mod mirror;
 mod removed;
 mod spelling;
 mod topic;
@@ -124,6 +125,17 @@ pub fn find(resource: ResourceType, name: &str) -> Option<&'static ConfigDef> {
 pub fn find_broker(name: &str) -> Option<&'static ConfigDef> {
     let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else { return find(ResourceType::Broker, name) };
     rest.match_indices('.').find_map(|(dot, _)| find(ResourceType::Broker, &rest[dot + 1..]))
+}
+
+/// The definition of a mirror's key, such as `topics.include` or `sasl.jaas.config`.
+pub fn find_mirror(key: &str) -> Option<&'static ConfigDef> {
+    let shared = || find(ResourceType::Broker, key).filter(|_| mirror::SHARED.contains(&key));
+    mirror::OWN.iter().find(|def| def.name == key).or_else(shared)
+}
+
+/// Like [`find_broker`], but it also knows `milena.mirror.NAME.KEY`. It decides whether a stored value may be shown.
+pub fn find_stored(name: &str) -> Option<&'static ConfigDef> {
+    crate::mirror::split_config_name(name).map_or_else(|| find_broker(name), |(_, key)| find_mirror(key))
 }
 
 /// Whether a broker config has an effect under the prefix of a listener.

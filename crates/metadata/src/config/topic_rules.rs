@@ -19,9 +19,6 @@ pub(super) const CONFIGS: [&str; 2] = [NAME_PATTERN, LIMITS];
 pub const PARTITIONS: &str = "partitions";
 pub const REPLICATION_FACTOR: &str = "replication.factor";
 
-/// The registry creates this topic with the settings that it needs.
-const SCHEMAS: &str = "_schemas";
-
 /// A topic breaks a rule. The text says which.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation(String);
@@ -108,7 +105,7 @@ impl TopicRules {
     }
 
     fn is_exempt(topic: &str) -> bool {
-        topic_name::has_state_of_brokers(topic) || topic == SCHEMAS
+        topic_name::has_state_of_brokers(topic) || topic == topic_name::SCHEMAS
     }
 
     fn limits(&self, topic: &str) -> Result<&[Limit], Violation> {

@@ -23,11 +23,15 @@ use protocol::{
     types::{BrokerId, Str},
 };
 
-use super::{Controller, NOTHING, Outcome};
+use super::{
+    Controller, NOTHING, Outcome,
+    mirrors::{Memberships, MirrorError},
+};
 use crate::{
     MetadataRecord,
     config::{AlterError, Altered, Change, Overrides, ResourceType, alter, topic_rules::Violation},
     image::ConfigResource,
+    mirror::{MirrorConfig, TOPIC_CONFIG, TopicMirror},
     topic_name::{self, InvalidTopicName},
 };
 
@@ -57,6 +61,8 @@ pub enum AlterConfigsError {
     Config(AlterError),
     /// It would break a rule for topics.
     Rule(Violation),
+    /// It would break a rule for mirrors.
+    Mirror(MirrorError),
 }
 
 impl AlterConfigsError {
@@ -69,6 +75,7 @@ impl AlterConfigsError {
             Self::UnknownTopic { .. } => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             Self::UnknownBroker { .. } => ErrorCode::BROKER_ID_NOT_REGISTERED,
             Self::Rule(_) => ErrorCode::POLICY_VIOLATION,
+            Self::Mirror(error) => error.code(),
             Self::Config(error) => ErrorCode(error.code()),
         }
     }
@@ -83,6 +90,7 @@ impl fmt::Display for AlterConfigsError {
             Self::UnknownTopic { name } => write!(f, "The topic '{name}' does not exist."),
             Self::UnknownBroker { id } => write!(f, "No broker with id {id} found."),
             Self::Rule(violation) => violation.fmt(f),
+            Self::Mirror(error) => error.fmt(f),
             Self::Config(error) => error.fmt(f),
         }
     }
@@ -165,7 +173,8 @@ impl Controller {
         }
         let mut outcome = Outcome::atomic(Vec::new(), Vec::new());
         let (mut follows, rules) = (Vec::new(), self.topic_rules());
-        let mut one = |index, resource: Named<'a>| {
+        let mut memberships = Memberships::new();
+        let mut one = |index: usize, resource: Named<'a>| {
             if times[&resource] > 1 {
                 return Err(AlterConfigsError::Duplicate);
             }
@@ -189,13 +198,22 @@ impl Controller {
             if kind == ResourceType::Broker {
                 self.check_inherited_policy(&resource.name, existing, &after).map_err(AlterConfigsError::Config)?;
             }
+            if kind == ResourceType::Broker && resource.name.is_empty() {
+                self.check_mirrors(existing, &after, &memberships).map_err(AlterConfigsError::Mirror)?;
+            }
             if kind == ResourceType::Topic {
+                let epochs =
+                    self.check_mirror_topic(&resource.name, existing, &after).map_err(AlterConfigsError::Mirror)?;
                 self.check_tiers(&resource.name, &after).map_err(AlterConfigsError::Config)?;
                 let changes = altered.changes.iter().map(|(name, value)| (name, value));
                 self.check_remote_log_metadata(&resource.name, changes).map_err(AlterConfigsError::Config)?;
                 rules
                     .check_configs(&resource.name, self.layers(), Some(existing), &after)
                     .map_err(AlterConfigsError::Rule)?;
+                if existing.get(TOPIC_CONFIG) != after.get(TOPIC_CONFIG) {
+                    memberships.insert(resource.name.clone(), TopicMirror::from_configs(&after).map(|it| it.name));
+                }
+                follows.extend(epochs.into_iter().filter(|_| !validate_only));
             }
             if !validate_only {
                 if self.image().features.has_elr() && !bugs::on("eligible-despite-min-isr") {
@@ -213,7 +231,13 @@ impl Controller {
             }
             Ok(())
         };
-        outcome.response = named.enumerate().map(|(index, resource)| one(index, resource)).collect();
+        let mut order = named.enumerate().collect::<Vec<_>>();
+        // Whether a mirror can be deleted depends on which topics join or leave it in this request.
+        if MirrorConfig::exists_in(self.image()) {
+            order.sort_by_key(|(_, (resource_type, _))| *resource_type == ResourceType::Broker.code());
+        }
+        let results = order.into_iter().map(|(index, resource)| (index, one(index, resource)));
+        outcome.response = results.collect::<SortedMap<_, _>>().into_values().collect();
         outcome.records.extend(follows);
         outcome
     }

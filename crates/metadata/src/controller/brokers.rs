@@ -23,7 +23,7 @@ use protocol::{
     types::{BrokerId, Offset, Uuid},
 };
 
-use super::{Controller, Outcome, Sessions, leader_and_isr::Event};
+use super::{Controller, Outcome, Sessions, features, leader_and_isr::Event};
 use crate::{
     MetadataRecord, MetadataVersion,
     image::{BrokerRegistration, ControllerRegistration, Listener, SupportedFeatures},
@@ -101,6 +101,11 @@ pub enum RegisterBrokerError {
         /// The finalized level.
         level: i16,
     },
+    /// It does not support mirrors, and would accept writes to a read-only topic.
+    Mirrors {
+        /// One such topic.
+        topic: String,
+    },
 }
 
 impl RegisterBrokerError {
@@ -109,7 +114,7 @@ impl RegisterBrokerError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Duplicate { .. } => ErrorCode::DUPLICATE_BROKER_REGISTRATION,
-            Self::Feature { .. } => ErrorCode::UNSUPPORTED_VERSION,
+            Self::Feature { .. } | Self::Mirrors { .. } => ErrorCode::UNSUPPORTED_VERSION,
             _ => ErrorCode::INVALID_REGISTRATION,
         }
     }
@@ -131,6 +136,7 @@ impl fmt::Display for RegisterBrokerError {
             Self::Feature { feature, level } => {
                 write!(f, "the broker does not support the finalized level {level} of {feature}")
             }
+            Self::Mirrors { topic } => write!(f, "the broker does not support mirrors, but {topic} is a mirror topic"),
         }
     }
 }
@@ -261,6 +267,11 @@ impl Controller {
             if !request.features.get(feature).is_some_and(|levels| levels.contains(&level)) {
                 return Err(RegisterBrokerError::Feature { feature: feature.to_owned(), level });
             }
+        }
+        if !features::has_mirrors(&request.features)
+            && let Some(topic) = self.read_only_topic()
+        {
+            return Err(RegisterBrokerError::Mirrors { topic: topic.to_owned() });
         }
         Ok(())
     }

@@ -13,11 +13,15 @@ use protocol::{
     types::{BrokerId, Str},
 };
 
-use super::{Controller, Mutations, Outcome, create_topics::PARTITIONS_MAX, placement::PlacementError, quotas};
+use super::{
+    Controller, Mutations, Outcome, create_topics::PARTITIONS_MAX, mirrors::MirrorError, placement::PlacementError,
+    quotas,
+};
 use crate::{
     MetadataRecord,
     config::topic_rules::{PARTITIONS, TopicRules, Violation},
     image::PartitionImage,
+    mirror::TopicMirror,
 };
 
 /// What is wrong with a manual assignment of brokers to new partitions.
@@ -138,6 +142,8 @@ pub enum CreatePartitionsError {
     Assignment(AssignmentError),
     /// It would break a rule for topics.
     Rule(Violation),
+    /// It is a read-only mirror topic.
+    Mirror(MirrorError),
     /// The client has used up its quota.
     InDebt,
     /// There are not enough brokers.
@@ -161,6 +167,7 @@ impl CreatePartitionsError {
             Self::UnknownTopic => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             Self::Same { .. } | Self::Fewer { .. } => ErrorCode::INVALID_PARTITIONS,
             Self::RemoteLogMetadata | Self::Rule(_) => ErrorCode::POLICY_VIOLATION,
+            Self::Mirror(error) => error.code(),
             Self::InDebt => ErrorCode::THROTTLING_QUOTA_EXCEEDED,
             Self::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             Self::Placement { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
@@ -175,6 +182,7 @@ impl fmt::Display for CreatePartitionsError {
             Self::UnknownTopic => f.write_str("This server does not host this topic-partition."),
             Self::TooManyPartitions => f.write_str("Excessively large number of partitions per request."),
             Self::Rule(violation) => violation.fmt(f),
+            Self::Mirror(error) => error.fmt(f),
             Self::InDebt => f.write_str(quotas::IN_DEBT),
             Self::Duplicate => f.write_str("Duplicate topic name."),
             Self::RemoteLogMetadata => f.write_str(
@@ -201,6 +209,16 @@ impl Controller {
         request: &CreatePartitionsRequest<'_>,
         mutations: &mut Mutations,
     ) -> Outcome<CreatePartitionsResponse<'static>> {
+        self.extend_topics(request, false, mutations)
+    }
+
+    /// `is_manager` says that the request comes from the [manager of a mirror](super::mirrors).
+    pub(super) fn extend_topics(
+        &self,
+        request: &CreatePartitionsRequest<'_>,
+        is_manager: bool,
+        mutations: &mut Mutations,
+    ) -> Outcome<CreatePartitionsResponse<'static>> {
         let mut times: SortedMap<&Str<'_>, usize> = SortedMap::new();
         for topic in &request.topics {
             *times.entry(&topic.name).or_default() += 1;
@@ -211,7 +229,7 @@ impl Controller {
             let added = match times.remove(&topic.name) {
                 None => continue,
                 _ if request.timeout_ms <= 0 => Err(CreatePartitionsError::TimedOut),
-                Some(1) => self.add_partitions(topic, &rules, &mut budget).and_then(|records| {
+                Some(1) => self.add_partitions(topic, is_manager, &rules, &mut budget).and_then(|records| {
                     let is_paid = request.validate_only || mutations.take(&topic.name.to_text(), records.len());
                     is_paid.then_some(records).ok_or(CreatePartitionsError::InDebt)
                 }),
@@ -235,6 +253,7 @@ impl Controller {
     fn add_partitions(
         &self,
         request: &CreatePartitionsTopic<'_>,
+        is_manager: bool,
         rules: &TopicRules,
         budget: &mut usize,
     ) -> Result<Vec<MetadataRecord>, CreatePartitionsError> {
@@ -242,6 +261,9 @@ impl Controller {
         let topic = self.image().topics.by_name(&name).ok_or(CreatePartitionsError::UnknownTopic)?;
         if self.holds_remote_log_metadata(&name) {
             return Err(CreatePartitionsError::RemoteLogMetadata);
+        }
+        if let Some(mirror) = TopicMirror::of_topic(self.image(), &name).filter(|it| it.is_read_only() && !is_manager) {
+            return Err(CreatePartitionsError::Mirror(MirrorError::ReadOnly(mirror.name)));
         }
         let current = topic.partitions.len();
         let count = usize::try_from(request.count).unwrap_or(0);

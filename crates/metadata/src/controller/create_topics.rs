@@ -26,6 +26,7 @@ use super::{
     alter_configs::clear_elr,
     create_partitions::AssignmentError,
     internal_topics,
+    mirrors::MirrorError,
     placement::{Placement, PlacementError},
     quotas,
 };
@@ -86,6 +87,8 @@ pub enum CreateTopicError {
     Partitions,
     /// It would break a rule for topics.
     Rule(Violation),
+    /// Its `milena.mirror` is not acceptable.
+    Mirror(MirrorError),
     /// The client has used up its quota.
     InDebt,
     /// There are not enough brokers.
@@ -112,6 +115,7 @@ impl CreateTopicError {
             Self::InvalidName(_) | Self::Collides { .. } => ErrorCode::INVALID_TOPIC_EXCEPTION,
             Self::NullConfigs { .. } => ErrorCode::INVALID_CONFIG,
             Self::Config(error) => ErrorCode(error.code()),
+            Self::Mirror(error) => error.code(),
             Self::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             Self::ReplicationFactor | Self::Placement { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
             Self::Partitions => ErrorCode::INVALID_PARTITIONS,
@@ -134,6 +138,7 @@ impl fmt::Display for CreateTopicError {
             Self::TimedOut => f.write_str(ErrorCode::REQUEST_TIMED_OUT.message()),
             Self::TooManyPartitions => f.write_str("Excessively large number of partitions per request."),
             Self::Rule(violation) => violation.fmt(f),
+            Self::Mirror(error) => error.fmt(f),
             Self::InDebt => f.write_str(quotas::IN_DEBT),
             Self::Duplicate => f.write_str("Duplicate topic name."),
             Self::ClusterMetadata => {
@@ -244,6 +249,7 @@ impl Controller {
         let topic = &*internal_topics::completed(self.layers(), topic);
         let configs = given_configs(topic)?;
         alter::check_new_topic(&configs, self.standing()).map_err(CreateTopicError::Config)?;
+        self.check_new_mirror_topic(&name, &configs).map_err(CreateTopicError::Mirror)?;
         let topic_id = ids();
         let partitions =
             if topic.assignments.is_empty() { self.place(topic, topic_id)? } else { self.assigned(topic)? };

@@ -28,6 +28,24 @@ pub fn supported(unstable: bool) -> SupportedFeatures {
     .into()
 }
 
+/// Marks the registrations of nodes that support mirrors. It is never finalized, so Apache Kafka can still take over.
+const MIRROR_VERSION: &str = "milena.mirror.version";
+
+/// The features with which a node registers: those that are [`supported`], and Milena's own abilities. Apache Kafka's
+/// controllers accept an unknown feature whose range includes 0.
+#[must_use]
+pub fn registered(unstable: bool) -> SupportedFeatures {
+    let mut features = supported(unstable);
+    features.insert(MIRROR_VERSION.to_owned(), 0..=1);
+    features
+}
+
+/// Whether a node that has registered with these features supports mirrors.
+#[must_use]
+pub fn has_mirrors(features: &SupportedFeatures) -> bool {
+    features.get(MIRROR_VERSION).is_some_and(|levels| levels.contains(&1))
+}
+
 /// The levels of the other features with which a new cluster of this `metadata.version` begins.
 ///
 /// Source: Kafka `Feature.defaultLevel`.

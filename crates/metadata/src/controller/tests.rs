@@ -22,6 +22,7 @@ mod elections;
 mod kafka;
 mod known_bugs;
 mod log_dirs;
+mod mirrors;
 mod reassignments;
 mod sessions;
 mod topics;
@@ -215,7 +216,7 @@ fn registration(incarnation: u8, previous_epoch: i64) -> BrokerRegistrationReque
             port: 9092,
             security_protocol: 0,
         }],
-        features: features::supported(false),
+        features: features::registered(false),
         rack: None,
         log_dirs: vec![DIRECTORY],
         previous_epoch,

@@ -195,6 +195,18 @@ impl MirrorConfig {
         key == "security.protocol" || key.starts_with("sasl.") || key.starts_with("ssl.")
     }
 
+    /// Whether a key decides where the mirror connects to, or how.
+    #[must_use]
+    pub fn is_connection_key(key: &str) -> bool {
+        key == keys::BOOTSTRAP_SERVERS || Self::is_security_key(key)
+    }
+
+    /// Whether the cluster has a mirror.
+    #[must_use]
+    pub fn exists_in(image: &Image) -> bool {
+        Self::defaults(image).is_some_and(|defaults| defaults.keys().any(|name| split_config_name(name).is_some()))
+    }
+
     /// Groups the mirror configs among the cluster's `defaults` by mirror, and removes their prefixes.
     #[must_use]
     pub fn grouped(defaults: &Configs) -> SortedMap<String, Configs> {

@@ -70,7 +70,7 @@ impl Decided {
             return None;
         }
         let def = match resource.kind {
-            ResourceType::Broker => table::find_broker(name),
+            ResourceType::Broker => table::find_stored(name),
             kind => table::find(kind, name),
         };
         // An unknown config may be the password of a plugin, and a text that Milena never reads a URL with a token.

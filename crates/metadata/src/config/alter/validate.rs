@@ -2,7 +2,7 @@
 
 use security::{Mechanism, jaas::Module, secret};
 
-use super::{AlterError, Altered, Standing, VALUE_BYTES_MAX, groups, tiers};
+use super::{AlterError, Altered, Standing, VALUE_BYTES_MAX, groups, mirrors, tiers};
 use crate::config::access::{self, Verdict};
 use crate::config::def::{ConfigDef, Mode, ResourceType, Status};
 use crate::config::layers::{BrokerLayers, Overrides};
@@ -50,6 +50,9 @@ pub(super) fn changes(
     }
     if resource == ResourceType::Broker {
         let is_default = resource_name.is_empty();
+        if is_default {
+            mirrors::check_mirrors(existing, &changes)?;
+        }
         for (name, value) in &changes {
             // Any config may be removed, even one that could not be set.
             if let Some(value) = value {
@@ -124,6 +127,10 @@ fn refused(name: &str, reason: &str) -> AlterError {
 /// Checks a config of one broker, or of all brokers if `is_default`.
 fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_>) -> Result<(), AlterError> {
     let owned = || name.to_owned();
+    if mirrors::is_managed(ResourceType::Broker, name) {
+        let reason = "Mirrors apply to the whole cluster; set them as defaults for all brokers.".to_owned();
+        return if is_default { Ok(()) } else { Err(AlterError::Conflict { reason }) };
+    }
     // With a provider of its own, a client could make the node read any file.
     if name.starts_with(PROVIDERS) && !text.trim().is_empty() {
         return Err(AlterError::BrokerRule {
