@@ -16,7 +16,10 @@
 //!
 //! Source: Kafka `BrokerServer`.
 
-use std::task::{Poll, Waker};
+use std::{
+    sync::Arc,
+    task::{Poll, Waker},
+};
 
 use metadata::Image;
 use parking_lot::Mutex;
@@ -135,7 +138,7 @@ pub struct Broker {
     /// The changes of ISRs that it proposes.
     pub isr: IsrChanges,
     /// Client requests that it forwards to the controller.
-    pub forwarding: Forwarding,
+    pub forwarding: Arc<Forwarding>,
     /// Its requests to the controller on this same node.
     pub(crate) own: Mutex<Vec<OwnRequest>>,
     /// The same for heartbeats.
@@ -152,7 +155,7 @@ impl Broker {
             assignments: Assignments::default(),
             new_topics: NewTopics::new(waker.clone()),
             isr: IsrChanges::default(),
-            forwarding: Forwarding::new(waker.clone()),
+            forwarding: Arc::new(Forwarding::new(waker.clone())),
             own: Mutex::default(),
             own_heartbeats: Mutex::default(),
         }
@@ -189,8 +192,6 @@ impl Broker {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 
     use super::*;

@@ -49,6 +49,7 @@ use crate::{
 };
 
 mod metering;
+mod mirror_trial;
 mod node_claim;
 mod schemas_topic;
 mod startup;
@@ -347,8 +348,12 @@ fn alter_incrementally(
         return Ok(Answer::of(response.into(), cx.to));
     }
     let responses = if cx.envelope.is_none() { h::loggers::alter(node, cx, &mut request) } else { Vec::new() };
+    let decide = |cx: &Context<'_>, reader: &mut Reader<'_>| match mirror_trial::begin(node, cx, &request, now) {
+        Some(reply) => Ok(Answer::of(reply, cx.to)),
+        None => decide(node, cx, reader, now, h::incremental_alter_configs::handle),
+    };
     if responses.is_empty() {
-        return decide(node, cx, reader, now, h::incremental_alter_configs::handle);
+        return decide(cx, reader);
     }
     let (whole, to) = (IncrementalAlterConfigsResponse { responses, throttle_time_ms: 0 }, cx.to);
     if request.resources.is_empty() {
@@ -361,7 +366,7 @@ fn alter_incrementally(
     let reader = &mut Reader::new(frame);
     RequestHeader::decode_start(reader)?.decode_rest(reader, to.api.request_header_version(to.version))?;
     let cx = Context { frame, room, client_id: cx.client_id.clone(), rights: cx.rights.clone(), ..*cx };
-    let rest = decide(node, &cx, reader, now, h::incremental_alter_configs::handle)?;
+    let rest = decide(&cx, reader)?;
     Ok(rest.then(now.mono, move |response, _| {
         let bytes = std::mem::take(&mut response.bytes);
         let rest = api::decode_response::<IncrementalAlterConfigsRequest<'_>>(&bytes[FRAME_SIZE_LEN..], to.version);

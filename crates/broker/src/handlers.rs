@@ -171,6 +171,7 @@ pub mod list_partition_reassignments;
 pub mod list_transactions;
 pub(crate) mod loggers;
 pub mod metadata;
+pub(crate) mod mirror_configs;
 pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;

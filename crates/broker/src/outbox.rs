@@ -154,7 +154,7 @@ impl Versions {
 }
 
 /// Encodes a request in a version, with its correlation id.
-type Encoder = Box<dyn Fn(i16, i32) -> Result<Vec<u8>, EncodeError> + Send>;
+type Encoder = Box<dyn Fn(i16, i32, Option<&str>) -> Result<Vec<u8>, EncodeError> + Send>;
 
 /// A request that is on its way to another node.
 pub struct OutgoingRequest {
@@ -180,8 +180,16 @@ impl OutgoingRequest {
     /// # Errors
     /// [`NoResponse::Unsupported`]: the node does not know the API, or its latest version cannot express the request.
     pub fn frame(&self, versions: &Versions) -> Result<(Vec<u8>, i16), NoResponse> {
+        self.frame_as(None, versions)
+    }
+
+    /// The same with a client ID.
+    ///
+    /// # Errors
+    /// As for [`Self::frame`].
+    pub fn frame_as(&self, client_id: Option<&str>, versions: &Versions) -> Result<(Vec<u8>, i16), NoResponse> {
         let version = versions.common_up_to(self.api, self.max_version).ok_or(NoResponse::Unsupported)?;
-        let frame = (self.encode)(version, self.correlation_id).map_err(|_| NoResponse::Unsupported)?;
+        let frame = (self.encode)(version, self.correlation_id, client_id).map_err(|_| NoResponse::Unsupported)?;
         Ok((frame, version))
     }
 }
@@ -375,7 +383,9 @@ impl Outbox {
         }
         state.last_id = state.last_id.checked_add(1).unwrap_or(0);
         let correlation_id = state.last_id;
-        let encode = Box::new(move |version, id| api::request_frame(&request, version, id, None));
+        let encode: Encoder = Box::new(move |version, id, client_id| {
+            api::request_frame(&request, version, id, client_id.map(Into::into))
+        });
         post.outgoing.push_back(OutgoingRequest { correlation_id, api, deadline, max_version, encode });
         state.waiting.insert(correlation_id, promise);
         let is_own = Destination::all_to(state.own_id).contains(&destination);

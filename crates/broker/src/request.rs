@@ -190,6 +190,12 @@ impl Context<'_> {
         self.rights.as_ref().is_none_or(|rights| rights.sees(operation, resource))
     }
 
+    /// Whether a broker has sent this request to the controller in its own name, rather than for a client.
+    #[must_use]
+    pub fn is_from_broker(&self) -> bool {
+        self.peer.is_controller && self.envelope.is_none() && self.sees(Operation::ClusterAction, Resource::CLUSTER)
+    }
+
     /// Whether no quota counts for this request, because it begins a connection or comes from a node. As in
     /// Kafka, the APIs between nodes are exempt for any principal with ClusterAction.
     #[must_use]

@@ -191,10 +191,23 @@ impl Forwarding {
         Q: Refuse,
         Q::Response: Send + 'static,
     {
+        self.send(enclose(cx.frame.to_vec(), &cx.peer.principal, cx.peer.address.ip()), request, now)
+    }
+
+    /// The same for a `request` that is in its `envelope` already.
+    pub(crate) fn send<Q>(
+        &self,
+        envelope: EnvelopeRequest<'static>,
+        request: &Q,
+        now: Monotonic,
+    ) -> Reply<Forwarded<Q::Response>>
+    where
+        Q: Refuse,
+        Q::Response: Send + 'static,
+    {
         let refuse = |error: ErrorCode| Forwarded::Refused(request.refuse(error, error.message()));
         let timed_out = refuse(ErrorCode::REQUEST_TIMED_OUT);
         let refused = refuse(ErrorCode::UNKNOWN_SERVER_ERROR);
-        let envelope = enclose(cx.frame.to_vec(), &cx.peer.principal, cx.peer.address.ip());
         let Some(ticket) = self.add(envelope, now) else {
             tracing::warn!("rejected a request because the controller forwarding queue is full");
             return Reply::Now(timed_out);
@@ -229,7 +242,7 @@ impl<R: Body> Body for Forwarded<R> {
 }
 
 /// Puts a client's request into an Envelope. `frame` comes without its size.
-pub(super) fn enclose(frame: Vec<u8>, principal: &Principal, address: IpAddr) -> EnvelopeRequest<'static> {
+pub(crate) fn enclose(frame: Vec<u8>, principal: &Principal, address: IpAddr) -> EnvelopeRequest<'static> {
     let Principal { kind, name, by_token } = principal;
     let principal =
         DefaultPrincipalData { r#type: (&**kind).into(), name: (&**name).into(), token_authenticated: *by_token };

@@ -24,7 +24,7 @@ use protocol::{
     types::{Monotonic, Str},
 };
 
-use self::failures::Failures;
+use self::{failures::Failures, reserved::ReservedNames};
 use super::{ControllerChannel, forwarding::enclose};
 use crate::{
     answer::{Promise, Ticket, promise},
@@ -35,6 +35,7 @@ use crate::{
 };
 
 pub mod failures;
+mod reserved;
 
 /// The most topics that may wait to be created, and the most that clients may wait for. Beyond it, clients have to ask
 /// again.
@@ -113,6 +114,7 @@ pub struct NewTopics {
     waker: Waker,
     /// Clients ask for a topic again and again while it cannot be created.
     log_limit: LogLimit,
+    pub(crate) reserved: ReservedNames,
 }
 
 impl fmt::Debug for NewTopics {
@@ -126,7 +128,7 @@ impl NewTopics {
         let log_limit = LogLimit::per_minute(|topic, count| {
             tracing::info!(topic, count, "suppressed log messages that exceeded the per-minute limit");
         });
-        Self { state: Mutex::default(), waker, log_limit }
+        Self { state: Mutex::default(), waker, log_limit, reserved: ReservedNames::default() }
     }
 
     /// Notes that a topic is needed and does not exist. Without `asker`, this broker itself needs it. Returns

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use metadata::topic_name::SCHEMAS;
 use protocol::{
     api::{self, FRAME_SIZE_LEN},
     messages::create_topics::CreateTopicsRequest,
@@ -15,8 +16,6 @@ use crate::{
     request::{Context, REGISTRY},
 };
 
-const TOPIC: &str = "_schemas";
-
 /// Records the outcome of a CreateTopics request, if a node's registry has sent it to this broker.
 pub(super) fn track_creation(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotonic) -> Answer {
     // Anybody can claim the client id, but only nodes are exempt from quotas.
@@ -28,7 +27,7 @@ pub(super) fn track_creation(node: &Node, cx: &Context<'_>, answer: Answer, now:
     answer.then(now, move |response, now| {
         let frame = response.bytes.get(FRAME_SIZE_LEN..).unwrap_or_default();
         if let Ok((_, response)) = api::decode_response::<CreateTopicsRequest<'_>>(frame, version)
-            && let Some(result) = response.topics.iter().find(|result| result.name == TOPIC)
+            && let Some(result) = response.topics.iter().find(|result| result.name == SCHEMAS)
         {
             failures.record_creation(result, None, now);
         }

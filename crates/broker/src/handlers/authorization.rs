@@ -14,9 +14,13 @@
 
 use std::ops::Deref;
 
-use metadata::authorizer::{Operation, Resource};
+use metadata::{
+    authorizer::{Operation, Resource},
+    mirror::MirrorConfig,
+};
 use protocol::{
     ErrorCode,
+    api::ApiKey,
     types::{Str, Uuid},
 };
 
@@ -97,7 +101,17 @@ impl Checks<'_> {
     fn may_cluster(&self, operation: Operation) -> bool {
         self.may(operation, Resource::CLUSTER)
     }
+
+    /// A mirror can create ACLs and send secrets to other hosts.
+    fn may_change_mirrors(&self) -> bool {
+        self.may_cluster(Operation::Alter) && self.may_cluster(Operation::AlterConfigs)
+    }
 }
+
+/// What the manager of a mirror sends to the controller, apart from CreateTopics. ClusterAction suffices, which grants
+/// nothing new: its holder can already forward any request in any principal's name.
+const OF_MIRROR_MANAGERS: [ApiKey; 4] =
+    [ApiKey::CREATE_PARTITIONS, ApiKey::INCREMENTAL_ALTER_CONFIGS, ApiKey::CREATE_ACLS, ApiKey::DELETE_ACLS];
 
 /// Checks a request, if there is an authorizer.
 pub(crate) fn check<Q: Guarded<R>, R>(
@@ -110,6 +124,13 @@ pub(crate) fn check<Q: Guarded<R>, R>(
         None => Checked::Whole(request),
         Some(rights) => {
             let is_controller = cx.peer.is_controller && cx.envelope.is_none();
+            if is_controller
+                && OF_MIRROR_MANAGERS.contains(&cx.to.api.key)
+                && rights.is_node()
+                && MirrorConfig::exists_in(rights.image())
+            {
+                return Checked::Whole(request);
+            }
             let deletes_topics = node.config.logs.delete_topics;
             request.check(&Checks { rights, deletes_topics, version: cx.version(), is_controller })
         }

@@ -3,6 +3,7 @@
 //! The rules are the controller's: [`metadata::controller::create_partitions`]. The answer comes once the decision is
 //! committed and this broker acts on it.
 
+use metadata::controller::mirrors::MirrorPartitions;
 use protocol::{
     messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse},
     types::Now,
@@ -17,5 +18,15 @@ pub fn handle(
     request: CreatePartitionsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreatePartitionsResponse<'static>>> {
+    if cx.is_from_broker() {
+        return super::client_quotas::mutate(
+            node,
+            cx,
+            &MirrorPartitions(request),
+            3,
+            |it| &mut it.throttle_time_ms,
+            now,
+        );
+    }
     super::client_quotas::mutate(node, cx, &request, 3, |response| &mut response.throttle_time_ms, now)
 }

@@ -5,12 +5,19 @@
 //! committed and this broker acts on it. The request's timeout does not matter, unless it is 0: then the request has
 //! timed out from the start.
 
+use metadata::{controller::Refuse, topic_name::SCHEMAS};
 use protocol::{
+    ErrorCode,
     messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse},
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{
+    answer::Reply,
+    controller::Decision,
+    node::Node,
+    request::{Context, REGISTRY},
+};
 
 /// Answers CreateTopics.
 pub fn handle(
@@ -19,5 +26,14 @@ pub fn handle(
     request: CreateTopicsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateTopicsResponse<'static>>> {
+    // The registry creates its topic on first use, which must not take the name from a mirror.
+    if cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY)
+        && matches!(&request.topics[..], [topic] if topic.name == *SCHEMAS)
+        && let Some(image) = node.controller.image().filter(|image| image.topics.id(SCHEMAS).is_none())
+        && let Some(mirror) = node.broker.new_topics.reserved.mirror_of(&image, SCHEMAS)
+    {
+        let message = format!("The mirror '{mirror}' copies {SCHEMAS}, so schemas are read-only until it is stopped.");
+        return Ok(request.refuse(ErrorCode::POLICY_VIOLATION, &message)).into();
+    }
     super::client_quotas::mutate(node, cx, &request, 6, |response| &mut response.throttle_time_ms, now)
 }

@@ -87,10 +87,10 @@ fn entries(
     }
     let image = cx.image(node);
     let name = resource.resource_name.to_text();
-    // Nodes relay each other's checks, and need no ACL for that beyond ClusterAction.
+    // Nodes relay each other's checks and read their mirror status, and need no ACL for that beyond ClusterAction.
     if resource.resource_type == ResourceType::Broker.code()
         && matches!(resource.configuration_keys.as_deref(), Some([only]) if *only == legacy::CHECKS)
-        && Sections::CHECKS.contains(sections)
+        && (Sections::CHECKS | Sections::MIRRORS).contains(sections)
         && *name == *node.broker_id.to_string()
         && cx.sees(Operation::ClusterAction, Resource::CLUSTER)
     {

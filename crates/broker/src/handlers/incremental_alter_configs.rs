@@ -20,5 +20,8 @@ pub fn handle(
     if let Some(refusal) = super::own_configs::refuse_for_quorum(node, &request, now) {
         return Ok(refusal).into();
     }
+    if let Some(refusal) = super::mirror_configs::reject(node, &request) {
+        return Ok(refusal).into();
+    }
     node.controller.decide(&request, cx.asker(), now)
 }

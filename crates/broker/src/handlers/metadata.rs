@@ -12,7 +12,8 @@
 //!   another while this one is fenced.
 //! - Topics are created automatically if the request (v4+; always before) and `auto.create.topics.enable` allow it. The
 //!   answer then waits for the topic, a second at most, because some clients do not ask again. This never happens for
-//!   "all topics", nor for a name that is illegal or differs from another only in `.` and `_`.
+//!   "all topics", nor for a name that is illegal, differs from another only in `.` and `_`, or is included in a
+//!   mirror that has not been stopped.
 //! - Authorized operations: of the cluster in v8–v10, of topics from v8 on.
 //! - A topic that the client may not describe is TOPIC_AUTHORIZATION_FAILED, whether it exists or not. If the client
 //!   asks for all topics, it is left out.
@@ -106,6 +107,7 @@ pub fn handle(
                 if may_create
                     && text != topic_name::REMOTE_LOG_METADATA
                     && image.topics.colliding_with(&text).is_none()
+                    && node.broker.new_topics.reserved.mirror_of(&image, &text).is_none()
                     && node.broker.new_topics.mention(node.published.layers(&image), &text, Some(cx.asker()))
                 {
                     new.insert(text.into_owned());

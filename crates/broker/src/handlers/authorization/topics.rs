@@ -5,8 +5,9 @@ use metadata::{
         Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs},
         Resource,
     },
-    config::ResourceType,
+    config::{ResourceType, alter::is_managed},
     controller::delete_topics::DeleteTopicError,
+    mirror::TOPIC_CONFIG,
     topic_name::CLUSTER_METADATA,
 };
 use protocol::{
@@ -23,7 +24,7 @@ use protocol::{
 };
 
 use super::{Checked, Checks, Guarded, part, take_refused};
-use crate::handlers::delete_topics::DISABLED_SINCE;
+use crate::handlers::{delete_topics::DISABLED_SINCE, mirror_configs::DENIED};
 
 const REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
@@ -51,7 +52,18 @@ impl Guarded<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
             error_message: Some("Authorization failed.".into()),
             ..CreatableTopicResult::default()
         });
-        let (refused, rights) = (refused.collect::<Vec<_>>(), by.rights.clone());
+        let (mut refused, rights) = (refused.collect::<Vec<_>>(), by.rights.clone());
+        let mirrored = take_refused(&mut self.topics, |topic| {
+            let mut values =
+                topic.configs.iter().filter(|config| config.name == *TOPIC_CONFIG).flat_map(|it| &it.value);
+            values.all(|value| value.as_bytes().is_empty()) || by.may_change_mirrors()
+        });
+        refused.extend(mirrored.into_iter().map(|topic| CreatableTopicResult {
+            name: topic.name.into_owned(),
+            error_code: DENIED.0,
+            error_message: Some(DENIED.1.into()),
+            ..CreatableTopicResult::default()
+        }));
         let add = move |mut response: CreateTopicsResponse<'static>| {
             for topic in response.topics.iter_mut().filter(|topic| topic.error_code.is_none()) {
                 if !rights.sees(DescribeConfigs, Resource::topic(&topic.name.to_text())) {
@@ -125,26 +137,41 @@ impl Guarded<CreatePartitionsResponse<'static>> for CreatePartitionsRequest<'_> 
 }
 
 /// Why the configs of a resource may not be changed.
-fn refuse_configs(by: &Checks<'_>, kind: i8, name: &Str<'_>) -> Option<ErrorCode> {
+fn refuse_configs(
+    by: &Checks<'_>,
+    kind: i8,
+    name: &Str<'_>,
+    changes_mirror: bool,
+) -> Option<(ErrorCode, &'static str)> {
     let (may, code) = match ResourceType::from_code(kind) {
         Some(ResourceType::Topic) => (by.may_topic(AlterConfigs, name), REFUSED),
         Some(ResourceType::Group) => (by.may_group(AlterConfigs, name), ErrorCode::GROUP_AUTHORIZATION_FAILED),
         _ => (by.may_cluster(AlterConfigs), ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
     };
-    (!may).then_some(code)
+    if !may {
+        return Some((code, code.message()));
+    }
+    (changes_mirror && !by.may_change_mirrors()).then_some(DENIED)
 }
 
 macro_rules! configs {
-    ($($module:ident: $request:ident => $response:ident;)*) => {$(
+    ($($module:ident: $request:ident => $response:ident, $can_change_mirrors:literal;)*) => {$(
         impl Guarded<$module::$response<'static>> for $module::$request<'_> {
             fn check(mut self, by: &Checks<'_>) -> Checked<Self, $module::$response<'static>> {
                 let mut refused = Vec::new();
-                self.resources.retain(|of| match refuse_configs(by, of.resource_type, &of.resource_name) {
+                let changes_mirror = |of: &$module::AlterConfigsResource<'_>| {
+                    let kind = ResourceType::from_code(of.resource_type).filter(|_| $can_change_mirrors);
+                    kind.is_some_and(|kind| of.configs.iter().any(|config| is_managed(kind, &config.name.to_text())))
+                };
+                let check = |of: &$module::AlterConfigsResource<'_>| {
+                    refuse_configs(by, of.resource_type, &of.resource_name, changes_mirror(of))
+                };
+                self.resources.retain(|of| match check(of) {
                     None => true,
-                    Some(error_code) => {
+                    Some((error_code, message)) => {
                         refused.push($module::AlterConfigsResourceResponse {
                             error_code,
-                            error_message: Some(error_code.message().into()),
+                            error_message: Some(message.into()),
                             resource_type: of.resource_type,
                             resource_name: of.resource_name.clone().into_owned(),
                         });
@@ -158,6 +185,6 @@ macro_rules! configs {
 }
 
 configs! {
-    alter_configs: AlterConfigsRequest => AlterConfigsResponse;
-    incremental_alter_configs: IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse;
+    alter_configs: AlterConfigsRequest => AlterConfigsResponse, false;
+    incremental_alter_configs: IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse, true;
 }
