@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | `clients` | the connections to the listeners of the broker, in a [`Pool`] | yes |
 //! | `controllers` | the same for the controller, so that the quorum does not queue behind clients | yes |
-//! | `followers` | the connections on which this node fetches from leaders, and the writes of what arrives | yes |
+//! | `followers` | the connections on which this node fetches from leaders and mirror sources, and followers' writes | yes |
 //! | `listeners` | accept the connections of clients, and run their timers; further ones read cold data | only those |
 //! | `nodes` | all other connections to other nodes, the HTTP listener, and signals | no |
 //! | `identity` | talks to identity providers, and to the process for Kerberos, if a login needs them | no |

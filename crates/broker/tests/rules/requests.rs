@@ -70,7 +70,12 @@ pub(crate) fn new_id() -> Uuid {
 
 /// Formats the directories of `config` that are not formatted yet.
 pub(crate) fn format_dirs(disk: &dyn storage::Disk, config: &ServerConfig) {
-    let format = Format { cluster_id: CLUSTER, voters: Voters::Standalone, records: format::default_records() };
+    format_dirs_of(CLUSTER, disk, config);
+}
+
+/// The same in a cluster with another ID.
+pub(crate) fn format_dirs_of(cluster_id: &'static str, disk: &dyn storage::Disk, config: &ServerConfig) {
+    let format = Format { cluster_id, voters: Voters::Standalone, records: format::default_records() };
     format::format(disk, config, &format, true, &mut new_id, START.wall).expect("empty directories can be formatted");
 }
 

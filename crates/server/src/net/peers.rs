@@ -7,7 +7,7 @@
 //! whether to try again.
 //!
 //! The links on which a follower fetches run in a [`Pool`], and the thread that has read a response also writes its
-//! records.
+//! records. Connections to the source of a mirror have [their own rules](source).
 //!
 //! Source: Kafka `NetworkClient`, `InterBrokerSendThread`.
 
@@ -36,6 +36,7 @@ use protocol::{
     types::Monotonic,
 };
 use security::{
+    Credentials,
     login::{Login, LoginError, Next},
     sasl::Mechanism,
 };
@@ -57,10 +58,12 @@ use crate::{
 };
 
 mod failures;
+mod source;
 mod transport;
 
 use failures::Attempt;
 pub use failures::Failures;
+use source::{SecurityLoader, SourceLink};
 use transport::{Stream, Transport, receive};
 
 /// The least time for connecting with TLS and the login. A shorter setup timeout in the configs is only for TCP.
@@ -78,6 +81,9 @@ const UNDER_WAY_MAX: usize = 5;
 
 /// The largest response to accept. A fetch returns at least one batch, however large.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
+
+/// The largest response to ApiVersions or a SASL request.
+const HANDSHAKE_BYTES_MAX: usize = 1 << 20;
 
 /// The most memory to reserve at first for a response whose size is known.
 const FIRST_READ: usize = 64 << 10;
@@ -100,9 +106,18 @@ pub async fn run(
     clock: Clock,
 ) {
     let (mut links, resolver) = (JoinSet::new(), Arc::<Resolver>::default());
+    let security = Arc::new(SecurityLoader::new(Arc::clone(&node.config)));
     loop {
         let destination = poll_fn(|cx| node.outbox.poll_uncarried(cx.waker())).await;
+        // Links to sources end, unlike the others.
+        while links.try_join_next().is_some() {}
         let (node, resolver, certificates) = (Arc::clone(&node), Arc::clone(&resolver), Arc::clone(&certificates));
+        if let Destination::Source(id) = destination {
+            let (security, pool) = (Arc::clone(&security), Arc::clone(&followers));
+            let task = followers.spawn(SourceLink { id, node, clock, resolver, security, pool }.run()).fallible();
+            links.spawn(async { _ = task.await });
+            continue;
+        }
         let fetches = matches!(destination, Destination::Broker { purpose: Purpose::Fetch(_), .. });
         let pool = fetches.then(|| Arc::clone(&followers));
         let link =
@@ -270,15 +285,8 @@ impl Link {
         waiting.into_iter().for_each(|id| outbox.answered(id, Err(NoResponse::NotLoggedIn)));
     }
 
-    /// The next request whose deadline has not passed.
     async fn next(&self) -> OutgoingRequest {
-        loop {
-            let outgoing = poll_fn(|cx| self.node.outbox.poll_take(self.destination, cx.waker())).await;
-            if outgoing.deadline > self.clock.now().mono {
-                return outgoing;
-            }
-            self.node.outbox.answered(outgoing.correlation_id, Err(NoResponse::TimedOut));
-        }
+        next_request(&self.node, self.destination, self.clock).await
     }
 
     /// Connects, and notes how that went. So many attempts before it have timed out.
@@ -359,30 +367,12 @@ impl Link {
         host: &str,
         versions: &Versions,
     ) -> Result<Option<Monotonic>, Unconnected> {
-        let refused = |error: Box<dyn std::error::Error + Send + Sync>| {
-            Unconnected(NoResponse::NotLoggedIn, io::Error::new(io::ErrorKind::PermissionDenied, error))
-        };
         let logins = &self.node.logins;
         let credentials = logins.credentials(self.destination).map_err(|error| refused(error.to_string().into()))?;
         let Some(credentials) = credentials else {
             return Ok(None);
         };
-        let authenticate = Api::of(ApiKey::SASL_AUTHENTICATE).and_then(|api| versions.common(api)).unwrap_or(0);
-        let (mut login, frame) = Login::begin(&credentials, logins.nonce(), authenticate);
-        let (session, mut next) = (identity::Session::new(&credentials, host), Ok(Next::Send(frame)));
-        let mechanism = credentials.mechanism;
-        loop {
-            next = match next.map_err(|error| refused(Box::new(SaslFailure { mechanism, error })))? {
-                Next::Send(frame) => {
-                    stream.write_all(&frame).await?;
-                    login.receive(&read_frame(stream).await?[api::FRAME_SIZE_LEN..])
-                }
-                Next::Ask(question) => login.resume(session.answer(question).await),
-                Next::Done { lifetime_ms } => {
-                    return Ok(lifetime_ms.map(|ms| self.clock.now().mono.plus_ms(ms * RENEWED_PERCENT / 100)));
-                }
-            }
-        }
+        authenticate(stream, &credentials, logins.nonce(), host, versions, self.clock).await
     }
 
     /// Uses a connection until it ends.
@@ -484,7 +474,7 @@ impl Link {
 
     /// Hands complete responses to the outbox.
     fn take_answers(&self, received: &mut Vec<u8>, under_way: &mut VecDeque<UnderWay>) -> io::Result<()> {
-        while let Some(frame) = take_frame(received)? {
+        while let Some(frame) = take_frame(received, ANSWER_BYTES_MAX)? {
             let answered = frame[api::FRAME_SIZE_LEN..].first_chunk().map(|id| i32::from_be_bytes(*id));
             match under_way.front() {
                 Some(&(correlation_id, version, _)) if answered == Some(correlation_id) => {
@@ -519,6 +509,48 @@ impl Link {
     }
 }
 
+/// The next request to `destination` whose deadline has not passed.
+async fn next_request(node: &Node, destination: Destination, clock: Clock) -> OutgoingRequest {
+    loop {
+        let outgoing = poll_fn(|cx| node.outbox.poll_take(destination, cx.waker())).await;
+        if outgoing.deadline > clock.mono() {
+            return outgoing;
+        }
+        node.outbox.answered(outgoing.correlation_id, Err(NoResponse::TimedOut));
+    }
+}
+
+fn refused(error: Box<dyn std::error::Error + Send + Sync>) -> Unconnected {
+    Unconnected(NoResponse::NotLoggedIn, io::Error::new(io::ErrorKind::PermissionDenied, error))
+}
+
+/// Runs a SASL exchange while no request is in flight. Returns when to renew the session, if it expires.
+async fn authenticate(
+    stream: &mut Stream,
+    credentials: &Credentials,
+    nonce: String,
+    host: &str,
+    versions: &Versions,
+    clock: Clock,
+) -> Result<Option<Monotonic>, Unconnected> {
+    let version = Api::of(ApiKey::SASL_AUTHENTICATE).and_then(|api| versions.common(api)).unwrap_or(0);
+    let (mut login, frame) = Login::begin(credentials, nonce, version);
+    let (session, mut next) = (identity::Session::new(credentials, host), Ok(Next::Send(frame)));
+    let mechanism = credentials.mechanism;
+    loop {
+        next = match next.map_err(|error| refused(Box::new(SaslFailure { mechanism, error })))? {
+            Next::Send(frame) => {
+                stream.write_all(&frame).await?;
+                login.receive(&read_frame(stream).await?[api::FRAME_SIZE_LEN..])
+            }
+            Next::Ask(question) => login.resume(session.answer(question).await),
+            Next::Done { lifetime_ms } => {
+                return Ok(lifetime_ms.map(|ms| clock.mono().plus_ms(ms.saturating_mul(RENEWED_PERCENT) / 100)));
+            }
+        }
+    }
+}
+
 /// Whether the other end has closed the connection.
 fn is_closed(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe)
@@ -546,11 +578,11 @@ async fn ask_versions(stream: &mut Stream, node: &Node) -> io::Result<Versions> 
     Ok(Versions::listed(response.api_keys.iter().map(|api| (ApiKey(api.api_key), api.min_version, api.max_version))))
 }
 
-/// Reads one frame, size included, when nothing else is in flight.
+/// Reads one frame of a handshake, size included, when nothing else is in flight.
 async fn read_frame(stream: &mut Stream) -> io::Result<Vec<u8>> {
     let mut received = Vec::new();
     loop {
-        if let Some(frame) = take_frame(&mut received)? {
+        if let Some(frame) = take_frame(&mut received, HANDSHAKE_BYTES_MAX)? {
             return Ok(frame);
         }
         if receive(stream, &mut received).await? == 0 {
@@ -561,8 +593,8 @@ async fn read_frame(stream: &mut Stream) -> io::Result<Vec<u8>> {
 
 /// Takes the next complete frame, size included, from the received bytes. If it is incomplete, reserves memory for the
 /// rest.
-fn take_frame(received: &mut Vec<u8>) -> io::Result<Option<Vec<u8>>> {
-    let size = match api::next_frame(received, ANSWER_BYTES_MAX) {
+fn take_frame(received: &mut Vec<u8>, size_max: usize) -> io::Result<Option<Vec<u8>>> {
+    let size = match api::next_frame(received, size_max) {
         NextFrame::Whole(frame) => api::FRAME_SIZE_LEN + frame.len(),
         NextFrame::Incomplete { needed } => {
             // Reserve as much again as has arrived, so that an announced size alone costs no memory, and in the end

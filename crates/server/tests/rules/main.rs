@@ -26,4 +26,5 @@ mod processes;
 mod quotas;
 mod reloading;
 mod request_memory;
+mod sources;
 mod stalls;

@@ -10,6 +10,7 @@ use std::{
 };
 
 use broker::notify::Notify;
+use metadata::config::ServerConfig;
 use milena_server::runtime::Server;
 use protocol::{
     Decode, Encode, ErrorCode,
@@ -19,7 +20,7 @@ use protocol::{
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 
-use crate::requests::{Settings, config, decode_frame, format_dirs};
+use crate::requests::{CLUSTER, Settings, config, decode_frame, format_dirs_of};
 
 /// How long a test waits for what has to come.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -59,9 +60,19 @@ impl TestServer {
 
     /// The same before clients can connect.
     pub(crate) fn closed(settings: &[(&'static str, &'static str)]) -> Self {
+        Self::closed_in(CLUSTER, settings, |_| ())
+    }
+
+    /// The same in any cluster. `adjust` sets what only the command line derives from a file.
+    pub(crate) fn closed_in(
+        cluster_id: &'static str,
+        settings: &[(&'static str, &'static str)],
+        adjust: impl FnOnce(&mut ServerConfig),
+    ) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
-        let config = config(&settings_in(&dir, settings));
-        format_dirs(&OsDisk, &config);
+        let mut config = config(&settings_in(&dir, settings));
+        adjust(&mut config);
+        format_dirs_of(cluster_id, &OsDisk, &config);
         let server = Server::start(config).expect("a server starts");
         let address = server.listeners()[0].address;
         Self { server: Some(server), address, dir }
