@@ -26,6 +26,7 @@ use protocol::{
     types::{LeaderEpoch, Offset},
 };
 
+pub mod fetch_size;
 pub mod session;
 
 #[cfg(test)]

@@ -50,6 +50,7 @@ mod pauses;
 mod rescue;
 mod schedule;
 mod settings;
+mod sizing;
 mod traffic;
 
 use link::{Link, News};
@@ -172,6 +173,7 @@ pub struct Fetchers {
     pub bytes: Counter,
     /// Committed offsets that were deleted here, because a later leader does not have them.
     pub revoked: Counter,
+    extra_bytes: sizing::ExtraBytes,
 }
 
 /// Wakes a link when its response has arrived.

@@ -74,13 +74,15 @@ impl Replicas {
     /// Notes the bytes that a follower has fetched, and returns until when it has to pause.
     #[must_use]
     pub fn fetched(&self, partition: &Partition, bytes: u64, now: Monotonic) -> Option<Monotonic> {
+        let until = self.throttles.fetched.copied(bytes, self.follower_rate(partition)?, now);
+        until.filter(|_| !partition.is_in_sync(self.published.broker_id()) && partition.lag() != Some(0))
+    }
+
+    /// The limit in bytes per second, if this node's replica of the partition is throttled as a follower.
+    pub(super) fn follower_rate(&self, partition: &Partition) -> Option<i64> {
         let id = self.published.broker_id();
         let is_listed = partition.config().topic.throttled_followers.contains(partition.index(), id.0);
-        if !is_listed && !partition.is_added(id) {
-            return None;
-        }
-        let until = self.throttles.fetched.copied(bytes, self.limit("follower.replication.throttled.rate"), now);
-        until.filter(|_| !partition.is_in_sync(id) && partition.lag() != Some(0))
+        (is_listed || partition.is_added(id)).then(|| self.limit("follower.replication.throttled.rate"))
     }
 }
 

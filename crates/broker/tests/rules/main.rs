@@ -27,6 +27,7 @@ mod effort;
 mod failover;
 mod far_tiers;
 mod fetch;
+mod fetch_sizes;
 mod files;
 mod following;
 mod forwarding;

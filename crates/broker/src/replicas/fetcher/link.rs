@@ -29,7 +29,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
-use replication::follower::{Position, session::FetchSession};
+use replication::follower::{Position, fetch_size::Response, session::FetchSession};
 use storage::AppendError;
 
 use super::{
@@ -37,6 +37,7 @@ use super::{
     messages::{self, Offsets},
     pauses::Pauses,
     rescue::Progress,
+    sizing::Sizing,
     traffic::Traffic,
 };
 use crate::{
@@ -78,7 +79,8 @@ pub(super) struct Around<'a> {
 /// The request in progress.
 #[derive(Debug)]
 enum Request {
-    Fetch,
+    /// Asks for records, at this time.
+    Fetch(Monotonic),
     /// Asks where the logs of these partitions end.
     Ends(SortedMap<Key, Position>),
     /// Asks where they begin. The ends are known.
@@ -136,6 +138,8 @@ pub(super) struct Link {
     /// Which partition the worker is in.
     pub(super) progress: Arc<Progress>,
     traffic: SortedMap<Key, Traffic>,
+    /// `None` until the first response, and again after a request has failed.
+    sizing: Option<Sizing>,
 }
 
 impl Link {
@@ -162,6 +166,7 @@ impl Link {
             fetches: 0,
             progress: Arc::default(),
             traffic: SortedMap::new(),
+            sizing: None,
         }
     }
 
@@ -264,9 +269,10 @@ impl Link {
             self.asked = Some((Request::LocalStarts(asked), request));
         } else if !self.session.is_empty() {
             let replica = around.replicas.published.broker_id();
-            let request = messages::fetch(self.session.request(), replica, around.broker_epoch, &around.settings);
+            let size = self.sizing.as_ref().map_or(around.settings.fetch_size, Sizing::size);
+            let request = messages::fetch(self.session.request(), replica, around.broker_epoch, size, &around.settings);
             let asked = around.outbox.ask(self.destination, request, around.settings.deadline(now));
-            self.asked = Some((Request::Fetch, asked));
+            self.asked = Some((Request::Fetch(now), asked));
             self.fetches += 1;
         } else {
             return Err(self.resting.next_end());
@@ -314,7 +320,7 @@ impl Link {
 
     fn take(&mut self, request: Request, answer: Result<RawResponse, NoResponse>, around: &Around<'_>) {
         let taken = match (request, &answer) {
-            (Request::Fetch, Ok(answer)) => self.take_fetched(answer, around),
+            (Request::Fetch(sent), Ok(answer)) => self.take_fetched(answer, sent, around),
             (Request::Ends(asked), Ok(answer)) => self.take_ends(asked, answer, around),
             (Request::Starts(asked), Ok(answer)) => self.take_starts(asked, answer, around),
             (Request::LocalStarts(asked), Ok(answer)) => self.take_local_starts(asked, answer, around),
@@ -330,11 +336,12 @@ impl Link {
                 tracing::info!(leader = %self.leader, %error, "a leader is not responding to replica fetches");
             }
             self.session.lost();
+            self.sizing = None;
             self.rests_until = Some(around.settings.after_error(around.now.mono));
         }
     }
 
-    fn take_fetched(&mut self, answer: &RawResponse, around: &Around<'_>) -> Result<(), NoResponse> {
+    fn take_fetched(&mut self, answer: &RawResponse, sent: Monotonic, around: &Around<'_>) -> Result<(), NoResponse> {
         if answer.version() < BY_ID {
             return Err(NoResponse::Unsupported);
         }
@@ -350,8 +357,15 @@ impl Link {
             return Ok(());
         }
         self.is_refused = false;
+        let mut received = Response { round_trip: around.now.mono.since(sent), ..Response::default() };
         for (key, data) in messages::by_key(&response.responses) {
             let Some(partition) = self.partitions.get(&key) else { continue };
+            let bytes = messages::answer(data).records.len();
+            received.bytes += bytes;
+            received.partition_bytes = received.partition_bytes.max(bytes);
+            if bytes > 0 && received.throttle.is_none() {
+                received.throttle = around.replicas.follower_rate(partition).map(|rate| rate.unsigned_abs() as usize);
+            }
             let Some(asked) = self.session.asked(key).map(|wanted| wanted.position) else { continue };
             let Some(entered) = self.progress.enter(key) else { break };
             let (fetched, follows) = partition.take_fetched(asked, &messages::answer(data), around.now);
@@ -359,6 +373,10 @@ impl Link {
             around.replicas.follow(partition, follows);
             self.note(key, asked, fetched, around);
         }
+        let Around { replicas, settings, .. } = around;
+        let sizing =
+            self.sizing.get_or_insert_with(|| Sizing::new(settings.fetch_size, &replicas.fetchers.extra_bytes));
+        sizing.adapt(&received, replicas.config.machine.extra_fetch_bytes());
         Ok(())
     }
 

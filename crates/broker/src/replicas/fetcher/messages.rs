@@ -18,6 +18,7 @@ use protocol::{
 };
 use replication::follower::{
     EpochEnd,
+    fetch_size::FetchSize,
     session::{FetchData, Wanted},
 };
 
@@ -36,8 +37,10 @@ pub(super) fn fetch(
     data: FetchData,
     replica: BrokerId,
     replica_epoch: i64,
+    size: FetchSize,
     settings: &Settings,
 ) -> FetchRequest<'static> {
+    let limit = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
     let convert = |index: i32, wanted: &Wanted| FetchPartition {
         partition: index,
         current_leader_epoch: wanted.position.epoch,
@@ -45,7 +48,7 @@ pub(super) fn fetch(
         last_fetched_epoch: wanted.position.last_epoch,
         log_start_offset: wanted.log_start,
         cleaned_offset: wanted.cleaned_offset,
-        partition_max_bytes: settings.partition_bytes,
+        partition_max_bytes: limit(size.partition_bytes()),
         ..FetchPartition::default()
     };
     let mut topics = Vec::<FetchTopic<'_>>::new();
@@ -66,7 +69,7 @@ pub(super) fn fetch(
         replica_state: ReplicaState { replica_id: replica, replica_epoch },
         max_wait_ms: settings.wait_ms,
         min_bytes: settings.min_bytes,
-        max_bytes: settings.answer_bytes,
+        max_bytes: limit(size.response_bytes()),
         session_id: data.id,
         session_epoch: data.epoch,
         topics,

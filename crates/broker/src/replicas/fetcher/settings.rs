@@ -1,6 +1,7 @@
 //! The settings for fetching from leaders.
 
 use protocol::types::Monotonic;
+use replication::follower::fetch_size::{FetchSize, Limit};
 
 use crate::replicas::Replicas;
 
@@ -15,10 +16,8 @@ pub struct Settings {
     pub per_leader: usize,
     /// How many responses for reassignments may be written at once, and about as many for busy replicas.
     pub writers: usize,
-    /// The maximum size of one partition in a response: `replica.fetch.max.bytes`.
-    pub partition_bytes: i32,
-    /// The maximum size of a response: `replica.fetch.response.max.bytes`.
-    pub answer_bytes: i32,
+    /// The size of a link's first fetch: `replica.fetch.max.bytes` and `replica.fetch.response.max.bytes`.
+    pub fetch_size: FetchSize,
     /// How many bytes the leader waits for: `replica.fetch.min.bytes`.
     pub min_bytes: i32,
     /// How long the leader waits for them: `replica.fetch.wait.max.ms`.
@@ -38,13 +37,14 @@ impl Settings {
         let image = replicas.published.image();
         let layers = replicas.published.layers(&image);
         let ms = |name: &str| u64::try_from(layers.int(name)).unwrap_or(0);
+        let limit =
+            |name: &str| Limit { bytes: usize::try_from(layers.int(name)).unwrap_or(0), is_fixed: layers.is_set(name) };
         let per_leader = replicas.fetchers_per_leader(&image).max(1);
         let leaders = image.cluster.brokers.len().saturating_sub(1).max(1);
         Self {
             per_leader,
             writers: per_leader * leaders.min(replicas.config.machine.follower_writers()),
-            partition_bytes: layers.int("replica.fetch.max.bytes"),
-            answer_bytes: layers.int("replica.fetch.response.max.bytes"),
+            fetch_size: FetchSize::new(limit("replica.fetch.max.bytes"), limit("replica.fetch.response.max.bytes")),
             min_bytes: layers.int("replica.fetch.min.bytes"),
             wait_ms: layers.int("replica.fetch.wait.max.ms"),
             begins_behind_all_copies: layers.boolean("follower.fetch.last.tiered.offset.enable"),

@@ -24,7 +24,7 @@ pub(super) struct Traffic {
 impl Traffic {
     /// Counts what was appended, and returns whether the partition is busy now.
     pub(super) fn is_busy(&mut self, bytes: usize, was_busy: bool, settings: &Settings, now: Monotonic) -> bool {
-        let enough = usize::try_from(settings.partition_bytes).map_or(BUSY_BYTES, |one| BUSY_BYTES.min(2 * one));
+        let enough = BUSY_BYTES.min(2 * settings.fetch_size.partition_bytes());
         let until = self.since.get_or_insert(now).plus_ms(if was_busy { CALM_MS } else { WINDOW_MS });
         self.bytes += bytes;
         let is_busy = match now < until {
