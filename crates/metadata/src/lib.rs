@@ -7,6 +7,7 @@
 //! - [`config`]: every config that Kafka has, with its type, default and range.
 //! - [`balance`]: plans how to spread replicas and leaders evenly over the brokers.
 //! - [`mirror`]: cluster mirrors and the states of their topics.
+//! - [`racks`]: how many racks the in-sync replicas of a partition must span.
 //! - [`authorizer`]: who may do what.
 //! - [`topic_name`]: which topic names are valid; [`authorized_operations`]: what clients may do without an authorizer.
 //!
@@ -20,6 +21,7 @@ pub mod controller;
 pub mod image;
 pub mod metadata_version;
 pub mod mirror;
+pub mod racks;
 pub mod record;
 pub mod topic_name;
 

@@ -9,7 +9,8 @@
 //!
 //! The *high watermark* is the offset after the last committed record. It never decreases under the same leader. A
 //! record is committed once all replicas in sync have it ([`isr`](crate::isr)), while there are at least
-//! `min.insync.replicas` of them. With fewer, the high watermark stands still, and acks=all is refused.
+//! `min.insync.replicas` of them. With fewer, the high watermark stands still, and acks=all is refused. The same holds
+//! while they violate the partition's [`IsrRule`].
 //!
 //! There is one exception. A new leader may know only an old high watermark, so the records that it began with count
 //! once every replica has them. Otherwise, followers on full disks would wait for ever: they cannot catch up until old
@@ -53,6 +54,13 @@ pub enum Durability {
     PowerLoss,
 }
 
+/// A requirement for committing records that depends on which replicas are in sync, such as on their racks.
+pub trait IsrRule: std::fmt::Debug + Send + Sync {
+    /// Whether the ISR that the controller has confirmed meets it. A pending expansion does not count, because it may
+    /// be rejected. A pending shrink does not either, because the high watermark still waits for those followers.
+    fn is_met(&self, isr: &Isr) -> bool;
+}
+
 /// The leader of a partition. `W` is the caller's data for each waiting request.
 #[derive(Debug)]
 pub struct Leader<W> {
@@ -67,6 +75,7 @@ pub struct Leader<W> {
     flush_messages: i64,
     /// `min.insync.replicas`.
     min_isr: usize,
+    rule: Option<Box<dyn IsrRule>>,
     isr: Isr,
     /// Where the log ended when the epoch began.
     epoch_start: Offset,
@@ -112,6 +121,7 @@ impl<W> Leader<W> {
             durable,
             flush_messages: i64::MAX,
             min_isr: 1,
+            rule: None,
             isr,
             epoch_start: log_end,
             waiting: VecDeque::new(),
@@ -138,11 +148,12 @@ impl<W> Leader<W> {
         }
     }
 
-    /// Whether at least `min.insync.replicas` replicas are in sync, or all if there are fewer. Otherwise nothing can be
-    /// committed.
+    /// Whether at least `min.insync.replicas` replicas are in sync, or all if there are fewer, and they meet the
+    /// [`IsrRule`]. Otherwise nothing can be committed.
     #[must_use]
     pub fn has_enough_replicas(&self) -> bool {
         self.isr.size() >= self.min_isr.min(self.isr.replicas())
+            && self.rule.as_ref().is_none_or(|rule| rule.is_met(&self.isr))
     }
 
     /// Whether `flush.messages` requires a sync before the last records are acknowledged.
@@ -193,6 +204,11 @@ impl<W> Leader<W> {
     /// Sets `min.insync.replicas`.
     pub fn set_min_isr(&mut self, replicas: usize) {
         self.min_isr = replicas;
+    }
+
+    /// Sets or removes the further requirement on the ISR.
+    pub fn set_rule(&mut self, rule: Option<Box<dyn IsrRule>>) {
+        self.rule = rule;
     }
 
     /// Changes the topic's durability and `flush.messages`. Committed records stay committed: the high watermark does

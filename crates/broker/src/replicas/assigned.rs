@@ -77,10 +77,22 @@ impl Replicas {
         }
         self.calls.end_waits();
         for broker in &delta.brokers_changed {
-            // A broker that is fenced or has registered again does not join an ISR, and leaders do not wait for it.
-            for partition in self.led.followed_by(*broker).iter().filter(|partition| partition.is_open()) {
-                self.follow(partition, partition.brokers_changed(&image));
+            for partition in &self.led.followed_by(*broker) {
+                self.update_racks(&image, partition);
+                // A broker that is fenced or has registered again does not join an ISR, and leaders do not wait for it.
+                if partition.is_open() {
+                    self.follow(partition, partition.brokers_changed(&image));
+                }
             }
+        }
+    }
+
+    /// A broker's rack changes with its registration, which need not change the partition.
+    fn update_racks(&self, image: &Image, partition: &Arc<Partition>) {
+        let known = image.topics.by_id(partition.topic_id()).and_then(|topic| topic.partitions.get(&partition.index()));
+        let Some(term) = known.and_then(|known| self.term(image, known)) else { return };
+        if partition.with_assigned(|before| before.racks != term.racks) {
+            self.follow(partition, partition.change_term(term));
         }
     }
 
@@ -110,7 +122,7 @@ impl Replicas {
     /// The term of a partition for this node; `None` if it holds no replica.
     fn term(&self, image: &Image, partition: &PartitionImage) -> Option<Term> {
         let broker = self.published.broker_id();
-        let mut term = partition.replicas.contains(&broker).then(|| Term::of(partition, broker))?;
+        let mut term = partition.replicas.contains(&broker).then(|| Term::of(image, partition, broker))?;
         if self.published.is_replaced(image) {
             (term.leader, term.is_leader) = (None, false);
         }
@@ -338,7 +350,7 @@ impl Replicas {
     /// that term, or a deposed leader could act on a state that its successor has not seen yet.
     fn next_epoch(&self, image: &Image, partition: &Partition) -> Option<Term> {
         let current = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
-        let term = self.term(image, current).unwrap_or_else(|| Term::of(current, self.published.broker_id()));
+        let term = self.term(image, current).unwrap_or_else(|| Term::of(image, current, self.published.broker_id()));
         partition.with_assigned(|known| term.epoch > known.epoch).then_some(term)
     }
 

@@ -69,8 +69,9 @@ impl Replicas {
         if !self.dirs.online().any(|dir| dir.space.take_refusal()) {
             return;
         }
+        let image = self.published.image();
         for partition in self.topics.all_partitions() {
-            if !partition.should_give_way(broker) {
+            if !partition.should_give_way(broker, &image) {
                 continue;
             }
             // Before metadata.version 17, the controller does not know directories.

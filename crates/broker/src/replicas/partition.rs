@@ -497,7 +497,8 @@ impl Partition {
             let headroom = has_state_of_brokers(&this.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });
             inner.set_remote(&config);
-            let is_moved = inner.role.leader().map(|leader| config.set(leader, &this.topic));
+            let term = &inner.term;
+            let is_moved = inner.role.leader().map(|leader| config.set(leader, &this.topic, term));
             inner.update_mirroring(&config);
             follows.and(Follows { sync: inner.has_mirror_work(), ..inner.after(is_moved == Some(true)) })
         })

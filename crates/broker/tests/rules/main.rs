@@ -61,6 +61,7 @@ mod peers;
 mod produce;
 mod quorum;
 mod quotas;
+mod racks;
 mod recurring_failures;
 mod released;
 mod repair;

@@ -42,6 +42,8 @@ pub struct TopicConfig {
     pub timestamp_after_max_ms: i64,
     /// `min.insync.replicas`.
     pub min_insync_replicas: u32,
+    /// `milena.min.insync.racks`.
+    pub min_insync_racks: u32,
     /// `cleanup.policy` has `delete`.
     pub cleanup_delete: bool,
     /// `cleanup.policy` has `compact`.
@@ -215,6 +217,7 @@ impl TopicConfig {
             timestamp_before_max_ms: read.long("message.timestamp.before.max.ms"),
             timestamp_after_max_ms: read.long("message.timestamp.after.max.ms"),
             min_insync_replicas: read.size("min.insync.replicas"),
+            min_insync_racks: read.size(crate::racks::MIN_INSYNC_RACKS),
             cleanup_delete: policy("delete"),
             cleanup_compact: policy("compact"),
             delete_retention_ms: read.long("delete.retention.ms"),

@@ -32,6 +32,7 @@ use crate::{
     config::{AlterError, Altered, Change, Overrides, ResourceType, alter, topic_rules::Violation},
     image::ConfigResource,
     mirror::{MirrorConfig, TOPIC_CONFIG, TopicMirror},
+    racks::MIN_INSYNC_RACKS,
     topic_name::{self, InvalidTopicName},
 };
 
@@ -263,8 +264,8 @@ impl Controller {
     }
 }
 
-/// The record that clears the eligible leader replicas of a topic, or of all topics, if `min.insync.replicas` changes.
-/// Only for clusters with that feature.
+/// The record that clears the eligible leader replicas of a topic, or of all topics, if `min.insync.replicas` or
+/// `milena.min.insync.racks` changes. Only for clusters with that feature.
 pub(super) fn clear_elr<'a>(
     kind: ResourceType,
     name: &str,
@@ -275,7 +276,7 @@ pub(super) fn clear_elr<'a>(
         _ => String::new(),
     };
     let concerns = matches!(kind, ResourceType::Topic | ResourceType::Broker);
-    (concerns && changed.any(|config| config == "min.insync.replicas"))
+    (concerns && changed.any(|config| config == "min.insync.replicas" || config == MIN_INSYNC_RACKS))
         .then(|| ClearElrRecord { topic_name: topic_name.into() }.into())
 }
 

@@ -45,6 +45,7 @@ use crate::{
     Image, MetadataRecord,
     config::topic_rules::{REPLICATION_FACTOR, TopicRules, Violation},
     image::{Condition, PartitionImage, TopicImage},
+    racks::{ReplicaRacks, rack_of},
     topic_name,
 };
 
@@ -81,6 +82,13 @@ pub enum ReassignmentError {
         /// The partition.
         partition: i32,
     },
+    /// Fewer racks than `milena.min.insync.racks` would have the acknowledged records.
+    TooFewRacks {
+        /// The topic.
+        name: String,
+        /// The partition.
+        partition: i32,
+    },
     /// The partition cannot have these brokers.
     Assignment(AssignmentError),
     /// It would break a rule for topics.
@@ -104,7 +112,7 @@ impl ReassignmentError {
             Self::Duplicate => ErrorCode::INVALID_REQUEST,
             Self::NotInProgress => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
             Self::Factor { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
-            Self::Assignment(_) | Self::UncleanRevert { .. } | Self::TooFewCopies { .. } => {
+            Self::Assignment(_) | Self::UncleanRevert { .. } | Self::TooFewCopies { .. } | Self::TooFewRacks { .. } => {
                 ErrorCode::INVALID_REPLICA_ASSIGNMENT
             }
         }
@@ -129,6 +137,11 @@ impl fmt::Display for ReassignmentError {
                 "Without the new replicas, fewer than min.insync.replicas brokers would have the records of \
                  {name}-{partition}. Wait until the original replicas are in sync, or temporarily set the topic's \
                  min.insync.replicas to 1 while all of its partitions have leaders."
+            ),
+            Self::TooFewRacks { name, partition } => write!(
+                f,
+                "Fewer than milena.min.insync.racks racks would have the records of {name}-{partition}. Keep in-sync \
+                 replicas in enough racks, or lower that config first."
             ),
             Self::Assignment(error) => error.fmt(f),
             Self::Factor { from, to } => write!(f, "The replication factor is changed from {from} to {to}"),
@@ -196,8 +209,13 @@ impl Controller {
                 if from != to && !is_cancellation(partition, replicas) {
                     rules.check_count(name, REPLICATION_FACTOR, to).map_err(ReassignmentError::Rule)?;
                 }
+                let configs = self.election_configs(topic);
+                let target = ReplicaRacks::new(replicas, &[], |id| rack_of(self.image(), id));
+                if ReplicaRacks::of(self.image(), partition).is_weakened_by(&target, configs.min_racks) {
+                    return Err(ReassignmentError::TooFewRacks { name: topic.name.to_string(), partition: index });
+                }
                 // Unlike a cancellation, it waits for one replica in sync anyway.
-                if is_cancellation(partition, replicas) && self.election_configs(topic).min_isr > 1 {
+                if is_cancellation(partition, replicas) && configs.min_isr.max(configs.min_racks) > 1 {
                     self.check_copies(topic, index, partition)?;
                 }
                 self.begin(topic, partition, replicas)
@@ -268,6 +286,11 @@ impl Controller {
         let needed = whole.len().min(configs.min_isr).min(without_new(partition, &partition.replicas).len());
         if without_new(partition, &whole).len() < needed && !configs.unclean {
             return Err(ReassignmentError::TooFewCopies { name: topic.name.to_string(), partition: index });
+        }
+        let (racks, kept) = (ReplicaRacks::of(self.image(), partition), without_new(partition, &whole));
+        let min_racks = configs.min_racks.min(racks.spanned(|id| whole.contains(&id)));
+        if !racks.satisfy(min_racks, |id| kept.contains(&id)) && !configs.unclean {
+            return Err(ReassignmentError::TooFewRacks { name: topic.name.to_string(), partition: index });
         }
         Ok(())
     }

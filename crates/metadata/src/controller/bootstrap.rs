@@ -93,6 +93,7 @@ impl Controller {
         let mut records: Vec<MetadataRecord> = abort.into_iter().collect();
         if self.image().features.metadata_version.is_some() {
             features::check(&self.image().features, unstable).map_err(ActivationError::Level)?;
+            records.extend(self.min_racks_from_file());
             return Ok(Outcome::atomic(records, ()));
         }
         let mut formatted = Image::default();
@@ -105,7 +106,7 @@ impl Controller {
         if transaction {
             records.push(BeginTransactionRecord { name: Some("Bootstrap records".into()) }.into());
         }
-        records.extend_from_slice(bootstrap);
+        records.extend(bootstrap.iter().cloned().chain(self.min_racks_from_file()));
         if formatted.features.has_elr() {
             // From now on the cluster's value applies, not that of a node's file.
             let min_isr = self.layers().int("min.insync.replicas");
@@ -124,5 +125,19 @@ impl Controller {
         }
         // The transaction keeps the records together if they do not fit into one batch.
         Ok(Outcome { atomic: !transaction, ..Outcome::atomic(records, ()) })
+    }
+
+    /// Makes the file's `milena.min.insync.racks` the cluster default, so that leaders and the controller agree on it.
+    fn min_racks_from_file(&self) -> Option<MetadataRecord> {
+        let (layers, name) = (self.layers(), crate::racks::MIN_INSYNC_RACKS);
+        let min_racks = layers.int(name);
+        (min_racks > 1 && !layers.cluster_default.contains_key(name)).then(|| {
+            MetadataRecord::from(ConfigRecord {
+                resource_type: ResourceType::Broker.code(),
+                resource_name: "".into(),
+                name: name.into(),
+                value: Some(min_racks.to_string().into()),
+            })
+        })
     }
 }

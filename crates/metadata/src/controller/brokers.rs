@@ -208,16 +208,16 @@ impl Controller {
         self.check_directories(request)?;
         self.check_features(request)?;
         let mut records = Vec::new();
-        if !amends {
+        if !amends || existing.is_some_and(|existing| existing.rack != request.rack) {
             // A broker that was unregistered may still be an eligible leader. It is unknown how it stopped.
             let clean = existing.is_some_and(|existing| existing.epoch == request.previous_epoch);
-            let is_clean = clean || bugs::on("unclean-stop-is-clean");
+            let is_clean = clean || amends || bugs::on("unclean-stop-is-clean");
             let event = match request.previous_epoch {
                 _ if is_clean => Event::Leaves(id),
                 EMPTY_DISK_EPOCH if !bugs::on("last-leader-empties-others") => Event::ReturnsEmpty(id),
                 _ => Event::Died(id),
             };
-            self.partition_changes(event, &mut records);
+            self.partition_changes_with_rack(event, id, request.rack.as_deref(), &mut records);
         }
         let amended = existing.filter(|_| amends);
         let registration = BrokerRegistration {

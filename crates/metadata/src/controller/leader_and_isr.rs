@@ -13,6 +13,7 @@ use crate::{
     MetadataRecord,
     config::{Overrides, ResourceType, table, value::Value},
     image::{Condition, PartitionImage, TopicImage},
+    racks::{MIN_INSYNC_RACKS, rack_of},
 };
 
 /// What happened to a broker.
@@ -42,6 +43,10 @@ pub(super) enum Event {
 pub(super) struct ElectionConfigs<'a> {
     /// `min.insync.replicas`, at most the number of replicas.
     pub(super) min_isr: usize,
+    /// `milena.min.insync.racks`.
+    pub(super) min_racks: usize,
+    /// A broker whose rack changes right after the partition, and its new rack.
+    pub(super) new_rack: Option<(BrokerId, Option<&'a str>)>,
     /// `unclean.leader.election.enable`.
     pub(super) unclean: bool,
     /// Brokers that get nothing new to lead.
@@ -64,6 +69,25 @@ impl Controller {
 
     /// Adds the changes to all partitions that the event affects.
     pub(super) fn partition_changes(&self, event: Event, records: &mut Vec<MetadataRecord>) {
+        self.changes_for(event, None, records);
+    }
+
+    /// The same for an event after which `broker` is in `rack`. Another rack may let leaders commit again, which ends
+    /// the eligibility of replicas outside their ISRs.
+    pub(super) fn partition_changes_with_rack(
+        &self,
+        event: Event,
+        broker: BrokerId,
+        rack: Option<&str>,
+        records: &mut Vec<MetadataRecord>,
+    ) {
+        self.changes_for(event, (rack_of(self.image(), broker) != rack).then_some((broker, rack)), records);
+    }
+
+    fn changes_for(&self, event: Event, new_rack: Option<(BrokerId, Option<&str>)>, records: &mut Vec<MetadataRecord>) {
+        let may_resume = |partition: &PartitionImage| {
+            new_rack.is_some() && partition.leader.is_some() && !partition.eligible_leader_replicas.is_empty()
+        };
         let concerns = |partition: &PartitionImage| match event {
             Event::Joins(_) => partition.leader.is_none(),
             Event::Leaves(broker) => partition.isr.contains(&broker),
@@ -89,7 +113,9 @@ impl Controller {
             | Event::Empties(broker)
             | Event::LosesDirectory(broker, _) => &mut self.partitions_of(broker),
         };
-        for (topic, index, partition, configs) in self.with_configs(candidates.filter(|(_, _, p)| concerns(p))) {
+        let affected = candidates.filter(|(_, _, partition)| concerns(partition) || may_resume(partition));
+        for (topic, index, partition, configs) in self.with_configs(affected) {
+            let configs = ElectionConfigs { new_rack, ..configs };
             records.extend(self.partition_change(topic.id, index, partition, configs, event));
         }
     }
@@ -165,8 +191,12 @@ impl Controller {
         };
         // A topic cannot need more replicas in sync than it has.
         let replicas = topic.partitions.first_key_value().map_or(1, |(_, partition)| partition.replicas.len());
+        // Leaders may have other files. A higher minimum than theirs would keep replicas eligible while they commit.
+        let min_racks = overrides.get(MIN_INSYNC_RACKS).or_else(|| self.layers().cluster_default.get(MIN_INSYNC_RACKS));
         ElectionConfigs {
             min_isr: min_isr.min(replicas),
+            min_racks: min_racks.and_then(|value| value.trim().parse().ok()).unwrap_or(1),
+            new_rack: None,
             unclean: effective("unclean.leader.election.enable") == Some(Value::Boolean(true)),
             doubted: &self.doubted,
         }

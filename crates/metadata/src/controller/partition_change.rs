@@ -6,6 +6,8 @@
 //! have lost records: [`unclean_recovery`](super::unclean_recovery) compares their logs. With
 //! `unclean.leader.election.enable`, any replica can lead then.
 //!
+//! An ISR that spans fewer racks than `milena.min.insync.racks` counts as too small in the same way.
+//!
 //! A reassignment ends with the change that brings all new replicas into the ISR. It also removes the old replicas.
 //!
 //! Source: KIP-455, KIP-966; Kafka `PartitionChangeBuilder`, `PartitionReassignmentReplicas`.
@@ -25,6 +27,7 @@ use super::{
 use crate::{
     Image,
     image::{LeaderRecoveryState, PartitionImage, directory},
+    racks::{ReplicaRacks, rack_of},
 };
 
 pub(super) const NO_LEADER: BrokerId = BrokerId(-1);
@@ -51,6 +54,10 @@ pub(super) struct PartitionChange<'a> {
     pub(super) partition: &'a PartitionImage,
     /// How many replicas must be in sync for writes.
     pub(super) min_isr: usize,
+    /// How many racks they must span.
+    pub(super) min_racks: usize,
+    /// See [`ElectionConfigs::new_rack`].
+    pub(super) new_rack: Option<(BrokerId, Option<&'a str>)>,
     pub(super) election: Election,
     pub(super) isr: Vec<BrokerId>,
     pub(super) replicas: Vec<BrokerId>,
@@ -88,6 +95,8 @@ impl<'a> PartitionChange<'a> {
             image,
             partition,
             min_isr: configs.min_isr,
+            min_racks: configs.min_racks,
+            new_rack: configs.new_rack,
             election: if configs.unclean { Election::Unclean } else { Election::Online },
             isr: partition.isr.clone(),
             replicas: partition.replicas.clone(),
@@ -149,6 +158,16 @@ impl<'a> PartitionChange<'a> {
         has_elr(self.image, self.partition)
     }
 
+    /// Whether a leader with the new ISR may commit records. It learns of a broker's new rack only after this change,
+    /// so either rack counts.
+    fn can_commit(&self) -> bool {
+        let spans_enough = |new_rack: Option<(BrokerId, Option<&'a str>)>| {
+            let rack = |id| new_rack.filter(|new| new.0 == id).map_or_else(|| rack_of(self.image, id), |new| new.1);
+            ReplicaRacks::new(&self.replicas, &self.adding, rack).satisfy(self.min_racks, |id| self.isr.contains(&id))
+        };
+        self.isr.len() >= self.min_isr && (self.min_racks <= 1 || spans_enough(None) || spans_enough(self.new_rack))
+    }
+
     /// Whether the broker is passed over in elections: it is doubted, and does not lead already.
     fn is_passed_over(&self, broker: BrokerId) -> bool {
         self.doubted.contains_key(&broker) && self.partition.leader != Some(broker)
@@ -181,6 +200,13 @@ impl<'a> PartitionChange<'a> {
         if isr.is_empty() || is_any_missing || reduces && !contains_all(&isr, &replicas) {
             return;
         }
+        // A replica that is being removed may have the only complete copy in a required rack.
+        let racks = ReplicaRacks::new(&self.replicas, &[], |id| rack_of(self.image, id));
+        let spanned = |brokers: &[BrokerId]| racks.spanned(|id| brokers.contains(&id));
+        let complete = [&self.isr[..], &self.partition.isr, &self.partition.eligible_leader_replicas].concat();
+        if spanned(&isr).max(1) < self.min_racks.min(spanned(&complete)).min(spanned(&replicas)) {
+            return;
+        }
         (self.isr, self.replicas) = (isr, replicas);
         self.removing.clear();
         self.adding.clear();
@@ -188,7 +214,7 @@ impl<'a> PartitionChange<'a> {
 
     /// The replicas outside the new ISR that have everything that was acknowledged.
     fn target_elr(&self) -> SortedSet<BrokerId> {
-        if !self.has_elr() || self.isr.len() >= self.min_isr {
+        if !self.has_elr() || self.can_commit() {
             return SortedSet::new();
         }
         let lost_records = |broker| self.is_unclean && self.leaves == Some(broker);
@@ -212,7 +238,7 @@ impl<'a> PartitionChange<'a> {
             && elr.remove(&leader)
         {
             self.isr = vec![leader];
-            if self.isr.len() >= self.min_isr {
+            if self.can_commit() {
                 // From now on, it commits records that the others may not have.
                 elr.clear();
             }

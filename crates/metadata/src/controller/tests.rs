@@ -23,6 +23,7 @@ mod kafka;
 mod known_bugs;
 mod log_dirs;
 mod mirrors;
+mod racks;
 mod reassignments;
 mod sessions;
 mod topics;

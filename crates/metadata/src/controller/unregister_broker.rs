@@ -39,7 +39,7 @@ impl Controller {
     pub fn unregister_broker(&self, id: BrokerId) -> Result<Outcome<()>, NotRegistered> {
         let broker = self.image().cluster.broker(id).ok_or(NotRegistered(id))?;
         let mut records = Vec::new();
-        self.partition_changes(Event::Unregisters(id), &mut records);
+        self.partition_changes_with_rack(Event::Unregisters(id), id, None, &mut records);
         records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch }.into());
         Ok(Outcome { atomic: false, ..Outcome::atomic(records, ()) })
     }

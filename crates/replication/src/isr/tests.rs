@@ -81,6 +81,28 @@ fn a_follower_of_an_idle_log_has_its_time_from_the_next_record_on() {
 }
 
 #[test]
+fn a_pending_isr_change_commits_nothing_without_a_required_follower() {
+    #[derive(Debug)]
+    struct Requires(BrokerId);
+    impl crate::leader::IsrRule for Requires {
+        fn is_met(&self, isr: &Isr) -> bool {
+            isr.is_in_sync(self.0)
+        }
+    }
+    let ([near, far], mut leader) = (FOLLOWERS, leader(0));
+    leader.set_rule(Some(Box::new(Requires(far))));
+    fetch(&mut leader, far, 0, 0, at(0));
+    leader.appended(Offset(2), at(0));
+    fetch(&mut leader, near, 2, 2, at(31));
+    assert_eq!(leader.look_at_followers(at(31), LAG_MAX), (false, true));
+    let shrink = leader.proposal().unwrap().clone();
+    assert_eq!(leader.answered(&shrink, &agreed(&[LEADER, near], 8)), (false, Settled::Changed));
+    assert!(!fetch(&mut leader, far, 2, 2, at(32)) && !leader.has_enough_replicas());
+    let expansion = leader.proposal().unwrap().clone();
+    assert_eq!(leader.answered(&expansion, &agreed(&ALL, 9)), (true, Settled::Changed));
+}
+
+#[test]
 pub(crate) fn with_too_few_in_sync_nothing_is_committed() {
     let mut leader = leader(0);
     leader.set_min_isr(2);

@@ -13,6 +13,7 @@ use metadata::{
     Image,
     config::{BrokerLayers, Overrides, ResourceType, table, value::Value},
     image::PartitionImage,
+    racks::{MIN_INSYNC_RACKS, ReplicaRacks},
 };
 use protocol::types::BrokerId;
 
@@ -26,9 +27,9 @@ struct Partitions {
     imbalanced: i64,
     /// Led by this broker, with replicas out of sync.
     under_replicated: i64,
-    /// Led by this broker, with fewer in-sync replicas than `min.insync.replicas`: producers with acks=all get errors.
+    /// Led by this broker, with too few replicas or racks in sync: producers with acks=all get errors.
     under_min_isr: i64,
-    /// Led by this broker, with exactly `min.insync.replicas` in sync.
+    /// Led by this broker, and one failure away from that.
     at_min_isr: i64,
 }
 
@@ -38,12 +39,12 @@ impl Partitions {
         let default = min_isr(layers, &nothing);
         for topic in image.topics.iter() {
             let min_isr = image.configs.topic(&topic.name).map_or(default, |overrides| min_isr(layers, overrides));
-            counts.add(topic.partitions.values(), broker, min_isr);
+            counts.add(image, topic.partitions.values(), broker, min_isr);
         }
         counts
     }
 
-    fn add<P>(&mut self, partitions: impl IntoIterator<Item = P>, broker: BrokerId, min_isr: usize)
+    fn add<P>(&mut self, image: &Image, partitions: impl IntoIterator<Item = P>, broker: BrokerId, min: MinIsr)
     where
         P: Deref<Target = PartitionImage>,
     {
@@ -56,21 +57,33 @@ impl Partitions {
                 let replicas = partition.replicas.iter().filter(|id| !partition.adding_replicas.contains(id)).count();
                 let in_sync = partition.isr.len();
                 // If `min.insync.replicas` exceeds the number of replicas, that number is enough.
-                let least = min_isr.min(replicas);
+                let least = min.replicas.min(replicas);
+                let racks = if min.racks > 1 { ReplicaRacks::of(image, &partition) } else { ReplicaRacks::default() };
+                let is_under = in_sync < least || !racks.satisfy(min.racks, |id| partition.isr.contains(&id));
+                let has_spare = in_sync > least && racks.tolerate_a_failure(min.racks, &partition.isr);
                 self.under_replicated += i64::from(in_sync < replicas);
-                self.under_min_isr += i64::from(in_sync < least);
-                self.at_min_isr += i64::from(in_sync == least);
+                self.under_min_isr += i64::from(is_under);
+                self.at_min_isr += i64::from(!is_under && !has_spare);
             }
         }
     }
 }
 
-fn min_isr(layers: BrokerLayers<'_>, overrides: &Overrides) -> usize {
-    let def = table::find(ResourceType::Topic, "min.insync.replicas").expect("it is a config of topics");
-    match layers.effective(def, overrides) {
-        Some(Value::Int(least)) => usize::try_from(least).unwrap_or(1),
-        _ => 1,
-    }
+#[derive(Clone, Copy)]
+struct MinIsr {
+    replicas: usize,
+    racks: usize,
+}
+
+fn min_isr(layers: BrokerLayers<'_>, overrides: &Overrides) -> MinIsr {
+    let [replicas, racks] = ["min.insync.replicas", MIN_INSYNC_RACKS].map(|name| {
+        let def = table::find(ResourceType::Topic, name).expect("it is a config of topics");
+        match layers.effective(def, overrides) {
+            Some(Value::Int(least)) => usize::try_from(least).unwrap_or(1),
+            _ => 1,
+        }
+    });
+    MinIsr { replicas, racks }
 }
 
 /// Writes all metrics of partitions and brokers.
@@ -124,7 +137,7 @@ fn write_led(node: &Node, per_partition: bool, out: &mut Writer) {
             for (index, partition) in topic.partitions.iter() {
                 if partition.leader == Some(node.broker_id) {
                     let mut counts = Partitions::default();
-                    counts.add([partition], node.broker_id, min_isr);
+                    counts.add(&image, [partition], node.broker_id, min_isr);
                     led.push((out.labels(&[("topic", &topic.name), ("partition", index)]), partition, counts));
                 }
             }
@@ -174,7 +187,7 @@ mod tests {
             PartitionImage { adding_replicas: vec![BrokerId(3)], ..partition(Some(1), &[1, 2]) },
         ];
         let mut counts = Partitions::default();
-        counts.add(&partitions, BrokerId(1), 2);
+        counts.add(&Image::default(), &partitions, BrokerId(1), MinIsr { replicas: 2, racks: 1 });
         let expected =
             Partitions { all: 6, offline: 1, imbalanced: 2, under_replicated: 2, under_min_isr: 1, at_min_isr: 2 };
         assert_eq!(counts, expected);

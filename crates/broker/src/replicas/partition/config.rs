@@ -10,15 +10,16 @@ use metadata::{
         retention::{RetentionPolicy, RetentionSchedule},
         topic,
     },
+    racks::ReplicaRacks,
     topic_name::has_state_of_brokers,
 };
 use protocol::{
     records::{Compression, CompressionType, Rules, TimestampType, ValidationPolicy},
-    types::{Monotonic, Offset},
+    types::{BrokerId, Monotonic, Offset},
 };
 use replication::{
     isr::Isr,
-    leader::{Durability, Leader},
+    leader::{Durability, IsrRule, Leader},
 };
 use storage::{LocalRetention, Log, LogConfig};
 
@@ -142,12 +143,12 @@ impl PartitionConfig {
     pub(super) fn leader<W>(&self, topic: &str, term: &Term, log: &Log, high_watermark: Offset) -> Leader<W> {
         let isr = Isr::new(&term.followers(), &term.isr, term.partition_epoch);
         let mut leader = Leader::of(isr, term.epoch, log.end(), log.durable(), high_watermark);
-        self.set(&mut leader, topic);
+        self.set(&mut leader, topic, term);
         leader
     }
 
     /// Applies these settings to the leader of a partition. Returns whether the high watermark has moved.
-    pub(super) fn set<W>(&self, leader: &mut Leader<W>, topic: &str) -> bool {
+    pub(super) fn set<W>(&self, leader: &mut Leader<W>, topic: &str, term: &Term) -> bool {
         let durability = match self.topic.durability {
             _ if has_state_of_brokers(topic) => Durability::PowerLoss,
             topic::Durability::PowerLoss => Durability::PowerLoss,
@@ -157,7 +158,28 @@ impl PartitionConfig {
         };
         leader.set_durability(durability, self.topic.flush_messages);
         leader.set_min_isr(self.topic.min_insync_replicas as usize);
+        leader.set_rule(self.rack_rule(term));
         leader.advance()
+    }
+
+    /// What `milena.min.insync.racks` requires of the ISR in `term`, if anything.
+    pub(super) fn rack_rule(&self, term: &Term) -> Option<Box<dyn IsrRule>> {
+        let min_racks = self.topic.min_insync_racks as usize;
+        let leader = term.leader.filter(|_| min_racks > 1)?;
+        Some(Box::new(RackRule { min_racks, racks: term.racks.clone(), leader }))
+    }
+}
+
+#[derive(Debug)]
+struct RackRule {
+    min_racks: usize,
+    racks: ReplicaRacks,
+    leader: BrokerId,
+}
+
+impl IsrRule for RackRule {
+    fn is_met(&self, isr: &Isr) -> bool {
+        self.racks.satisfy(self.min_racks, |id| id == self.leader || isr.is_in_sync(id))
     }
 }
 

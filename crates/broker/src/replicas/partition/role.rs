@@ -5,7 +5,11 @@
 //!
 //! Source: Kafka `Partition.makeLeader`, `Partition.makeFollower`.
 
-use metadata::image::{LeaderRecoveryState, PartitionImage};
+use metadata::{
+    Image,
+    image::{LeaderRecoveryState, PartitionImage},
+    racks::ReplicaRacks,
+};
 use protocol::{
     ErrorCode, bugs,
     types::{BrokerId, LeaderEpoch, Now, Offset},
@@ -36,16 +40,19 @@ pub struct Term {
     pub is_added: bool,
     /// Whether the leader was elected from outside the ISR, and has yet to report that it has recovered.
     pub is_recovering: bool,
+    /// The racks of the replicas. Only the leader needs them, so they are empty on followers.
+    pub racks: ReplicaRacks,
 }
 
 impl Term {
     /// The term of a partition in the metadata, as `broker` sees it.
     #[must_use]
-    pub fn of(partition: &PartitionImage, broker: BrokerId) -> Self {
+    pub fn of(image: &Image, partition: &PartitionImage, broker: BrokerId) -> Self {
+        let is_leader = partition.leader == Some(broker);
         Self {
             epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
-            is_leader: partition.leader == Some(broker),
+            is_leader,
             leader: partition.leader,
             isr: partition.isr.clone(),
             is_in_sync: partition.isr.contains(&broker),
@@ -53,6 +60,7 @@ impl Term {
             adding: partition.adding_replicas.clone(),
             is_added: partition.adding_replicas.contains(&broker),
             is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,
+            racks: if is_leader { ReplicaRacks::of(image, partition) } else { ReplicaRacks::default() },
         }
     }
 
@@ -177,9 +185,11 @@ impl Inner {
                 if is_new_epoch || bugs::on("same-epoch-begins-again") {
                     leader.begin_epoch(self.term.epoch);
                 }
+                // First, because the new ISR must not commit records under the old racks.
+                leader.set_rule(config.rack_rule(&self.term));
                 leader.published(&self.term.followers(), &self.term.isr, self.term.partition_epoch);
                 // `milena.durability=auto` depends on the number of replicas, which may have changed.
-                config.set(leader, topic)
+                config.set(leader, topic, &self.term)
             }
             Role::Follower { high_watermark } => {
                 self.role = Role::Leader(Box::new(config.leader(topic, &self.term, &self.log, *high_watermark)));

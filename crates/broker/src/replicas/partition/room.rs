@@ -4,6 +4,7 @@
 
 use std::sync::atomic::Ordering;
 
+use metadata::{Image, racks::ReplicaRacks};
 use protocol::types::BrokerId;
 
 use super::{Partition, State};
@@ -18,8 +19,8 @@ impl Partition {
 
     /// Whether this node's replica should leave its place: since the last call it had no space for records, or it has
     /// none to open its log. The other replicas in sync have everything that it has, and are enough for
-    /// `min.insync.replicas`.
-    pub(in crate::replicas) fn should_give_way(&self, broker: BrokerId) -> bool {
+    /// `min.insync.replicas` and `milena.min.insync.racks`.
+    pub(in crate::replicas) fn should_give_way(&self, broker: BrokerId, image: &Image) -> bool {
         if !self.has_refused.swap(false, Ordering::AcqRel) && !self.needs_space() || self.gives_way() {
             return false;
         }
@@ -36,8 +37,12 @@ impl Partition {
             }
             State::Failed => return false,
         };
-        let enough = usize::try_from(self.config.load().topic.min_insync_replicas).unwrap_or(1).max(1);
-        term.isr.contains(&broker) && term.isr.len() > enough
+        let config = self.config.load();
+        let enough = usize::try_from(config.topic.min_insync_replicas).unwrap_or(1).max(1);
+        let racks = ReplicaRacks::new(&term.replicas, &term.adding, |id| image.cluster.broker(id)?.rack.as_deref());
+        term.isr.contains(&broker)
+            && term.isr.len() > enough
+            && racks.satisfy(config.topic.min_insync_racks as usize, |id| id != broker && term.isr.contains(&id))
     }
 
     /// Whether the replica has left its place. It then does not fetch from its leader either, or it would count as in

@@ -99,6 +99,8 @@ pub enum AlterError {
     MinIsrOfBroker,
     /// Removing `min.insync.replicas` of the cluster, which must always have a value.
     MinIsrRemoval,
+    /// `milena.min.insync.racks` of a single broker, which would then disagree with the controller.
+    MinRacksOfBroker,
     /// `cordoned.log.dirs`, before the cluster has finalized the `metadata.version` that it needs.
     CordonNeedsVersion,
     /// The value is longer than the metadata log can store.
@@ -137,6 +139,7 @@ impl AlterError {
             | Self::NotSupportedYet { .. }
             | Self::MinIsrOfBroker
             | Self::MinIsrRemoval
+            | Self::MinRacksOfBroker
             | Self::CordonNeedsVersion
             | Self::TooLong => INVALID_CONFIG,
         }
@@ -180,6 +183,9 @@ impl fmt::Display for AlterError {
             }
             Self::MinIsrOfBroker => {
                 f.write_str("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
+            }
+            Self::MinRacksOfBroker => {
+                f.write_str("milena.min.insync.racks can be set for a topic or the cluster, but not for one broker.")
             }
             Self::MinIsrRemoval => {
                 f.write_str("Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")

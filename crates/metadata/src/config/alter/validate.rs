@@ -231,6 +231,10 @@ fn threads(def: &ConfigDef, value: &Value, broker: BrokerLayers<'_>) -> Result<(
 }
 
 fn min_isr(changes: &[(String, Option<String>)], is_default: bool, standing: Standing<'_>) -> Result<(), AlterError> {
+    let sets_racks = changes.iter().any(|(name, value)| name == crate::racks::MIN_INSYNC_RACKS && value.is_some());
+    if sets_racks && !is_default {
+        return Err(AlterError::MinRacksOfBroker);
+    }
     let change = changes.iter().find(|(name, _)| name == "min.insync.replicas").filter(|_| standing.elr_enabled);
     match change {
         Some(_) if !is_default => Err(AlterError::MinIsrOfBroker),

@@ -16,11 +16,13 @@ configs! { pub(super) static REPLICATION, Kafka:
     "max.incremental.fetch.session.cache.slots", Int, "1000", AtLeast(0), ReadOnly, Works,
         "Maximum number of cached fetch sessions.";
     "broker.rack", String, none, Any, ReadOnly, Works,
-        "The broker's rack, used for rack-aware replica placement and follower fetching.";
+        "The broker's rack, used for rack-aware replica placement, follower fetching and \
+         `milena.min.insync.racks`.";
     "replica.lag.time.max.ms", Long, "30000", Any, ReadOnly, Works,
         "A follower that has not caught up for this long is removed from the ISR.";
     "replica.fetch.max.bytes", Int, "1048576", AtLeast(0), ReadOnly, Works,
-        "Bytes that a follower requests per partition; a larger batch is still sent.";
+        "Bytes that a follower requests per partition; a larger batch is still sent. Unless set, it grows up to 48 MiB \
+         while a distant leader's responses are full.";
     "replica.fetch.min.bytes", Int, "1", Any, ReadOnly, Works,
         "Minimum bytes that a leader accumulates before responding to a follower fetch.";
     "replica.fetch.wait.max.ms", Int, "500", Any, ReadOnly, Works,
@@ -28,7 +30,8 @@ configs! { pub(super) static REPLICATION, Kafka:
     "replica.fetch.backoff.ms", Int, "1000", AtLeast(0), ReadOnly, Works,
         "How long a follower waits after a failed fetch.";
     "replica.fetch.response.max.bytes", Int, "10485760", AtLeast(0), ReadOnly, Works,
-        "Maximum bytes that a follower requests in one fetch, across all partitions.";
+        "Maximum bytes that a follower requests in one fetch, across all partitions. Unless set, it grows up to 48 MiB \
+         while a distant leader's responses are full.";
     "replica.socket.timeout.ms", Int, "30000", Any, ReadOnly, Works,
         "How long a follower waits for the leader's response. At least `replica.fetch.wait.max.ms`.";
     "replica.socket.receive.buffer.bytes", Int, "65536", Any, ReadOnly, Works,

@@ -23,6 +23,10 @@ configs! { pub(super) static BROKER, Milena:
         "Whether `/metrics` has series for every partition: log size and offsets, replica counts, follower lag and \
          consumer lag. Disable it on brokers with many partitions. Broker and topic totals remain, as do the series \
          that report a corrupt, uncleanable or blocked partition.";
+    "milena.min.insync.racks", Int, "1", AtLeast(1), ClusterWide, Works,
+        "How many racks (`broker.rack`) the in-sync replicas must span. With fewer, writes with acks=all are rejected \
+         and the high watermark stops. Capped at the number of racks that a partition's replicas span. The active \
+         controller copies the value in its file to the cluster default, unless that is set.";
     "milena.record.validation", String, "walk", OneOf(&["header", "walk", "full"]), ClusterWide, Works,
         "How thoroughly the broker validates produced batches. `header`: lengths and checksum. `walk`: also the bounds \
          of every record in uncompressed batches. `full`: the same after decompressing compressed batches.";
@@ -100,6 +104,10 @@ configs! { pub(super) static TOPIC, Milena:
          to disk. `power-loss`: all in-sync replicas flush every write. `auto`: `machine-crash` for replicated topics, \
          `process-crash` for topics with one replica.",
         from [Synonym::same("milena.durability")];
+    "milena.min.insync.racks", Int, "1", AtLeast(1), Resource, Works,
+        "How many racks (`broker.rack`) the in-sync replicas must span. With fewer, writes with acks=all are rejected \
+         and the high watermark stops. Capped at the number of racks that a partition's replicas span.",
+        from [Synonym::same("milena.min.insync.racks")];
     "milena.mirror", String, "", Any, Resource, Works,
         "The mirror that copies this topic from another cluster, and the topic's state in it; empty for none. Managed \
          by `milena mirror`.";
