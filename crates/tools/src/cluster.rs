@@ -58,7 +58,7 @@ pub use render::{ProblemText, root_cause::IF_RUNNING};
 pub use replica_lag::{Lag, Limits};
 pub(crate) use replica_lag::{LagQuery, explain};
 pub use sentence::{Part, Sentence};
-pub(crate) use settings::TopicSettings;
+pub(crate) use settings::{MinIsr, TopicSettings};
 pub use snapshot::{BrokerLoad, ClusterSnapshot};
 pub(crate) use timeouts::ANSWER_TIMEOUT;
 pub use total::Total;

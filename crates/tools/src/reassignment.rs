@@ -18,6 +18,7 @@ mod guard;
 mod json;
 mod log_dir_path;
 mod log_dirs;
+mod min_racks;
 mod poll;
 mod replicas;
 mod snapshot;

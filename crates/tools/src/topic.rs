@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::{
     List, ToJson,
     cluster::{
-        Brokers, TopicSettings,
+        Brokers, MinIsr, TopicSettings,
         health::{Health, State},
         log_faults,
     },
@@ -100,13 +100,13 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
         if under_replicated(topic, &brokers) == 0 {
             return Some(0);
         }
-        let min_isr = settings.get(&topic.name)?.min_isr;
+        let min_isr = settings.get(&topic.name)?.minimum();
         let state = |partition: &Partition| Health::of(&topic.name, partition, min_isr, &brokers).state;
         Some(topic.partitions.iter().filter(|partition| state(partition) == State::UnderMinIsr).count())
     };
     let is_seen = |topic: &Topic| topic.partitions.iter().flat_map(|one| &one.isr).all(|id| !unseen.contains(id));
     let needing_full_disks = |topic: &Topic| {
-        let min_isr = settings.get(&topic.name).map_or(usize::MAX, |settings| settings.min_isr);
+        let min_isr = settings.get(&topic.name).map_or(MinIsr::of(usize::MAX), TopicSettings::minimum);
         topic.partitions.iter().filter(|partition| brokers.needs_full_disk(topic, partition, min_isr)).count()
     };
     let listing = |((topic, leaderless), full): ((Topic, usize), usize)| TopicListing {
@@ -139,7 +139,12 @@ pub fn replication_factor(topic: &Topic) -> usize {
 /// The fewest replicas that one of its partitions has. Those that are still being copied do not count.
 #[must_use]
 pub fn min_replication_factor(topic: &Topic, brokers: &Brokers) -> usize {
-    topic.partitions.iter().map(|partition| Health::of(&topic.name, partition, 1, brokers).replicas).min().unwrap_or(0)
+    topic
+        .partitions
+        .iter()
+        .map(|partition| Health::of(&topic.name, partition, MinIsr::of(1), brokers).replicas)
+        .min()
+        .unwrap_or(0)
 }
 
 /// The replicas of its partitions, for people: `3`, or `1-3` if some have only `least`.

@@ -79,6 +79,7 @@ fn anchor(kind: Kind) -> &'static str {
         Kind::TransactionOpen => "stuck-transactions",
         Kind::DeliveryLimitReached | Kind::RecordsMissed | Kind::OffsetsBeyondEnd => "missing-or-duplicate-records",
         Kind::BrokerUnused | Kind::ReplicasInOneRack => "uneven-load",
+        Kind::TooFewRacks => "too-few-racks",
     }
 }
 

@@ -33,7 +33,7 @@ fn tests_of(kind: Kind) -> &'static str {
         Kind::PartitionsOffline | Kind::ProducersRefused | Kind::BrokerDown | Kind::ReplicasMissing => {
             "remedies/brokers.rs"
         }
-        Kind::SharedAddress | Kind::BrokerUnused | Kind::ReplicasInOneRack => "remedies/layout.rs",
+        Kind::SharedAddress | Kind::BrokerUnused | Kind::ReplicasInOneRack | Kind::TooFewRacks => "remedies/layout.rs",
         Kind::DiskFailed | Kind::DiskFull | Kind::CompactionFails => "remedies/disks.rs",
         Kind::GroupsBehind
         | Kind::GroupsAbandoned

@@ -8,6 +8,7 @@ use client::{
     cluster::{ClusterError, Node, Partition, Topic},
     connection::CallError,
 };
+use metadata::racks::ReplicaRacks;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     status::DirectoryFault,
@@ -94,6 +95,8 @@ pub struct Brokers {
     pub(super) statuses: NodeStatuses,
     /// The brokers that partitions are being moved to.
     pub(super) moves: SortedMap<TopicPartition, Vec<BrokerId>>,
+    /// The rack of each registered broker that has one.
+    pub(super) racks: SortedMap<BrokerId, String>,
 }
 
 impl Brokers {
@@ -101,7 +104,14 @@ impl Brokers {
     pub fn of(nodes: &[ClusterNode], now: Timestamp) -> Self {
         let up = nodes.iter().filter(|node| !node.fenced).map(|node| node.id);
         let down_ms = nodes.iter().filter_map(|node| Some((node.id, (now.0 - node.fenced_at?.0).max(0))));
-        Self { up: up.collect(), down_ms: down_ms.collect(), ..Self::default() }
+        let racks = nodes.iter().filter_map(|node| Some((node.id, node.rack.clone()?)));
+        Self { up: up.collect(), down_ms: down_ms.collect(), racks: racks.collect(), ..Self::default() }
+    }
+
+    /// The racks of a partition's replicas.
+    pub(super) fn racks_of(&self, topic: &str, partition: &Partition) -> ReplicaRacks {
+        let adding = self.moves_to(topic, partition.index);
+        ReplicaRacks::new(&partition.replicas, adding, |id| self.racks.get(&id).map(String::as_str))
     }
 
     /// Asks which partitions are being moved. Without an answer, their new replicas are reported as lagging.

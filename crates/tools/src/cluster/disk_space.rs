@@ -16,7 +16,7 @@ use protocol::{
 use tokio::time::{Instant, timeout};
 
 use super::{
-    ANSWER_TIMEOUT, Brokers, Limits,
+    ANSWER_TIMEOUT, Brokers, Limits, MinIsr,
     brokers::{is_crowded, is_crowded_volume},
     join_all,
     replica_lag::holder,
@@ -120,15 +120,27 @@ impl Brokers {
     }
 
     /// Whether a partition needs such a replica to take records. Internal topics use the reserve of the disk.
-    pub(crate) fn needs_full_disk(&self, topic: &Topic, partition: &Partition, min_isr: usize) -> bool {
-        !topic.internal && self.cannot_give_way(partition, self.on_full_disks(&topic.name, partition).len(), min_isr)
+    pub(crate) fn needs_full_disk(&self, topic: &Topic, partition: &Partition, min_isr: MinIsr) -> bool {
+        !topic.internal
+            && self.cannot_give_way(&topic.name, partition, &self.on_full_disks(&topic.name, partition), min_isr)
     }
 
     /// Whether one of the `full` replicas in sync has to stay. Only one replica of a partition leaves its place to the
     /// others, and only if these are enough.
-    pub(super) fn cannot_give_way(&self, partition: &Partition, full: usize, min_isr: usize) -> bool {
+    pub(super) fn cannot_give_way(
+        &self,
+        topic: &str,
+        partition: &Partition,
+        full: &[BrokerId],
+        min_isr: MinIsr,
+    ) -> bool {
         let has_left = |id: &BrokerId| self.is_up(*id) && !partition.isr.contains(id);
-        full > 0 && (full > 1 || partition.isr.len() - full < min_isr || partition.offline.iter().any(has_left))
+        let stays = |id| partition.isr.contains(&id) && !full.contains(&id);
+        !full.is_empty()
+            && (full.len() > 1
+                || partition.isr.len() - 1 < min_isr.replicas
+                || !self.racks_of(topic, partition).satisfy(min_isr.racks, stays)
+                || partition.offline.iter().any(has_left))
     }
 
     /// The free space on all disks of a broker. Brokers do not say which directories share a disk, so those count as

@@ -22,6 +22,7 @@ pub(super) const NOW: Timestamp = Timestamp(1_000_000_000);
 
 pub(super) const SETTINGS: TopicSettings = TopicSettings {
     min_isr: 2,
+    min_racks: 1,
     can_delete: true,
     is_compacted: false,
     is_tiered: false,

@@ -7,7 +7,7 @@ use protocol::{
 };
 
 pub use super::render::states::summary;
-use super::{Brokers, DiskTrouble, TopicSettings, replica_lag::Lag};
+use super::{Brokers, DiskTrouble, MinIsr, TopicSettings, replica_lag::Lag};
 
 /// The state of a partition, from good to bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,9 +17,9 @@ pub enum State {
     Moving,
     /// Replicas are missing, and enough are left.
     UnderReplicated,
-    /// Replicas are missing, and exactly `min.insync.replicas` are left.
+    /// Replicas are missing, and one more failure can stop writes.
     AtMinIsr,
-    /// Fewer than `min.insync.replicas` are left: producers with acks=all are refused.
+    /// Too few replicas or racks are left: producers with acks=all are refused.
     UnderMinIsr,
     /// It has no leader: it can be neither written nor read.
     Offline,
@@ -110,8 +110,8 @@ pub struct Health {
 }
 
 impl Health {
-    /// The state of a partition that needs `min_isr` replicas in sync.
-    pub fn of(topic: &str, partition: &Partition, min_isr: usize, brokers: &Brokers) -> Self {
+    /// The state of a partition that needs `min_isr` in sync.
+    pub(crate) fn of(topic: &str, partition: &Partition, min_isr: MinIsr, brokers: &Brokers) -> Self {
         let new = brokers.moves_to(topic, partition.index);
         let offline = brokers.offline_logs(topic, partition.index);
         // The controller may not have noticed yet that the leader is silent, and does not know of offline logs.
@@ -139,14 +139,17 @@ impl Health {
         // A move to a replica that is offline never ends.
         let is_stuck = missing.values().any(|why| matches!(why, Why::DiskFailed | Why::DiskUnusable | Why::LogOffline));
         let replicas = partition.replicas.iter().filter(|id| !new.contains(id)).count();
-        let least = min_isr.min(replicas);
+        let least = min_isr.replicas.min(replicas);
+        let racks = || brokers.racks_of(topic, partition);
+        let is_in_sync = |id| partition.isr.contains(&id) && !offline.contains(&id);
         let state = match () {
             () if leader.is_none() => State::Offline,
             () if in_sync == all => State::Good,
+            () if !racks().satisfy(min_isr.racks, is_in_sync) => State::UnderMinIsr,
             () if in_sync >= replicas && is_stuck => State::UnderReplicated,
             () if in_sync >= replicas => State::Moving,
             () if in_sync < least => State::UnderMinIsr,
-            () if in_sync == least => State::AtMinIsr,
+            () if in_sync == least || !racks().tolerate_a_failure(min_isr.racks, &partition.isr) => State::AtMinIsr,
             () => State::UnderReplicated,
         };
         Self { state, replicas, missing, slow: SortedMap::new(), lags: SortedMap::new(), awaited: Vec::new() }
@@ -184,7 +187,7 @@ pub(super) fn unhealthy(
 ) -> Vec<UnhealthyPartition> {
     let mut all = Vec::new();
     for topic in topics {
-        let min_isr = settings.get(&topic.name).map_or(1, |settings| settings.min_isr);
+        let min_isr = settings.get(&topic.name).map_or(MinIsr::of(1), TopicSettings::minimum);
         for partition in &topic.partitions {
             let health = Health::of(&topic.name, partition, min_isr, brokers);
             if health.state != State::Good {
@@ -248,7 +251,7 @@ mod tests {
         let is_up = |id: &BrokerId| !fenced.contains(&id.0);
         let up = ids(&[1, 2, 3]).into_iter().filter(is_up).collect();
         let brokers = Brokers { up, unreachable: ids(unreachable).into_iter().collect(), ..Brokers::default() };
-        let health = Health::of("t", &partition, 2, &brokers);
+        let health = Health::of("t", &partition, MinIsr::of(2), &brokers);
         (health.state, health.reasons())
     }
 
@@ -303,7 +306,7 @@ mod tests {
                 moves: [(place.clone(), ids(moves_to))].into_iter().collect(),
                 ..Brokers::default()
             };
-            let health = Health::of("t", &partition, 1, &brokers);
+            let health = Health::of("t", &partition, MinIsr::of(1), &brokers);
             assert_eq!(health.reasons(), format!("broker {offline} cannot open the log"));
             health.state
         };
@@ -352,9 +355,9 @@ mod tests {
         };
         let moves = [(TopicPartition::new("t", 0), ids(&[3]))].into_iter().collect();
         let brokers = Brokers { up: ids(&[1, 2, 3]).into_iter().collect(), moves, ..Brokers::default() };
-        let state = |isr: &[i32]| Health::of("t", &partition(isr), 1, &brokers).state;
+        let state = |isr: &[i32]| Health::of("t", &partition(isr), MinIsr::of(1), &brokers).state;
         assert_eq!([state(&[1, 2]), state(&[1, 2, 3]), state(&[1])], [State::Moving, State::Good, State::AtMinIsr]);
-        assert_eq!(Health::of("u", &partition(&[1, 2]), 1, &brokers).state, State::UnderReplicated);
+        assert_eq!(Health::of("u", &partition(&[1, 2]), MinIsr::of(1), &brokers).state, State::UnderReplicated);
         // The list of topics counts partitions that lack a replica.
         let lacks = |topic, isr: &[i32]| brokers.lacks_replicas(topic, &partition(isr));
         assert_eq!([lacks("t", &[1, 2]), lacks("t", &[1, 3]), lacks("u", &[1, 2])], [false, true, true]);

@@ -20,6 +20,7 @@ pub mod logs;
 pub mod operations;
 pub mod quorum;
 pub mod quotas;
+mod racks;
 pub mod remote_storage;
 pub mod replication;
 pub mod root_cause;
@@ -135,6 +136,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         Problem::new(severity, Detail::Client(problem), remedies.into_iter().map(Remedy::Client)).since(since)
     }));
     all.extend(quotas::problems(snapshot));
+    all.extend(racks::problems(snapshot));
     all.extend(layout::imbalances(snapshot));
     debug_assert!(all.iter().all(|it| it.kind().severities().contains(&it.severity)), "undocumented severity: {all:?}");
     all.sort_by_key(|problem| problem.severity);

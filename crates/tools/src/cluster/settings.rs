@@ -4,6 +4,7 @@ use client::{
     Admin,
     admin::{AdminError, ConfigResource, ResourceType},
 };
+use metadata::racks::MIN_INSYNC_RACKS;
 use protocol::{sorted::SortedMap, types::BrokerId};
 
 /// What the file of a broker says about the whole cluster.
@@ -29,10 +30,27 @@ impl Settings {
     }
 }
 
+/// What the ISR needs for writes with `acks=all`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MinIsr {
+    /// `min.insync.replicas`.
+    pub(crate) replicas: usize,
+    /// `milena.min.insync.racks`.
+    pub(crate) racks: usize,
+}
+
+impl MinIsr {
+    /// Without a requirement on racks.
+    pub(crate) const fn of(replicas: usize) -> Self {
+        Self { replicas, racks: 1 }
+    }
+}
+
 /// The configs of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TopicSettings {
     pub(crate) min_isr: usize,
+    pub(super) min_racks: usize,
     /// Whether `cleanup.policy` lets records be deleted by their age or offset.
     pub(super) can_delete: bool,
     /// Whether an old record may be the last value of its key.
@@ -46,6 +64,10 @@ pub(crate) struct TopicSettings {
 }
 
 impl TopicSettings {
+    pub(crate) fn minimum(&self) -> MinIsr {
+        MinIsr { replicas: self.min_isr, racks: self.min_racks }
+    }
+
     pub(crate) async fn of(admin: &Admin, topics: &[&str]) -> Result<SortedMap<String, Self>, AdminError> {
         let names = [
             "min.insync.replicas",
@@ -53,14 +75,21 @@ impl TopicSettings {
             "remote.storage.enable",
             "remote.log.copy.disable",
             "unclean.leader.election.enable",
+            MIN_INSYNC_RACKS,
         ];
         let found = admin.describe_topic_configs(topics, names).await?;
-        let settings = found.into_iter().filter_map(|(topic, [min_isr, policy, is_tiered, is_disabled, unclean])| {
+        let settings = found.into_iter().filter_map(|(topic, values)| {
+            let [min_isr, policy, is_tiered, is_disabled, unclean, min_racks] = values;
+            // Apache Kafka does not have this config.
+            let min_racks = min_racks.trim().parse().unwrap_or(1);
             let [is_tiered, is_copy_disabled] = [is_tiered, is_disabled].map(|flag| flag.eq_ignore_ascii_case("true"));
             let (min_isr, can_delete) = (min_isr.parse().ok()?, policy.contains("delete"));
             let (is_compacted, may_elect_unclean) =
                 (policy.contains("compact"), !unclean.eq_ignore_ascii_case("false"));
-            Some((topic, Self { min_isr, can_delete, is_compacted, is_tiered, is_copy_disabled, may_elect_unclean }))
+            Some((
+                topic,
+                Self { min_isr, min_racks, can_delete, is_compacted, is_tiered, is_copy_disabled, may_elect_unclean },
+            ))
         });
         Ok(settings.collect())
     }

@@ -11,7 +11,7 @@ use protocol::{
 };
 
 use super::{
-    Brokers, Fact, Groups, Missing, Offsets, TopicSettings, Total, handshakes::FailedHandshake,
+    Brokers, Fact, Groups, MinIsr, Missing, Offsets, TopicSettings, Total, handshakes::FailedHandshake,
     health::UnhealthyPartition, node_status::NodeStatuses, settings::Settings,
 };
 use crate::controller::active;
@@ -66,7 +66,7 @@ pub struct ClusterSnapshot {
     /// How far behind a group has to be, and how long a transaction has to be open, to count as a problem.
     pub overdue_ms: i64,
     pub(super) settings: Settings,
-    /// Those of the topics that lack replicas or records, or are on a disk that is nearly full. For a stop, all.
+    /// Those of all topics, as far as we may read them.
     pub(super) topic_settings: SortedMap<String, TopicSettings>,
     /// The transactions that have been open for too long.
     pub transactions: Vec<TransactionDescription>,
@@ -163,9 +163,9 @@ impl ClusterSnapshot {
         self.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
     }
 
-    /// `min.insync.replicas`, or Kafka's default if it was not collected.
-    pub(super) fn min_isr(&self, topic: &Topic) -> usize {
-        self.topic_settings.get(&topic.name).map_or(1, |settings| settings.min_isr)
+    /// The topic's minimum ISR, or Kafka's default if it was not collected.
+    pub(super) fn min_isr(&self, topic: &Topic) -> MinIsr {
+        self.topic_settings.get(&topic.name).map_or(MinIsr::of(1), TopicSettings::minimum)
     }
 
     /// Whether a controller is active, as far as we know.

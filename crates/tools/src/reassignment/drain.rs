@@ -16,6 +16,7 @@ use protocol::{
 use super::{
     Estimate, Event, Moved, ReassignmentGuard, Warning, cordon,
     executor::{Executor, Goal},
+    min_racks,
     poll::run_planner,
     snapshot::Snapshot,
     text::abridged,
@@ -76,6 +77,7 @@ impl DrainPlan {
             write_rates.add_to(&mut snapshot.cluster);
             let (snapshot, moves) = run_planner(snapshot, plan_drain).await;
             let moves = moves?;
+            min_racks::check(admin, &snapshot.cluster, &moves).await?;
             let throttle = Throttle::between_brokers(admin, rate, &moves).await?;
             Ok(Self { brokers, snapshot, write_rates, moves, throttle })
         })

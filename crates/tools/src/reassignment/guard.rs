@@ -36,6 +36,11 @@ pub enum ReassignmentGuard {
     /// in addition to those that are `down`.
     #[error("{cause}; {}", start_brokers(.down, *.missing))]
     TooFewLiveBrokers { cause: drain::Refusal, down: Vec<BrokerId>, missing: usize },
+    #[error(
+        "{partition} would span fewer racks than milena.min.insync.racks={min_racks}; keep a replica in another rack, \
+         or lower that config first"
+    )]
+    BelowMinRacks { partition: TopicPartition, min_racks: usize },
     #[error("broker {0} is still cordoned: {1}")]
     BrokerStillCordoned(BrokerId, StaticCordon),
 

@@ -101,6 +101,7 @@ impl ReplicasPlan {
         let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
         let integrity = Integrity::fetch(admin, &topic, &integrity::brokers_to_check(cluster, &names, wanted)).await?;
         let moves = placement::plan(cluster, &names, wanted, min_isr, &integrity.defects).map_err(rejected)?;
+        super::min_racks::check(admin, cluster, &moves).await?;
         integrity::check_logs_open(admin, cluster, &moves).await.map_err(rejected)?;
         let mut warnings = placement::warnings(cluster, name, &moves, min_isr);
         warnings.extend(integrity.check_remaining_replicas(&moves).map_err(rejected)?);

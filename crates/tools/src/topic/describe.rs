@@ -9,7 +9,7 @@ use client::{
     consumer::Isolation,
     instant,
 };
-use metadata::topic_name::TRANSACTION_STATE;
+use metadata::{racks::MIN_INSYNC_RACKS, topic_name::TRANSACTION_STATE};
 use protocol::{
     ErrorCode,
     sorted::SortedMap,
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use super::replication_factor;
 use crate::{
     Error, List, ToJson,
-    cluster::{Brokers, Faults, LagQuery, explain, health::Health, json::replicas, why_unreachable},
+    cluster::{Brokers, Faults, LagQuery, MinIsr, explain, health::Health, json::replicas, why_unreachable},
     error::{Operation, RequiredAcl, ResultExt as _},
     offsets, tiered_storage,
 };
@@ -74,8 +74,11 @@ impl PartitionDescription {
 
 impl TopicDescription {
     fn new(topic: Topic, mut configs: Vec<ConfigEntry>, brokers: &Brokers, faults: &Faults) -> Self {
-        let min_isr = configs.iter().find(|entry| entry.name == "min.insync.replicas");
-        let min_isr = min_isr.and_then(|entry| entry.value.as_ref()?.parse().ok()).unwrap_or(1);
+        let [replicas, racks] = ["min.insync.replicas", MIN_INSYNC_RACKS].map(|name| {
+            let entry = configs.iter().find(|entry| entry.name == name);
+            entry.and_then(|entry| entry.value.as_ref()?.parse().ok()).unwrap_or(1)
+        });
+        let min_isr = MinIsr { replicas, racks };
         let describe = |partition: &Partition| PartitionDescription {
             health: Health::of(&topic.name, partition, min_isr, brokers),
             on_full_disks: brokers.on_full_disks(&topic.name, partition),

@@ -17,10 +17,12 @@ fn a_new_broker_gets_partitions_and_a_drained_one_is_removed() {
 
     site.create("pair", "--replica-assignment 1:2");
     assert!(site.find("replicas_in_one_rack", "").is_none(), "there is no other rack");
+    site.create("safe", "--replica-assignment 1:2 -c milena.min.insync.racks=2");
+    site.problem("too_few_racks", "1 partition of safe has replicas in fewer racks");
     site.add(3, BROKER, "broker.rack=b");
-    site.problem("replicas_in_one_rack", "1 partition of pair has all its replicas")
-        .follow_and_agree("cluster balance");
+    site.problem("replicas_in_one_rack", "have all their replicas").follow_and_agree("cluster balance");
     site.recovers_from("replicas_in_one_rack");
+    site.recovers_from("too_few_racks");
 
     site.ok("cluster drain 2");
     let page = site.until(|| Some(site.ok("cluster describe")).filter(|page| page.contains("up, drained")));

@@ -4,13 +4,14 @@ use client::{
     admin::Quorum,
     cluster::{Partition, Topic},
 };
+use metadata::racks::ReplicaRacks;
 use protocol::{
     sorted::SortedSet,
     types::{BrokerId, Timestamp, TopicPartition},
 };
 
 use super::{Blocker, StopCheck, UnfitReplica};
-use crate::cluster::node_status::CHECK_OVERDUE_MS;
+use crate::cluster::{MinIsr, node_status::CHECK_OVERDUE_MS};
 
 /// What a partition or the quorum loses while the node is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +80,10 @@ impl StopCheck<'_> {
         let (snapshot, mut losses) = (self.snapshot, PartitionLosses::default());
         for (topic, partition) in self.partitions() {
             let isr = self.effective_isr(topic, partition);
-            let Some(loss) = of_partition(partition, &isr, snapshot.min_isr(topic), self.node) else { continue };
+            let racks = snapshot.brokers.racks_of(&topic.name, partition);
+            let Some(loss) = of_partition(partition, &racks, &isr, snapshot.min_isr(topic), self.node) else {
+                continue;
+            };
             let name = TopicPartition::new(topic.name.as_str(), partition.index);
             let has_failed = snapshot.brokers.has_failed_log(self.node, &topic.name, partition.index);
             // A log that failed to open may be intact, and an unclean election would discard what only it has.
@@ -145,14 +149,23 @@ impl StopCheck<'_> {
     }
 }
 
-fn of_partition(partition: &Partition, isr: &[BrokerId], min_isr: usize, id: BrokerId) -> Option<Loss> {
+fn of_partition(
+    partition: &Partition,
+    racks: &ReplicaRacks,
+    isr: &[BrokerId],
+    min_isr: MinIsr,
+    id: BrokerId,
+) -> Option<Loss> {
     let without = |ids: &[BrokerId]| ids.iter().filter(|other| **other != id).count();
     let (others, in_sync) = (without(&partition.replicas), without(isr));
+    let suffice = |ids: &[BrokerId]| {
+        without(ids) >= min_isr.replicas && racks.satisfy(min_isr.racks, |other| other != id && ids.contains(&other))
+    };
     match () {
-        () if others == partition.replicas.len() || in_sync >= min_isr => None,
+        () if others == partition.replicas.len() || suffice(isr) => None,
         // Another replica has all records, and this one is useless until its disk is repaired.
         () if in_sync > 0 && partition.offline.contains(&id) && !isr.contains(&id) => None,
-        () if others >= min_isr || in_sync < others => Some(Loss::Avoidable),
+        () if suffice(&partition.replicas) || in_sync < others => Some(Loss::Avoidable),
         () if others == 0 => Some(Loss::Everything),
         () => Some(Loss::Writes),
     }
@@ -187,7 +200,7 @@ mod tests {
 
     /// What a partition loses without node 1.
     fn partition(replicas: &[i32], isr: &[i32], min_isr: usize) -> Option<Loss> {
-        of_partition(&described(replicas, isr), &ids(isr), min_isr, BrokerId(1))
+        of_partition(&described(replicas, isr), &ReplicaRacks::default(), &ids(isr), MinIsr::of(min_isr), BrokerId(1))
     }
 
     fn described(replicas: &[i32], isr: &[i32]) -> Partition {
@@ -214,12 +227,28 @@ mod tests {
     }
 
     #[test]
+    fn the_remaining_replicas_span_the_required_racks() {
+        let loss = |replicas: &[i32], isr: &[i32]| {
+            let racks = ReplicaRacks::new(&ids(replicas), &[], |id| Some(if id.0 <= 2 { "a" } else { "b" }));
+            of_partition(&described(replicas, isr), &racks, &ids(isr), MinIsr { replicas: 2, racks: 2 }, BrokerId(1))
+        };
+        assert_eq!(loss(&[1, 2, 3, 4], &[1, 2, 3]), None);
+        assert_eq!(loss(&[1, 2, 3, 4], &[1, 3, 4]), Some(Loss::Avoidable));
+        assert_eq!(loss(&[1, 3, 4], &[1, 3, 4]), Some(Loss::Writes));
+    }
+
+    #[test]
     fn a_node_does_not_wait_for_partitions_in_which_its_replica_is_offline() {
+        let (racks, two) = (ReplicaRacks::default(), MinIsr::of(2));
         let without = |offline| Partition { offline: ids(&[offline]), ..described(&[1, 2, 3], &[2]) };
-        assert_eq!(of_partition(&without(1), &ids(&[2]), 2, BrokerId(1)), None);
-        assert_eq!(of_partition(&without(3), &ids(&[2]), 2, BrokerId(1)), Some(Loss::Avoidable));
+        assert_eq!(of_partition(&without(1), &racks, &ids(&[2]), two, BrokerId(1)), None);
+        assert_eq!(of_partition(&without(3), &racks, &ids(&[2]), two, BrokerId(1)), Some(Loss::Avoidable));
         let last = Partition { isr: Vec::new(), ..without(1) };
-        assert_eq!(of_partition(&last, &[], 2, BrokerId(1)), Some(Loss::Avoidable), "it may have the only records");
+        assert_eq!(
+            of_partition(&last, &racks, &[], two, BrokerId(1)),
+            Some(Loss::Avoidable),
+            "it may have the only records"
+        );
     }
 
     /// What the quorum loses without node 1, if the other voters were up to date so many milliseconds ago, and the

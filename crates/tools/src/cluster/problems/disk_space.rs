@@ -203,8 +203,9 @@ fn write_impacts(snapshot: &ClusterSnapshot, dirs: &[Dir<'_>]) -> Vec<(WriteImpa
     for (name, space) in &space {
         let Some((topic, partition)) = snapshot.find_partition(&name.topic, name.partition) else { continue };
         let full = partition.isr.iter().filter_map(|id| space.get(id).copied()).collect::<Vec<_>>();
+        let ids = partition.isr.iter().copied().filter(|id| space.contains_key(id)).collect::<Vec<_>>();
         // Internal topics may use the reserve.
-        if topic.internal || !snapshot.brokers.cannot_give_way(partition, full.len(), snapshot.min_isr(topic)) {
+        if topic.internal || !snapshot.brokers.cannot_give_way(&topic.name, partition, &ids, snapshot.min_isr(topic)) {
             continue;
         }
         let impact = match full.iter().max().filter(|_| full.len() == partition.isr.len()) {

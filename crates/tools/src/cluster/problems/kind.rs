@@ -121,6 +121,8 @@ kinds! {
     BrokerMissing => "broker_missing": AtRisk | Note,
     /// A broker has no replicas, although the others have enough to share.
     BrokerUnused => "broker_unused": Note,
-    /// All replicas of a partition are in one rack, although the cluster has several.
+    /// One rack has all replicas of a partition, or enough to acknowledge writes alone, although there are several.
     ReplicasInOneRack => "replicas_in_one_rack": Note,
+    /// The ISR or the replicas of a partition span fewer racks than `milena.min.insync.racks`.
+    TooFewRacks => "too_few_racks": Stopped | AtRisk,
 }

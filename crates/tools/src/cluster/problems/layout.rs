@@ -14,6 +14,9 @@ pub enum LayoutProblem {
     SharedAddress(Clash),
     UnusedBrokers { unused: Vec<BrokerId>, other_brokers: usize, replicas: usize },
     SingleRack { partitions: Partitions, racks: usize },
+    OneRackAcknowledges(Partitions),
+    TooFewRacksInSync(Partitions),
+    TooFewRacksAssigned(Partitions),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +24,9 @@ pub enum LayoutRemedy {
     AdvertiseDistinctAddresses,
     BalanceBrokers,
     BalanceRacks,
+    RequireTwoRacks,
+    RestoreRack,
+    AssignMoreRacks,
 }
 
 impl LayoutProblem {
@@ -28,7 +34,8 @@ impl LayoutProblem {
         match self {
             Self::SharedAddress(_) => Kind::SharedAddress,
             Self::UnusedBrokers { .. } => Kind::BrokerUnused,
-            Self::SingleRack { .. } => Kind::ReplicasInOneRack,
+            Self::SingleRack { .. } | Self::OneRackAcknowledges(_) => Kind::ReplicasInOneRack,
+            Self::TooFewRacksInSync(_) | Self::TooFewRacksAssigned(_) => Kind::TooFewRacks,
         }
     }
 }

@@ -262,8 +262,14 @@ fn lower_min_isr(snapshot: &ClusterSnapshot, outage: &Outage<'_>) -> Option<Repl
         return None;
     }
     let with_offline = snapshot.offline().into_iter().map(|name| &name.topic).collect::<SortedSet<_>>();
+    // The config is no remedy for a partition that lacks only a rack.
+    let lacks_replicas = |one: &UnhealthyPartition| {
+        let in_sync = one.health.replicas.saturating_sub(one.health.missing.len());
+        snapshot.topic_settings.get(&one.partition.topic).is_none_or(|settings| in_sync < settings.min_isr)
+    };
     let below = outage.unhealthy.iter().filter(|one| {
         one.health.state == State::UnderMinIsr
+            && lacks_replicas(one)
             && !reopens_by_itself(snapshot, one)
             && !with_offline.contains(&one.partition.topic)
     });

@@ -35,7 +35,7 @@ impl Impact {
         if !under_min_isr.is_empty() {
             lines.push(format!(
                 "While it is down, {} will reject writes with acks=all, because min.insync.replicas requires every \
-                 replica: {}",
+                 replica, or milena.min.insync.racks this one: {}",
                 partitions(under_min_isr.len()),
                 list(under_min_isr, LISTED_MAX)
             ));

@@ -28,7 +28,23 @@ pub(super) fn describe(problem: &LayoutProblem) -> (Sentence, Sentence) {
                 say![format!("{they_go} offline if that rack fails, although the cluster has {racks} racks")],
             )
         }
+        LayoutProblem::OneRackAcknowledges(partitions) => (
+            say![partitions, " can acknowledge writes within one rack"],
+            say!["if the other racks fall behind and that rack then fails, acknowledged records are lost"],
+        ),
+        LayoutProblem::TooFewRacksInSync(partitions) => (
+            say![partitions, has(partitions.count), " in-sync replicas in fewer racks than milena.min.insync.racks"],
+            say!["writes with acks=all are rejected, and consumers get no new records"],
+        ),
+        LayoutProblem::TooFewRacksAssigned(partitions) => (
+            say![partitions, has(partitions.count), " replicas in fewer racks than milena.min.insync.racks"],
+            say!["writes are acknowledged from fewer racks than configured"],
+        ),
     }
+}
+
+fn has(count: usize) -> &'static str {
+    if count == 1 { " has" } else { " have" }
 }
 
 pub(super) fn advise(remedy: LayoutRemedy) -> Sentence {
@@ -41,5 +57,17 @@ pub(super) fn advise(remedy: LayoutRemedy) -> Sentence {
              a small disk may get none"
         }
         LayoutRemedy::BalanceRacks => "run `milena cluster balance` to spread the replicas across racks",
+        LayoutRemedy::RequireTwoRacks => {
+            "set milena.min.insync.racks=2 for these topics or the cluster. Writes then stop while only one rack is in \
+             sync"
+        }
+        LayoutRemedy::RestoreRack => {
+            "restore the brokers in the other racks, or their network. To accept writes without them, lower \
+             milena.min.insync.racks"
+        }
+        LayoutRemedy::AssignMoreRacks => {
+            "set broker.rack on every broker, raise the replication factor if needed, and run `milena cluster \
+             balance`. Otherwise, lower milena.min.insync.racks for these topics"
+        }
     }]
 }

@@ -113,17 +113,23 @@ impl ClusterSnapshot {
         snapshot.unhealthy = unhealthy(&snapshot.topics, &snapshot.topic_settings, &snapshot.brokers);
 
         let Self { cluster, topics, brokers, missing, .. } = &mut snapshot;
-        let (settings, visibility, of_crowded) = tokio::join!(
+        let names = topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>();
+        let (settings, visibility, of_crowded, of_all) = tokio::join!(
             broker_settings(admin, brokers, by),
             until(by, acl_visibility::of_topics(admin, &cluster.nodes, topics, brokers)),
             until(by, settings_of_crowded(admin, brokers)),
+            // Only the checks of racks need these. They are separate, because one denied topic fails a whole request.
+            until(by, TopicSettings::of(admin, &names)),
         );
         keep(missing, None, Fact::Topics, visibility);
         keep(missing, None, Fact::TransactionalIds, transactional_ids);
         let settings = keep(missing, None, Fact::BrokerConfigs, settings).unwrap_or_default();
         let of_crowded = keep(missing, None, Fact::TopicConfigs, of_crowded).unwrap_or_default();
+        let is_redundant = brokers.racks.is_empty() || missing.iter().any(|one| one.what == Fact::TopicConfigs);
+        let mut ignored = Vec::new();
+        let of_all = keep(if is_redundant { &mut ignored } else { missing }, None, Fact::TopicConfigs, of_all);
         snapshot.settings = settings;
-        snapshot.topic_settings.extend(of_crowded);
+        snapshot.topic_settings.extend(of_crowded.into_iter().chain(of_all.unwrap_or_default()));
 
         snapshot.measure_lag(admin, listings, by).await;
         snapshot.note_unknown_groups();
