@@ -53,6 +53,7 @@ mod logins;
 mod lost_disks;
 mod lost_ends;
 mod metadata;
+mod mirror_control;
 mod mounts;
 mod moves;
 mod offsets;
