@@ -224,9 +224,9 @@ fn alter_configs_keeps_what_belongs_to_mirrors() {
         (ResourceType::Broker, "", &[min_isr, ("milena.mirror.dr.bootstrap.servers", Some("new:1"))], INVALID),
     ];
     for (kind, name, configs, expected) in cases {
-        let config = |&(name, value): &(&'static str, Option<&'static str>)| alter_configs::AlterableConfig {
-            name: name.into(),
-            value: value.map(Str::from),
+        let config = |&(name, value): &(&str, Option<&str>)| alter_configs::AlterableConfig {
+            name: name.to_owned().into(),
+            value: value.map(|value| value.to_owned().into()),
         };
         let configs = configs.iter().map(config).collect();
         let resource =
