@@ -102,6 +102,11 @@ fn groups(snapshot: &ClusterSnapshot, out: &mut Writer) {
     let help = "Records that reached a share group's delivery limit since its share coordinators last moved";
     per_topic(snapshot, out.gauges("milena_consumergroup_dropped_records", help), is_committed, |it| it.dropped);
 
+    let mut family = out.gauges("kafka_consumergroup_members", "Members of the group");
+    for (group, members) in snapshot.groups.all.iter().filter_map(|group| Some((group, group.members?))) {
+        family.series(&[("consumergroup", &group.id)], members as i64);
+    }
+
     let help = "Time of the group's last offset commit or acknowledgement";
     let mut family = out.gauges("milena_consumergroup_last_commit_timestamp_seconds", help);
     for (group, at) in snapshot.groups.all.iter().filter_map(|group| Some((group, group.last_commit()?))) {

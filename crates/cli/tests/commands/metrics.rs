@@ -83,6 +83,7 @@ const LABELS: &[(&str, &str)] = &[
     ("milena_remote_storage_failure", "reason"),
     ("milena_consumergroup_last_commit", "consumergroup"),
     ("milena_consumergroup_", "consumergroup topic"),
+    ("kafka_consumergroup_members", "consumergroup"),
     ("kafka_consumergroup_lag_sum", "consumergroup topic"),
     ("kafka_consumergroup_current_offset_sum", "consumergroup topic"),
     ("kafka_consumergroup_", "consumergroup topic partition"),

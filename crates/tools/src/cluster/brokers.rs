@@ -17,7 +17,7 @@ use protocol::{
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ANSWER_TIMEOUT, DiskTrouble, Limits, join_all,
+    ANSWER_TIMEOUT, DiskTrouble, Limits, Total, join_all,
     node_status::{self, NodeStatuses},
     replica_lag::holder,
     snapshot::late,
@@ -148,7 +148,7 @@ impl Brokers {
         self.describe_dirs(admin, ids.copied(), Some(topics), ANSWER_TIMEOUT + timeouts::for_replicas(topics)).await;
     }
 
-    async fn describe_dirs(
+    pub(super) async fn describe_dirs(
         &mut self,
         admin: &Admin,
         ids: impl IntoIterator<Item = BrokerId>,
@@ -321,6 +321,22 @@ impl Brokers {
     pub fn used_bytes(&self, id: BrokerId, dir: &LogDir) -> Option<i64> {
         let has_closed_logs = self.offline_logs.values().any(|brokers| brokers.contains(&id));
         (dir.error.is_none() && !has_closed_logs).then(|| dir.used_bytes())
+    }
+
+    /// The size of each topic on the disks of all its replicas.
+    pub(super) fn topic_sizes(&self, topics: &[Topic]) -> Vec<Total> {
+        let mut found = SortedMap::<&str, (i64, usize)>::new();
+        for replica in self.dirs.values().flatten().flat_map(|dir| &dir.replicas) {
+            let (bytes, replicas) = found.entry(replica.partition.topic.as_str()).or_default();
+            *bytes += replica.size;
+            *replicas += usize::from(!replica.is_future);
+        }
+        let sizes = topics.iter().map(|topic| {
+            let (known, replicas) = found.get(topic.name.as_str()).copied().unwrap_or_default();
+            let all = topic.partitions.iter().map(|partition| partition.replicas.len()).sum::<usize>();
+            Total { known, is_whole: replicas >= all && topic.error.is_none() }
+        });
+        sizes.collect()
     }
 
     /// The size of a replica, if its broker was asked and has answered.

@@ -16,10 +16,11 @@ use protocol::{
 use tokio::time::{Instant, timeout};
 
 use super::{
-    ANSWER_TIMEOUT, Brokers, Limits, MinIsr,
+    ANSWER_TIMEOUT, Brokers, Limits, MinIsr, Total,
     brokers::{is_crowded, is_crowded_volume},
     join_all,
     replica_lag::holder,
+    timeouts,
 };
 
 /// Why a node cannot write to a log.
@@ -57,14 +58,22 @@ impl Brokers {
     }
 
     /// Finds the logs that these brokers cannot open. One that takes long to list its replicas is not called silent.
-    pub(crate) async fn probe_logs(&mut self, admin: &Admin, ids: &SortedSet<BrokerId>, topics: &[Topic]) {
+    /// Returns the [sizes](Self::topic_sizes) of the topics on these brokers.
+    pub(crate) async fn probe_logs(
+        &mut self,
+        admin: &Admin,
+        ids: &SortedSet<BrokerId>,
+        topics: &[Topic],
+    ) -> Vec<Total> {
         let mut asked = Self { up: self.up.clone(), unreachable: self.unreachable.clone(), ..Self::default() };
-        asked.look_at(admin, ids.iter().copied()).await;
+        asked.describe_dirs(admin, ids.iter().copied(), None, ANSWER_TIMEOUT + timeouts::for_replicas(topics)).await;
         asked.look_for_offline_logs(admin, topics, Instant::now() + ANSWER_TIMEOUT).await;
+        let sizes = asked.topic_sizes(topics);
         for (partition, brokers) in asked.offline_logs {
             self.offline_logs.entry(partition).or_default().extend(brokers);
         }
         self.waiting_logs.extend(asked.waiting_logs);
+        sizes
     }
 
     async fn ask_for_limits(&mut self, admin: &Admin, ids: Vec<BrokerId>) {

@@ -21,6 +21,7 @@ mod coordinators;
 mod lag;
 mod log_offsets;
 mod offsets;
+mod totals;
 
 pub(super) use coordinators::coordinated;
 pub use lag::{Arrivals, LostRecords, SlowGroup, Uncommitted};
@@ -28,6 +29,7 @@ pub(crate) use log_offsets::log_tails;
 pub(super) use log_offsets::measure;
 pub(super) use offsets::{End, by_leader, call, ends, starts};
 pub use offsets::{Offsets, Place};
+pub(crate) use totals::total_lags;
 
 /// The prefix of the groups in which `milena table sync` publishes its offsets.
 pub const TABLE_GROUPS: &str = "milena-table-";
@@ -41,6 +43,8 @@ pub struct Group {
     /// The state from ListGroups; empty for old brokers.
     pub state: String,
     pub activity: Activity,
+    /// The number of members; `None` if unknown.
+    pub members: Option<usize>,
     /// Why its offsets or its members are unknown.
     pub(super) refusal: Option<ErrorCode>,
     /// Sorted by place.
@@ -141,6 +145,12 @@ struct Logs {
 }
 
 impl Logs {
+    fn lag(&self, group: &Group, ends: &Offsets, is_selected: impl Fn(usize) -> bool) -> Option<Total> {
+        let selected = self.progress(group, ends).filter(|((topic, _), _)| is_selected(*topic));
+        let total = Total::of(selected.map(|(_, progress)| progress.lag_in_total()))?;
+        Some(Total { is_whole: total.is_whole && group.is_known(), ..total })
+    }
+
     fn progress(&self, group: &Group, ends: &Offsets) -> impl Iterator<Item = (Place, Progress)> {
         group.partitions().map(move |(place, position)| {
             let offset = position.map_or(Offset::ZERO, |position| position.offset);
@@ -164,8 +174,6 @@ impl ClusterSnapshot {
 
     /// A group's lag in the topics that `is_selected` picks by their index. `None` if it consumes none of them.
     pub fn lag(&self, group: &Group, is_selected: impl Fn(usize) -> bool) -> Option<Total> {
-        let selected = self.progress(group).filter(|((topic, _), _)| is_selected(*topic));
-        let total = Total::of(selected.map(|(_, progress)| progress.lag_in_total()))?;
-        Some(Total { is_whole: total.is_whole && group.is_known(), ..total })
+        self.groups.logs.lag(group, &self.ends, is_selected)
     }
 }

@@ -282,18 +282,7 @@ impl ClusterSnapshot {
     /// The bytes of each topic on all disks.
     #[must_use]
     pub fn topic_sizes(&self) -> SortedMap<&str, Total> {
-        let mut found = SortedMap::<&str, (i64, usize)>::new();
-        for replica in self.brokers.dirs.values().flatten().flat_map(|dir| &dir.replicas) {
-            let (bytes, replicas) = found.entry(replica.partition.topic.as_str()).or_default();
-            *bytes += replica.size;
-            *replicas += usize::from(!replica.is_future);
-        }
-        let sizes = self.topics.iter().map(|topic| {
-            let (known, replicas) = found.get(topic.name.as_str()).copied().unwrap_or_default();
-            let all = topic.partitions.iter().map(|partition| partition.replicas.len()).sum::<usize>();
-            (topic.name.as_str(), Total { known, is_whole: replicas >= all })
-        });
-        sizes.collect()
+        self.topics.iter().map(|topic| topic.name.as_str()).zip(self.brokers.topic_sizes(&self.topics)).collect()
     }
 
     /// The partitions that have no leader who answers.

@@ -9,6 +9,20 @@ pub struct Total {
 }
 
 impl Total {
+    pub const UNKNOWN: Self = Self { known: 0, is_whole: false };
+
+    /// The sum, unless a part is unknown.
+    #[must_use]
+    pub fn exact(self) -> Option<i64> {
+        self.is_whole.then_some(self.known)
+    }
+
+    /// A sort key. A lower bound ranks above an exact sum of the same value, so unknown ranks above 0.
+    #[must_use]
+    pub fn rank(self) -> (i64, bool) {
+        (self.known, !self.is_whole)
+    }
+
     /// Adds up the parts; `None` if there are none.
     pub fn of(parts: impl IntoIterator<Item = Option<i64>>) -> Option<Self> {
         let parts = parts.into_iter().map(|part| Self { known: part.unwrap_or(0), is_whole: part.is_some() });

@@ -43,6 +43,7 @@ pub(in crate::cluster) async fn coordinated(
         id: owned(&group.group_id),
         kind: owned(&group.group_type),
         state: owned(&group.group_state),
+        members: ["Empty", "Dead"].contains(&&*group.group_state.to_text()).then_some(0),
         refusal: None,
         positions: Vec::new(),
         activity: Activity::Unknown,
@@ -81,6 +82,7 @@ pub(in crate::cluster) async fn coordinated(
         group.assigned_at =
             rebalance.and_then(|last| Some(Timestamp(last.began.0.saturating_add_unsigned(last.took_ms?))));
         group.assigned_before = group.assigned_before.filter(|_| rebalance.is_none());
+        group.members = Some(found.members.len());
         group.state.clone_from(&found.state);
         // Its last member may have left since it was listed.
         group.activity = activity(group, None);

@@ -23,6 +23,7 @@ fn group(kind: &str, activity: Activity, offset: i64, committed_at: i64) -> Grou
         kind: kind.to_owned(),
         state: if activity == Activity::Members { "Stable" } else { "Empty" }.to_owned(),
         activity,
+        members: None,
         refusal: None,
         positions: vec![(PLACE, position)],
         assigned: Some([PLACE].into_iter().collect()),
