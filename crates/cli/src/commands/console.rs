@@ -178,8 +178,8 @@ pub(super) struct Beside<'a> {
     pub(super) servers: String,
     /// The host of the nodes. In a container, nobody would reach loopback.
     pub(super) host: &'a str,
-    /// Whether to leave the usual port to others.
-    pub(super) takes_any_port: bool,
+    /// By default, it takes the usual port, or another one if that is in use.
+    pub(super) port: Option<u16>,
     pub(super) anonymous: Option<Anonymous>,
     /// The node, if it runs in this process.
     pub(super) node: Option<(&'a Server, &'a Registry)>,
@@ -194,12 +194,15 @@ pub(super) struct Urls {
 }
 
 impl Beside<'_> {
-    /// Serves them for as long as the process runs. If the usual port is in use, it takes another one.
+    pub(super) fn bind(host: &str, port: u16) -> io::Result<(TcpListener, SocketAddr)> {
+        listening(if host == "localhost" { "127.0.0.1" } else { host }, port)
+    }
+
+    /// Serves them for as long as the process runs.
     pub(super) fn start(self) -> Result<Urls> {
         let cluster = ClusterOptions::bootstrap(&self.servers)?;
-        let host = if self.host == "localhost" { "127.0.0.1" } else { self.host };
-        let (socket, address) = match listening(host, if self.takes_any_port { 0 } else { PORT }) {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => listening(host, 0)?,
+        let (socket, address) = match Self::bind(self.host, self.port.unwrap_or(PORT)) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && self.port.is_none() => Self::bind(self.host, 0)?,
             bound => bound?,
         };
         let registry = self.node.map_or_else(|| registry(&cluster, false), |(_, registry)| registry.clone());

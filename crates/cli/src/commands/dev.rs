@@ -88,6 +88,10 @@ pub(crate) struct Dev {
     /// The address that clients connect to, if it differs from --host and --port; single node only
     #[arg(long, value_name = "HOST:PORT")]
     advertised: Option<String>,
+    /// The port that the console and the schema registry share; 0 picks a free port [default: 8081, or a free port if
+    /// that is in use]
+    #[arg(long, visible_alias = "registry-port", value_name = "PORT")]
+    console_port: Option<u16>,
     /// The port for metrics and health checks, on 127.0.0.1; 0 picks a free port
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     http_port: u16,
@@ -143,6 +147,7 @@ Examples:
   milena dev --secure
   milena dev --nodes 3
   milena dev --port 0 --ephemeral
+  milena dev --port 9192 --console-port 8181 --data-dir second
   milena dev --host 0.0.0.0 --advertised mymachine:9092
   milena dev --topic orders:3 --topic users:1:cleanup.policy=compact
   milena dev --override auto.create.topics.enable=false
@@ -199,6 +204,7 @@ fn run(command: &Dev) -> Result<ExitCode> {
     }
     overrides::check(command)?;
     topics::check(command)?;
+    check_console_port(command)?;
     let mut stop = Stop::watch(command)?;
     let dir = if command.ephemeral { Dir::ephemeral()? } else { Dir::kept(command.data_dir.clone()) };
     let remote = command.remote.as_ref().map(|folder| Remote::prepare(folder, &dir.path)).transpose()?;
@@ -208,6 +214,17 @@ fn run(command: &Dev) -> Result<ExitCode> {
         run_one(command, &dir, remote.as_ref(), &mut stop, began)?;
     }
     Ok(stop.exit_code())
+}
+
+/// The console starts last, and the nodes run without it. So an explicit port is checked before anything starts.
+fn check_console_port(command: &Dev) -> Result<()> {
+    let Some(port) = command.console_port.filter(|port| *port != 0) else { return Ok(()) };
+    let node_ports = u32::from(command.port)..u32::from(command.port) + 2 * u32::from(command.nodes);
+    if port == command.http_port || (command.port != 0 && node_ports.contains(&port.into())) {
+        return Err(Usage(format!("--console-port {port} is also a port of the nodes")).into());
+    }
+    let bound = console::Beside::bind(&command.host, port);
+    bound.map(drop).with_context(|| format!("--console-port: cannot listen on {}:{port}", command.host))
 }
 
 /// Runs a single node in this process.
@@ -316,7 +333,7 @@ impl Dev {
         console::Beside {
             servers,
             host: &self.host,
-            takes_any_port,
+            port: self.console_port.or(takes_any_port.then_some(0)),
             anonymous: self.anonymous,
             node,
             is_secured: self.secure,
