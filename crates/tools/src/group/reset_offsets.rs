@@ -27,6 +27,19 @@ pub enum Scope<'a> {
     AllTopics,
     /// These partitions of each topic; all of them if the list is empty.
     Topics { names: &'a [&'a str], partitions: &'a [i32] },
+    /// The same, with a separate list for each topic.
+    PerTopic(&'a [(&'a str, Vec<i32>)]),
+}
+
+impl<'a> Scope<'a> {
+    /// The named topics with their partitions; `None` for all topics.
+    fn named(self) -> Option<Vec<(&'a str, &'a [i32])>> {
+        match self {
+            Self::AllTopics => None,
+            Self::Topics { names, partitions } => Some(names.iter().map(|name| (*name, partitions)).collect()),
+            Self::PerTopic(topics) => Some(topics.iter().map(|(name, partitions)| (*name, &partitions[..])).collect()),
+        }
+    }
 }
 
 /// Where the offsets move.
@@ -127,15 +140,15 @@ impl ResetPlan {
         let positions = positions(admin, group, is_share).await.about(Resource::group(group))?;
         let is_of_all = matches!(scope, Scope::AllTopics) && !matches!(target, Target::Copied);
         let may_be_incomplete = is_of_all && may_hide_topics(admin).await;
-        let partitions = match scope {
+        let partitions = match scope.named() {
             _ if matches!(target, Target::Copied) => select_copied(admin, scope, copied).await?,
-            Scope::AllTopics if positions.is_empty() => {
+            None if positions.is_empty() => {
                 return Err(
                     GroupGuard::NoOffsets { group: group.to_owned(), may_hide_topics: may_be_incomplete }.into()
                 );
             }
-            Scope::AllTopics => positions.keys().cloned().collect(),
-            Scope::Topics { names, partitions } => select(admin, names, partitions).await?,
+            None => positions.keys().cloned().collect(),
+            Some(named) => select(admin, &named).await?,
         };
         let topic_ids = TopicIds::read(admin, partitions.iter().map(|partition| partition.topic.as_str())).await?;
         let starts = offsets(admin, &partitions, OffsetSpec::Earliest).await?;
@@ -233,8 +246,8 @@ impl Plan for ResetPlan {
 
 /// The ACLs to commit offsets. `all` are the partitions that [`Scope::AllTopics`] stands for.
 fn acls<'a>(group: &str, scope: Scope<'_>, all: impl Iterator<Item = &'a TopicPartition>) -> Vec<RequiredAcl> {
-    if let Scope::Topics { names, .. } = scope {
-        return RequiredAcl::consumer(names, Some(group));
+    if let Some(named) = scope.named() {
+        return RequiredAcl::consumer(&named.iter().map(|(name, _)| *name).collect::<Vec<_>>(), Some(group));
     }
     let topics = all.map(|partition| partition.topic.as_str()).collect::<SortedSet<_>>();
     let listed = if topics.len() <= RequiredAcl::TOPICS_MAX { topics.iter().copied().collect() } else { Vec::new() };
@@ -263,21 +276,23 @@ async fn select_copied(
     scope: Scope<'_>,
     copied: &PartitionOffsets,
 ) -> Result<SortedSet<TopicPartition>, Error> {
-    let Scope::Topics { names, partitions } = scope else { return Ok(copied.keys().cloned().collect()) };
-    let mut selected = select(admin, names, partitions).await?;
-    if let Some(name) = selected.iter().find(|name| !partitions.is_empty() && !copied.contains_key(*name)) {
-        return Err(GroupGuard::NothingToCopyForPartition(name.clone()).into());
+    let Some(named) = scope.named() else { return Ok(copied.keys().cloned().collect()) };
+    let mut selected = select(admin, &named).await?;
+    let mut explicit =
+        named.iter().flat_map(|(topic, all)| all.iter().map(|index| TopicPartition::new(*topic, *index)));
+    if let Some(name) = explicit.find(|name| !copied.contains_key(name)) {
+        return Err(GroupGuard::NothingToCopyForPartition(name).into());
     }
     selected.retain(|name| copied.contains_key(name));
-    match names.iter().find(|topic| !selected.iter().any(|name| name.topic == **topic)) {
-        Some(topic) => Err(GroupGuard::NothingToCopyForTopic((*topic).to_owned()).into()),
+    match named.iter().find(|(topic, _)| !selected.iter().any(|name| name.topic == *topic)) {
+        Some((topic, _)) => Err(GroupGuard::NothingToCopyForTopic((*topic).to_owned()).into()),
         None => Ok(selected),
     }
 }
 
-async fn select(admin: &Admin, topics: &[&str], wanted: &[i32]) -> Result<SortedSet<TopicPartition>, Error> {
+async fn select(admin: &Admin, topics: &[(&str, &[i32])]) -> Result<SortedSet<TopicPartition>, Error> {
     let mut partitions = SortedSet::new();
-    for &name in topics {
+    for &(name, wanted) in topics {
         let topic = admin.cluster().topic(name, false).await?;
         let indexes = topic.partitions.iter().map(|partition| partition.index).collect::<Vec<_>>();
         if let Some(absent) = wanted.iter().find(|index| !indexes.contains(index)) {

@@ -17,8 +17,8 @@ use tools::{
 };
 
 use crate::{
-    commands::strs,
     context::Out,
+    failure::Usage,
     instant,
     text::{self, Table},
 };
@@ -27,7 +27,7 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   milena group reset-offsets billing --topic orders --to-earliest
-  milena group reset-offsets billing --topic orders -p 3 --to-offset 9 --execute
+  milena group reset-offsets billing --topic orders:3 --to-offset 9 --execute
   milena group reset-offsets billing --all-topics --execute \\
     --to-datetime 2026-11-25T08:00:00Z
   milena group reset-offsets billing --all-topics --shift-by -100 --execute
@@ -53,8 +53,8 @@ pub(crate) struct ResetOffsets {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct ScopeArgs {
-    /// A topic whose offsets to reset; may be repeated
-    #[arg(short, long = "topic", value_name = "TOPIC", value_delimiter = ',')]
+    /// A topic whose offsets to reset, or some of its partitions, as in orders:0,1; may be repeated
+    #[arg(short, long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
     /// All topics that the group has committed offsets for, or all topics in --to-group or --from-file
     #[arg(long)]
@@ -89,8 +89,8 @@ struct TargetArgs {
 
 /// Shows the new offsets, and sets them with `--execute`.
 pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) -> Result<()> {
-    let (names, partitions) = (&strs(&command.scope.topics), &command.partitions);
-    let scope = if command.scope.all_topics { Scope::AllTopics } else { Scope::Topics { names, partitions } };
+    let topics = parse_topics(&command.scope.topics, &command.partitions)?;
+    let scope = if command.scope.all_topics { Scope::AllTopics } else { Scope::PerTopic(&topics) };
     let target = match command.target {
         TargetArgs { to_offset: Some(offset), .. } => Target::Offset(Offset(offset)),
         TargetArgs { to_datetime: Some(time), .. } => Target::Datetime(time),
@@ -112,6 +112,30 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) ->
         plan.may_be_incomplete = tools::hidden::may_hide_topics(admin).await;
     }
     out.print(&if command.execute { plan.apply(admin, &Unattended).await? } else { plan }, print_plan)
+}
+
+/// Commas separate topics, except that they separate partitions after a colon, as in Kafka's tool.
+fn parse_topics<'a>(words: &'a [String], common: &[i32]) -> Result<Vec<(&'a str, Vec<i32>)>, Usage> {
+    let mut topics = Vec::<(&str, Vec<i32>)>::new();
+    for word in words {
+        let invalid = || Usage(format!("--topic {word}: expected TOPIC or TOPIC:PARTITIONS, such as orders:0,1"));
+        let index = |text: &str| text.parse::<i32>().ok().filter(|index| *index >= 0).ok_or_else(invalid);
+        let mut is_in_list = false;
+        for item in word.split(',') {
+            match (item.split_once(':'), topics.last_mut()) {
+                (Some(_), _) if !common.is_empty() => {
+                    return Err(Usage("--partition cannot be used with --topic TOPIC:PARTITIONS".to_owned()));
+                }
+                (Some((name, first)), _) => {
+                    topics.push((name, vec![index(first)?]));
+                    is_in_list = true;
+                }
+                (None, Some((_, partitions))) if is_in_list => partitions.push(index(item)?),
+                (None, _) => topics.push((item, common.to_vec())),
+            }
+        }
+    }
+    Ok(topics)
 }
 
 fn print_plan(
