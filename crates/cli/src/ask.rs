@@ -25,6 +25,10 @@ impl Consent {
         !self.yes
     }
 
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.dry_run
+    }
+
     /// With `--dry-run`, prints a plan and returns `true`.
     pub(crate) fn only_shows<T: ToJson>(
         &self,

@@ -90,6 +90,7 @@ const ANSWERS: &[(&str, &[&str], &str)] = &[
         "without --follow, the command stops at the end; --max-time 10s limits the whole run",
     ),
     ("consume", &["--include", "--whitelist"], "use `milena consume --regex PATTERN`"),
+    ("consume", &["-s", "--key-deserializer", "--value-deserializer"], "use --key-type, --value-type or --decode"),
     ("consume", &["--filter-key", "--filter-value"], "use --key, --key-contains or --value-contains"),
     ("produce", &["--property", "--reader-property"], "--key-separator : splits each line into key and value"),
     ("produce", &["-f", "--format"], "--key-separator splits lines, and --input json reads whole records"),

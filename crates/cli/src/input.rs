@@ -60,6 +60,12 @@ impl Lines {
         Ok(Some(if self.as_is { None } else { doubts::about(self.input.fill_buf()?) }))
     }
 
+    /// The whole input with its line ends, but without a byte-order mark, and converted from UTF-16.
+    pub(crate) fn into_text(mut self) -> io::Result<impl BufRead> {
+        self.begin()?;
+        Ok(self.input)
+    }
+
     fn begin(&mut self) -> io::Result<()> {
         if std::mem::replace(&mut self.is_begun, true) || self.as_is { Ok(()) } else { self.heed_mark() }
     }

@@ -38,6 +38,8 @@ mod habits;
 mod hanging;
 #[path = "commands/hints.rs"]
 mod hints;
+#[path = "commands/lists.rs"]
+mod lists;
 #[path = "commands/logs.rs"]
 mod logs;
 #[path = "commands/many.rs"]
@@ -56,6 +58,8 @@ mod produce;
 mod profiles;
 #[path = "commands/quotas.rs"]
 mod quotas;
+#[path = "commands/records.rs"]
+mod records;
 #[path = "commands/remedies.rs"]
 mod remedies;
 #[path = "commands/restarts.rs"]

@@ -35,6 +35,7 @@ mod filter;
 mod isolation;
 mod polled;
 mod range;
+mod share;
 mod topic_ids;
 mod turns;
 
@@ -47,6 +48,7 @@ pub use filter::Filter;
 pub use isolation::Isolation;
 use polled::Polled;
 pub use range::{Chunk, RangeReader};
+pub use share::ShareConsumer;
 use topic_ids::TopicIds;
 use turns::Turns;
 

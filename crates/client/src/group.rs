@@ -49,6 +49,7 @@ mod recreated;
 
 pub use error::{GroupError, GroupRequest};
 use heartbeats::Heartbeats;
+pub(crate) use heartbeats::new_member_id;
 use recreated::Recreated;
 
 /// The protocol type of consumers.

@@ -3,17 +3,19 @@
 //! A record matches if its key, its value or a header has the text. JSON, Avro and Protobuf store text as UTF-8, so
 //! it is found even without their schemas.
 
-use std::{ops::Range, sync::Arc};
+use std::sync::Arc;
 
-use memchr::memmem::Finder;
 use protocol::types::{Offset, Timestamp};
 
 use crate::consumer::ConsumedRecord;
 
 mod escapes;
 mod excerpt;
+mod needle;
 
+pub use escapes::{readable_json, unescape};
 pub use excerpt::{Excerpt, Piece};
+pub use needle::{Needle, fold_case};
 
 /// How many bytes of a key, a value or a header a page shows.
 const SHOWN_MAX: usize = 4096;
@@ -24,11 +26,9 @@ const DECODED_MAX: usize = 64 << 10;
 /// Which records are wanted.
 #[derive(Clone, Debug)]
 pub struct Wanted {
-    text: Finder<'static>,
+    text: Needle,
     /// Whether the text is the whole key.
     is_key: bool,
-    /// Whether the text has characters that some writers of JSON escape.
-    may_be_escaped: bool,
 }
 
 /// What a page shows of a record. Long keys, values and headers are truncated.
@@ -69,26 +69,21 @@ impl Wanted {
     /// The records with a text; all if it is empty.
     #[must_use]
     pub fn new(text: &str, is_key: bool) -> Self {
-        let may_be_escaped = !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b" -_.,:@".contains(&byte));
-        Self { text: Finder::new(text.as_bytes()).into_owned(), is_key, may_be_escaped }
+        Self { text: Needle::new(text, false), is_key }
+    }
+
+    /// Like [`Self::new`], but in any case.
+    #[must_use]
+    pub fn ignoring_case(text: &str, is_key: bool) -> Self {
+        Self { text: Needle::new(text, true), is_key }
     }
 
     /// Whether it wants a record.
     #[must_use]
     pub fn has(&self, record: &ConsumedRecord) -> bool {
-        let text = self.text.needle();
         match self.is_key {
-            true => record.key.as_deref() == Some(text),
-            false => text.is_empty() || parts(record).any(|part| self.find(part).is_some()),
-        }
-    }
-
-    /// The first bytes that stand for the text.
-    fn find(&self, part: &[u8]) -> Option<Range<usize>> {
-        match self.text.find(part) {
-            Some(at) => Some(at..at + self.text.needle().len()),
-            None if self.may_be_escaped => escapes::find(&self.text, part),
-            None => None,
+            true => record.key.as_deref().is_some_and(|key| self.text.equals(key)),
+            false => self.text.is_empty() || parts(record).any(|part| self.text.find(part).is_some()),
         }
     }
 
@@ -98,7 +93,7 @@ impl Wanted {
         let ConsumedRecord { topic, partition, offset, timestamp, key, value, headers, .. } = record;
         let max = if topic.starts_with("__") { DECODED_MAX } else { SHOWN_MAX };
         let of = |part: Vec<u8>, is_searched: bool| {
-            let matched = is_searched.then(|| self.find(&part)).flatten().filter(|matched| !matched.is_empty());
+            let matched = is_searched.then(|| self.text.find(&part)).flatten().filter(|matched| !matched.is_empty());
             Excerpt::of(part, matched, max)
         };
         let other = |part: Vec<u8>| of(part, !self.is_key);
@@ -120,13 +115,13 @@ impl Wanted {
     /// Whether a decoded key or value has the text.
     #[must_use]
     pub fn is_in(&self, decoded: &str) -> bool {
-        !self.is_key && self.find(decoded.as_bytes()).is_some()
+        !self.is_key && self.text.find(decoded.as_bytes()).is_some()
     }
 
     /// What a page shows of it.
     #[must_use]
     pub fn excerpt(&self, decoded: String) -> Excerpt {
-        let matched = self.find(decoded.as_bytes()).filter(|matched| !matched.is_empty() && !self.is_key);
+        let matched = self.text.find(decoded.as_bytes()).filter(|matched| !matched.is_empty() && !self.is_key);
         Excerpt::of(decoded.into_bytes(), matched, SHOWN_MAX)
     }
 }

@@ -11,6 +11,7 @@ use protocol::types::TopicPartition;
 
 use crate::{error::Usage, human, offsets::PartitionOffsets};
 
+mod csv;
 mod decoding;
 mod format;
 mod last;

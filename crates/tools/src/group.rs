@@ -12,7 +12,11 @@ use protocol::{
 };
 use serde_json::{Value, json};
 
-use crate::{ToJson, hidden, topic};
+use crate::{
+    ToJson,
+    cluster::{Total, total_lags},
+    hidden, topic,
+};
 
 mod beyond_end;
 pub mod delete_offsets;
@@ -40,9 +44,33 @@ pub struct GroupList {
     pub may_hide: bool,
     /// The coordinators that did not answer. Their groups are missing.
     pub unanswered: Vec<(BrokerId, AdminError)>,
+    /// `None` before [`Self::measure_lag`].
+    lags: Option<SortedMap<String, Option<Total>>>,
 }
 
 impl GroupList {
+    /// Looks up the lag of the groups. The number of requests depends on the brokers, with one batch per 1,000 groups.
+    pub async fn measure_lag(&mut self, admin: &Admin) -> Result<(), AdminError> {
+        if self.items.is_empty() {
+            return Ok(());
+        }
+        let silent = self.unanswered.iter().map(|(id, _)| *id).collect::<Vec<_>>();
+        let (lags, may_hide_topics) = tokio::join!(total_lags(admin, &silent), hidden::may_hide_topics(admin));
+        let mut lags = lags?;
+        // Coordinators silently omit the offsets in unauthorized topics.
+        if may_hide_topics {
+            lags.values_mut().for_each(|lag| *lag = Some(Total { is_whole: false, ..lag.unwrap_or(Total::UNKNOWN) }));
+        }
+        self.lags = Some(lags);
+        Ok(())
+    }
+
+    /// A group's total lag; `None` if it has neither offsets nor assigned partitions.
+    #[must_use]
+    pub fn lag(&self, id: &str) -> Option<Total> {
+        self.lags.as_ref().and_then(|lags| lags.get(id).copied()).unwrap_or(Some(Total::UNKNOWN))
+    }
+
     #[must_use]
     pub fn may_be_incomplete(&self) -> bool {
         self.leaderless > 0 || self.may_hide || !self.unanswered.is_empty()
@@ -73,13 +101,20 @@ async fn with_gaps(
 ) -> Result<GroupList, AdminError> {
     let may_hide = hidden::may_hide_groups(admin).await;
     let leaderless = topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await?;
-    Ok(GroupList { items, leaderless, may_hide, unanswered })
+    Ok(GroupList { items, leaderless, may_hide, unanswered, lags: None })
 }
 
 impl ToJson for GroupList {
     fn to_json(&self) -> Value {
+        let groups = self.items.iter().map(|group| {
+            let mut object = group.to_json();
+            if self.lags.is_some() {
+                object["lag"] = self.lag(&group.id).and_then(Total::exact).into();
+            }
+            object
+        });
         json!({
-            "groups": self.items.to_json(),
+            "groups": groups.collect::<Value>(),
             "may_be_incomplete": self.may_be_incomplete(),
             "unanswered_brokers": self.unanswered.iter().map(|(id, _)| id.0).collect::<Value>(),
         })

@@ -8,17 +8,20 @@ use client::{
     producer::{Acks, Delivery, ProduceError, ProducerOptions},
 };
 use protocol::{
+    ErrorCode,
     records::{Compression, CompressionType},
     sorted::SortedMap,
     types::{Offset, Timestamp},
 };
 
-use crate::{human, retention::Expiry};
+use crate::{human, retention::Expiry, writer::Placed};
 
+mod csv;
 mod json;
 mod layout;
 mod line_set;
 
+pub use csv::{CsvOptions, CsvRows};
 pub use layout::{Input, Key, Layout, Separator};
 pub use line_set::LineSet;
 
@@ -83,6 +86,10 @@ impl From<ProduceError> for ImportError {
 #[must_use]
 pub fn annotate(error: crate::Error, topic: &str, transactional_id: Option<&str>) -> crate::Error {
     use crate::error::{Activity, RequiredAcl};
+    // The search for a deleted key has its own ACLs.
+    if error.activity().is_some() {
+        return error;
+    }
     error.during(Activity::Produce).requires(RequiredAcl::producer(topic, transactional_id))
 }
 
@@ -127,6 +134,9 @@ pub struct Import {
     expiry: Option<Expiry>,
     /// How many records had already expired when they were passed to the producer.
     expired: i64,
+    is_topic_checked: bool,
+    /// The partition count of the topic that it has created, until that is reported.
+    created: Option<i32>,
 }
 
 impl Import {
@@ -156,6 +166,8 @@ impl Import {
             written,
             expiry: None,
             expired: 0,
+            is_topic_checked: false,
+            created: None,
         })
     }
 
@@ -178,7 +190,7 @@ impl Import {
         if lines.is_empty() {
             return Ok(());
         }
-        let count = self.producer.partition_count(&self.topic).await?;
+        let count = self.partition_count().await?;
         if self.needs_limit(&lines) {
             self.ask_for_limit().await;
         }
@@ -187,6 +199,40 @@ impl Import {
             self.producer.send_full().await?;
         }
         Ok(())
+    }
+
+    /// Takes records that are already complete. Each counts as a line.
+    ///
+    /// # Errors
+    /// A partition does not exist, or a batch has failed.
+    pub async fn add_placed(&mut self, records: &[Placed]) -> Result<(), ProduceError> {
+        for (partition, record) in records {
+            self.taken += 1;
+            self.producer.send(&self.topic, *partition, record).await?;
+        }
+        Ok(())
+    }
+
+    /// The producer creates a missing topic implicitly, so the first call checks beforehand whether it exists.
+    async fn partition_count(&mut self) -> Result<i32, ProduceError> {
+        if self.is_topic_checked {
+            return self.producer.partition_count(&self.topic).await;
+        }
+        self.is_topic_checked = true;
+        let cluster = self.admin.cluster();
+        let found = cluster.metadata(Some(&[&self.topic]), false).await.map(|all| all.topics).unwrap_or_default();
+        // The producer waits for leaders only if the topic is not cached.
+        if found.iter().flat_map(|topic| &topic.partitions).any(|one| one.leader.is_none()) {
+            cluster.forget_topic(&self.topic);
+        }
+        let count = self.producer.partition_count(&self.topic).await?;
+        self.created = found.iter().any(|topic| topic.error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).then_some(count);
+        Ok(count)
+    }
+
+    /// The partition count of the topic, once, if the import has caused its creation.
+    pub fn take_created(&mut self) -> Option<i32> {
+        self.created.take()
     }
 
     /// A limit that is in the way may have been raised since.
@@ -246,13 +292,13 @@ impl Import {
     /// # Errors
     /// The topic does not exist.
     pub async fn longest_line(&mut self) -> Result<u64, ImportError> {
-        self.producer.partition_count(&self.topic).await?;
+        self.partition_count().await?;
         self.ask_for_limit().await;
         let limit = self.limit.flatten().unwrap_or(REQUEST_MAX);
         Ok(match self.layout.input {
             // Only compressing or encoding it shows whether it fits.
             _ if self.compression != Compression::of(CompressionType::None) => u64::MAX,
-            _ if !self.layout.encoders.is_empty() => u64::MAX,
+            _ if !self.layout.encoders.is_empty() || self.layout.types != [None; 2] => u64::MAX,
             Input::Json { .. } => (limit * JSON_GROWTH + ASKS_AFTER) as u64,
             Input::Lines { .. } | Input::DeletedKeys => (limit + ASKS_AFTER) as u64,
         })

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::{
     List, ToJson,
     cluster::{
-        Brokers, MinIsr, TopicSettings,
+        Brokers, MinIsr, TopicSettings, Total,
         health::{Health, State},
         log_faults,
     },
@@ -40,6 +40,8 @@ pub use select::select_one;
 #[derive(Debug)]
 pub struct TopicListing {
     pub topic: Topic,
+    /// The bytes of all replicas on local disks.
+    pub size: Total,
     /// See [`min_replication_factor`].
     pub min_replication_factor: usize,
     /// Those without a leader who answers and can open the log.
@@ -61,9 +63,17 @@ pub struct TopicListing {
 
 /// All topics; Kafka's own ones only with `internal`.
 pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, AdminError> {
+    list_matching(admin, |topic| internal || !topic.internal).await
+}
+
+/// The selected topics. The number of requests depends on the brokers, not on the topics.
+pub async fn list_matching(
+    admin: &Admin,
+    is_selected: impl Fn(&Topic) -> bool,
+) -> Result<List<TopicListing>, AdminError> {
     let mut topics = admin.topics(None).await?;
     let may_hide = crate::hidden::may_hide_topics(admin).await;
-    topics.retain(|topic| internal || !topic.internal);
+    topics.retain(is_selected);
     let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
     // Without a quorum, the metadata go on naming dead brokers as leaders and as in sync.
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
@@ -71,7 +81,9 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
     let named = named.collect::<SortedSet<_>>();
     brokers.probe(admin, named.iter().copied()).await;
     let unseen = brokers.probe_disks(admin, &named).await;
-    brokers.probe_logs(admin, &named, &topics).await;
+    let holders = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
+    let holders = holders.copied().collect();
+    let sizes = brokers.probe_logs(admin, &holders, &topics).await;
     let answering = named.iter().copied().filter(|id| brokers.is_available(*id));
     let (flawed, complete) = log_faults::reported(admin, answering).await;
     let mut damaged = SortedMap::<&str, usize>::new();
@@ -109,7 +121,8 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
         let min_isr = settings.get(&topic.name).map_or(MinIsr::of(usize::MAX), TopicSettings::minimum);
         topic.partitions.iter().filter(|partition| brokers.needs_full_disk(topic, partition, min_isr)).count()
     };
-    let listing = |((topic, leaderless), full): ((Topic, usize), usize)| TopicListing {
+    let listing = |(((topic, leaderless), full), size): (((Topic, usize), usize), Total)| TopicListing {
+        size,
         leaderless,
         min_replication_factor: min_replication_factor(&topic, &brokers),
         unopened: unopened(&topic, &brokers),
@@ -121,7 +134,8 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
         under_replicated: under_replicated(&topic, &brokers),
         topic,
     };
-    Ok(List::new("topics", topics.into_iter().zip(offline).zip(full).map(listing).collect()).of_all(may_hide))
+    Ok(List::new("topics", topics.into_iter().zip(offline).zip(full).zip(sizes).map(listing).collect())
+        .of_all(may_hide))
 }
 
 /// How many partitions of a topic have no leader. If coordinators keep their state in it, a list of groups or
@@ -184,6 +198,7 @@ impl ToJson for TopicListing {
             "with_silent_replicas": with_silent_replicas,
             "on_full_disks": self.on_full_disks,
             "with_damaged_files": self.with_damaged_files,
+            "size_bytes": self.size.exact(),
         })
     }
 }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Error, Result};
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use client::{
     Cluster, GroupConsumer,
     admin::OffsetSpec,
@@ -26,6 +26,7 @@ use tools::{
     offsets::PartitionOffsets,
 };
 
+use super::data_types::DataTypes;
 use crate::{
     context::{Context, Out, Shared, stopped},
     failure::{Usage, classify},
@@ -33,6 +34,8 @@ use crate::{
     terminal::note,
     text, units,
 };
+
+mod share;
 
 /// The exit code if `--max-time` ends it early.
 const TIME_IS_UP: u8 = 4;
@@ -54,6 +57,9 @@ const OUTPUT_BUFFER_BYTES: usize = 32 << 10;
   milena consume orders --group billing --follow --output json
   milena consume orders --isolation read_committed
   milena consume orders --decode
+  milena consume counts --value-type long --format '%k %v\\n'
+  milena consume orders --value-contains müller --ignore-case --format csv > orders.csv
+  milena consume jobs --share-group workers
 
 Formats:
   %t  topic              %k  key            %T  timestamp in ms since 1970
@@ -61,11 +67,15 @@ Formats:
   %o  offset             %K  key length     %h  headers, as a=1,b=2
   %%  a percent sign     %V  value length   \\n \\t \\r \\0 \\\\ as in C
 
-A length of -1 means null. %s and %S are the same as %v and %V, as in kcat.
+A length of -1 means null. %s and %S are the same as %v and %V, as in kcat. At a terminal, JSON escapes such as \\u00fc \
+appear as characters; pipes and files receive the original bytes.
+
+--format csv is for spreadsheets: it shows binary data in hex, and puts an apostrophe before anything that looks like \
+a formula.
 
 With --output json, each line is an object with the keys topic, partition, offset, timestamp, timestamp_type, key, \
 value and headers. Bytes that are not UTF-8 are null and follow in base64, for example in value_base64. `milena \
-produce --input json` reads such lines. --decode adds key_decoded, key_schema_id, value_decoded and value_schema_id, \
+produce --input json` reads such lines. --decode and the type options add key_decoded, key_schema_id, value_decoded and value_schema_id, \
 which are null for data that was not decoded.
 
 Exit codes:
@@ -74,6 +84,7 @@ Exit codes:
   2  the command line is invalid
   3  no broker could be reached, or authentication failed
   4  --max-time elapsed before reaching the end, or before -n records")]
+#[command(group = ArgGroup::new("filters").multiple(true))]
 pub(crate) struct Consume {
     #[command(flatten)]
     pub(crate) shared: Shared,
@@ -97,14 +108,17 @@ pub(crate) struct Consume {
     #[arg(long, value_name = "WHERE", conflicts_with_all = ["follow", "group"])]
     until: Option<End>,
     /// Print only records with this key
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY", group = "filters", allow_negative_numbers = true)]
     key: Option<String>,
     /// Print only records whose key contains this text
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", group = "filters")]
     key_contains: Option<String>,
     /// Print only records whose value contains this text
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", group = "filters")]
     value_contains: Option<String>,
+    /// Ignore case in --key, --key-contains and --value-contains
+    #[arg(short, long, requires = "filters")]
+    ignore_case: bool,
     /// Read only this partition; may be repeated
     #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', conflicts_with = "group", value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
@@ -113,6 +127,13 @@ pub(crate) struct Consume {
     /// starts at the log end offset and commits it, unless --from-beginning is set
     #[arg(short, long, value_name = "GROUP", conflicts_with = "offset")]
     group: Option<String>,
+    /// Consume as a member of this share group, and acknowledge each printed record; implies --follow
+    ///
+    /// The group's configs determine the isolation level and the start, which is the log end offset by default. Filters
+    /// are not supported, because the group would eventually drop the records that they hide.
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "group_protocol", "filters", "partitions"])]
+    #[arg(conflicts_with_all = ["offset", "until", "isolation"])]
+    share_group: Option<String>,
     /// The group's rebalance protocol
     #[arg(long, value_name = "PROTOCOL", default_value = "classic", requires = "group")]
     group_protocol: ProtocolArg,
@@ -125,13 +146,15 @@ pub(crate) struct Consume {
     /// Stop after this time, such as 30s; a bare number means seconds
     #[arg(long, value_name = "DURATION", value_parser = units::limit)]
     max_time: Option<Duration>,
-    /// The record format: a format string (see below), or 'json'
+    /// The record format: a format string (see below), 'json' or 'csv'
     #[arg(long, value_name = "FORMAT", default_value = r"%v\n")]
     format: Format,
     /// Decode keys and values that reference a schema and print them as JSON; filters also match the decoded text.
     /// Other data is printed unchanged
     #[arg(long)]
     decode: bool,
+    #[command(flatten)]
+    types: DataTypes,
     #[command(flatten)]
     place: super::schema::Place,
 }
@@ -190,20 +213,45 @@ impl Consume {
         span.map_err(|problem| Usage(problem.to_owned()))
     }
 
-    fn filter(&self) -> Filter {
-        Filter::new(self.key.as_deref(), self.key_contains.as_deref(), self.value_contains.as_deref())
+    fn follows(&self) -> bool {
+        self.follow || self.share_group.is_some()
+    }
+
+    fn has_format(&self, name: &str) -> bool {
+        name.parse().as_ref() == Ok(&self.format)
+    }
+
+    fn filter(&self) -> Result<Filter, Usage> {
+        // Filters see decoded text, so a typed key needs its canonical form: 1.0 for the double 1.
+        let key = match self.key.as_ref().zip(self.types.key_type) {
+            Some((key, data_type)) => {
+                let canonical = data_type.encode(key.as_bytes()).and_then(|bytes| data_type.decode(&bytes));
+                Some(canonical.map_err(|error| Usage(format!("--key {key}: {error}")))?)
+            }
+            None => self.key.clone(),
+        };
+        Ok(Filter::new(key.as_deref(), self.key_contains.as_deref(), self.value_contains.as_deref(), self.ignore_case))
+    }
+
+    /// Makes a printer decode as the options specify.
+    fn decoding(&self, mut printer: Printer, registry: Option<&registry::Client>) -> Printer {
+        printer.decode_as(self.types.get());
+        if let Some(client) = registry {
+            printer.decode_with(tools::schemas::Decoder::new(Some(client.clone())));
+        }
+        printer
     }
 
     /// Warns of options that mean something else in other tools.
     fn warn(&self, is_json: bool) {
-        if is_json && !self.format.is_constant() && habits::is_typed("--format") {
+        if is_json && !self.has_format("json") && habits::is_typed("--format") {
             note!("warning: --format has no effect with --output json");
-        } else if self.format.is_constant() && !is_json {
+        } else if self.format.is_constant() && !is_json && !self.has_format("csv") {
             note!(r"warning: --format contains no record fields; '%k %v\n' prints key and value");
         } else if self.format.has_modifier() {
             note!(
                 "warning: --format does not support modifiers such as {{hex}}, and prints them literally; see \
-                 --output json"
+                 --value-type and --output json"
             );
         }
         if self.follow && self.topics.len() > 1 && self.topics.iter().any(|topic| topic == "json") {
@@ -269,17 +317,27 @@ pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> 
     if command.place.is_given() && !command.decode {
         return Err(Usage("--registry requires --decode".to_owned()).into());
     }
+    if let Some(group) = command.share_group.as_ref().filter(|_| command.from_beginning) {
+        let group = client::escape::operands(&[group]);
+        return Err(Usage(format!(
+            "--from-beginning does not apply to share groups; before the group first consumes a topic, run \
+             `milena config alter group --set share.auto.offset.reset=earliest {group}`"
+        ))
+        .into());
+    }
     let topics = if command.regex { Topics::matching(&command.topics)? } else { Topics::named(&command.topics) };
     match (consume(context, command, topics.clone(), span).await, context.connected()) {
         (Err(error), Some(cluster)) => {
-            Err(topics.annotate(classify(error), command.group.as_deref(), &cluster).await.into())
+            let group = command.group.as_deref().or(command.share_group.as_deref());
+            Err(topics.annotate(classify(error), group, &cluster).await.into())
         }
         (result, _) => result,
     }
 }
 
 async fn consume(context: &mut Context, command: &Consume, topics: Topics, span: Span) -> Result<()> {
-    let is_json = context.out.is_json() || "json".parse().as_ref() == Ok(&command.format);
+    let is_json = context.out.is_json() || command.has_format("json");
+    let filter = command.filter()?;
     command.warn(is_json);
     if let Start::At(OffsetSpec::Timestamp(time)) = span.start
         && io::stderr().is_terminal()
@@ -304,28 +362,37 @@ async fn consume(context: &mut Context, command: &Consume, topics: Topics, span:
             Ending::TimeIsUp => time_is_up("before a broker responded"),
         },
     };
-    let mut printer = Printer::new((!is_json).then(|| command.format.clone()), command.filter(), command.max_records);
+    let mut printer = match !is_json && command.has_format("csv") {
+        true => Printer::csv(filter, command.max_records),
+        false => Printer::new((!is_json).then(|| command.format.clone()), filter, command.max_records),
+    };
+    if io::stdout().is_terminal() {
+        printer.unescape_json();
+    }
     let registry = if command.decode { Some(command.place.client(context).await?) } else { None };
-    registry.iter().for_each(|client| printer.decode_with(tools::schemas::Decoder::new(Some(client.clone()))));
+    let printer = command.decoding(printer, registry.as_ref());
     let mut run = Run { command, cluster, topics, out: &mut context.out, printer, registry, is_reading: false };
-    let ending = match &command.group {
-        Some(group) => run.in_group(group, stop).await?,
-        None => tokio::select! {
+    let ending = match (&command.group, &command.share_group) {
+        (Some(group), _) => run.in_group(group, stop).await?,
+        (None, Some(group)) => run.in_share_group(group, stop).await?,
+        (None, None) => tokio::select! {
             result = run.alone(span) => result.map(|()| Ending::Asked)?,
             ending = stop => ending?,
         },
     };
+    // CSV has a header even without records.
+    run.print(&[]).await?;
     let printed = run.printer.printed() as i64;
     match (ending, command.max_records) {
         (Ending::Asked, _) => Ok(()),
         (_, Some(max)) => {
             time_is_up(&format!("after {} of {}", text::count(printed), text::counted(max as i64, "record")))
         }
-        _ if !run.is_reading && command.group.is_none() => time_is_up(
+        _ if !run.is_reading && command.group.is_none() && command.share_group.is_none() => time_is_up(
             "while waiting for partitions; `milena cluster describe` shows whether their leaders are reachable",
         ),
         _ if !run.is_reading => time_is_up("while waiting for partitions"),
-        _ if !command.follow => time_is_up(&format!("before the end, after {}", text::counted(printed, "record"))),
+        _ if !command.follows() => time_is_up(&format!("before the end, after {}", text::counted(printed, "record"))),
         _ => Ok(()),
     }
 }
@@ -358,8 +425,7 @@ impl Run<'_> {
     async fn alone(&mut self, span: Span) -> Result<()> {
         let command = self.command;
         let (topics, partitions) = (self.topics.clone(), command.partitions.clone());
-        let mut filter = Printer::new(None, command.filter(), None);
-        self.registry.iter().for_each(|client| filter.decode_with(tools::schemas::Decoder::new(Some(client.clone()))));
+        let filter = command.decoding(Printer::new(None, command.filter()?, None), self.registry.as_ref());
         let selection = Selection { topics, partitions, span, filter, follows: command.follow };
         let options = command.consumer_options(&self.cluster);
         let reader = Reader::new(self.cluster.clone(), options, selection).await;
@@ -384,24 +450,27 @@ impl Run<'_> {
         Ok(handled)
     }
 
+    /// The topics for a group, and whether they were created after the command started.
+    async fn subscription(&self) -> Result<(Vec<String>, bool)> {
+        let found = self.topics.find(&self.cluster).await;
+        self.warn_of_hidden(&found).await;
+        let (topics, are_new) = match found {
+            Err(ReadError::NoMatch(_)) if self.command.follows() => {
+                note!("warning: {}", self.topics.no_match_yet());
+                (self.topics.wait_for_match(&self.cluster).await, true)
+            }
+            topics => (topics, false),
+        };
+        Ok((topics.map_err(plain)?.into_iter().map(|topic| topic.name).collect(), are_new))
+    }
+
     async fn in_group(&mut self, group: &str, mut stop: Stop<'_>) -> Result<Ending> {
         let command = self.command;
-        let find = async {
-            let found = self.topics.find(&self.cluster).await;
-            self.warn_of_hidden(&found).await;
-            match found {
-                Err(ReadError::NoMatch(_)) if command.follow => {
-                    note!("warning: {}", self.topics.no_match_yet());
-                    self.topics.wait_for_match(&self.cluster).await.map(|topics| (topics, true))
-                }
-                topics => topics.map(|topics| (topics, false)),
-            }
-        };
         let (topics, are_new) = tokio::select! {
-            found = find => found.map_err(plain)?,
+            found = self.subscription() => found?,
             ending = &mut stop => return Ok(ending?),
         };
-        let mut options = GroupOptions::new(group, topics.into_iter().map(|topic| topic.name).collect());
+        let mut options = GroupOptions::new(group, topics);
         options.protocol = match command.group_protocol {
             ProtocolArg::Classic => GroupProtocol::Classic,
             ProtocolArg::Consumer => GroupProtocol::Consumer,

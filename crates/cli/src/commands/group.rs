@@ -1,7 +1,9 @@
 //! `milena group`: list, describe and delete groups, and move their offsets.
 
+use std::cmp::Reverse;
+
 use anyhow::{Error, Result};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use client::{
     Admin,
     admin::{GroupDescription, GroupMember},
@@ -10,7 +12,7 @@ use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::ErrorCode;
 use tools::{
     List, ToJson as _,
-    cluster::Part,
+    cluster::{Part, Total},
     deletion::DeletePlan,
     error::{Operation, RequiredAcl},
     group::{self, GroupList, GroupReport},
@@ -19,10 +21,15 @@ use tools::{
 mod delete_offsets;
 mod reset_offsets;
 
-use super::{if_empty, note_hidden, print_deletions, strs, transaction, warn_of_offline};
+use super::{
+    if_empty,
+    listing::{self, Listing},
+    note_hidden, print_deletions, strs, transaction, warn_of_offline,
+};
 use crate::{
     context::{Context, Out, Shared},
     instant,
+    terminal::note,
     text::{self, Table},
 };
 
@@ -38,9 +45,19 @@ pub(crate) struct Group {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List groups
-    #[command(after_help = "Examples:\n  milena group list\n  milena group list --output json")]
-    List,
+    /// List groups with their state and lag
+    #[command(after_help = "Examples:
+  milena group list
+  milena group list billing
+  milena group list --sort lag
+  milena group list --output json")]
+    List {
+        #[command(flatten)]
+        listing: Listing,
+        /// The sort order; lag is descending
+        #[arg(long, value_name = "COLUMN", default_value = "name")]
+        sort: Sort,
+    },
     /// Show the members, offsets and lag of groups
     #[command(after_help = "Examples:\n  milena group describe billing\n  milena group describe --output json")]
     Describe {
@@ -59,14 +76,37 @@ enum Action {
     DeleteOffsets(delete_offsets::DeleteOffsets),
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Sort {
+    Name,
+    Lag,
+    State,
+}
+
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
     let (admin, out) = (context.admin().await?, &mut context.out);
     match &command.action {
-        Action::List => {
-            let groups = group::list_reachable(&admin).await?;
+        Action::List { listing, sort } => {
+            let matches = listing.filter()?;
+            let mut groups = group::list_reachable(&admin).await?;
+            groups.items.retain(|group| matches(&group.id));
+            if let Err(error) = groups.measure_lag(&admin).await {
+                note!("warning: cannot determine the lag: {error}");
+            }
+            let mut items = std::mem::take(&mut groups.items);
+            match sort {
+                Sort::Name => {}
+                Sort::Lag => items.sort_by_cached_key(|group| Reverse(groups.lag(&group.id).map(Total::rank))),
+                Sort::State => items.sort_by(|a, b| a.state.cmp(&b.state)),
+            }
+            if listing.reverse {
+                items.reverse();
+            }
+            groups.items = items;
+            let no_match = listing.no_match("group", groups.may_be_incomplete());
             let none = warn_of_gaps(&admin, &groups, &out.program).await;
-            out.print(&groups, |out, groups| print_list(out, groups, none))?;
+            out.print(&groups, |out, groups| print_list(out, groups, no_match.as_deref().unwrap_or(none)))?;
             let brokers = Part::Brokers(groups.unanswered.iter().map(|(id, _)| *id).collect());
             let Some((_, error)) = groups.unanswered.into_iter().next() else { return Ok(()) };
             Err(Error::from(error).context(format!("groups may be missing, because {brokers} did not respond")))
@@ -99,10 +139,11 @@ fn print_list(out: &mut Out, groups: &GroupList, if_none: &str) -> Result<()> {
     if groups.items.is_empty() {
         return Ok(out.advice(if_none)?);
     }
-    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL TYPE"]);
+    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL TYPE", ">LAG"]);
     for group in &groups.items {
         let or_dash = |text: &str| text::or_dash(Some(text).filter(|text| !text.is_empty()));
-        table.row([group.id.clone(), or_dash(&group.state), or_dash(&group.kind), or_dash(&group.protocol_type)]);
+        let lag = text::or_dash(groups.lag(&group.id).map(|lag| listing::cell(lag, text::count)));
+        table.row([group.id.clone(), or_dash(&group.state), or_dash(&group.kind), or_dash(&group.protocol_type), lag]);
     }
     Ok(out.table(&table, 0)?)
 }

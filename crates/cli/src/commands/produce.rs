@@ -16,7 +16,7 @@ use std::{
 use anyhow::{Context as _, Error, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
 use client::{
-    Admin,
+    Admin, Cluster,
     producer::{Acks, ProduceError, Producer, ProducerOptions},
 };
 use protocol::records::{Compression, CompressionType};
@@ -28,9 +28,11 @@ use tokio::{
 use tools::{
     produce::{Import, ImportError, Input, Key, Layout, LineSet, Separator},
     schemas::{Encoder, Part},
+    tombstone,
+    writer::Placed,
 };
 
-use super::config::Assignment;
+use super::{config::Assignment, data_types::DataTypes};
 use crate::{
     context::{Context, Shared, stopped},
     failure::{Usage, classify},
@@ -40,6 +42,7 @@ use crate::{
     units,
 };
 
+mod csv;
 mod expired;
 mod report;
 
@@ -58,6 +61,8 @@ const LAST_FLUSH: Duration = Duration::from_secs(2);
   echo 'hello' | milena produce orders
   echo 'paid' | milena produce orders --key order-1
   milena produce orders --delete order-1
+  milena produce counts --delete 42 --key-type long
+  milena produce users users.csv --input csv --key-column id
   milena consume orders -o json --isolation read_committed > orders.json
   milena produce copy orders.json --input json
   milena produce orders --key-separator '\\t' < orders.tsv
@@ -68,7 +73,7 @@ const LAST_FLUSH: Duration = Duration::from_secs(2);
 A line ends with \\n \
 or \\r\\n. A byte-order mark at the start is skipped, and UTF-16 text that has one is converted to UTF-8. With \
 --as-is, only \\n \
-is special.
+is special. CSV may also be in Windows-1252, and its rows count as lines, starting with the header.
 
 ", "Exit codes:
   0  all records were written
@@ -83,7 +88,7 @@ pub(crate) struct Produce {
     /// The file to read instead of standard input; - is standard input
     file: Option<PathBuf>,
     /// The key of every record
-    #[arg(long, value_name = "KEY", conflicts_with = "key_separator")]
+    #[arg(long, value_name = "KEY", conflicts_with = "key_separator", allow_negative_numbers = true)]
     key: Option<String>,
     /// The separator between key and value in each line; use \t for a tab
     ///
@@ -95,14 +100,19 @@ pub(crate) struct Produce {
     tombstone: bool,
     /// Write a tombstone for this key, which deletes it from a compacted topic, and read no input; may be repeated
     ///
-    /// The record goes to the partition that Java clients choose for the key. If kcat or another librdkafka client
-    /// wrote the key, specify its partition with --partition.
+    /// The command reads the whole topic, writes to each partition in which the key has a value, and warns if there is
+    /// none. With --partition, it writes to that partition without reading.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["file", "key", "key_separator", "tombstone"])]
-    #[arg(conflicts_with_all = ["input", "keep_partitions", "skip", "as_is"])]
+    #[arg(conflicts_with_all = ["input", "keep_partitions", "skip", "as_is", "value_type"])]
+    #[arg(allow_negative_numbers = true)]
     delete: Vec<String>,
     /// The input format
     #[arg(long, value_name = "KIND", default_value = "text")]
     input: InputArg,
+    #[command(flatten)]
+    csv: csv::Csv,
+    #[command(flatten)]
+    types: DataTypes,
     /// With --input json, write each record to the partition specified in its line
     #[arg(long, conflicts_with = "partition")]
     keep_partitions: bool,
@@ -140,10 +150,10 @@ pub(crate) struct Produce {
     ///
     /// Plain JSON is what `consume --decode` prints. An empty line is skipped, unless --tombstone makes it a null
     /// value.
-    #[arg(long, value_name = "VERSION", conflicts_with = "delete", value_parser = version)]
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["delete", "value_type"], value_parser = version)]
     schema: Option<String>,
     /// Like --schema, but for keys and the subject TOPIC-key; strings do not require quotes
-    #[arg(long, value_name = "VERSION", value_parser = version)]
+    #[arg(long, value_name = "VERSION", conflicts_with = "key_type", value_parser = version)]
     key_schema: Option<String>,
     /// The value subject, instead of TOPIC-value
     #[arg(long, value_name = "SUBJECT", requires = "schema", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -191,6 +201,8 @@ enum InputArg {
     Text,
     /// A record as `consume --output json` prints it, with its key, value, headers and timestamp
     Json,
+    /// A header row and a row for each record, as spreadsheets save them
+    Csv,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -247,7 +259,7 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
 
 async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     let mut layout = layout(command)?;
-    let input = open(command)?;
+    let lines = command.delete.is_empty().then(|| open(command)).transpose()?;
     let acks = match command.acks {
         AcksArg::All => Acks::All,
         AcksArg::One => Acks::Leader,
@@ -274,6 +286,11 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     let (is_idempotent, skip) = (options.idempotent, command.skip.clone().unwrap_or_default());
     let (admin, program) = (Admin::new(cluster.clone()), context.out.program.clone());
     let expiry = expired::confirm(&admin, command, &program).await?;
+    let mut missing_keys = Vec::new();
+    let input = match lines {
+        Some(lines) => Source::Lines(lines),
+        None => Source::Tombstones(tombstones(&cluster, command, &layout, &mut missing_keys).await?),
+    };
     let import = Import::new(cluster, options, command.topic.clone(), layout, skip).await;
     let mut import = import.inspect_err(|_| context.epilogue.push(report::NOTHING_WRITTEN.to_owned()))?;
     import.count_expired(expiry.clone());
@@ -319,7 +336,35 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     if let Some((expiry, count)) = expiry.zip(expired) {
         expired::report(&admin, command, &expiry, count).await;
     }
-    if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written) }
+    if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written, &missing_keys) }
+}
+
+/// What to write.
+enum Source {
+    Lines(Lines),
+    Tombstones(Vec<Placed>),
+}
+
+/// The records for `--delete`. Adds the keys that need none to `missing`.
+async fn tombstones(
+    cluster: &Cluster,
+    command: &Produce,
+    layout: &Layout,
+    missing: &mut Vec<String>,
+) -> Result<Vec<Placed>> {
+    let records = command.delete.iter().map(|key| layout.tombstone(key)).collect::<Result<Vec<_>, _>>()?;
+    if command.partition.is_some() {
+        return Ok(records.into_iter().map(|record| (command.partition, record)).collect());
+    }
+    if io::stderr().is_terminal() && !command.quiet {
+        note!("Searching all partitions of {}...", command.topic);
+    }
+    let placement = tombstone::place(cluster, &command.topic, &records).await?;
+    for key in placement.not_found.into_iter().map(|index| &command.delete[index]) {
+        note!("warning: no partition of {} has a value for key '{key}', so it was not deleted", command.topic);
+        missing.push(key.clone());
+    }
+    Ok(placement.records)
 }
 
 fn warn_of_short_input(command: &Produce, import: &Import) {
@@ -344,12 +389,14 @@ fn layout(command: &Produce) -> Result<Layout, Usage> {
     if command.key_separator.as_ref().is_some_and(Separator::is_like_a_key) && !habits::is_typed("--key-separator") {
         note!("warning: -k is the key separator, which splits each line; to set a key, use --key");
     }
+    check_input_options(command).map_err(|problem| Usage(problem.to_owned()))?;
     let input = match (command.input, key) {
         _ if !command.delete.is_empty() => Input::DeletedKeys,
-        (InputArg::Text, _) if command.keep_partitions => {
+        (InputArg::Text | InputArg::Csv, _) if command.keep_partitions => {
             return Err(Usage("--keep-partitions requires --input json".to_owned()));
         }
         (InputArg::Text, key) => Input::Lines { key, tombstones: command.tombstone },
+        (InputArg::Csv, _) => Input::Json { keeps_partitions: false },
         (InputArg::Json, _) if command.avro_json => {
             return Err(Usage("with --input json, decoded records are plain JSON; omit --avro-json".to_owned()));
         }
@@ -359,14 +406,48 @@ fn layout(command: &Produce) -> Result<Layout, Usage> {
             return Err(Usage(problem.to_owned()));
         }
     };
-    let headers = command.headers.iter().map(|one| (one.name.clone().into(), Some(one.value.clone().into()))).collect();
-    Ok(Layout { input, headers, partition: command.partition, as_is: command.as_is, encoders: Vec::new() })
+    let types = command.types.get();
+    if let Some((name, _)) = types.headers.iter().find(|(name, _)| !command.headers.iter().any(|it| it.name == *name)) {
+        return Err(Usage(format!("--header-type requires --header {name}=VALUE")));
+    }
+    let header = |Assignment { name, value }: &Assignment| {
+        let bytes = types.of_header(name.as_bytes()).map_or(Ok(value.clone().into()), |it| it.encode(value.as_bytes()));
+        Ok((name.clone().into(), Some(bytes.map_err(|error| Usage(format!("--header {name}: {error}")))?)))
+    };
+    let headers = command.headers.iter().map(header).collect::<Result<_, Usage>>()?;
+    let (partition, as_is) = (command.partition, command.as_is);
+    Ok(Layout { input, headers, partition, as_is, encoders: Vec::new(), types: [types.key, types.value] })
+}
+
+/// Rejects the options that would have no effect with the input format.
+fn check_input_options(command: &Produce) -> Result<(), &'static str> {
+    let Produce { csv, types, .. } = command;
+    let has_text_key = command.key.is_some() || command.key_separator.is_some();
+    let has_key = has_text_key || csv.key_column.is_some() || !command.delete.is_empty();
+    match command.input {
+        InputArg::Text | InputArg::Json if csv.is_given() => {
+            Err("--key-column, --value-column and --delimiter require --input csv")
+        }
+        InputArg::Json if types.key_type.or(types.value_type).is_some() => {
+            Err("with --input json, each line contains the original bytes; omit --key-type and --value-type")
+        }
+        InputArg::Csv if has_text_key || command.as_is => {
+            Err("--input csv cannot be used with --key, -k or --as-is; use --key-column")
+        }
+        InputArg::Csv if csv.value_column.is_none() && (command.tombstone || types.value_type.is_some()) => {
+            Err("with --input csv, --tombstone and --value-type require --value-column")
+        }
+        _ if types.key_type.is_some() && !has_key => {
+            Err("--key-type requires --key, --key-separator, --key-column or --delete")
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Writes without a transaction. After a signal, it has the exit code of a process that this signal has ended.
 async fn write_until_signal(
     command: &Produce,
-    input: Lines,
+    input: Source,
     import: &mut Import,
     is_idempotent: bool,
     program: &str,
@@ -449,14 +530,22 @@ enum Chunk {
 }
 
 /// Sends the lines until the input ends.
-async fn write(command: &Produce, input: Lines, import: &mut Import, program: &str) -> Result<(), WriteError> {
+async fn write(command: &Produce, source: Source, import: &mut Import, program: &str) -> Result<(), WriteError> {
+    let input = match source {
+        Source::Lines(lines) => lines,
+        Source::Tombstones(records) => {
+            import.add_placed(&records).await?;
+            return Ok(import.flush().await?);
+        }
+    };
     let (sender, mut chunks) = mpsc::channel(CHUNKS);
-    let is_text = command.input == InputArg::Text;
-    let keys = command.delete.iter().map(|key| key.clone().into_bytes()).collect::<Vec<_>>();
+    let (format, options) = (command.input, command.csv.options(command.tombstone));
     std::thread::spawn(move || {
-        if !keys.is_empty() {
-            _ = sender.blocking_send(Chunk::Lines(keys));
-        } else if let Err(error) = read_lines(input, &sender, is_text) {
+        let result = match format {
+            InputArg::Csv => csv::read_rows(input, options, &sender),
+            _ => read_lines(input, &sender, format == InputArg::Text),
+        };
+        if let Err(error) = result {
             _ = sender.blocking_send(Chunk::Failed(error));
         }
     });
@@ -476,6 +565,10 @@ async fn write(command: &Produce, input: Lines, import: &mut Import, program: &s
             Some(Chunk::TooLong(len)) => import.add_too_long(len),
             Some(Chunk::Failed(error)) => break WriteError::Input(error),
         };
+        if let Some(count) = import.take_created().filter(|_| !command.quiet) {
+            let partitions = crate::text::counted(count.into(), "partition");
+            note!("Topic '{}' did not exist, and was created with {partitions}.", command.topic);
+        }
         // Warn at once, because the next retention check may come before the input ends.
         if let Some((expiry, _)) = import.expired().filter(|_| !has_warned) {
             expired::warn(command, expiry, "records", program);
@@ -515,8 +608,6 @@ fn open(command: &Produce) -> Result<Lines> {
             }
             Box::new(file)
         }
-        // Standard input may belong to a loop around the command.
-        None if !command.delete.is_empty() => Box::new(io::empty()),
         None => {
             if io::stdin().is_terminal() && command.may_mean_delete() {
                 note!("Waiting for lines: an empty one becomes a tombstone. Press Ctrl-D to end.");

@@ -1,9 +1,9 @@
 //! `milena topic`: creates, lists, shows, changes and deletes topics.
 
-use std::str::FromStr;
+use std::{cmp::Reverse, str::FromStr};
 
 use anyhow::{Result, bail};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use client::{
     admin::{ConfigOp, NewTopic},
     escape,
@@ -13,11 +13,10 @@ use tools::{
     List,
     cluster::{IF_RUNNING, Part, Total, health::State},
     plan::{Plan as _, Unattended},
-    topic::{
-        self, AlterPlan, CreatePlan, Creation, DeleteTopicsPlan, PartitionDescription, TopicDescription, TopicListing,
-    },
+    topic::{self, AlterPlan, CreatePlan, Creation, PartitionDescription, TopicDescription, TopicListing},
 };
 
+mod delete;
 mod discard_lost;
 mod elect;
 mod trim;
@@ -25,13 +24,13 @@ mod trim;
 use super::{
     cluster::replicas,
     config::{self, Assignment, retention},
-    if_empty, note_hidden, print_deletions, strs,
+    if_empty,
+    listing::{self, Listing},
+    note_hidden, strs,
 };
 use crate::{
-    ask,
     context::{Context, Out, Shared},
     failure::Usage,
-    terminal::note,
     text::{self, Table},
 };
 
@@ -77,9 +76,20 @@ enum Action {
         #[arg(long)]
         dry_run: bool,
     },
-    /// List topics
-    #[command(after_help = "Examples:\n  milena topic list\n  milena topic list --internal --output json")]
+    /// List topics with their health and size
+    ///
+    /// The size is that of all replicas on local disks.
+    #[command(after_help = "Examples:
+  milena topic list
+  milena topic list orders
+  milena topic list 'tmp-*' --sort size
+  milena topic list --internal --output json")]
     List {
+        #[command(flatten)]
+        listing: Listing,
+        /// The sort order; numbers are descending
+        #[arg(long, value_name = "COLUMN", default_value = "name")]
+        sort: Sort,
         /// Include the cluster's internal topics, such as __consumer_offsets
         #[arg(long)]
         internal: bool,
@@ -114,23 +124,18 @@ enum Action {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Delete topics and all their records; this cannot be undone
-    #[command(after_help = "Examples:\n  milena topic delete orders\n  milena topic delete tmp-1 tmp-2 --if-exists")]
-    Delete {
-        /// The topic names
-        #[arg(required = true, value_name = "NAME", value_delimiter = ',')]
-        names: Vec<String>,
-        /// Do not fail if a topic does not exist
-        #[arg(long)]
-        if_exists: bool,
-        /// Do not prompt before an internal topic or _schemas is deleted
-        #[arg(short, long)]
-        yes: bool,
-    },
+    Delete(delete::Delete),
     Trim(trim::Trim),
     DiscardLost(discard_lost::DiscardLost),
     Elect(elect::Elect),
     Replicas(replicas::ChangeReplicas),
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Sort {
+    Name,
+    Size,
+    Partitions,
 }
 
 /// The brokers of one partition.
@@ -174,11 +179,23 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
                 None => out.print_batch(batch, print_creations),
             }
         }
-        Action::List { internal } => {
-            let topics = topic::list(&admin, *internal).await?;
-            note_hidden(topics.may_be_incomplete == Some(true), &topics.items, "topics");
-            let none = if_empty(&admin, &topics.items, NO_TOPICS).await;
-            out.print(&topics, |out, topics| print_list(out, topics, none))
+        Action::List { listing, sort, internal } => {
+            let matches = listing.filter()?;
+            let mut topics =
+                topic::list_matching(&admin, |it| (*internal || !it.internal) && matches(&it.name)).await?;
+            match sort {
+                Sort::Name => {}
+                Sort::Size => topics.items.sort_by_key(|one| Reverse(one.size.rank())),
+                Sort::Partitions => topics.items.sort_by_key(|one| Reverse(one.topic.partitions.len())),
+            }
+            if listing.reverse {
+                topics.items.reverse();
+            }
+            let may_hide = topics.may_be_incomplete == Some(true);
+            note_hidden(may_hide, &topics.items, "topics");
+            let (no_match, none) =
+                (listing.no_match("topic", may_hide), if_empty(&admin, &topics.items, NO_TOPICS).await);
+            out.print(&topics, |out, topics| print_list(out, topics, no_match.as_deref().unwrap_or(none)))
         }
         Action::Describe { names } => {
             let topics = topic::describe(&admin, &strs(names)).await?;
@@ -204,21 +221,7 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
         Action::DiscardLost(command) => discard_lost::run(out, &admin, command).await,
         Action::Elect(command) => elect::run(out, &admin, command).await,
         Action::Replicas(command) => replicas::run(out, &admin, command).await,
-        Action::Delete { names, if_exists, yes } => {
-            let mut plan = DeleteTopicsPlan::new(names.clone(), *if_exists);
-            let warnings = plan.warnings();
-            let asks = !warnings.is_empty() && !yes && ask::is_anyone_there();
-            if asks {
-                plan.record_baseline(&admin).await?;
-            }
-            for topic in warnings {
-                note!("warning: {topic}");
-                if asks && !ask::agrees(&format!("Delete {}?", topic.name()))? {
-                    bail!("nothing was deleted");
-                }
-            }
-            out.print_batch(plan.apply(&admin, &Unattended).await?, print_deletions)
-        }
+        Action::Delete(command) => delete::run(out, &admin, command).await,
     }
 }
 
@@ -235,10 +238,11 @@ fn print_list(out: &mut Out, topics: &List<TopicListing>, if_none: &str) -> Resu
     if topics.items.is_empty() {
         return Ok(out.advice(if_none)?);
     }
-    let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">REPLICAS", "HEALTH"]);
+    let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">REPLICAS", "HEALTH", ">SIZE"]);
     for listing @ TopicListing { topic, .. } in &topics.items {
         let replicas = topic::replication_factors(topic, listing.min_replication_factor);
-        table.row([topic.name.clone(), topic.partitions.len().to_string(), replicas, health(listing)]);
+        let size = listing::cell(listing.size, text::size);
+        table.row([topic.name.clone(), topic.partitions.len().to_string(), replicas, health(listing), size]);
     }
     Ok(out.table(&table, 0)?)
 }

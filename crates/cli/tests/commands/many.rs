@@ -319,3 +319,24 @@ fn describing_a_topic_fetches_nothing_about_other_topics() {
     let (small, large) = (small.join().unwrap(), large.join().unwrap());
     assert!(large <= 2 * small, "responses grew from {small} to {large} bytes");
 }
+
+#[test]
+fn lists_have_sizes_and_lags_after_few_requests_beside_a_silent_broker() {
+    let list = |noun: &str, partitions, groups| {
+        let cluster = Cluster::start(partitions, groups);
+        let mut list = Command::new(MILENA);
+        let output = list.args([noun, "list", "-o", "json", "-b", &format!("127.0.0.1:{}", cluster.ports[0])]).output();
+        let mut listed: Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+        let seen = cluster.seen.lock().unwrap();
+        (listed[format!("{noun}s")].take(), seen.values().map(|(requests, _)| requests).sum::<usize>())
+    };
+    let groups = thread::spawn(move || list("group", PER_TOPIC, 10_000));
+    let (topics, requests) = list("topic", 200 * PER_TOPIC, 0);
+    assert!(topics.as_array().unwrap().len() == 200 && requests <= 30, "{requests} requests");
+    assert_eq!(topics[0].get("size_bytes"), Some(&Value::Null), "the silent broker has replicas");
+
+    // Each batch of a thousand groups needs two requests.
+    let (groups, requests) = groups.join().unwrap();
+    assert!(groups.as_array().unwrap().len() == 10_000 && requests <= 30 + 2 * 10, "{requests} requests");
+    assert_eq!(groups[1].get("lag"), Some(&Value::Null), "the silent broker leads some of its partitions");
+}

@@ -26,9 +26,9 @@ fn a_given_key_and_a_tombstone_are_written() {
     assert!(code == 1 && said.contains("topic 'loop' does not exist"), "{said}");
     node.ok(&words("topic create loop"));
     // In a loop of a shell, standard input has the next keys.
-    node.ok_with(&words("produce loop --delete a --delete b"), "b\nc\n");
+    node.ok_with(&words("produce loop --delete a --delete b -p 0"), "b\nc\n");
     node.ok_with(&words("produce loop --key d -Z"), "x\n\n");
-    node.ok(&words("produce loop --delete f --transactional-id one"));
+    node.ok(&words("produce loop --delete f -p 0 --transactional-id one"));
     let (_, printed, said) = outcome(&node, "produce loop --key e --tombstone", "");
     assert!(printed.contains("Wrote 0 records") && said.contains("--delete KEY"), "{printed}{said}");
     for other in ["-", "--key k", "-k :", "-Z", "--input json", "--skip 1", "--as-is"] {

@@ -1,4 +1,4 @@
-//! `milena group` for share groups and streams groups. The test is their member, because Milena has no client for them.
+//! `milena group` for share groups and streams groups. The test is their member, so that it controls every heartbeat.
 
 use std::{
     io::{Read as _, Write as _},
@@ -62,7 +62,7 @@ fn a_share_group_is_shown_moved_and_deleted() {
     share_heartbeat(&node, 0);
     assert_eq!(
         node.json(&["group", "list"])["groups"],
-        json!([{ "group": "billing", "state": "Stable", "type": "share", "protocol_type": "share" }])
+        json!([{ "group": "billing", "state": "Stable", "type": "share", "protocol_type": "share", "lag": null }])
     );
     let described = || node.json(&["group", "describe", "billing"])["groups"].as_array().unwrap()[0].clone();
     let began = Instant::now();

@@ -35,6 +35,11 @@ pub enum ConsumeError {
         /// The error.
         code: ErrorCode,
     },
+    /// The leader rejected the acknowledgements of a share consumer.
+    Acknowledge {
+        /// The error.
+        code: ErrorCode,
+    },
     /// The topic was deleted and created again, so the positions mean nothing any more.
     Recreated {
         /// Its name.
@@ -85,6 +90,7 @@ impl ConsumeError {
             Self::Partition { code, .. } | Self::Fetch { code } => code.is_retriable(),
             Self::Stalled { .. } => true,
             Self::OutOfRange { .. }
+            | Self::Acknowledge { .. }
             | Self::Recreated { .. }
             | Self::Truncated { .. }
             | Self::Unreadable { .. }
@@ -122,6 +128,9 @@ impl fmt::Display for ConsumeError {
                 write!(f, "cannot read {partition}: {} ({code})", code.message())
             }
             Self::Fetch { code } => write!(f, "the broker rejected the fetch: {} ({code})", code.message()),
+            Self::Acknowledge { code } => {
+                write!(f, "the broker rejected the acknowledgement: {} ({code})", code.message())
+            }
             Self::Recreated { topic } => write!(f, "topic '{topic}' was deleted and recreated"),
             Self::Truncated { partition, offset } => {
                 write!(f, "{partition} was truncated near offset {offset} while it was being consumed")

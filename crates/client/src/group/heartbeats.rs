@@ -211,7 +211,7 @@ impl GroupConsumer {
 }
 
 /// A random id. The standard library takes its keys from the system's random numbers.
-fn new_member_id() -> String {
+pub(crate) fn new_member_id() -> String {
     loop {
         let half = || RandomState::new().hash_one(std::process::id()).to_be_bytes();
         let (first, second) = (half(), half());

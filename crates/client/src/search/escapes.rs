@@ -1,37 +1,39 @@
-//! Finds text that is written with the escapes of JSON (RFC 8259, section 7). Python writes `ü` as `\u00fc`, Go does
-//! that with `&`, and PHP writes `/` as `\/`.
+//! The escapes of JSON (RFC 8259, section 7). Python writes `ü` as `\u00fc`, Go does that with `&`, and PHP writes `/`
+//! as `\/`.
 
-use std::ops::Range;
+use std::borrow::Cow;
 
-use memchr::{memchr, memmem::Finder};
+use crate::escape::is_control;
 
-/// The first bytes of `json` that stand for the text, with their escapes.
-pub(super) fn find(text: &Finder<'_>, json: &[u8]) -> Option<Range<usize>> {
-    memchr(b'\\', json)?;
-    let (mut plain, mut rest) = (Vec::with_capacity(json.len()), json);
-    while let Some(at) = memchr(b'\\', rest) {
-        plain.extend_from_slice(&rest[..at]);
-        let (c, len) = escape(&rest[at..]).unwrap_or(('\\', 1));
-        plain.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
-        rest = &rest[at + len..];
-    }
-    plain.extend_from_slice(rest);
-    let start = written_len(json, text.find(&plain)?);
-    Some(start..start + written_len(&json[start..], text.needle().len()))
+/// Applies [`unescape`] if the text starts like JSON. Elsewhere, as in a Windows path, a backslash is no escape.
+#[must_use]
+pub fn readable_json(text: &str) -> Cow<'_, str> {
+    if text.trim_start().starts_with(['{', '[', '"']) { unescape(text) } else { text.into() }
 }
 
-/// How many bytes of `json` stand for its first `len` bytes of text.
-fn written_len(json: &[u8], len: usize) -> usize {
-    let (mut written, mut plain) = (0, 0);
-    while plain < len && written < json.len() {
-        let (of_text, of_json) = escape(&json[written..]).map_or((1, 1), |(c, len)| (c.len_utf8(), len));
-        (written, plain) = (written + of_json, plain + of_text);
+/// Replaces the unnecessary escapes in JSON, or in a fragment of it, with their characters. The JSON keeps its meaning,
+/// and gains no control characters.
+#[must_use]
+pub fn unescape(json: &str) -> Cow<'_, str> {
+    if !json.contains('\\') {
+        return json.into();
     }
-    written
+    let (mut plain, mut rest) = (String::with_capacity(json.len()), json);
+    while let Some(at) = rest.find('\\') {
+        let (c, len) = escape(&rest.as_bytes()[at..]).unwrap_or(('\\', 1));
+        if is_control(c) || matches!(c, '"' | '\\') {
+            plain.push_str(&rest[..at + len]);
+        } else {
+            plain.push_str(&rest[..at]);
+            plain.push(c);
+        }
+        rest = &rest[at + len..];
+    }
+    (plain + rest).into()
 }
 
 /// The character and the length of the escape that `json` begins with.
-fn escape(json: &[u8]) -> Option<(char, usize)> {
+pub(super) fn escape(json: &[u8]) -> Option<(char, usize)> {
     let c = match json.strip_prefix(b"\\")?.first()? {
         b'u' => {
             let units = std::iter::once(unit(json)?).chain(unit(&json[6..]));
@@ -60,16 +62,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_match_has_the_escapes_that_stand_for_the_text() {
-        for (text, json, matched) in [
-            ("Müller", r#"{"\u00e4":"M\u00FCller"}"#, Some(r"M\u00FCller")),
-            ("a😀/", r"\ud83d a\ud83d\ude00\/b", Some(r"a\ud83d\ude00\/")),
-            ("ü", r"\\u00fc", None),
-            ("ü", r"\u00f", None),
-            ("ü", "\\", None),
-        ] {
-            let found = find(&Finder::new(text), json.as_bytes());
-            assert_eq!(found.map(|found| &json[found]), matched, "{json}");
+    fn only_escapes_of_printable_characters_are_replaced() {
+        assert_eq!(readable_json(r#"{"a":"M\u00FCller \ud83d\ude00\/"}"#), r#"{"a":"Müller 😀/"}"#);
+        for kept in [r#""\\u00fc \u0022\" \u005c \n\u001b\u202e\u009b \ud83d \u00f\ü\"#, r"C:\u00fc"] {
+            assert_eq!(readable_json(kept), kept);
         }
     }
 }

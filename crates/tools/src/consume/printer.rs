@@ -1,6 +1,7 @@
-//! Prints the records that are wanted, and counts them.
+//! Prints or exports the records that are wanted, and counts them.
 
 use std::{
+    borrow::Cow,
     io::{self, Write},
     sync::LazyLock,
     thread,
@@ -11,12 +12,17 @@ use client::{
     escape, search,
 };
 use schema::json::escaped_len;
+use serde_json::Value;
 
 use super::{
+    csv,
     decoding::Decoding,
     format::{self, Format},
 };
-use crate::schemas::{Decoder, SchemaError};
+use crate::{
+    data_type::RecordTypes,
+    schemas::{Decoder, SchemaError},
+};
 
 /// Decoding takes longer than fetching and writing together, so up to this many threads share a large poll.
 static THREADS: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from).min(4));
@@ -35,10 +41,16 @@ struct Rendered {
     printed: u64,
 }
 
+#[derive(Clone, Debug)]
+enum Style {
+    Text { format: Format, unescapes: bool },
+    JsonLines,
+    Csv { has_header: bool },
+}
+
 #[derive(Debug)]
 pub struct Printer {
-    /// `None` for a line of JSON.
-    format: Option<Format>,
+    style: Style,
     filter: Filter,
     max: Option<u64>,
     printed: u64,
@@ -49,12 +61,33 @@ impl Printer {
     /// Prints at most `max` records that `filter` takes. Without a format, each is a line of JSON.
     #[must_use]
     pub fn new(format: Option<Format>, filter: Filter, max: Option<u64>) -> Self {
-        Self { format, filter, max, printed: 0, decoding: None }
+        let style = format.map_or(Style::JsonLines, |format| Style::Text { format, unescapes: false });
+        Self { style, filter, max, printed: 0, decoding: None }
+    }
+
+    /// Prints CSV that is safe to open in a spreadsheet. The first [`Self::print`] adds the header, even without records.
+    #[must_use]
+    pub fn csv(filter: Filter, max: Option<u64>) -> Self {
+        Self { style: Style::Csv { has_header: false }, ..Self::new(None, filter, max) }
+    }
+
+    /// From now on, a format string shows JSON escapes such as `\u00fc` as characters. This is for people only.
+    pub fn unescape_json(&mut self) {
+        if let Style::Text { unescapes, .. } = &mut self.style {
+            *unescapes = true;
+        }
+    }
+
+    /// From now on, it decodes the parts that have a type. A type takes precedence over a schema.
+    pub fn decode_as(&mut self, types: RecordTypes) {
+        if !types.is_empty() {
+            self.decoding.get_or_insert_default().types = types;
+        }
     }
 
     /// From now on, it prints keys and values that name a schema as plain JSON.
     pub fn decode_with(&mut self, decoder: Decoder) {
-        self.decoding = Some(Decoding::new(decoder));
+        self.decoding.get_or_insert_default().decoder = Some(decoder);
     }
 
     /// Gets the schemas of records that are about to be printed.
@@ -62,8 +95,8 @@ impl Printer {
     /// # Errors
     /// The registry does not answer.
     pub async fn prepare(&mut self, records: &[ConsumedRecord]) -> Result<(), SchemaError> {
-        let Some(decoding) = &mut self.decoding else { return Ok(()) };
-        Ok(decoding.decoder.prepare(records).await?)
+        let Some(decoder) = self.decoding.as_mut().and_then(|it| it.decoder.as_mut()) else { return Ok(()) };
+        Ok(decoder.prepare(records).await?)
     }
 
     /// Why records were printed as they are, since the last call.
@@ -84,9 +117,9 @@ impl Printer {
 
     /// Decodes a record, and returns whether the filter takes it, as it is or decoded.
     pub(super) fn takes(&mut self, record: &ConsumedRecord) -> bool {
-        self.decoding.iter_mut().for_each(|decoding| decoding.decode(record));
-        let decoding = self.decoding.as_ref();
-        self.filter.takes(record) || decoding.is_some_and(|it| self.filter.takes_parts(it.for_filter(record)))
+        let Some(decoding) = &mut self.decoding else { return self.filter.takes(record) };
+        decoding.decode(record);
+        decoding.for_filter(record).into_iter().any(|parts| self.filter.takes_parts(parts))
     }
 
     /// Prints records and flushes. Returns the first ones, which it has printed or filtered out.
@@ -98,6 +131,10 @@ impl Printer {
         records: &'a [ConsumedRecord],
         out: &mut dyn Write,
     ) -> io::Result<&'a [ConsumedRecord]> {
+        if let Style::Csv { has_header: has_header @ false } = &mut self.style {
+            out.write_all(csv::HEADER.as_bytes())?;
+            *has_header = true;
+        }
         let handled = self.print_with(*THREADS, records, out)?;
         out.flush()?;
         Ok(&records[..handled])
@@ -113,12 +150,13 @@ impl Printer {
         }
         thread::scope(|scope| {
             let start = |(index, share)| {
-                let decoder = self.decoding.as_ref().filter(|_| index > 0).and_then(|it| it.decoder.fork());
-                let (format, filter) = (self.format.clone(), self.filter.clone());
-                let render = decoder.map(|decoder| {
+                let decoding = self.decoding.as_ref().filter(|_| index > 0);
+                let forked = decoding.and_then(|it| Some((it.decoder.as_ref()?.fork()?, it.types.clone())));
+                let (style, filter) = (self.style.clone(), self.filter.clone());
+                let render = forked.map(|(decoder, types)| {
                     move || {
-                        Self { decoding: Some(Decoding::new(decoder())), ..Self::new(format, filter, None) }
-                            .render(share)
+                        let decoding = Some(Decoding::new(Some(decoder()), types));
+                        Self { style, filter, max: None, printed: 0, decoding }.render(share)
                     }
                 });
                 (
@@ -162,23 +200,41 @@ impl Printer {
                 return Ok(handled);
             }
             if self.takes(record) {
-                let decoding = self.decoding.as_ref();
                 self.printed += 1;
-                match (&self.format, decoding) {
-                    (Some(format), None) => {
-                        format.write(record, [record.key.as_deref(), record.value.as_deref()], out)?
-                    }
-                    (Some(format), Some(decoding)) => format.write(record, decoding.parts(record), out)?,
-                    (None, _) => {
-                        let _lease = reserve_line(record, decoding).map_err(io::Error::other)?;
-                        let mut line = format::json(record).to_string();
-                        decoding.iter().for_each(|decoding| decoding.add_to_json(&mut line));
-                        writeln!(out, "{}", escape::controls(&line))?;
-                    }
-                }
+                self.write(record, out)?;
             }
         }
         Ok(records.len())
+    }
+
+    /// Writes the record that was decoded last.
+    fn write(&self, record: &ConsumedRecord, out: &mut dyn Write) -> io::Result<()> {
+        let decoding = self.decoding.as_ref();
+        let parts = decoding.map_or([record.key.as_deref(), record.value.as_deref()], |it| it.parts(record));
+        let with_headers = || decoding.map_or(Cow::Borrowed(record), |it| it.with_headers(record));
+        match &self.style {
+            Style::Text { format, unescapes: false } => format.write(&with_headers(), parts, out),
+            Style::Text { format, unescapes: true } => {
+                let texts = parts.map(|part| Some(search::readable_json(str::from_utf8(part?).ok()?)));
+                let parts = [0, 1].map(|index| texts[index].as_deref().map(str::as_bytes).or(parts[index]));
+                format.write(&with_headers(), parts, out)
+            }
+            Style::Csv { .. } => {
+                let _lease = reserve_line(record, decoding).map_err(io::Error::other)?;
+                csv::write(&with_headers(), parts, out)
+            }
+            Style::JsonLines => {
+                let _lease = reserve_line(record, decoding).map_err(io::Error::other)?;
+                let mut object = format::json(record);
+                for (index, data_type, text) in decoding.iter().flat_map(|it| &it.headers) {
+                    let number = data_type.is_json_number(text).then(|| text.parse().ok()).flatten();
+                    object["headers"][*index]["value_decoded"] = number.unwrap_or_else(|| Value::from(text.as_str()));
+                }
+                let mut line = object.to_string();
+                decoding.iter().for_each(|decoding| decoding.add_to_json(&mut line));
+                writeln!(out, "{}", escape::controls(&line))
+            }
+        }
     }
 }
 

@@ -1,13 +1,13 @@
 //! The topics to read: by name, or by regular expression.
 
 use client::{Cluster, cluster::Topic};
-use regex_automata::{nfa::thompson::pikevm::PikeVM, util::syntax};
 
 use super::{LOOK_INTERVAL, ReadError};
 use crate::{
     Error,
     error::{Activity, RequiredAcl, Usage},
     failure::LOOKUP_TIMEOUT,
+    pattern::Pattern,
 };
 
 /// Names of topics, or patterns.
@@ -15,7 +15,7 @@ use crate::{
 pub struct Topics {
     words: Vec<String>,
     /// One for each word; none if the words are names.
-    patterns: Vec<PikeVM>,
+    patterns: Vec<Pattern>,
 }
 
 impl Topics {
@@ -31,16 +31,7 @@ impl Topics {
     /// # Errors
     /// One of them is malformed.
     pub fn matching(words: &[String]) -> Result<Self, Usage> {
-        let patterns = words.iter().map(|word| {
-            // Names are ASCII, so `\d` and `\w` need no tables of Unicode.
-            let ascii = syntax::Config::new().unicode(false).utf8(false);
-            let whole = || PikeVM::builder().syntax(ascii).build(&format!("^(?:{word})$")).ok();
-            // By itself first: `a)|(b` would get out of the brackets.
-            let built = syntax::parse_with(word, &ascii).ok().and_then(|_| whole());
-            built.ok_or_else(|| {
-                Usage(format!("'{word}' is not a valid regular expression, such as orders.* or .*-events"))
-            })
-        });
+        let patterns = words.iter().map(|word| Pattern::regex(word));
         Ok(Self { words: words.to_vec(), patterns: patterns.collect::<Result<_, _>>()? })
     }
 
@@ -109,14 +100,7 @@ impl Topics {
             return Ok(cluster.metadata(Some(&names), false).await?.topics);
         }
         let mut topics = cluster.metadata(None, false).await?.topics;
-        self.retain_matches(&mut topics);
+        topics.retain(|topic| !topic.internal && self.patterns.iter().any(|pattern| pattern.matches(&topic.name)));
         Ok(topics)
-    }
-
-    fn retain_matches(&self, topics: &mut Vec<Topic>) {
-        let mut patterns: Vec<_> = self.patterns.iter().map(|pattern| (pattern, pattern.create_cache())).collect();
-        topics.retain(|topic| {
-            !topic.internal && patterns.iter_mut().any(|(pattern, cache)| pattern.is_match(cache, topic.name.as_str()))
-        });
     }
 }

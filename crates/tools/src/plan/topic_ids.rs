@@ -1,6 +1,6 @@
 //! Requests address topics by name, so a plan has to notice by itself that a topic was deleted and recreated.
 
-use client::Admin;
+use client::{Admin, cluster::Topic};
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::Uuid,
@@ -19,7 +19,11 @@ impl TopicIds {
             return Ok(Self::default());
         }
         let topics = admin.repeating(async || admin.topics(Some(&names)).await).await?;
-        Ok(Self(topics.into_iter().filter(|topic| !topic.id.is_zero()).map(|topic| (topic.name, topic.id)).collect()))
+        Ok(Self::of(topics.iter()))
+    }
+
+    pub(crate) fn of<'a>(topics: impl Iterator<Item = &'a Topic>) -> Self {
+        Self(topics.filter(|topic| !topic.id.is_zero()).map(|topic| (topic.name.clone(), topic.id)).collect())
     }
 
     pub(crate) async fn verify(&self, admin: &Admin) -> Result<(), Error> {

@@ -76,6 +76,7 @@ fn header(header: Value) -> Result<(Vec<u8>, Option<Vec<u8>>), String> {
     if object.contains_key("key_base64") {
         object.remove("key");
     }
+    object.remove("value_decoded");
     match (bytes(&mut object, "key", "key_base64")?, bytes(&mut object, "value", "value_base64")?) {
         (Some(key), value) if object.is_empty() => Ok((key, value)),
         _ => Err(HEADERS.to_owned()),

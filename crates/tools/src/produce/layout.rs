@@ -5,7 +5,11 @@ use std::str::FromStr;
 use client::producer::NewRecord;
 
 use super::json;
-use crate::schemas::{Encoder, Part};
+use crate::{
+    data_type::DataType,
+    error::Usage,
+    schemas::{Encoder, Part},
+};
 
 /// What the lines of an input mean.
 #[derive(Clone, Debug)]
@@ -19,6 +23,8 @@ pub struct Layout {
     pub as_is: bool,
     /// For a key or value that is plain JSON for a schema.
     pub encoders: Vec<Encoder>,
+    /// For a key and a value that are the text of a number, a UUID or hex digits.
+    pub types: [Option<DataType>; 2],
 }
 
 #[derive(Clone, Debug)]
@@ -84,12 +90,22 @@ impl Layout {
     /// Files often end with an empty line, which has no key and is no JSON.
     pub(super) fn ignores(&self, line: &[u8]) -> bool {
         let is_json = self.encoders.iter().any(|encoder| encoder.part() == Part::Value);
+        let is_never_empty = self.types[1].is_some_and(|data_type| data_type != DataType::Hex);
         match self.input {
-            Input::Lines { tombstones: false, .. } if is_json => line.trim_ascii().is_empty(),
+            Input::Lines { tombstones: false, .. } if is_json || is_never_empty => line.trim_ascii().is_empty(),
             Input::Lines { key: Key::Before(_), .. } => line.is_empty() && !self.as_is,
             Input::Lines { .. } | Input::DeletedKeys => false,
             Input::Json { .. } => line.trim_ascii().is_empty(),
         }
+    }
+
+    /// The tombstone for a key of [`Input::DeletedKeys`].
+    ///
+    /// # Errors
+    /// The key does not match its type or schema.
+    pub fn tombstone(&self, key: &str) -> Result<NewRecord, Usage> {
+        let (_, record) = self.record(key.into(), 0).map_err(|problem| Usage(format!("'{key}': {problem}")))?;
+        Ok(record)
     }
 
     /// The record of a line and its partition, for a topic with `count` partitions.
@@ -119,6 +135,13 @@ impl Layout {
                 (placed, true) => placed,
             },
         };
+        for ((part, bytes), data_type) in
+            Part::BOTH.into_iter().zip([&mut record.key, &mut record.value]).zip(self.types)
+        {
+            if let Some((bytes, data_type)) = bytes.as_mut().zip(data_type) {
+                *bytes = data_type.encode(bytes).map_err(|why| format!("invalid {}: {why}", part.name()))?;
+            }
+        }
         record.headers.extend_from_slice(&self.headers);
         for encoder in &self.encoders {
             let (name, get) = (encoder.part().name(), |key: String| printed.as_ref()?.get(&key));

@@ -5,6 +5,7 @@ use std::{convert::Infallible, fmt};
 use client::Admin;
 use metadata::topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE};
 
+use super::TopicListing;
 use crate::{
     Error,
     deletion::{DeletePlan, Deletion},
@@ -29,6 +30,11 @@ pub enum InternalTopic {
 impl InternalTopic {
     const ALL: [Self; 5] =
         [Self::ConsumerOffsets, Self::TransactionState, Self::ShareGroupState, Self::RemoteLogMetadata, Self::Schemas];
+
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.name() == name)
+    }
 
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -72,6 +78,13 @@ impl DeleteTopicsPlan {
         Self { names, if_exists, ids: TopicIds::default() }
     }
 
+    /// Deletes exactly the listed topics. The plan is stale once one of them is recreated.
+    #[must_use]
+    pub fn of_listed(topics: &[TopicListing], if_exists: bool) -> Self {
+        let topics = || topics.iter().map(|listing| &listing.topic);
+        Self { names: topics().map(|topic| topic.name.clone()).collect(), if_exists, ids: TopicIds::of(topics()) }
+    }
+
     /// Reads the topic IDs before a person reviews the plan. It is stale once a topic is recreated.
     pub async fn record_baseline(&mut self, admin: &Admin) -> Result<(), Error> {
         self.ids = TopicIds::read(admin, self.names.iter().map(String::as_str)).await?;
@@ -89,7 +102,7 @@ impl Plan for DeleteTopicsPlan {
     }
 
     fn warnings(&self) -> Vec<InternalTopic> {
-        self.names.iter().filter_map(|name| InternalTopic::ALL.into_iter().find(|it| it.name() == name)).collect()
+        self.names.iter().filter_map(|name| InternalTopic::named(name)).collect()
     }
 
     fn fingerprint(&self) -> Fingerprint {

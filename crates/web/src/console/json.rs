@@ -57,7 +57,12 @@ async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJs
             let names = request.get("name").split(',').filter(|name| seen.insert(*name)).collect::<Vec<_>>();
             Box::new(topic::describe(&admin().await?, &names).await?)
         }
-        "/console/groups" => Box::new(group::list(&admin().await?).await?),
+        "/console/groups" => {
+            let admin = admin().await?;
+            let mut groups = group::list(&admin).await?;
+            groups.measure_lag(&admin).await?;
+            Box::new(groups)
+        }
         "/console/group" => Box::new(List::from(vec![group::describe(&admin().await?, request.get("id")).await?])),
         "/console/schemas" => Box::new(schemas::list(&registry()?, "", false).await?),
         "/console/schema" => {

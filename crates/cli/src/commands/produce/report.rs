@@ -38,7 +38,7 @@ pub(super) fn lines_to_skip(text: &str) -> Result<LineSet, String> {
     }
 }
 
-pub(super) fn written(out: &mut Out, command: &Produce, written: &Written) -> Result<()> {
+pub(super) fn written(out: &mut Out, command: &Produce, written: &Written, missing_keys: &[String]) -> Result<()> {
     let (topic, count) = (&command.topic, written.values().map(|(count, _)| count).sum::<i64>());
     if out.is_json() {
         let partitions: Vec<_> = written
@@ -53,6 +53,9 @@ pub(super) fn written(out: &mut Out, command: &Produce, written: &Written) -> Re
             })
             .collect();
         let mut value = json!({ "topic": topic, "records": count, "partitions": partitions });
+        if !command.delete.is_empty() && command.partition.is_none() {
+            value["keys_not_found"] = json!(missing_keys);
+        }
         if let Some(id) = &command.transactional_id {
             value["transaction"] = json!({ "transactional_id": id, "state": "committed" });
         }

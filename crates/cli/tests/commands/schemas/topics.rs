@@ -40,7 +40,7 @@ fn an_id_that_one_node_has_just_given_out_is_taken_by_another() {
     }
     assert!(refusal(&site, "produce orders --input json --acks 0", &other).contains("rejected records"));
     site.produce("orders --schema 1 --id-in header", "{\"f0\":7}\n");
-    site.produce("orders --delete key", "");
+    site.produce("orders --delete key -p 0", "");
     assert_eq!(site.ok("consume orders --decode --value-contains f3 --offset -1"), "{\"f3\":1}\n");
     assert_eq!(site.ok("consume orders --decode"), expected + "{\"f0\":7}\n\n", "null is taken, and no other");
 }

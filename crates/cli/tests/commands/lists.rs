@@ -1,0 +1,41 @@
+//! Selecting topics, groups and partitions: patterns, sorting, size and lag.
+
+use serde_json::{Value, json};
+
+use super::{Node, habits::words};
+
+#[test]
+fn topics_and_groups_are_filtered_sorted_and_deleted_by_pattern() {
+    let node = Node::start();
+    node.ok(&words("topic create tmp-a tmp-b orders-tmp _schemas -p 2"));
+    node.ok_with(&words("produce tmp-b -p 0"), "a\nb\nc\n");
+    let column = |command: &str, list: &str, key: &str| {
+        node.json(&words(command))[list].as_array().unwrap().iter().map(|one| one[key].clone()).collect::<Value>()
+    };
+    let topics = |options: &str| column(&format!("topic list {options}"), "topics", "name");
+    assert_eq!(topics("TMP --sort size"), json!(["tmp-b", "orders-tmp", "tmp-a"]));
+    assert_eq!(topics("tmp* --reverse"), json!(["tmp-b", "tmp-a"]));
+    let sizes = column("topic list --regex tmp-.", "topics", "size_bytes");
+    assert!(sizes[0] == 0 && sizes[1].as_i64() > Some(0), "{sizes}");
+
+    node.ok(&words("group reset-offsets audit --topic tmp-b --to-latest --execute"));
+    node.ok(&words("group reset-offsets billing --topic tmp-b:0,1 --topic tmp-a:1 --to-earliest --execute"));
+    assert_eq!(
+        column("group reset-offsets g --topic tmp-b:1 --topic tmp-a --to-latest", "offsets", "partition"),
+        json!([0, 1, 1])
+    );
+    assert_eq!(node.fails(&words("group reset-offsets g --topic tmp-b:x --to-latest")).0, 2);
+    // Without a commit in the partition that has records, the lag is unknown.
+    node.ok(&words("group reset-offsets partial --topic tmp-b:1 --to-latest --execute"));
+    assert_eq!(column("group list --sort lag", "groups", "group"), json!(["billing", "partial", "audit"]));
+    assert_eq!(column("group list --sort lag", "groups", "lag"), json!([3, null, 0]));
+    assert!(node.ok(&words("group list PART")).ends_with(" unknown\n"));
+
+    assert_eq!(node.fails(&words("topic delete --regex tmp-.*")).0, 2, "it requires --yes");
+    assert_eq!(node.fails(&words("topic delete --regex tmp --yes")).0, 1, "nothing matches");
+    assert!(node.ok(&words("topic delete tmp-a --dry-run")).contains("deletes 1 topic"));
+    let planned = column("topic delete --regex .* --dry-run", "topics", "name");
+    assert_eq!(planned, json!(["orders-tmp", "tmp-a", "tmp-b"]));
+    node.ok(&words("topic delete --regex tmp-.{1,2} --yes"));
+    assert_eq!(topics("*"), json!(["_schemas", "orders-tmp"]));
+}

@@ -1,0 +1,102 @@
+//! Typed records, CSV, deleting keys, and consuming as a share group.
+
+use std::process::{Command, Stdio};
+
+use serde_json::{Value, json};
+
+use super::{
+    MILENA, Node,
+    console::eventually,
+    habits::{outcome, words},
+};
+
+#[test]
+fn a_key_is_deleted_from_every_partition_that_has_a_value_for_it() {
+    let node = Node::start();
+    node.ok(&words("topic create users -p 3"));
+    // Whatever the partitioner, it cannot choose both partitions.
+    for partition in [0, 2] {
+        node.ok_with(&words(&format!("produce users --key -7 --key-type long -p {partition}")), "v\n");
+    }
+    let delete = || node.json(&words("produce users --delete -7 --delete 8 --key-type long"));
+    assert_eq!(delete()["keys_not_found"], json!(["8"]));
+    for (partition, records) in [(0, "-7=1;-7=-1;"), (1, ""), (2, "-7=1;-7=-1;")] {
+        assert_eq!(node.ok(&words(&format!("consume users -p {partition} --key-type long --format %k=%V;"))), records);
+    }
+    assert_eq!(delete()["keys_not_found"], json!(["-7", "8"]));
+
+    // An aborted tombstone has deleted nothing. The records are large enough to be sent before the invalid line.
+    node.ok_with(&words("produce users --key kept -p 1"), "v\n");
+    let input = format!("kept:\n{}invalid\n", format!("pad:{}\n", "x".repeat(100_000)).repeat(50));
+    assert_eq!(outcome(&node, "produce users -k : -Z -p 1 --transactional-id t", &input).0, 1);
+    assert_eq!(node.ok(&words("consume users --key kept --format %V;")), "1;-1;");
+    assert_eq!(node.json(&words("produce users --delete kept"))["partitions"][0]["partition"], 1);
+}
+
+#[test]
+fn typed_records_are_written_filtered_and_exported() {
+    let node = Node::start();
+    let types = "--key-type int --value-type double --header-type try=short";
+    let (_, _, said) = outcome(&node, &format!("produce counts -k : -H try=3 {types}"), "49:1.5\n1:NaN\n");
+    assert!(said.contains("'counts' did not exist, and was created with 1 partition"), "{said}");
+    assert_eq!(
+        node.ok(&words("consume counts -n 1 --key-type hex --value-type hex --format %k,%v")),
+        "00000031,3ff8000000000000"
+    );
+    // The bytes of 49 contain the character 1.
+    assert_eq!(node.ok(&words(&format!("consume counts --key-contains 1 {types} --format %k,%v,%h"))), "1,NaN,try=3");
+
+    let line = node.ok(&words(&format!("consume counts --key 049 {types} -o json")));
+    let record: Value = serde_json::from_str(&line).unwrap();
+    let decoded = [&record["key_decoded"], &record["value_decoded"], &record["headers"][0]["value_decoded"]];
+    assert_eq!(json!(decoded), json!([49, 1.5, 3]));
+    assert_eq!(outcome(&node, "produce counts --input json", &line).2, "", "the topic exists");
+    assert_eq!(node.ok(&words(&format!("consume counts --offset -1 {types} --format %k,%v,%h"))), "49,1.5,try=3");
+
+    let (code, _, said) = outcome(&node, "consume counts --key-type long --format %o", "");
+    assert!(code == 0 && said.contains("type long requires 8 bytes, but there are 4"), "{said}");
+    let (code, _, said) = outcome(&node, "produce counts --value-type short", "70000\n");
+    assert!(code == 1 && said.contains("line 1: invalid value: expected a 16-bit integer"), "{said}");
+}
+
+#[test]
+fn a_spreadsheet_is_imported_searched_and_exported() {
+    let node = Node::start();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let unicode_text = "\u{feff}id\tname\r\n1\t\"Müller\r\nGmbH\"\r\n2\t=1+1\r\n".encode_utf16();
+    std::fs::write(&file, unicode_text.flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    let import = ["produce", "users", file.path().to_str().unwrap(), "--input", "csv", "--key-column", "id"];
+    node.ok(&import);
+    node.ok(&[&import[..], &words("--value-column name --skip 2")].concat());
+    let found = node.ok(&words("consume users --value-contains MÜLLER --ignore-case --format %k=%v"));
+    assert_eq!(found, r#"1={"id":"1","name":"Müller\r\nGmbH"}"#);
+
+    let header = "\u{feff}topic,partition,offset,timestamp,key,value,headers\r\n";
+    assert_eq!(node.ok(&words("consume users --value-contains MÜLLER --format csv")), header);
+    let rows = node.ok(&words("consume users --offset 2 --format csv"));
+    assert!(rows.starts_with(header) && rows.ends_with("Z,2,\"'=1+1\",\"\"\r\n"), "{rows}");
+
+    let escaped = "{\"name\":\"M\\u00fcller\"}\n";
+    node.ok_with(&words("produce escaped"), escaped);
+    assert_eq!(node.ok(&words("consume escaped --value-contains Müller")), escaped, "a pipe gets the original");
+}
+
+#[test]
+fn a_share_consumer_acknowledges_only_what_it_has_printed() {
+    let node = Node::start();
+    node.ok_with(&words("produce jobs"), "1\n2\n3\n4\n5\n");
+    // With this limit, a record is dropped if two commands acquire it without printing it.
+    node.ok(&words("config alter group w --set share.auto.offset.reset=earliest --set share.delivery.count.limit=2"));
+    let consume = |count| format!("consume jobs --share-group w --max-time 120 -n {count}");
+    for expected in ["1\n", "2\n", "3\n"] {
+        assert_eq!(node.ok(&words(&consume(1))), expected);
+    }
+    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+    let mut failing = Command::new(MILENA);
+    failing.args(words(&consume(2))).args(["-b", &node.address]).stdout(full).stderr(Stdio::null());
+    assert_eq!(failing.status().unwrap().code(), Some(1));
+    assert_eq!(node.ok(&words(&consume(2))), "4\n5\n");
+    let group = || node.json(&words("group list"))["groups"][0].take();
+    eventually(|| (group()["lag"] == 0 && group()["state"] == "Empty").then_some(()));
+    assert_eq!(node.fails(&words("consume jobs --share-group w --key k")).0, 2);
+}

@@ -1,0 +1,246 @@
+//! Reads CSV as spreadsheets save it, and converts each row to a line of [`Input::Json`](super::Input::Json).
+//!
+//! The header and blank rows become empty lines, so line numbers are the spreadsheet's row numbers.
+
+use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
+
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
+use protocol::sorted::SortedSet;
+use serde_json::{Map, Value, json};
+
+/// These bound the memory for input that is not CSV, or has an unclosed quote.
+const HEADER_BYTES_MAX: usize = 1 << 20;
+const ROW_BYTES_MAX: usize = 100 << 20;
+const COLUMNS_MAX: usize = 1 << 14;
+
+/// The characters for the bytes 0x80 to 0x9f, where Windows-1252 differs from Latin-1.
+const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+
+#[derive(Clone, Debug, Default)]
+pub struct CsvOptions {
+    /// By default, a `sep=` line or the header decides.
+    pub delimiter: Option<u8>,
+    pub key_column: Option<String>,
+    /// By default, the value is a JSON object of all columns.
+    pub value_column: Option<String>,
+    /// Whether an empty cell in the value column is null.
+    pub tombstones: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Encoding {
+    /// All text so far was ASCII.
+    Undecided,
+    Utf8,
+    Windows1252,
+}
+
+/// The rows of an input without a byte-order mark. Invalid input is an error of kind `InvalidData`.
+#[derive(Debug)]
+pub struct CsvRows<R> {
+    input: BufReader<Chain<Cursor<Vec<u8>>, R>>,
+    parser: Reader,
+    options: CsvOptions,
+    encoding: Encoding,
+    columns: Option<Vec<String>>,
+    /// The number of the current row.
+    number: u64,
+}
+
+fn invalid(problem: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, problem)
+}
+
+impl<R: BufRead> CsvRows<R> {
+    /// Waits for the header.
+    pub fn new(mut input: R, options: CsvOptions) -> io::Result<Self> {
+        let (mut header, mut delimiter) = sniff(&mut input)?;
+        if let [b's', b'e', b'p', b'=', declared, b'\r' | b'\n'] | [b'"', b's', b'e', b'p', b'=', declared, b'"', _] =
+            header[..]
+        {
+            (header, delimiter) = (Vec::new(), declared);
+        }
+        let parser = ReaderBuilder::new().delimiter(options.delimiter.unwrap_or(delimiter)).build();
+        let input = BufReader::with_capacity(64 << 10, Cursor::new(header).chain(input));
+        Ok(Self { input, parser, options, encoding: Encoding::Undecided, columns: None, number: 0 })
+    }
+
+    /// Whether the input has turned out not to be UTF-8.
+    #[must_use]
+    pub fn is_windows_1252(&self) -> bool {
+        self.encoding == Encoding::Windows1252
+    }
+
+    /// Whether another row has at least begun to arrive.
+    #[must_use]
+    pub fn has_buffered_row(&self) -> bool {
+        self.input.buffer().trim_ascii_start().contains(&b'\n')
+    }
+
+    /// The line for the next row, or `None` at the end.
+    pub fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
+        self.number += 1;
+        let Some(cells) = self.read_row()? else { return Ok(None) };
+        let mut cells = self.decode(cells)?;
+        if cells.iter().all(String::is_empty) {
+            return Ok(Some(Vec::new()));
+        }
+        let Some(columns) = &self.columns else {
+            self.columns = Some(self.check_header(&cells)?);
+            return Ok(Some(Vec::new()));
+        };
+        let is_unnamed = |index: usize| columns.get(index).is_none_or(String::is_empty);
+        if let Some(index) = (0..cells.len()).find(|index| !cells[*index].is_empty() && is_unnamed(*index)) {
+            return Err(self.error(&format!("column {} has no name in the header; check the delimiter", index + 1)));
+        }
+        // Excel omits trailing empty cells in some rows.
+        cells.resize(columns.len(), String::new());
+        let named = || columns.iter().zip(&cells).filter(|(name, _)| !name.is_empty());
+        let cell = |wanted: &Option<String>| named().find(|(name, _)| Some(*name) == wanted.as_ref()).map(|it| it.1);
+        let value = match cell(&self.options.value_column) {
+            Some(value) => (!(self.options.tombstones && value.is_empty())).then(|| value.clone()),
+            None => {
+                let object = named().map(|(name, cell)| (name.clone(), Value::from(cell.as_str())));
+                Some(Value::Object(object.collect::<Map<_, _>>()).to_string())
+            }
+        };
+        let key = cell(&self.options.key_column).filter(|key| !key.is_empty());
+        Ok(Some(json!({ "key": key, "value": value }).to_string().into_bytes()))
+    }
+
+    fn error(&self, problem: &str) -> io::Error {
+        invalid(format!("row {}: {problem}", self.number))
+    }
+
+    fn check_header(&self, cells: &[String]) -> io::Result<Vec<String>> {
+        let columns = cells.iter().map(|name| name.trim().to_owned()).collect::<Vec<_>>();
+        let mut names = SortedSet::new();
+        if let Some(name) = columns.iter().find(|name| !name.is_empty() && !names.insert(name.as_str())) {
+            return Err(self.error(&format!("the header has two columns named '{name}'")));
+        }
+        let mut wanted = self.options.key_column.iter().chain(&self.options.value_column);
+        match wanted.find(|name| !names.contains(&name.as_str())) {
+            Some(name) => {
+                Err(self
+                    .error(&format!("the header has no column '{name}', only {}", crate::human::abridged(&columns))))
+            }
+            None => Ok(columns),
+        }
+    }
+
+    fn read_row(&mut self) -> io::Result<Option<Vec<Vec<u8>>>> {
+        let (mut cells, mut cell, mut size, mut output) = (Vec::new(), Vec::new(), 0, [0; 1024]);
+        loop {
+            let buffer = self.input.fill_buf()?;
+            let is_end = buffer.is_empty();
+            // The parser would accept an unclosed quote at the end. A final newline reveals it by becoming cell text.
+            let (result, read, written) = self.parser.read_field(if is_end { b"\n" } else { buffer }, &mut output);
+            if !is_end {
+                self.input.consume(read);
+            }
+            cell.extend_from_slice(&output[..written]);
+            size += written;
+            match result {
+                ReadFieldResult::Field { record_end } => {
+                    cells.push(std::mem::take(&mut cell));
+                    if record_end {
+                        return Ok(Some(cells));
+                    }
+                }
+                _ if is_end && written > 0 => return Err(self.error("a quote is never closed")),
+                _ if is_end => return Ok(None),
+                _ => {}
+            }
+            if size > ROW_BYTES_MAX || cells.len() > COLUMNS_MAX {
+                return Err(self.error("the row is too large; check for an unclosed quote"));
+            }
+        }
+    }
+
+    fn decode(&mut self, cells: Vec<Vec<u8>>) -> io::Result<Vec<String>> {
+        if cells.iter().any(|cell| cell.contains(&0)) {
+            return Err(self.error("the input is binary, or UTF-16 without a byte-order mark; save it as CSV UTF-8"));
+        }
+        if self.encoding == Encoding::Undecided && !cells.iter().all(|cell| cell.is_ascii()) {
+            let is_utf8 = cells.iter().all(|cell| str::from_utf8(cell).is_ok());
+            self.encoding = if is_utf8 { Encoding::Utf8 } else { Encoding::Windows1252 };
+        }
+        let decode = |cell: Vec<u8>| match self.encoding {
+            Encoding::Windows1252 => Ok(cell.into_iter().map(from_windows_1252).collect()),
+            _ => String::from_utf8(cell).map_err(|_| self.error("invalid UTF-8, although earlier rows are UTF-8")),
+        };
+        cells.into_iter().map(decode).collect()
+    }
+}
+
+fn from_windows_1252(byte: u8) -> char {
+    byte.checked_sub(0x80).and_then(|index| WINDOWS_1252.chars().nth(index.into())).unwrap_or(byte.into())
+}
+
+/// Reads the first non-empty line, and picks the most frequent delimiter outside quotes.
+fn sniff(input: &mut impl BufRead) -> io::Result<(Vec<u8>, u8)> {
+    // Later ones win a tie, because they are less likely to be part of a name.
+    let mut counts = [(b',', 0), (b';', 0), (b'\t', 0)];
+    let (mut line, mut is_quoted) = (Vec::new(), false);
+    for byte in input.bytes().take(HEADER_BYTES_MAX) {
+        let byte = byte?;
+        line.push(byte);
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            _ if is_quoted => {}
+            b'\r' | b'\n' if line.len() == 1 => line.clear(),
+            b'\r' | b'\n' => break,
+            _ => counts.iter_mut().filter(|(delimiter, _)| *delimiter == byte).for_each(|(_, count)| *count += 1),
+        }
+    }
+    let most = counts.into_iter().filter(|(_, count)| *count > 0).max_by_key(|(_, count)| *count);
+    Ok((line, most.map_or(b',', |(delimiter, _)| delimiter)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn values(input: &[u8], options: CsvOptions) -> Result<Vec<Value>, String> {
+        let mut rows = CsvRows::new(BufReader::with_capacity(1, input), options).map_err(|error| error.to_string())?;
+        let lines = std::iter::from_fn(|| rows.next_line().transpose()).collect::<io::Result<Vec<_>>>();
+        let lines = lines.map_err(|error| error.to_string())?.into_iter().filter(|line| !line.is_empty());
+        Ok(lines.map(|line| serde_json::from_slice::<Value>(&line).unwrap()["value"].take()).collect())
+    }
+
+    #[test]
+    fn every_dialect_yields_the_same_records() {
+        let expected = [r#"{"id":"007","note":"ü€ \"a\",;\nb"}"#, r#"{"id":"8","note":""}"#];
+        let note = "\"ü€ \"\"a\"\",;\nb\"";
+        for input in [
+            format!("id,note\n007,{note}\n8,\n").as_bytes(),
+            format!("id,note,\r\n007,{note},\r\n,,\r\n\r\n8").as_bytes(),
+            format!("\"id\";\"note\"\r007;{note}\r8;\"\"").as_bytes(),
+            format!("id\tnote\r\n007\t{note}\r\n8\t\r\n").as_bytes(),
+            format!("sep=|\r\nid|note\r\n007|{note}\r\n8|").as_bytes(),
+            format!("\"sep=;\"\nid;note\n007;{note}\n8;\n").as_bytes(),
+            b"id;note\r\n007;\"\xfc\x80 \"\"a\"\",;\nb\"\r\n8;\r\n",
+        ] {
+            assert_eq!(values(input, CsvOptions::default()).unwrap(), expected, "{}", input.escape_ascii());
+        }
+        assert_eq!(values(b"", CsvOptions::default()), Ok(Vec::new()));
+        assert_eq!([0x7f, 0x9f, 0xa0].map(from_windows_1252), ['\x7f', 'Ÿ', '\u{a0}']);
+    }
+
+    #[test]
+    fn malformed_input_is_reported_with_its_row() {
+        for (input, problem) in [
+            (&b"a,b\n1,\"2\n3,4\n"[..], "row 2: a quote is never closed"),
+            (b"a,b\n1,\"", "row 2: a quote is never closed"),
+            (b"a,b\n1,2\n1,2,3\n", "row 3: column 3 has no name"),
+            (b"a,a\n", "row 1: the header has two columns named 'a'"),
+            (b"x,y\n", "row 1: the header has no column 'a'"),
+            (b"a\n\xc3\xbc\n\xfc\n", "row 3: invalid UTF-8"),
+            (b"a\0,\0b\0", "row 1: the input is binary"),
+            (&[b','; 20_000], "row 1: the row is too large"),
+        ] {
+            let error = values(input, CsvOptions { key_column: Some("a".into()), ..<_>::default() }).unwrap_err();
+            assert!(error.starts_with(problem), "{error}");
+        }
+    }
+}
