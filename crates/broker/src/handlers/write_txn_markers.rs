@@ -7,8 +7,8 @@
 //!   [`storage::producer_state`] has the rules.
 //! - Transaction coordinators do not expect errors of other coordinators. If the group coordinator is not ready, the
 //!   error is NOT_LEADER_OR_FOLLOWER.
-//! - A mirror topic takes no markers for its source's transactions. A coordinator gets a success, because it has nothing
-//!   left to end there, and an operator gets POLICY_VIOLATION.
+//! - A mirror topic takes no markers for its source's transactions. A coordinator gets a success, because it has
+//!   nothing left to end there, and an operator gets POLICY_VIOLATION.
 //! - v2 has the `transaction.version` that the transaction was made in (KIP-1228).
 
 use std::task::{Poll, Waker};

@@ -346,8 +346,8 @@ impl Replicas {
         usize::try_from(self.published.layers(image).int("num.replica.fetchers")).unwrap_or(1)
     }
 
-    /// The partition's term in `image`, if it has a new leader epoch. A mirror topic's state must not take effect before
-    /// that term, or a deposed leader could act on a state that its successor has not seen yet.
+    /// The partition's term in `image`, if it has a new leader epoch. A mirror topic's state must not take effect
+    /// before that term, or a deposed leader could act on a state that its successor has not seen yet.
     fn next_epoch(&self, image: &Image, partition: &Partition) -> Option<Term> {
         let current = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
         let term = self.term(image, current).unwrap_or_else(|| Term::of(image, current, self.published.broker_id()));

@@ -54,6 +54,7 @@ mod lost_disks;
 mod lost_ends;
 mod metadata;
 mod mirror_control;
+mod mirror_partitions;
 mod mounts;
 mod moves;
 mod offsets;

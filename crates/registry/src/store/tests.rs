@@ -33,7 +33,8 @@ impl Partition {
         if let Some(repeated) = self.batches.iter().find(|batch| batch.stamp == stamp && stamp.epoch == epoch) {
             return Ok(repeated.next.plus(-(records.len() as i64)));
         }
-        if stamp.epoch < epoch || stamp.sequence != if stamp.epoch == epoch { next } else { 0 } {
+        // An unknown producer may begin with any sequence number.
+        if stamp.epoch < epoch || epoch >= 0 && stamp.sequence != if stamp.epoch == epoch { next } else { 0 } {
             return Err(Failure::Again("refused".to_owned()));
         }
         self.producers.insert(stamp.producer_id, (stamp.epoch, stamp.sequence + records.len() as i32));
@@ -41,6 +42,16 @@ impl Partition {
         self.batches.push(Batch { stamp, records, next, leader_epoch: LeaderEpoch(0), resets_producers: false });
         self.end = next;
         Ok(base)
+    }
+
+    /// Returns the index of the batch.
+    fn reset_producers(&mut self) -> usize {
+        self.producers.clear();
+        self.end = self.end.plus(1);
+        let (stamp, next) = (Stamp { producer_id: -1, epoch: -1, sequence: -1 }, self.end);
+        let leader_epoch = LeaderEpoch(0);
+        self.batches.push(Batch { stamp, records: Vec::new(), next, leader_epoch, resets_producers: true });
+        self.batches.len() - 1
     }
 }
 
@@ -173,5 +184,29 @@ fn no_id_is_given_out_twice_whoever_is_late_or_dies() {
         let ran =
             std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| LocalSet::new().block_on(&runtime, run(seed))));
         assert!(ran.is_ok(), "replay: SEED={seed} cargo test -p milena-registry no_id_is_given_out_twice");
+    }
+}
+
+/// The source's registry has claimed with the producer ID 9, and a mirror stops twice.
+async fn run_with_resets(seed: u64) {
+    let (random, batches, producers) = (fastrand::Rng::with_seed(seed), Vec::new(), SortedMap::new());
+    let mut partition = Partition { random, batches, end: Offset::ZERO, producers, issued: (5, 0) };
+    partition.append(Stamp { producer_id: 9, epoch: 0, sequence: 0 }, vec![Record::claim(9, false)]).unwrap();
+    let network = Network(Rc::new(RefCell::new(partition)));
+    network.0.borrow_mut().reset_producers();
+    let (jobs, _node) = start(&network, seed);
+    change(&jobs, "POST /subjects/a/versions", &avro("a")).await.unwrap();
+    let second_reset = network.0.borrow_mut().reset_producers();
+    change(&jobs, "POST /subjects/b/versions", &avro("b")).await.unwrap();
+    let partition = network.0.borrow();
+    assert!(partition.batches[1..].iter().all(|batch| batch.stamp.producer_id != 9), "seed {seed}: 9 was fenced");
+    assert_eq!(partition.batches[second_reset + 1].stamp.sequence, 0, "seed {seed}: no new claim");
+}
+
+#[test]
+fn a_producer_reset_voids_all_claims() {
+    for seed in 0..10 {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+        LocalSet::new().block_on(&runtime, run_with_resets(seed));
     }
 }

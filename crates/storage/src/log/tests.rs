@@ -20,6 +20,7 @@ mod indexes;
 mod legacy;
 mod model;
 mod open_files;
+mod producer_reset;
 mod recovery;
 mod repair;
 mod retention;
