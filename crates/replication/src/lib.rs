@@ -5,6 +5,7 @@
 //! - [`isr`]: how far the followers are, and which of them are in sync.
 //! - [`follower`]: where to fetch, and where to truncate.
 //! - [`lost_end`]: when a replica that lost the end of its log may follow or lead again.
+//! - [`mirror`]: what the leader of a mirror partition copies from its source, and where the two logs diverge.
 //! - [`repair`]: where to find the records for the holes of a log.
 //! - [`fetch_session`]: incremental fetches (KIP-227).
 //! - [`remote_log`]: which copy in the remote store serves an offset, and which segments nobody needs any more
@@ -21,6 +22,7 @@ pub mod isr;
 mod known_bugs;
 pub mod leader;
 pub mod lost_end;
+pub mod mirror;
 pub mod remote_log;
 pub mod repair;
 pub mod share_partition;
