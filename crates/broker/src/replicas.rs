@@ -8,8 +8,8 @@
 //!
 //! This module knows storage, the published metadata and the outbox, but no node, handler or socket. It sends requests
 //! only to other replicas: [`fetcher`] and [`repair`] fetch their records, and [`remote`] reads and writes the remote
-//! log metadata. What other parts have to act on is returned, or kept until they ask: where replicas are
-//! ([`dir_assignments`]), and which directories have failed.
+//! log metadata. Only [`mirror`] fetches from other clusters. What other parts have to act on is returned, or kept
+//! until they ask: where replicas are ([`dir_assignments`]), and which directories have failed.
 //!
 //! Source: Kafka `ReplicaManager`, `LogManager`.
 
@@ -38,6 +38,7 @@ mod led;
 pub mod log_dirs;
 pub mod log_starts;
 mod lost_ends;
+pub mod mirror;
 pub mod mover;
 mod opening;
 pub mod partition;
@@ -66,6 +67,7 @@ use self::{
     log_dirs::{DataDir, LogDirs},
     log_starts::LogStarts,
     lost_ends::LostEnds,
+    mirror::Copiers,
     mover::Mover,
     opening::ToOpen,
     partition::{Follows, Partition},
@@ -92,6 +94,8 @@ pub struct Replicas {
     pub log_starts: LogStarts,
     /// Fetch from the leaders of partitions.
     pub fetchers: Fetchers,
+    /// Fetch from the sources of mirrors.
+    pub copiers: Copiers,
     /// Followers that have yet to fetch partitions that this node has begun to lead.
     pub(crate) calls: Calls,
     led: Led,
@@ -156,6 +160,7 @@ impl Replicas {
             log_starts: LogStarts::new(&dirs),
             dirs,
             fetchers: Fetchers::default(),
+            copiers: Copiers::default(),
             calls: Calls::default(),
             led: Led::default(),
             throttles: Throttles::default(),
@@ -272,6 +277,7 @@ impl Replicas {
                 let follows = partition.go_offline();
                 self.follow(partition, follows);
                 self.fetchers.forget(partition);
+                self.copiers.forget(partition);
             }
             tracing::error!(
                 dir = dir.name, %reason, partitions = here.len(),

@@ -18,7 +18,7 @@ use crate::{
     notify::Notify,
     replicas::{
         checks::{DirectoryChecker, FollowerChecker, LogChecker},
-        cleaner, fetcher, mover,
+        cleaner, fetcher, mirror, mover,
         remote::{copier, expirer, reader},
         repair::Repairer,
     },
@@ -221,6 +221,13 @@ pub const LIST: &[Work] = &[
         new: |_| Box::new(Plain(fetch)),
         notify: |node, _| &node.replicas.fetchers.notify,
     },
+    // Fetches the records of mirror topics from their sources.
+    Work {
+        name: "mirror-fetcher",
+        workers: |node| mirror::workers(&node.replicas),
+        new: |index| Box::new(mirror::Worker::new(index)),
+        notify: |node, index| node.replicas.copiers.notify(index),
+    },
     // Moves partitions between log directories.
     Work {
         name: "mover",
@@ -392,6 +399,12 @@ fn tell_places(node: &Node, _: Now) -> Step {
 
 fn fetch(node: &Node, now: Now) -> Step {
     fetcher::step(&node.replicas, &node.outbox, node.broker.membership.epoch(), now)
+}
+
+impl Worker for mirror::Worker {
+    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+        self.copy(&node.replicas, &node.outbox, now)
+    }
 }
 
 impl Worker for Repairer {

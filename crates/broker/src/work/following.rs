@@ -61,6 +61,9 @@ impl Node {
         for (partition, follows) in self.replicas.catch_up() {
             follows.into_iter().for_each(|follows| self.follow(&partition, follows));
             self.replicas.fetchers.look_anew(&partition, self.replicas.fetchers_per_leader(&self.image()));
+            if partition.dir().is_some() {
+                self.replicas.copiers.follow(&partition);
+            }
             if let Some(dir) = partition.dir().filter(|_| partition.config().remote.is_some()) {
                 // It may just have become tiered: see `Replicas::reconfigure`.
                 drop(self.replicas.log_starts.save(&dir));

@@ -269,13 +269,50 @@ impl Log {
     /// # Errors
     /// If the disk is full, a part of the batches in `bytes` may have been written; [`Log::end`] shows how many.
     pub fn append_placed(&mut self, bytes: &[u8], now: Timestamp) -> Result<OffsetRange, AppendError> {
+        self.append_at_offsets(bytes, None, now)
+    }
+
+    /// Like [`append_placed`](Self::append_placed), for batches from another cluster. They keep every byte except their
+    /// leader epoch, which becomes `epoch`.
+    ///
+    /// # Errors
+    /// The same as [`append_placed`](Self::append_placed). Old formats are malformed, because they have no epoch.
+    ///
+    /// # Panics
+    /// If `epoch` is below the last one in the log.
+    pub fn append_mirrored(
+        &mut self,
+        bytes: &[u8],
+        epoch: LeaderEpoch,
+        now: Timestamp,
+    ) -> Result<OffsetRange, AppendError> {
+        assert!(self.epochs.latest().is_none_or(|latest| epoch >= latest), "epoch {epoch} is stale");
+        self.append_at_offsets(bytes, Some(epoch), now)
+    }
+
+    /// When this replica last appended to the log.
+    #[must_use]
+    pub fn last_append_time(&self) -> Option<Timestamp> {
+        self.segments.iter().rfind(|segment| segment.size > 0).map(|segment| segment.touched)
+    }
+
+    fn append_at_offsets(
+        &mut self,
+        bytes: &[u8],
+        epoch: Option<LeaderEpoch>,
+        now: Timestamp,
+    ) -> Result<OffsetRange, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let begin = self.end;
         let mut group = Group::default();
         let mut rest = bytes;
         while let Some((batch, behind)) = next_stored(rest).map_err(AppendError::Malformed)? {
             let expected = group.batches.last().map_or(self.end, |last| last.header.next_offset());
-            let header = *batch.header();
+            let mut header = *batch.header();
+            if let Some(epoch) = epoch {
+                BatchHeader::read(batch.bytes()).map_err(AppendError::Malformed)?;
+                header.partition_leader_epoch = epoch;
+            }
             if header.base_offset < expected || header.last_offset_delta < 0 || header.last_offset().0 == i64::MAX {
                 return Err(AppendError::OutOfPlace { base: header.base_offset, expected });
             }
@@ -287,7 +324,8 @@ impl Log {
                 _ => None,
             };
             let bytes = batch.bytes();
-            self.push(&mut group, Planned { header, placement: None, bytes, marker }, now)?;
+            let placement = epoch.map(|epoch| placement(header.base_offset, epoch, bytes));
+            self.push(&mut group, Planned { header, placement, bytes, marker }, now)?;
             rest = behind;
         }
         self.write(&mut group, now)?;

@@ -1,0 +1,135 @@
+//! Finds out whether a source mirrors a topic from this cluster. Only Milena can, and its topic configs say so.
+
+use std::task::Poll;
+
+use metadata::{
+    config::ResourceType,
+    mirror::{TOPIC_CONFIG, TopicMirror, config_name, keys},
+};
+use protocol::{
+    ErrorCode,
+    messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult},
+    sorted::{SortedMap, SortedSet},
+    status::{MirrorFault, MirrorFaultKind},
+    types::{Monotonic, Str, Uuid},
+};
+
+use super::Context;
+use crate::{
+    replicas::partition::Partition,
+    sources::{SourceClient, SourceRequest, Target, decode, rejected},
+};
+
+const TIMEOUT_MS: u64 = 10_000;
+const MIN_INTERVAL_MS: u64 = 100;
+
+struct Pending {
+    request: SourceRequest,
+    topics: SortedMap<Uuid, String>,
+    /// The source's mirrors whose `source.cluster.id` was requested.
+    mirrors: SortedSet<String>,
+    sent_at: Monotonic,
+}
+
+/// Topics are identified by their local IDs.
+#[derive(Default)]
+pub(super) struct Roles {
+    /// The last result, and when it was requested.
+    known: SortedMap<Uuid, (Monotonic, Result<bool, MirrorFault>)>,
+    wanted: SortedMap<Uuid, String>,
+    /// The source's mirrors with topics that do not name their source's topic ID.
+    mirrors: SortedSet<String>,
+    pending: Option<Pending>,
+    not_before: Monotonic,
+}
+
+impl Roles {
+    /// `None` unless the source was asked at `since` or later.
+    pub(super) fn mirrors_us(&self, topic: Uuid, since: Monotonic) -> Option<Result<bool, MirrorFault>> {
+        self.known.get(&topic).filter(|(at, _)| *at >= since).map(|(_, result)| result.clone())
+    }
+
+    pub(super) fn request(&mut self, partition: &Partition) {
+        self.wanted.entry(partition.topic_id()).or_insert_with(|| partition.topic().to_owned());
+    }
+
+    pub(super) fn forget(&mut self, topic: Uuid) {
+        self.known.remove(&topic);
+        self.wanted.remove(&topic);
+    }
+
+    /// Sends a request if one is due. Returns when to be called again.
+    pub(super) fn send(&mut self, client: &mut SourceClient, context: &Context<'_>) -> Option<Monotonic> {
+        let now = context.now.mono;
+        match &self.pending {
+            Some(pending) => return Some(pending.request.deadline()),
+            None if self.wanted.is_empty() => return None,
+            None if now < self.not_before => return Some(self.not_before),
+            None => {}
+        }
+        let (topics, mirrors) = (std::mem::take(&mut self.wanted), std::mem::take(&mut self.mirrors));
+        let resource = |kind: ResourceType, name: &str, keys: Vec<Str<'static>>| DescribeConfigsResource {
+            resource_type: kind.code(),
+            resource_name: name.to_owned().into(),
+            configuration_keys: Some(keys),
+        };
+        let mut resources: Vec<_> =
+            topics.values().map(|name| resource(ResourceType::Topic, name, vec![TOPIC_CONFIG.into()])).collect();
+        if !mirrors.is_empty() {
+            let names = mirrors.iter().map(|mirror| config_name(mirror, keys::SOURCE_CLUSTER_ID).into());
+            resources.push(resource(ResourceType::Broker, "", names.collect()));
+        }
+        let request = DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() };
+        let request = client.send(context.outbox, Target::Any, request, i16::MAX, now.plus_ms(TIMEOUT_MS));
+        (self.pending, self.not_before) =
+            (Some(Pending { request, topics, mirrors, sent_at: now }), now.plus_ms(MIN_INTERVAL_MS));
+        Some(now)
+    }
+
+    /// Takes the response, if it has arrived. Returns the topics that it was for.
+    pub(super) fn receive(&mut self, client: &mut SourceClient, context: &Context<'_>) -> Vec<Uuid> {
+        let polled = self.pending.as_mut().map(|it| client.poll(&mut it.request, context.now.mono, context.waker));
+        let Some(Poll::Ready(response)) = polled else { return Vec::new() };
+        let Pending { topics, mirrors, sent_at, .. } = self.pending.take().expect("it was polled");
+        let response = response.as_ref().map_err(Clone::clone).and_then(decode::<DescribeConfigsRequest<'_>>);
+        let results = response.iter().flat_map(|response| &response.results);
+        let results: SortedMap<_, _> =
+            results.map(|it| ((it.resource_type, it.resource_name.as_bytes()), it)).collect();
+        let lookup = |kind: ResourceType, name: &str, key: &str| -> Result<Option<String>, MirrorFault> {
+            response.as_ref().map_err(Clone::clone)?;
+            value(results.get(&(kind.code(), name.as_bytes())).copied(), key)
+        };
+        let cluster_id = &context.replicas.dirs.metadata().log_dir.meta().cluster_id;
+        for (&id, name) in topics.iter() {
+            let mirror = lookup(ResourceType::Topic, name, TOPIC_CONFIG)
+                .map(|text| text.and_then(|text| text.parse().ok()).filter(TopicMirror::is_read_only));
+            let result = match mirror {
+                Err(fault) => Err(fault),
+                Ok(None) => Ok(false),
+                Ok(Some(TopicMirror { source_topic_id: Some(source), .. })) => Ok(source == id),
+                Ok(Some(mirror)) if !mirrors.contains(&mirror.name) => {
+                    self.mirrors.insert(mirror.name);
+                    self.wanted.insert(id, name.clone());
+                    continue;
+                }
+                // A mirror that has not reached its source yet may turn out to be one of this cluster.
+                Ok(Some(mirror)) => {
+                    lookup(ResourceType::Broker, "", &config_name(&mirror.name, keys::SOURCE_CLUSTER_ID))
+                        .map(|source| source.is_none_or(|source| source == *cluster_id))
+                }
+            };
+            self.known.insert(id, (sent_at, result));
+        }
+        topics.keys().copied().collect()
+    }
+}
+
+fn value(result: Option<&DescribeConfigsResult<'_>>, key: &str) -> Result<Option<String>, MirrorFault> {
+    let detail = "the source's DescribeConfigs response is incomplete";
+    let result = result.ok_or_else(|| MirrorFault { kind: MirrorFaultKind::Unreachable, detail: detail.to_owned() })?;
+    if result.error_code != ErrorCode::NONE {
+        return Err(rejected("DescribeConfigs", result.error_code));
+    }
+    let config = result.configs.iter().find(|config| config.name == key);
+    Ok(config.and_then(|config| config.value.as_ref()).map(|value| value.to_text().into_owned()))
+}
