@@ -147,6 +147,31 @@ groups:
           summary: "Tiered storage is failing on {{ $labels.instance }}"
           runbook: docs/guides/troubleshooting.md#tiered-storage-failures
 
+      - alert: MilenaMirrorFailed
+        expr: max by (env, job, mirror, topic) (milena_mirror_failed_partitions) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} has failed on {{ $labels.topic }}"
+          runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
+      - alert: MilenaMirrorSourceUnreachable
+        expr: max by (env, job, mirror, topic) (milena_mirror_unreachable_partitions) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} cannot reach the source of {{ $labels.topic }}"
+          runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
+      # Set the threshold to how much you can afford to lose. It also applies to paused mirrors.
+      - alert: MilenaMirrorLag
+        expr: max by (env, job, mirror, topic) (milena_mirror_lag_seconds) > 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is lagging on {{ $labels.topic }}"
+          runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
       - alert: MilenaCertificateExpiring
         expr: milena_certificate_seconds_left < 14 * 86400
         for: 5m

@@ -212,6 +212,48 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: milena_mirror_failed_partitions{job="milena", instance="one", mirror="dr", topic="orders"}
+        values: 0+0x19 1+0x20
+    alert_rule_test:
+      - {alertname: MilenaMirrorFailed, eval_time: 24m, exp_alerts: []}
+      - alertname: MilenaMirrorFailed
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: milena, mirror: dr, topic: orders}
+            exp_annotations:
+              summary: Mirror dr has failed on orders
+              runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
+  - interval: 1m
+    input_series:
+      - series: milena_mirror_unreachable_partitions{job="milena", instance="one", mirror="dr", topic="orders"}
+        values: 0+0x19 1+0x20
+    alert_rule_test:
+      - {alertname: MilenaMirrorSourceUnreachable, eval_time: 24m, exp_alerts: []}
+      - alertname: MilenaMirrorSourceUnreachable
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: milena, mirror: dr, topic: orders}
+            exp_annotations:
+              summary: Mirror dr cannot reach the source of orders
+              runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
+  - interval: 1m
+    input_series:
+      - series: milena_mirror_lag_seconds{job="milena", instance="one", mirror="dr", topic="orders"}
+        values: 30+0x19 90+0x20
+    alert_rule_test:
+      - {alertname: MilenaMirrorLag, eval_time: 29m, exp_alerts: []}
+      - alertname: MilenaMirrorLag
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: milena, mirror: dr, topic: orders}
+            exp_annotations:
+              summary: Mirror dr is lagging on orders
+              runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
+  - interval: 1m
+    input_series:
       - series: milena_certificate_seconds_left{job="milena", instance="one", listener="SSL"}
         values: 1296000+0x19 1123200+0x20
     alert_rule_test:

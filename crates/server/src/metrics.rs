@@ -37,6 +37,7 @@ mod lag;
 mod listener;
 mod load;
 mod logs;
+mod mirrors;
 mod names;
 mod network;
 mod partitions;
@@ -120,6 +121,7 @@ impl Pages {
         replicas::write(node, &responsive, per_partition, &mut out);
         logs::write(node, &responsive, per_partition, &mut out);
         tiers::write(node, &responsive, &mut out);
+        mirrors::write(node, clock.mono(), &mut out);
         coordinators::write(node, &responsive, clock.now(), &mut out);
         lag::write(node, if per_partition { &responsive } else { &[] }, &self.ages, clock.now(), &mut out);
         let (kind, text) = out.finish();
