@@ -19,6 +19,7 @@
 //! - [`timers`]: what happens when time passes.
 //! - [`consumer`], [`share`], [`streams`]: groups of the newer protocols, and their [`alarms`].
 //! - [`commit`], [`transactional`], [`fetch`], [`expiry`]: committing, reading and expiring offsets.
+//! - [`mirrored`]: offsets that a mirror copies from another cluster.
 //! - [`admin`]: listing, describing and deleting groups. [`overview`]: numbers for metrics.
 //! - [`state`], [`offsets`], [`records`]: the state in the log.
 //! - [`invariants`]: what is always true.
@@ -62,6 +63,7 @@ mod invariants;
 mod join;
 mod leave;
 mod metadata;
+mod mirrored;
 mod offsets;
 mod overview;
 mod past;
@@ -80,6 +82,7 @@ pub use self::{
     consumer::{draft::Checked, migration::Migration, target::Assignor},
     history::{Cause, RebalanceCounts},
     metadata::{ClusterMetadata, MetadataSource},
+    mirrored::{MirroredOffset, NotMirrored, SourceOffset},
     past::Before,
     request::{Body, Caller, Request, Response},
     share::offsets::{ShareBody, ShareEffect, ShareResponse},
@@ -191,6 +194,8 @@ pub struct Soft {
     streams: SortedMap<Arc<str>, Aside>,
     /// Share groups in which a heartbeat changes nothing while the metadata have this version.
     shares_settled: SortedMap<Arc<str>, u64>,
+    /// What each mirrored group had committed at the source.
+    source_offsets: SortedMap<Arc<str>, mirrored::SourceOffsets>,
 }
 
 /// A change to [`Soft`].
@@ -222,6 +227,8 @@ pub enum Change {
     Streams(Arc<str>, Box<Aside>),
     /// Whether heartbeats change nothing in a share group while the metadata have this version.
     ShareSettled(Arc<str>, Option<u64>),
+    /// A mirror has compared a group's offset for a topic and partition with the source's.
+    SourceOffset(Arc<str>, (Arc<str>, i32), SourceOffset),
     /// Something has happened that the log of the node should say.
     Event(Event),
 }
@@ -429,6 +436,7 @@ impl Coordinator for GroupCoordinator {
             Body::DescribeGroups(ids) => Outcome::answer(token, Response::DescribeGroups(self.describe(&caller, &ids))),
             Body::DeleteGroups(ids) => self.delete_groups(token, &ids),
             Body::TopicsDeleted(topics) => self.topics_deleted(token, topics),
+            Body::MirrorOffsets(offsets) => self.mirror_offsets(now, token, offsets),
             Body::ConsumerGroupHeartbeat(request) => self.consumer_heartbeat(now, token, &caller, request),
             Body::ConsumerGroupDescribe(ids) => self.consumer_describe(token, &caller, ids),
             Body::ShareGroupHeartbeat(request) => self.share_heartbeat(now, token, &caller, &request),
@@ -524,6 +532,7 @@ impl Coordinator for GroupCoordinator {
                 if self.state.group(&id).is_none() {
                     self.soft.histories.forget(&id);
                     self.soft.standalone_commits.remove(&id);
+                    self.soft.source_offsets.remove(&id);
                 }
                 self.soft.streams.remove(&id);
                 self.soft.shares_settled.remove(&id);
@@ -559,6 +568,7 @@ impl Coordinator for GroupCoordinator {
             Change::Streams(id, aside) => drop(self.soft.streams.insert(id, *aside)),
             Change::ShareSettled(id, Some(version)) => _ = self.soft.shares_settled.insert(id, version),
             Change::ShareSettled(id, None) => _ = self.soft.shares_settled.remove(&id),
+            Change::SourceOffset(id, key, it) => _ = self.soft.source_offsets.entry(id).or_default().insert(key, it),
             Change::Event(event) => self.events.push(event),
         }
     }

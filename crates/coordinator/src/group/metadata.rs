@@ -49,6 +49,10 @@ pub trait ClusterMetadata {
     fn may_create(&self, _topic: &str) -> bool {
         true
     }
+    /// The revision of a topic's mirror state; `None` unless that state is `MIRRORING`.
+    fn mirroring_revision(&self, _topic: &str) -> Option<u64> {
+        None
+    }
     /// The value of a group's numeric config, such as `consumer.session.timeout.ms`, within the limits of the broker.
     fn group_setting(&self, group: &str, name: &str) -> i32;
 }

@@ -33,6 +33,7 @@ use protocol::{
 
 use super::{
     metadata::ClusterMetadata,
+    mirrored::{MirroredOffset, NotMirrored},
     share::offsets::{ShareBody, ShareResponse},
     transactional,
 };
@@ -97,6 +98,8 @@ pub enum Body<'a> {
     DeleteGroups(Vec<Str<'a>>),
     /// Delete the offsets of deleted topics. The broker itself sends this.
     TopicsDeleted(&'a [(String, protocol::types::Uuid)]),
+    /// Copy offsets from the source of a mirror. The broker itself sends this.
+    MirrorOffsets(&'a [MirroredOffset]),
     /// Join a consumer group, stay in it or leave it.
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest<'a>),
     /// Describe consumer groups of this partition.
@@ -140,6 +143,8 @@ pub enum Response {
     DeleteGroups(Vec<DeletableGroupResult<'static>>),
     /// To [`Body::TopicsDeleted`]: whether the offsets were deleted.
     TopicsDeleted(ErrorCode),
+    /// To [`Body::MirrorOffsets`]: the groups of which an offset could not be copied.
+    MirrorOffsets(Result<Vec<(Arc<str>, NotMirrored)>, ErrorCode>),
     /// To [`Body::ConsumerGroupHeartbeat`].
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse<'static>),
     /// To [`Body::ConsumerGroupDescribe`], in the order of the request.
@@ -178,7 +183,7 @@ impl<'a> Body<'a> {
             | Self::ConsumerGroupDescribe(ids)
             | Self::ShareGroupDescribe(ids)
             | Self::StreamsGroupDescribe(ids) => (None, ids),
-            Self::ListGroups(_) | Self::TopicsDeleted(_) => (None, &[]),
+            Self::ListGroups(_) | Self::TopicsDeleted(_) | Self::MirrorOffsets(_) => (None, &[]),
         };
         one.into_iter().chain(many)
     }
@@ -235,6 +240,7 @@ impl<'a> Body<'a> {
                     .collect(),
             ),
             Self::TopicsDeleted(_) => Response::TopicsDeleted(error),
+            Self::MirrorOffsets(_) => Response::MirrorOffsets(Err(error)),
             Self::ConsumerGroupHeartbeat(_) => later::consumer_heartbeat(error),
             Self::ConsumerGroupDescribe(ids) => later::consumer_describe(ids, error),
             Self::ShareGroupHeartbeat(_) => later::share_heartbeat(error),
@@ -321,6 +327,7 @@ impl Response {
             }
             Self::DeleteGroups(results) => results.iter_mut().for_each(|result| fail(&mut result.error_code)),
             Self::TopicsDeleted(code) => fail(code),
+            Self::MirrorOffsets(result) => *result = Err(error),
             Self::ConsumerGroupHeartbeat(_) => {
                 *self = later::consumer_heartbeat(error);
             }

@@ -31,6 +31,7 @@ mod joining;
 mod known_bugs;
 mod later_groups;
 mod loading;
+mod mirrored;
 mod offsets;
 mod random;
 mod share_groups;
@@ -103,6 +104,10 @@ impl ClusterMetadata for Topics {
 
     fn topic_names(&self) -> Vec<Arc<str>> {
         self.partitions.keys().map(|digit| format!("t{digit}").into()).collect()
+    }
+
+    fn mirroring_revision(&self, topic: &str) -> Option<u64> {
+        (topic == "t1").then_some(1)
     }
 
     fn group_setting(&self, _: &str, name: &str) -> i32 {

@@ -1,0 +1,116 @@
+//! Tests the offsets that a mirror copies.
+
+use protocol::types::Offset;
+
+use super::*;
+use crate::group::{MirroredOffset, NotMirrored};
+
+fn source(offset: i64, high_watermark: i64) -> MirroredOffset {
+    MirroredOffset {
+        group: "g".into(),
+        topic: "t1".into(),
+        partition: 0,
+        offset: Offset(offset),
+        metadata: "m".into(),
+        topic_id: topic_id(1),
+        high_watermark: Offset(high_watermark),
+        revision: 1,
+    }
+}
+
+fn skipped(bench: &mut Bench, source: MirroredOffset) -> Option<NotMirrored> {
+    let Response::MirrorOffsets(Ok(skipped)) = bench.ask(0, Body::MirrorOffsets(&[source])) else { panic!() };
+    skipped.first().map(|(_, reason)| *reason)
+}
+
+/// Returns the group's offset after the copy.
+fn copy(bench: &mut Bench, offset: i64, high_watermark: i64) -> i64 {
+    assert_eq!(skipped(bench, source(offset, high_watermark)), None);
+    bench.fetch("t1").0
+}
+
+fn commit(bench: &mut Bench, offset: i64) {
+    assert_eq!(bench.commit(Commit { offset, ..Commit::default() }), OK);
+}
+
+#[test]
+fn a_copy_is_clamped_and_written_only_when_it_changes() {
+    let mut bench = Bench::new();
+    assert_eq!([10, 10, 30, 40].map(|end| copy(&mut bench, 20, end)), [10, 10, 20, 20]);
+    assert_eq!((bench.log.len(), bench.fetch("t1").1.as_str()), (2, "m"));
+    assert_eq!(bench.core().state.offsets.get("g", "t1", 0).unwrap().leader_epoch.0, -1);
+}
+
+#[test]
+fn a_copy_follows_a_reset_at_the_source_across_a_failover() {
+    let mut bench = Bench::new();
+    copy(&mut bench, 20, 99);
+    bench.restart();
+    assert_eq!(copy(&mut bench, 3, 99), 3);
+}
+
+#[test]
+fn a_consumer_that_has_moved_is_not_rewound_by_a_failover() {
+    let mut bench = Bench::new();
+    copy(&mut bench, 20, 99);
+    commit(&mut bench, 50);
+    assert_eq!([20, 25].map(|offset| copy(&mut bench, offset, 99)), [50, 50]);
+    bench.restart();
+    assert_eq!([25, 60].map(|offset| copy(&mut bench, offset, 99)), [50, 60]);
+}
+
+#[test]
+fn a_commit_here_yields_only_to_a_change_at_the_source() {
+    let mut bench = Bench::new();
+    copy(&mut bench, 20, 99);
+    commit(&mut bench, 5);
+    assert_eq!([20, 21].map(|offset| copy(&mut bench, offset, 99)), [5, 21]);
+    commit(&mut bench, 50);
+    assert_eq!(copy(&mut bench, 2, 99), 2);
+}
+
+#[test]
+fn a_failback_passes_the_old_commit_once_the_records_are_here() {
+    let mut bench = Bench::new();
+    commit(&mut bench, 50);
+    assert_eq!([40, 60, 99].map(|end| copy(&mut bench, 70, end)), [50, 60, 70]);
+}
+
+#[test]
+fn a_group_with_members_is_left_alone_until_they_leave() {
+    let mut bench = Bench::new();
+    let member = bench.stable_group(1).remove(0).member_id.to_string();
+    assert_eq!(copy(&mut bench, 20, 99), -1);
+    bench.leave(&[(&member, None)]);
+    assert_eq!(copy(&mut bench, 20, 99), 20);
+}
+
+#[test]
+fn stale_and_oversized_offsets_are_reported_and_not_written() {
+    let mut bench = Bench::new();
+    let cases = [
+        (MirroredOffset { revision: 2, ..source(1, 9) }, NotMirrored::StateChanged),
+        (MirroredOffset { topic_id: topic_id(2), ..source(1, 9) }, NotMirrored::StateChanged),
+        (MirroredOffset { topic: "t2".into(), topic_id: topic_id(2), ..source(1, 9) }, NotMirrored::StateChanged),
+        (MirroredOffset { metadata: "x".repeat(5_000).into(), ..source(1, 9) }, NotMirrored::TooLarge),
+        (MirroredOffset { group: "x".repeat(40_000).into(), ..source(1, 9) }, NotMirrored::TooLarge),
+    ];
+    for (source, expected) in cases {
+        assert_eq!(skipped(&mut bench, source), Some(expected));
+    }
+    assert!(bench.log.is_empty());
+}
+
+#[test]
+fn a_copy_does_not_expire_while_the_source_has_the_offset() {
+    let config =
+        GroupConfig { offsets_retention_ms: 10_000, offsets_retention_check_interval_ms: 100, ..Default::default() };
+    let mut bench = Bench::with(config);
+    for _ in 0..10 {
+        copy(&mut bench, 20, 99);
+        bench.pass_ms(3_000);
+        assert_eq!(bench.fetch("t1").0, 20);
+    }
+    bench.pass_ms(10_000);
+    assert_eq!(bench.fetch("t1").0, -1);
+}
