@@ -41,6 +41,7 @@
 //! | `coordinators` | `answer`, `failures`, `logging`, `metrics`, `notify`, `outbox`, `published`, `random`, `replicas`, `request`, `stall` | groups, transactions and share states | `CoordinatorRuntime` |
 //! | `controller` | `answer`, `broker`, `logging`, `metrics`, `outbox`, `published`, `quorum`, `random` | decisions on metadata | `QuorumController` |
 //! | `shares` | `answer`, `broker`, `coordinators`, `logging`, `notify`, `outbox`, `published`, `replicas`, `request` | share groups at the leaders of partitions | `SharePartitionManager` |
+//! | `mirrors` | `answer`, `broker`, `coordinators`, `logging`, `notify`, `outbox`, `pace`, `published`, `sources` | the topics, ACLs and committed offsets that mirrors copy | |
 //! | `node` | all above | what a node has | `SharedServer` |
 //! | `handlers` | all above | an API each | `KafkaApis`, `ControllerApis` |
 //! | `dispatch` | all above | from a frame to its handler | `handle` of both |
@@ -58,6 +59,7 @@ pub mod handlers;
 pub mod loggers;
 pub mod logging;
 pub mod metrics;
+pub mod mirrors;
 pub mod node;
 pub mod notify;
 pub mod outbox;

@@ -46,6 +46,7 @@ use crate::{
     },
     loggers::Loggers,
     metrics::Metrics,
+    mirrors::Mirrors,
     notify::Notify,
     outbox::{Destination, Outbox, Purpose},
     published::Published,
@@ -198,6 +199,8 @@ pub struct Node {
     pub share_states: Host<ShareCoordinator>,
     /// The partitions that this node leads, as share groups read them.
     pub shares: Arc<Shares>,
+    /// The status of the tasks that copy metadata for mirrors.
+    pub mirrors: Mirrors,
     /// Wake the coordinators' workers.
     pub notifies: Notifies,
     /// Wakes the worker that answers this node's requests to itself.
@@ -338,6 +341,7 @@ impl Node {
             runs_after_crash,
             share_states,
             shares: Arc::new(shares),
+            mirrors: Mirrors::default(),
             notifies,
             errands: Arc::default(),
             workers_changed: Notify::default(),

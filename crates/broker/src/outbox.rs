@@ -99,6 +99,8 @@ pub enum Purpose {
     LogEnds,
     /// A replica fetches records that it has lost.
     Repair,
+    /// A broker polls the leaders of mirror partitions for their status.
+    Mirrors,
     /// The controller asks whether a process is alive. The last purpose: [`Destination::all_to`] ends with it.
     Liveness,
 }

@@ -14,6 +14,7 @@ use std::fmt;
 use protocol::types::{Monotonic, Now};
 
 use crate::{
+    mirrors::{Manager, OffsetCopier},
     node::Node,
     notify::Notify,
     replicas::{
@@ -32,6 +33,7 @@ mod following;
 mod leaving;
 mod logs;
 mod metadata;
+mod mirroring;
 mod opener;
 mod own;
 mod starting;
@@ -227,6 +229,20 @@ pub const LIST: &[Work] = &[
         workers: |node| mirror::workers(&node.replicas),
         new: |index| Box::new(mirror::Worker::new(index)),
         notify: |node, index| node.replicas.copiers.notify(index),
+    },
+    // Copies the topics and ACLs of mirrors and completes their state transitions, on one broker of the cluster.
+    Work {
+        name: "mirror-manager",
+        workers: mirroring::workers,
+        new: |_| Box::<Manager>::default(),
+        notify: |node, _| &node.mirrors.manager_notify,
+    },
+    // Copies the committed offsets of mirrored groups.
+    Work {
+        name: "mirror-offsets",
+        workers: mirroring::workers,
+        new: |_| Box::<OffsetCopier>::default(),
+        notify: |node, _| &node.mirrors.offsets_notify,
     },
     // Moves partitions between log directories.
     Work {

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use coordinator::group::{
-    Assignor, Body, Caller, ConsumerConfig, GroupConfig, GroupCoordinator, Migration, RebalanceCounts, Request,
-    Response, ShareBody, ShareResponse,
+    Assignor, Body, Caller, ConsumerConfig, GroupConfig, GroupCoordinator, Migration, MirroredOffset, RebalanceCounts,
+    Request, Response, ShareBody, ShareResponse,
 };
 use metadata::{Delta, config::ServerConfig, topic_name::CONSUMER_OFFSETS};
 use protocol::{
@@ -150,6 +150,12 @@ impl Groups {
             None => self.host.ask(group, Request { caller, body }, now),
         };
         waits::mapped(ticket, |response| response)
+    }
+
+    /// Offers the coordinator of a partition the offsets that its groups have committed at a mirror's source.
+    pub fn mirror_offsets(&self, partition: i32, offsets: &[MirroredOffset], now: Now) -> Ticket<Response> {
+        let client = Client { version: 0, id: None, host: "", room: &Room::new(0), rights: None };
+        self.ask_in(partition, client, Body::MirrorOffsets(offsets), now)
     }
 
     /// Asks the group coordinator about what a share group has read, or reports it.

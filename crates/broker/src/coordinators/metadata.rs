@@ -11,6 +11,7 @@ use metadata::{
     authorizer::{ANY, Operation, PatternType, Resource},
     config::{Overrides, ResourceType, table, value::Value},
     image::{ConfigResource, Image, NameChange},
+    mirror::{TopicMirror, TopicState},
 };
 use parking_lot::Mutex;
 use protocol::{
@@ -223,6 +224,11 @@ impl ClusterMetadata for Snapshot {
         self.rights.as_ref().is_none_or(|rights| {
             [Resource::CLUSTER, Resource::topic(topic)].iter().any(|of| rights.sees(Operation::Create, *of))
         })
+    }
+
+    fn mirroring_revision(&self, topic: &str) -> Option<u64> {
+        let member = TopicMirror::of_topic(&self.image, topic)?;
+        (member.state == TopicState::Mirroring).then_some(member.revision)
     }
 
     fn group_setting(&self, group: &str, name: &str) -> i32 {

@@ -133,6 +133,7 @@ impl Node {
             {
                 self.cordon_dirs(now);
                 self.logins.configs.changed();
+                self.workers_changed.notify_one();
             }
             // Also while the node starts: it may have stopped before it had deleted their copies.
             let deleted = delta.topics_deleted.keys().chain(&delta.topics_passed);
@@ -158,6 +159,7 @@ impl Node {
         self.replicas.change_roles(delta, now);
         self.replicas.change_places(delta, now);
         self.coordinators_apply(delta, now);
+        self.mirrors.apply(&self.image(), delta);
         self.note_places();
         if self.replicas.remote.missing_topic(&self.image()).is_some() {
             // The first topic became tiered, and its copies need `__remote_log_metadata`.

@@ -9,8 +9,8 @@ use metadata::{
 use protocol::{
     messages::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsResult},
     status::{
-        Bounded, ClientConnections, ControllerEndpoint, NodeStatus, QuotaEntityPart, QuotaUsage, RemoteStorageFailure,
-        Sections, StatusReport, StorageStatus, UnreadableRecords, UntrackedSegments, legacy,
+        Bounded, ClientConnections, ControllerEndpoint, MirrorStatus, NodeStatus, QuotaEntityPart, QuotaUsage,
+        RemoteStorageFailure, Sections, StatusReport, StorageStatus, UnreadableRecords, UntrackedSegments, legacy,
     },
     types::{BrokerId, Monotonic, TopicPartition},
 };
@@ -69,6 +69,7 @@ fn report(node: &Node, sections: Sections, now: Monotonic) -> StatusReport {
         connections: sections.contains(Sections::CONNECTIONS).then(|| connections(node)),
         controllers: sections.contains(Sections::CONTROLLERS).then(|| controllers(node)),
         retention_grace_ms: sections.contains(Sections::RETENTION).then(|| node.replicas.retention_grace_ms()),
+        mirrors: sections.contains(Sections::MIRRORS).then(|| mirrors(node, now)),
         ..checks.node
     };
     StatusReport { node: status, relayed: checks.relayed }
@@ -125,6 +126,14 @@ fn unreadable(node: &Node) -> Vec<UnreadableRecords> {
         })
     });
     named.collect()
+}
+
+fn mirrors(node: &Node, now: Monotonic) -> Vec<MirrorStatus> {
+    let mut topics = node.replicas.mirror_topics(now);
+    let mirrors = node.mirrors.statuses(&node.image(), now).into_iter();
+    mirrors
+        .map(|(name, syncs)| MirrorStatus { topics: topics.remove(&name).unwrap_or_default(), name, syncs })
+        .collect()
 }
 
 fn millis(time: Duration) -> u64 {

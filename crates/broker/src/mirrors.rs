@@ -1,0 +1,304 @@
+//! What a mirror copies besides records, and the automatic transitions of its topics.
+//!
+//! | file | runs on | does |
+//! |---|---|---|
+//! | `topics` | the manager | creates topics and partitions, and copies configs |
+//! | `acls` | the manager | copies ACLs |
+//! | `transitions` | the manager | completes `LOG_ALIGNMENT` and `STOPPING` |
+//! | `offsets` | every broker | copies the committed offsets of the groups that it coordinates |
+//! | `rounds` | | repeats a task for each mirror, and reports its faults |
+//! | `controller`, `leaders` | | requests to this cluster |
+//!
+//! The manager is the active broker with the lowest ID. Two may overlap briefly, so each of its changes is idempotent
+//! or a compare-and-set. A cluster without mirrors has none of these workers.
+
+use std::{
+    cell::Cell,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    task::{Poll, Waker},
+};
+
+use metadata::{
+    Delta, Image,
+    image::Configs,
+    mirror::{MirrorConfig, TopicMirror, TopicState, split_config_name},
+    topic_name::CONSUMER_OFFSETS,
+};
+use parking_lot::Mutex;
+use protocol::{
+    Encode,
+    api::Request,
+    sorted::{SortedMap, SortedSet},
+    status::{Bounded, MirrorFault, MirrorFaultKind, SyncFault, SyncStatus, SyncTask},
+    types::{Monotonic, Now},
+};
+
+use self::{
+    acls::AclsRound,
+    offsets::OffsetsRound,
+    rounds::{FAULTS_MAX, Report, Rounds},
+    topics::TopicsRound,
+    transitions::Transitions,
+};
+use crate::{
+    broker::{ControllerChannel, new_topics::NewTopics},
+    coordinators::groups::Groups,
+    logging::cut,
+    notify::Notify,
+    outbox::RawResponse,
+    pace::Step,
+    published::Published,
+    sources::{SourceClient, SourceRequest, Target},
+};
+
+mod acls;
+mod controller;
+mod leaders;
+mod offsets;
+mod rounds;
+mod topics;
+mod transitions;
+
+const SOURCE_TIMEOUT_MS: u64 = 15_000;
+
+/// The latest version of Metadata in which a top-level error cannot occur.
+const METADATA_VERSION: i16 = 12;
+
+/// What the workers share with the rest of the node.
+#[derive(Debug, Default)]
+pub struct Mirrors {
+    pub(crate) manager_notify: Arc<Notify>,
+    pub(crate) offsets_notify: Arc<Notify>,
+    /// Increases with every change of configs.
+    generation: AtomicU64,
+    reports: Mutex<SortedMap<SyncTask, SortedMap<Arc<str>, Report>>>,
+    /// The transitions that the controller keeps rejecting, by mirror.
+    stuck_transitions: Mutex<Vec<(String, SyncFault)>>,
+}
+
+impl Mirrors {
+    /// Whether the cluster has any mirror.
+    #[must_use]
+    pub fn exist(image: &Image) -> bool {
+        Self::names(image).next().is_some()
+    }
+
+    /// The names of the cluster's mirrors, with repetitions.
+    fn names(image: &Image) -> impl Iterator<Item = &str> {
+        let keys = MirrorConfig::defaults(image).into_iter().flat_map(|defaults| defaults.keys());
+        keys.filter_map(|key| Some(split_config_name(key)?.0))
+    }
+
+    /// Wakes the workers if a published change of the metadata concerns them.
+    pub(crate) fn apply(&self, image: &Image, delta: &Delta) {
+        let has_configs = !delta.configs_changed.is_empty();
+        if has_configs {
+            self.generation.fetch_add(1, Ordering::AcqRel);
+        }
+        if !Self::exist(image) {
+            return;
+        }
+        if has_configs || !delta.brokers_changed.is_empty() {
+            self.manager_notify.notify_one();
+        }
+        if has_configs || image.topics.id(CONSUMER_OFFSETS).is_some_and(|id| delta.partitions_changed.contains_key(&id))
+        {
+            self.offsets_notify.notify_one();
+        }
+    }
+
+    /// Read this before taking the image.
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// The tasks that this broker runs for each mirror. [`SyncTask::Offsets`] is always among them.
+    #[must_use]
+    pub fn statuses(&self, image: &Image, now: Monotonic) -> SortedMap<String, Vec<SyncStatus>> {
+        let (reports, stuck) = (self.reports.lock(), self.stuck_transitions.lock());
+        let status = |mirror: &str, task| {
+            let report = reports.get(&task).and_then(|reports| reports.get(mirror)).cloned();
+            let Report { last_success, mut faults } = report.or((task == SyncTask::Offsets).then(Report::default))?;
+            if task == SyncTask::Topics {
+                let stuck = stuck.iter().filter(|(name, _)| name == mirror).map(|(_, fault)| fault.clone());
+                let stuck = Bounded::first(FAULTS_MAX, stuck);
+                faults.items.extend(stuck.items);
+                faults.omitted += stuck.omitted;
+            }
+            Some(SyncStatus { task, last_success_age_ms: last_success.map(|at| elapsed_ms(at, now)), faults })
+        };
+        let tasks = [SyncTask::Topics, SyncTask::Acls, SyncTask::Offsets];
+        let names = Self::names(image).collect::<SortedSet<_>>().into_iter();
+        names.map(|name| (name.to_owned(), tasks.iter().filter_map(|task| status(name, *task)).collect())).collect()
+    }
+}
+
+/// What one step of a worker can reach.
+pub(crate) struct Context<'a> {
+    pub(crate) mirrors: &'a Mirrors,
+    /// [`Mirrors::generation`] before `image` was taken.
+    pub(crate) generation: u64,
+    pub(crate) image: &'a Image,
+    pub(crate) published: &'a Published,
+    /// Also has this broker's ID, its outbox and the worker's waker.
+    pub(crate) channel: ControllerChannel<'a>,
+    /// Wakes the worker that serves requests to a controller on this node.
+    pub(crate) controller_waker: &'a Waker,
+    pub(crate) groups: &'a Groups,
+    pub(crate) new_topics: &'a NewTopics,
+    pub(crate) has_authorizer: bool,
+    pub(crate) has_remote_storage: bool,
+    pub(crate) now: Now,
+    /// The earliest deadline of this step.
+    pub(crate) next_step: Cell<Option<Monotonic>>,
+}
+
+impl Context<'_> {
+    /// Ready at `deadline`, for which it schedules a step.
+    fn sleep_until(&self, deadline: Monotonic) -> Poll<()> {
+        if deadline <= self.now.mono {
+            return Poll::Ready(());
+        }
+        self.wake_at(deadline);
+        Poll::Pending
+    }
+
+    fn wake_at(&self, deadline: Monotonic) {
+        self.next_step.set(Some(self.next_step.get().map_or(deadline, |next| next.min(deadline))));
+    }
+
+    fn next_step(&self) -> Step {
+        self.next_step.get().map_or(Step::Wait, |at| if at <= self.now.mono { Step::Again } else { Step::Rest(at) })
+    }
+
+    fn send<R>(&self, client: &mut SourceClient, target: Target, request: R, max_version: i16) -> SourceRequest
+    where
+        R: Request<'static> + Encode + Send + 'static,
+    {
+        client.send(self.channel.outbox, target, request, max_version, self.now.mono.plus_ms(SOURCE_TIMEOUT_MS))
+    }
+
+    fn receive(
+        &self,
+        client: &mut SourceClient,
+        request: &mut SourceRequest,
+    ) -> Poll<Result<RawResponse, MirrorFault>> {
+        let response = client.poll(request, self.now.mono, self.channel.waker);
+        if response.is_pending() {
+            self.wake_at(request.deadline());
+        }
+        response
+    }
+
+    /// The state of `topic`, if it belongs to `mirror`.
+    fn member(&self, mirror: &MirrorConfig, topic: &str) -> Option<TopicMirror> {
+        TopicMirror::of_topic(self.image, topic).filter(|member| *member.name == *mirror.name)
+    }
+
+    fn has_topics_in(&self, mirror: &MirrorConfig, states: &[TopicState]) -> bool {
+        let mut members = self.image.configs.mirror_topics().filter_map(|topic| self.member(mirror, topic));
+        members.any(|member| states.contains(&member.state))
+    }
+}
+
+/// The mirrors and the states of their topics, as of the last change of configs.
+#[derive(Default)]
+struct View {
+    generation: Option<u64>,
+    defaults: Option<Arc<Configs>>,
+    mirrors: Arc<[Arc<MirrorConfig>]>,
+    states: SortedMap<String, TopicState>,
+}
+
+impl View {
+    /// Returns whether a topic has changed its state.
+    fn refresh(&mut self, cx: &Context<'_>) -> bool {
+        let defaults = MirrorConfig::defaults(cx.image);
+        if defaults.map(Arc::as_ptr) != self.defaults.as_ref().map(Arc::as_ptr) {
+            self.defaults = defaults.cloned();
+            self.mirrors = MirrorConfig::all(cx.image).into_iter().map(Arc::new).collect();
+        }
+        if self.generation.replace(cx.generation) == Some(cx.generation) {
+            return false;
+        }
+        let state = |topic: &str| Some((topic.to_owned(), TopicMirror::of_topic(cx.image, topic)?.state));
+        let states = cx.image.configs.mirror_topics().filter_map(state).collect();
+        std::mem::replace(&mut self.states, states) != self.states
+    }
+}
+
+/// The worker that does what only one broker may do.
+#[derive(Default)]
+pub(crate) struct Manager {
+    view: View,
+    topics: Rounds<TopicsRound>,
+    acls: Rounds<AclsRound>,
+    transitions: Transitions,
+}
+
+impl Manager {
+    pub(crate) fn step(&mut self, cx: &Context<'_>) -> Step {
+        let lowest = cx.image.cluster.brokers.values().find(|broker| broker.is_active());
+        if lowest.is_some_and(|broker| broker.id == cx.channel.id) && !cx.published.is_replaced(cx.image) {
+            if self.view.refresh(cx) {
+                self.topics.hurry();
+                self.transitions.watch(&self.view.states);
+            }
+        } else {
+            *self = Self::default();
+        }
+        self.transitions.step(cx);
+        self.topics.step(cx, &self.view.mirrors);
+        self.acls.step(cx, &self.view.mirrors);
+        cx.next_step()
+    }
+}
+
+/// The worker that copies committed offsets.
+#[derive(Default)]
+pub(crate) struct OffsetCopier {
+    view: View,
+    /// The partitions of `__consumer_offsets` that this broker leads.
+    coordinated: SortedSet<i32>,
+    rounds: Rounds<OffsetsRound>,
+}
+
+impl OffsetCopier {
+    pub(crate) fn step(&mut self, cx: &Context<'_>) -> Step {
+        if self.view.refresh(cx) {
+            self.rounds.hurry();
+        }
+        let partitions = cx.image.topics.by_name(CONSUMER_OFFSETS).into_iter().flat_map(|it| it.partitions.iter());
+        let led = partitions.filter(|(_, partition)| partition.leader == Some(cx.channel.id));
+        let coordinated = led.map(|(index, _)| *index).collect::<SortedSet<_>>();
+        if !coordinated.is_subset(&self.coordinated) {
+            // The previous coordinator no longer covers these groups, and our earlier rounds did not.
+            self.rounds.start_over();
+        }
+        self.coordinated = coordinated;
+        self.rounds.step(cx, &self.view.mirrors);
+        cx.next_step()
+    }
+}
+
+fn elapsed_ms(since: Monotonic, now: Monotonic) -> u64 {
+    u64::try_from(now.since(since).as_millis()).unwrap_or(u64::MAX)
+}
+
+fn fault(kind: MirrorFaultKind, detail: impl Into<String>) -> MirrorFault {
+    MirrorFault { kind, detail: detail.into() }
+}
+
+/// The source chooses names, so they are truncated.
+fn fault_of(resource: &str, fault: MirrorFault) -> SyncFault {
+    SyncFault { resource: Some(cut(resource)), fault }
+}
+
+/// Nothing is copied until the source's cluster ID is recorded, because only then can a changed source be detected.
+fn require_cluster_id(mirror: &MirrorConfig) -> Result<(), MirrorFault> {
+    let missing = || fault(MirrorFaultKind::Destination, "the source's cluster ID has not been recorded yet");
+    mirror.source_cluster_id.as_ref().map(drop).ok_or_else(missing)
+}

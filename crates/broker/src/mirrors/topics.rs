@@ -1,0 +1,230 @@
+//! A round that lists the source's topics, reads their configs, and asks the controller for what [`plan`] finds
+//! missing. The first one records the source's cluster ID instead.
+
+use std::{
+    collections::VecDeque,
+    task::{Poll, ready},
+};
+
+use metadata::{
+    config::ResourceType,
+    image::Configs,
+    mirror::{Phase, TopicMirror, TopicState, config_name, keys},
+};
+use protocol::{
+    ErrorCode,
+    messages::{
+        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
+        create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        metadata::{MetadataRequest, MetadataResponse},
+    },
+    sorted::SortedMap,
+    status::{MirrorFault, MirrorFaultKind, SyncTask},
+};
+
+use self::plan::{Local, SourceTopic};
+use super::{
+    Context, METADATA_VERSION,
+    controller::{BATCH_MAX, ControllerCall, Write, set_configs},
+    fault, fault_of,
+    rounds::{Round, Scope},
+};
+use crate::{
+    logging::{STATE, cut, listed},
+    outbox::RawResponse,
+    sources::{self, SourceRequest, Target},
+};
+
+mod configs;
+mod plan;
+
+/// A request adds no more partitions than this, unless one topic needs them.
+const PARTITIONS_MAX: i32 = 2_000;
+
+const TIMEOUT_MS: i32 = 30_000;
+
+#[derive(Default)]
+pub(super) enum TopicsRound {
+    #[default]
+    Start,
+    Listing(SourceRequest),
+    Describing {
+        topics: SortedMap<String, SourceTopic>,
+        undescribed: Vec<String>,
+        request: Option<SourceRequest>,
+    },
+    Writing(VecDeque<ControllerCall>),
+}
+
+impl Round for TopicsRound {
+    const TASK: SyncTask = SyncTask::Topics;
+
+    fn poll(&mut self, cx: &Context<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
+        loop {
+            *self = match self {
+                Self::Start => {
+                    let following = [TopicState::LogAlignment, TopicState::Mirroring];
+                    if scope.mirror.phase != Phase::Active && !cx.has_topics_in(&scope.mirror, &following) {
+                        return scope.idle();
+                    }
+                    let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
+                    Self::Listing(cx.send(&mut scope.client, Target::Any, request, METADATA_VERSION))
+                }
+                Self::Listing(request) => {
+                    let response = ready!(cx.receive(&mut scope.client, request))?;
+                    Self::listed(cx, scope, &sources::decode::<MetadataRequest<'_>>(&response)?)?
+                }
+                Self::Describing { topics, undescribed, request } => {
+                    while request.is_some() || !undescribed.is_empty() {
+                        let sent = request.get_or_insert_with(|| {
+                            let batch = undescribed.split_off(undescribed.len().saturating_sub(BATCH_MAX));
+                            cx.send(&mut scope.client, Target::Any, describe(batch), i16::MAX)
+                        });
+                        read_configs(&ready!(cx.receive(&mut scope.client, sent))?, topics)?;
+                        *request = None;
+                    }
+                    Self::Writing(calls(cx, scope, topics))
+                }
+                Self::Writing(calls) => return write(cx, scope, calls),
+            };
+        }
+    }
+}
+
+impl TopicsRound {
+    fn listed(cx: &Context<'_>, scope: &mut Scope, metadata: &MetadataResponse<'_>) -> Result<Self, MirrorFault> {
+        scope.client.update(metadata)?;
+        let mirror = &*scope.mirror;
+        if mirror.source_cluster_id.is_none() {
+            let id = metadata.cluster_id.as_ref().filter(|id| !id.is_empty());
+            let id = id.ok_or_else(|| fault(MirrorFaultKind::Unsupported, "the source reports no cluster ID"))?;
+            let config = (config_name(&mirror.name, keys::SOURCE_CLUSTER_ID), id.to_text().into_owned());
+            let change = [set_configs(ResourceType::Broker, "", [config])];
+            // The changed config starts the next round.
+            return Ok(Self::Writing(ControllerCall::alter_configs(&change).collect()));
+        }
+        let (mut topics, mut undescribed) = (SortedMap::new(), Vec::new());
+        for topic in &metadata.topics {
+            let Some(name) = topic.name.as_ref().map(|name| name.to_text()) else { continue };
+            if !mirror.includes_topic(&name) && cx.member(mirror, &name).is_none() {
+                continue;
+            }
+            let partitions = match i32::try_from(topic.partitions.len()) {
+                Ok(count @ 1..) if topic.error_code.is_none() => Ok(count),
+                _ if topic.error_code.is_none() => Err(sources::rejected("Metadata", ErrorCode::LEADER_NOT_AVAILABLE)),
+                _ => Err(sources::rejected("Metadata", topic.error_code)),
+            };
+            let configs = Err(fault(MirrorFaultKind::Unreachable, "the source did not describe the topic's configs"));
+            let id = Some(topic.topic_id).filter(|id| !id.is_zero());
+            if plan::needs_configs(mirror, local(cx, &name).as_ref()) {
+                undescribed.push(name.to_string());
+            }
+            topics.insert(name.into_owned(), SourceTopic { id, partitions, configs });
+        }
+        Ok(Self::Describing { topics, undescribed, request: None })
+    }
+}
+
+fn local<'a>(cx: &Context<'a>, name: &str) -> Option<Local<'a>> {
+    let topic = cx.image.topics.by_name(name)?;
+    Some(Local {
+        partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        member: TopicMirror::of_topic(cx.image, name),
+        configs: cx.image.configs.topic(name).map(|configs| &**configs),
+    })
+}
+
+fn describe(topics: Vec<String>) -> DescribeConfigsRequest<'static> {
+    let resource = |name: String| DescribeConfigsResource {
+        resource_type: ResourceType::Topic.code(),
+        resource_name: name.into(),
+        configuration_keys: Some(configs::source_keys().map(Into::into).collect()),
+    };
+    DescribeConfigsRequest { resources: topics.into_iter().map(resource).collect(), ..Default::default() }
+}
+
+fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTopic>) -> Result<(), MirrorFault> {
+    for result in sources::decode::<DescribeConfigsRequest<'_>>(response)?.results {
+        let Some(topic) = topics.get_mut(&*result.resource_name.to_text()) else { continue };
+        let values = result.configs.iter().filter_map(|config| {
+            let key = configs::source_keys().find(|key| config.name == *key)?;
+            Some((key.to_owned(), cut(&config.value.as_ref()?.to_text())))
+        });
+        topic.configs = match result.error_code {
+            ErrorCode::NONE => Ok(values.collect::<Configs>()),
+            error => Err(sources::rejected("DescribeConfigs", error)),
+        };
+    }
+    Ok(())
+}
+
+fn calls(cx: &Context<'_>, scope: &mut Scope, topics: &SortedMap<String, SourceTopic>) -> VecDeque<ControllerCall> {
+    let (mut created, mut grown, mut altered) = (Vec::new(), Vec::new(), Vec::new());
+    for (name, source) in topics {
+        let local = local(cx, name);
+        let plan = plan::plan(&scope.mirror, source, local.as_ref(), cx.has_remote_storage);
+        scope.faults.extend(plan.fault.map(|fault| fault_of(name, fault)));
+        if let Some(local) = local {
+            let topic = |count| CreatePartitionsTopic { name: name.clone().into(), count, assignments: None };
+            grown.extend(plan.partitions.map(|count| (count - local.partitions, topic(count))));
+            altered.extend((!plan.configs.is_empty()).then(|| set_configs(ResourceType::Topic, name, plan.configs)));
+        } else if let Some(count) = plan.partitions {
+            let configs = plan.configs.into_iter();
+            let configs =
+                configs.map(|(key, value)| CreatableTopicConfig { name: key.into(), value: Some(value.into()) });
+            let topic = CreatableTopic {
+                name: name.clone().into(),
+                num_partitions: count,
+                replication_factor: -1,
+                assignments: Vec::new(),
+                configs: configs.collect(),
+            };
+            created.push((count, topic));
+        }
+    }
+    let (timeout_ms, validate_only) = (TIMEOUT_MS, false);
+    let created =
+        batches(created).map(|topics| Write::CreateTopics(CreateTopicsRequest { topics, timeout_ms, validate_only }));
+    let grown = batches(grown)
+        .map(|topics| Write::CreatePartitions(CreatePartitionsRequest { topics, timeout_ms, validate_only }));
+    created.chain(grown).map(ControllerCall::new).chain(ControllerCall::alter_configs(&altered)).collect()
+}
+
+/// Splits topics, each with the number of partitions that it adds, into requests.
+fn batches<T>(topics: Vec<(i32, T)>) -> impl Iterator<Item = Vec<T>> {
+    let mut topics = topics.into_iter().peekable();
+    std::iter::from_fn(move || {
+        let (mut total, first) = topics.next()?;
+        let mut batch = vec![first];
+        while batch.len() < BATCH_MAX
+            && let Some((count, topic)) = topics.next_if(|(count, _)| total.saturating_add(*count) <= PARTITIONS_MAX)
+        {
+            total += count;
+            batch.push(topic);
+        }
+        Some(batch)
+    })
+}
+
+fn write(cx: &Context<'_>, scope: &mut Scope, calls: &mut VecDeque<ControllerCall>) -> Poll<Result<(), MirrorFault>> {
+    while let Some(call) = calls.front_mut() {
+        let results = ready!(call.poll(cx))?;
+        if scope.mirror.source_cluster_id.is_none() {
+            // This round has copied nothing, so it must not count as a success.
+            let rejection = results.iter().find_map(|written| written.fault());
+            return Poll::Ready(rejection.map_or_else(|| super::require_cluster_id(&scope.mirror), Err));
+        }
+        scope.faults.extend(results.iter().filter_map(|it| Some(fault_of(&it.resource, it.fault()?))));
+        let done = results.into_iter().filter(|it| it.error.is_none()).map(|it| it.resource).collect::<Vec<_>>();
+        if !done.is_empty() {
+            let (mirror, topics) = (&*scope.mirror.name, listed(done.into_iter()));
+            match call.write {
+                Write::CreateTopics(_) => tracing::info!(target: STATE, mirror, topics, "created mirror topics"),
+                _ => tracing::info!(target: STATE, mirror, topics, "updated mirror topics from their source"),
+            }
+        }
+        calls.pop_front();
+    }
+    Poll::Ready(Ok(()))
+}

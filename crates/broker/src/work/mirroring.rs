@@ -1,0 +1,46 @@
+//! The workers of [`mirrors`](crate::mirrors).
+
+use std::{cell::Cell, sync::Arc, task::Waker};
+
+use protocol::types::Now;
+
+use super::{Pay, Step, Worker};
+use crate::{
+    mirrors::{Context, Manager, Mirrors, OffsetCopier},
+    node::Node,
+    notify::Notify,
+};
+
+pub(super) fn workers(node: &Node) -> usize {
+    usize::from(node.config.roles.broker && Mirrors::exist(&node.image()))
+}
+
+fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&Context<'_>) -> Step) -> Step {
+    let generation = node.mirrors.generation();
+    step(&Context {
+        mirrors: &node.mirrors,
+        generation,
+        image: &node.image(),
+        published: &node.published,
+        channel: node.controller_channel(&Waker::from(Arc::clone(notify)), now),
+        controller_waker: &node.publisher.waker(),
+        groups: &node.groups,
+        new_topics: &node.broker.new_topics,
+        has_authorizer: node.authorizer.is_some(),
+        has_remote_storage: node.replicas.remote.is_on(),
+        now,
+        next_step: Cell::new(None),
+    })
+}
+
+impl Worker for Manager {
+    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+        with_context(node, &node.mirrors.manager_notify, now, |cx| Self::step(self, cx))
+    }
+}
+
+impl Worker for OffsetCopier {
+    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+        with_context(node, &node.mirrors.offsets_notify, now, |cx| Self::step(self, cx))
+    }
+}
