@@ -37,6 +37,7 @@ mod lag;
 mod listener;
 mod load;
 mod logs;
+mod mirror_syncs;
 mod mirrors;
 mod names;
 mod network;
@@ -122,6 +123,7 @@ impl Pages {
         logs::write(node, &responsive, per_partition, &mut out);
         tiers::write(node, &responsive, &mut out);
         mirrors::write(node, clock.mono(), &mut out);
+        mirror_syncs::write(node, clock.mono(), &mut out);
         coordinators::write(node, &responsive, clock.now(), &mut out);
         lag::write(node, if per_partition { &responsive } else { &[] }, &self.ages, clock.now(), &mut out);
         let (kind, text) = out.finish();

@@ -80,6 +80,7 @@ const LABELS: &[(&str, &str)] = &[
     ("milena_log_cleaner_failure", "topic partition reason"),
     ("milena_log_damaged_offsets", "topic partition file first last"),
     ("milena_log_last_stable_offset_held", "topic partition offset producer_id transactional_id"),
+    ("milena_mirror_sync_", "mirror task"),
     ("milena_mirror_", "mirror topic"),
     ("milena_remote_storage_failure", "reason"),
     ("milena_consumergroup_last_commit", "consumergroup"),
