@@ -43,7 +43,7 @@ pub(crate) fn is_defaults(resource_type: i8, resource_name: &[u8]) -> bool {
     resource_type == ResourceType::Broker.code() && resource_name.is_empty()
 }
 
-/// Rejects the whole request if a mirror would copy from this cluster, or if a voter would forget a new mirror's topics.
+/// Rejects the whole request if a mirror would copy from this cluster, or a voter lacks support for a new mirror.
 pub(super) fn reject(
     node: &Node,
     request: &IncrementalAlterConfigsRequest<'_>,

@@ -20,6 +20,7 @@ use protocol::{
     ErrorCode, Writer,
     api::{self, Api, ApiKey},
     messages::{
+        alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramCredentialUpsertion},
         api_versions::{ApiVersion, ApiVersionsResponse},
         incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
         metadata::MetadataRequest,
@@ -27,6 +28,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::Monotonic,
 };
+use security::sasl::scram::Hash;
 
 use crate::{
     requests::CLUSTER,
@@ -164,17 +166,48 @@ fn a_client_certificate_comes_from_the_mirror_and_never_from_the_node() {
 }
 
 #[test]
-fn a_connection_outlives_its_sasl_session() {
-    let (server, _) = source("SASL_PLAINTEXT", &[("connections.max.reauth.ms", "2000")]);
-    let jaas = jaas("hunter2");
-    let settings = [("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", &jaas)];
-    let mut client = client_of(server.address(), &settings);
-    let (first, outcome) = call(&server, &mut client);
-    outcome.unwrap();
-    Notify::default().pause(std::time::Duration::from_millis(2100));
-    let (second, outcome) = call(&server, &mut client);
-    outcome.unwrap();
-    assert_eq!(first, second);
+fn a_connection_outlives_its_sasl_session_with_each_mechanism() {
+    const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
+    const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
+    let settings = [
+        ("connections.max.reauth.ms", "3000"),
+        ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,OAUTHBEARER"),
+        ("listener.name.outside.scram-sha-256.sasl.jaas.config", &*format!("{SCRAM};").leak()),
+        (
+            "listener.name.outside.oauthbearer.sasl.jaas.config",
+            &*format!("{OAUTH} unsecuredLoginStringClaim_sub=node;").leak(),
+        ),
+    ];
+    let (server, _) = source("SASL_PLAINTEXT", &settings);
+    let user = ScramCredentialUpsertion {
+        name: "ann".into(),
+        mechanism: 1,
+        iterations: 4096,
+        salt: b"salt".to_vec().into(),
+        salted_password: Hash::Sha256.salt("hunter2", b"salt", 4096).into(),
+    };
+    let request = AlterUserScramCredentialsRequest { upsertions: vec![user], ..Default::default() };
+    let added = server.connect_to(server.server().listeners()[1].address).ask(0, &request);
+    assert_eq!(added.results[0].error_code, ErrorCode::NONE);
+    let modules = [
+        ("PLAIN", jaas("hunter2")),
+        ("SCRAM-SHA-256", jaas("hunter2").replace(PLAIN, SCRAM)),
+        ("OAUTHBEARER", format!(r#"{OAUTH} unsecuredLoginStringClaim_sub="ann";"#)),
+    ];
+    let mut clients = modules.map(|(mechanism, module)| {
+        let sasl =
+            [("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", mechanism), ("sasl.jaas.config", &module)];
+        client_of(server.address(), &sasl)
+    });
+    let mut connections = || {
+        clients.each_mut().map(|client| {
+            let (connection, outcome) = call(&server, client);
+            outcome.map(|_| connection).unwrap()
+        })
+    };
+    let first = connections();
+    Notify::default().pause(std::time::Duration::from_millis(3100));
+    assert_eq!(connections(), first);
 }
 
 /// Runs `call` against a mock of Apache Kafka 2.1, which sends what `respond` returns for the correlation ID.
