@@ -16,7 +16,7 @@ fn the_broker_that_is_named_brings_its_partitions_back() {
     site.stop(2);
     let problem = site.problem("producers_refused", "1 partition of strict");
     let list = site.ok("topic list");
-    assert!(list.contains("1 under-replicated\n") && list.contains("1 rejects writes with acks=all\n"), "{list}");
+    assert!(list.contains("1 under-replicated  ") && list.contains("1 rejects writes with acks=all  "), "{list}");
     site.start_as_advised(&problem);
     site.recovers_from("producers_refused");
     site.produce("strict", "a\n");
@@ -141,7 +141,7 @@ fn a_replica_that_is_behind_catches_up_by_itself_or_without_its_limit() {
     let problem = problem.unwrap();
     succeeds(&format!("{} --ignore disk_full", problem.command("cluster wait")), "");
     let listed = site.ok("topic list");
-    let well = listed.lines().filter(|line| line.ends_with("healthy") || line.ends_with("in sync"));
+    let well = listed.lines().filter(|line| line.contains("  healthy  ") || line.contains("  in sync  "));
     assert_eq!(well.count(), 2, "all replicas are in sync when it returns: {listed}");
 }
 
