@@ -9,11 +9,11 @@ use std::{
     time::Duration,
 };
 
-/// For all responses in flight. As much again may be waiting to be appended.
-const BUDGET: usize = 28 << 20;
+/// For all responses in flight. As much again may be waiting to be appended, and buffers grow by copying.
+const BUDGET: usize = 18 << 20;
 
-/// Six times the largest TCP window of Linux, so that waiting for the next response costs a seventh of the time.
-pub(super) const MAX: usize = 24 << 20;
+/// Four times the largest TCP window of Linux, so that waiting for a response costs at most a fifth of the time.
+pub(super) const MAX: usize = 16 << 20;
 
 const INITIAL: usize = 1 << 20;
 
