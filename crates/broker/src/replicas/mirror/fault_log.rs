@@ -30,7 +30,11 @@ impl FaultLog {
             Diverged { .. } | Corrupt | MissedCompaction => format!("partition {partition:?}"),
             _ => format!("topic {}", partition.topic()),
         };
-        let subject = (mirror.to_owned(), scope, format!("{:?}", fault.kind));
+        let kind = match fault.kind {
+            Diverged { .. } => "Diverged".to_owned(),
+            kind => format!("{kind:?}"),
+        };
+        let subject = (mirror.to_owned(), scope, kind);
         let mut counts = self.0.lock();
         let count = counts.entry(subject.clone()).or_default();
         *count += 1;
