@@ -10,11 +10,13 @@ use crate::{
         who_lags_leaves_only_when_the_controller_agrees_and_returns_when_it_has_all,
         with_too_few_in_sync_nothing_is_committed,
     },
+    mirror::tests::a_retried_batch_at_the_same_offset_does_not_hide_divergence,
     repair::tests::a_hole_is_filled_with_the_right_batches_if_each_is_intact_somewhere,
 };
 
-const BUGS: [(&str, fn()); 7] = [
+const BUGS: [(&str, fn()); 8] = [
     ("repair-ignores-epochs", a_hole_is_filled_with_the_right_batches_if_each_is_intact_somewhere),
+    ("mirror-without-check", a_retried_batch_at_the_same_offset_does_not_hide_divergence),
     ("only-leaders-epochs-count", logs_converge),
     ("joins-at-high-watermark", who_lacks_what_the_last_leader_may_have_committed_does_not_join),
     ("commits-below-min-isr", with_too_few_in_sync_nothing_is_committed),

@@ -269,7 +269,7 @@ proptest! {
 }
 
 #[test]
-fn a_retried_batch_at_the_same_offset_does_not_hide_divergence() {
+pub(crate) fn a_retried_batch_at_the_same_offset_does_not_hide_divergence() {
     let log = |history| Log::of(&[2, 2]).and(&[1], history).and(&[3], 0);
     World::new(Mode::Copy, log(1), log(2)).fails(diverged(4));
 }
