@@ -357,6 +357,10 @@ impl Link {
             }
         }
         let sent = if bytes > 0 { self.try_send(shared).map(drop) } else { Ok(()) };
+        if self.fetch.is_some() {
+            // A response wakes the worker only after its request has been polled, which the next step does.
+            shared.context.waker.wake_by_ref();
+        }
         for (key, append) in &appends {
             if let Some(slot) = shared.slots.get_mut(*key) {
                 slot.append(append, shared.context);
