@@ -4,6 +4,7 @@
 //! and answers that wait are called once their bell rings or their time comes, as in the real world, and not before.
 
 mod network;
+mod source;
 
 use std::{path::Path, sync::Arc};
 
@@ -83,6 +84,8 @@ pub(crate) struct Cluster {
     last: u64,
     /// What new nodes are formatted with.
     formatted: Vec<MetadataRecord>,
+    id: &'static str,
+    source: Option<Box<source::Source>>,
 }
 
 impl Cluster {
@@ -148,6 +151,8 @@ impl Cluster {
             answers: Vec::new(),
             last: 0,
             formatted: format::default_records(),
+            id: CLUSTER,
+            source: None,
         }
     }
 
@@ -184,7 +189,7 @@ impl Cluster {
     }
 
     fn format(&self, disk: &FaultDisk, config: &ServerConfig, voters: Voters) {
-        let format = Format { cluster_id: CLUSTER, voters, records: self.formatted.clone() };
+        let format = Format { cluster_id: self.id, voters, records: self.formatted.clone() };
         format::format(disk, config, &format, true, &mut crate::requests::new_id, START.wall)
             .expect("it can be formatted");
     }
@@ -327,6 +332,7 @@ impl Cluster {
                 break;
             }
         }
+        self.step_source();
         self.now = Now { mono: self.now.mono.plus_ms(1), wall: Timestamp(self.now.wall.0 + 1) };
     }
 

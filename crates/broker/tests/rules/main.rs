@@ -55,6 +55,7 @@ mod lost_ends;
 mod metadata;
 mod mirror_control;
 mod mirror_partitions;
+mod mirror_rounds;
 mod mounts;
 mod moves;
 mod offsets;

@@ -93,6 +93,10 @@ impl Cluster {
             };
             while let Some((destination, outgoing)) = outbox.take_any() {
                 is_any = true;
+                if let (Destination::Source(_), Some(source)) = (destination, &mut self.source) {
+                    source.unsent.push((from, outgoing));
+                    continue;
+                }
                 let is_controller = !matches!(destination, Destination::Broker { .. });
                 let address = self.node(from).address_of(destination);
                 let listens = |member: &Member| {
@@ -148,7 +152,13 @@ impl Cluster {
         self.members[to].running.is_some() && from.is_none_or(|(from, ..)| !self.cut.contains(&(from, to)))
     }
 
-    fn deliver(&mut self, to: usize, is_controller: bool, from: Option<(usize, i32, i16)>, frame: &[u8]) -> u64 {
+    pub(super) fn deliver(
+        &mut self,
+        to: usize,
+        is_controller: bool,
+        from: Option<(usize, i32, i16)>,
+        frame: &[u8],
+    ) -> u64 {
         self.last += 1;
         let unread = Unread { to, is_controller, from, frame: frame.to_vec(), number: self.last };
         if self.paused.contains(&to) {

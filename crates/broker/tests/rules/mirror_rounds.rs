@@ -1,0 +1,217 @@
+//! What a mirror copies besides records: topics, configs, ACLs and committed offsets.
+
+use metadata::mirror::{TopicMirror, TopicState};
+use protocol::{
+    ErrorCode,
+    api::ApiKey,
+    messages::{
+        create_acls::{AclCreation, CreateAclsRequest},
+        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
+        create_topics::{CreatableTopic, CreateTopicsRequest},
+        find_coordinator::FindCoordinatorRequest,
+        offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+        offset_fetch::OffsetFetchRequest,
+    },
+    sorted::SortedSet,
+    status::{MirrorFaultKind, SyncStatus, SyncTask},
+    types::Offset,
+};
+
+use crate::{
+    batches::batch,
+    cluster::{Cluster, is_agreed},
+    requests::{only_produced, produce_request, set_configs},
+    rights::AUTHORIZER,
+    transaction_failover::patiently,
+};
+
+const SECURED: [(&str, &str); 2] = [AUTHORIZER, ("super.users", "User:ANONYMOUS")];
+
+const KAFKA_2_1: &[(ApiKey, i16)] = &[
+    (ApiKey::METADATA, 7),
+    (ApiKey::FETCH, 10),
+    (ApiKey::LIST_OFFSETS, 4),
+    (ApiKey::OFFSET_FETCH, 5),
+    (ApiKey::LIST_GROUPS, 2),
+    (ApiKey::DESCRIBE_CONFIGS, 2),
+    (ApiKey::DESCRIBE_ACLS, 1),
+];
+
+/// A cluster whose source has three records in the topic `t`.
+fn with_source(nodes: i32, here: &[(&'static str, &'static str)], there: &[(&'static str, &'static str)]) -> Cluster {
+    let mut cluster = Cluster::new(nodes, here);
+    cluster.until("a cluster", is_agreed);
+    cluster.add_source(there);
+    let source = &mut cluster.source().cluster;
+    create(source, "t");
+    let produced = source.ask(0, 9, &produce_request(-1, &[("t", 0, batch(&["a", "b", "c"]))]));
+    assert_eq!(only_produced(produced).error_code, ErrorCode::NONE);
+    cluster
+}
+
+fn create(cluster: &mut Cluster, name: &'static str) {
+    let topic = CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let created = cluster.ask(0, 7, &CreateTopicsRequest { topics: vec![topic], ..Default::default() });
+    assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
+}
+
+fn configure(cluster: &mut Cluster, kind: i8, name: &'static str, configs: &[(&'static str, &'static str)]) {
+    let result = cluster.ask(0, 1, &set_configs(kind, name, configs)).responses.remove(0);
+    assert_eq!(result.error_code, ErrorCode::NONE, "{:?}", result.error_message);
+}
+
+fn create_mirror(cluster: &mut Cluster, key: &'static str, value: &'static str) {
+    cluster.meet();
+    configure(cluster, 4, "", &[("milena.mirror.dr.bootstrap.servers", "source:9092"), (key, value)]);
+}
+
+fn move_to(cluster: &mut Cluster, state: TopicState) {
+    let next = TopicMirror::of_topic(&cluster.node(0).image(), "t").expect("a mirror topic").next(state);
+    configure(cluster, 2, "t", &[("milena.mirror", next.to_string().leak())]);
+}
+
+fn state(cluster: &Cluster, topic: &str) -> Option<TopicState> {
+    TopicMirror::of_topic(&cluster.node(0).image(), topic).map(|member| member.state)
+}
+
+fn status(cluster: &Cluster, at: usize, task: SyncTask) -> Option<SyncStatus> {
+    let node = cluster.node(at);
+    node.mirrors.statuses(&node.image(), cluster.now.mono).remove("dr")?.into_iter().find(|sync| sync.task == task)
+}
+
+fn has_fault(cluster: &Cluster, task: SyncTask, kind: MirrorFaultKind) -> bool {
+    status(cluster, 0, task).is_some_and(|sync| sync.faults.items.iter().any(|it| it.fault.kind == kind))
+}
+
+/// Waits as a planned stop does: for a successful round on every broker that starts after this call.
+fn await_offsets(cluster: &mut Cluster) {
+    for elapsed_ms in 0.. {
+        let is_done = |sync: &SyncStatus| sync.last_success_age_ms.is_some_and(|age_ms| age_ms < elapsed_ms);
+        let mut syncs = cluster.running().map(|(at, _)| (at, status(cluster, at, SyncTask::Offsets)));
+        let Some((at, sync)) = syncs.find(|(_, sync)| !sync.as_ref().is_some_and(is_done)) else { return };
+        drop(syncs);
+        assert!(elapsed_ms < 15_000, "{sync:?} {:?}", cluster.node(at).replicas.mirror_topics(cluster.now.mono));
+        cluster.step();
+    }
+}
+
+fn coordinator(cluster: &mut Cluster, at: usize, group: &str) -> usize {
+    let request = FindCoordinatorRequest { key: group.to_owned().into(), ..FindCoordinatorRequest::default() };
+    patiently(cluster, at, 0, &request, |response| response.error_code).node_id.0 as usize - 1
+}
+
+fn commit(cluster: &mut Cluster, group: &str, offset: i64) {
+    let partition = OffsetCommitRequestPartition { committed_offset: Offset(offset), ..Default::default() };
+    let topic = OffsetCommitRequestTopic { name: "t".into(), partitions: vec![partition], ..Default::default() };
+    let request = OffsetCommitRequest { group_id: group.to_owned().into(), topics: vec![topic], ..Default::default() };
+    let at = coordinator(cluster, 0, group);
+    let response = patiently(cluster, at, 8, &request, |response| response.topics[0].partitions[0].error_code);
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
+}
+
+fn committed(cluster: &mut Cluster, group: &str) -> Option<i64> {
+    let request = OffsetFetchRequest { group_id: group.to_owned().into(), topics: None, ..Default::default() };
+    let at = coordinator(cluster, 0, group);
+    let response = patiently(cluster, at, 7, &request, |response| response.error_code);
+    response.topics.first().map(|topic| topic.partitions[0].committed_offset.0)
+}
+
+#[test]
+fn the_manager_follows_topics_and_stops_them_without_the_source() {
+    let mut cluster = with_source(1, &[], &[("log.retention.ms", "-1")]);
+    create(&mut cluster, "taken");
+    create(&mut cluster.source().cluster, "taken");
+    create(&mut cluster.source().cluster, "unselected");
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t.*");
+    cluster.until("the topic", |cluster| state(cluster, "t") == Some(TopicState::Mirroring));
+    cluster.until("the conflict", |cluster| has_fault(cluster, SyncTask::Topics, MirrorFaultKind::TopicExists));
+    let retention = |cluster: &Cluster| cluster.node(0).image().configs.topic("t").unwrap()["retention.ms"].clone();
+    assert_eq!((retention(&cluster).as_str(), state(&cluster, "taken")), ("-1", None));
+    assert!(cluster.node(0).image().topics.id("unselected").is_none());
+
+    let source = &mut cluster.source().cluster;
+    configure(source, 2, "t", &[("retention.ms", "99999999")]);
+    let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 3, assignments: None }];
+    source.ask(0, 3, &CreatePartitionsRequest { topics, timeout_ms: 1000, validate_only: false });
+    cluster.until("the config", |cluster| retention(cluster) == "99999999");
+    assert_eq!(cluster.node(0).image().topics.by_name("t").unwrap().partitions.len(), 3);
+
+    cluster.source().is_reachable = false;
+    move_to(&mut cluster, TopicState::Stopping);
+    cluster.pass(300);
+    assert_eq!(state(&cluster, "t"), Some(TopicState::Stopped));
+}
+
+#[test]
+fn every_coordinator_copies_offsets_until_the_stop() {
+    let settings = [("offsets.topic.replication.factor", "3"), ("default.replication.factor", "3")];
+    let mut cluster = with_source(3, &settings, &[]);
+    let groups = [("a", 1), ("b", 2), ("c", 99)];
+    groups.iter().for_each(|(group, offset)| commit(&mut cluster.source().cluster, group, *offset));
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
+    cluster.until("the topic", |cluster| state(cluster, "t").is_some());
+    cluster.pass(100);
+    await_offsets(&mut cluster);
+    assert_eq!(groups.map(|(group, _)| coordinator(&mut cluster, 0, group)).iter().collect::<SortedSet<_>>().len(), 3);
+    assert_eq!(groups.map(|(group, _)| committed(&mut cluster, group)), [Some(1), Some(2), Some(3)]);
+
+    commit(&mut cluster.source().cluster, "a", 3);
+    move_to(&mut cluster, TopicState::Stopping);
+    cluster.until("the stop", |cluster| state(cluster, "t") == Some(TopicState::Stopped));
+    await_offsets(&mut cluster);
+    assert_eq!(committed(&mut cluster, "a"), Some(1));
+}
+
+#[test]
+fn offsets_are_copied_with_the_request_versions_of_kafka_2_1() {
+    let mut cluster = with_source(1, &[], &[]);
+    cluster.source().max_versions = KAFKA_2_1;
+    ["a", "b"].iter().for_each(|group| commit(&mut cluster.source().cluster, group, 2));
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
+    cluster.until("the topic", |cluster| state(cluster, "t").is_some());
+    await_offsets(&mut cluster);
+    assert_eq!(["a", "b"].map(|group| committed(&mut cluster, group)), [Some(2); 2]);
+    cluster.source().is_reachable = false;
+    cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Offsets, MirrorFaultKind::Unreachable));
+}
+
+fn grant(cluster: &mut Cluster, principal: &'static str) {
+    let acl = AclCreation {
+        resource_type: 2,
+        resource_name: "t".into(),
+        resource_pattern_type: 3,
+        principal: principal.into(),
+        host: "*".into(),
+        operation: 3,
+        permission_type: 3,
+    };
+    assert_eq!(cluster.ask(0, 3, &CreateAclsRequest { creations: vec![acl] }).results[0].error_code, ErrorCode::NONE);
+}
+
+fn principals(cluster: &Cluster) -> Vec<String> {
+    let sorted = cluster.node(0).image().acls.iter().map(|acl| acl.principal.to_string()).collect::<SortedSet<_>>();
+    sorted.into_iter().collect()
+}
+
+#[test]
+fn acls_are_created_and_deleted_for_the_selected_principals() {
+    let mut cluster = with_source(1, &SECURED, &SECURED);
+    ["User:app-old", "User:local"].into_iter().for_each(|principal| grant(&mut cluster, principal));
+    ["User:app-new", "User:remote"].into_iter().for_each(|principal| grant(&mut cluster.source().cluster, principal));
+    create_mirror(&mut cluster, "milena.mirror.dr.acls.principals", "User:app-.*");
+    cluster.until("the ACLs", |cluster| principals(cluster) == ["User:app-new", "User:local"]);
+}
+
+#[test]
+fn a_missing_authorizer_is_reported_and_deletes_nothing() {
+    for (here, there) in [(&SECURED[..], &[][..]), (&[][..], &SECURED[..])] {
+        let mut cluster = with_source(1, here, there);
+        if !here.is_empty() {
+            grant(&mut cluster, "User:app");
+        }
+        let before = principals(&cluster);
+        create_mirror(&mut cluster, "milena.mirror.dr.acls.principals", "User:app");
+        cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Acls, MirrorFaultKind::Unsupported));
+        assert_eq!(principals(&cluster), before);
+    }
+}
