@@ -18,6 +18,7 @@ use crate::{
     state::{CachedSnapshot, State},
 };
 
+mod activity;
 mod brokers;
 mod charts;
 mod configs;
@@ -26,6 +27,7 @@ mod frame;
 mod groups;
 mod health;
 mod json;
+mod list;
 pub(crate) mod login;
 pub(crate) mod moves;
 mod quotas;
@@ -176,7 +178,7 @@ pub(crate) fn redirect(to: &str) -> Response {
     Response { headers: vec![("location", to.to_owned())], ..Response::text(Status::SeeOther, "") }
 }
 
-/// Goes to the topic, group or broker of that name, or else looks for the text in records.
+/// Goes to the topic, group or broker of that name, or to the topics or groups that match it, or else searches records.
 async fn find(state: &Arc<State>, name: &str) -> Response {
     if let Ok(cached) = state.snapshot().await {
         let snapshot = &cached.report.snapshot;
@@ -193,6 +195,9 @@ async fn find(state: &Arc<State>, name: &str) -> Response {
         }
         if snapshot.topics.iter().any(|topic| topic.name.contains(name)) {
             return redirect(&link("/console/topics", &[("q", name)]));
+        }
+        if snapshot.groups.all.iter().any(|group| group.id.contains(name)) {
+            return redirect(&link("/console/groups", &[("q", name)]));
         }
     }
     redirect(&link("/console/records", &[("text", name), ("topics", "*")]))
@@ -214,6 +219,15 @@ fn action(state: &State, path: &str, query: &[(&str, &str)], text: &str) -> Html
 fn heading(title: &str, actions: impl IntoIterator<Item = Html>) -> Html {
     let actions = actions.into_iter().collect::<Html>();
     html!("<div class=\"heading\"><h1><bdi>{}</bdi></h1><div class=\"actions\">{}</div></div>", title, actions)
+}
+
+/// Links to related pages, by URL and title.
+fn tabs<'a>(label: &str, current: &str, all: impl IntoIterator<Item = (String, &'a str)>) -> Html {
+    let tab = |(to, title): (String, &str)| {
+        let mark = if title == current { html!(" aria-current=\"page\"") } else { Html::default() };
+        html!("<a href=\"{}\"{}>{}</a>", to, mark, title)
+    };
+    html!("<nav class=\"tabs\" aria-label=\"{}\">{}</nav>", label, all.into_iter().map(tab).collect::<Html>())
 }
 
 /// The line of figures at the top of a page.
@@ -240,6 +254,11 @@ fn time(at: Timestamp) -> Html {
 fn exact_time(at: Timestamp) -> Html {
     let text = client::instant::show(at);
     html!("<time class=\"exact\" datetime=\"{}\">{}</time>", text, text.replace('T', " ").replace('Z', " UTC"))
+}
+
+/// The time zone of the `data-time` field beside it. The script changes both together.
+fn zone() -> Html {
+    html!("<span class=\"zone-name\">UTC</span>")
 }
 
 /// When a snapshot was taken.
@@ -291,6 +310,16 @@ fn sentence(sentence: &Sentence, program: &str) -> Html {
 /// A number that may be unknown.
 fn count(number: Option<i64>) -> Html {
     html!("{}", number.map_or_else(|| "?".to_owned(), human::count))
+}
+
+/// Records per second. A slow topic does not look idle.
+fn rate(rate: f64) -> String {
+    match rate {
+        ..=0.0 => "0".to_owned(),
+        ..0.1 => "< 0.1".to_owned(),
+        ..9.95 => format!("{rate:.1}"),
+        _ => human::count(rate.round() as i64),
+    }
 }
 
 /// A sum of which parts may be unknown.

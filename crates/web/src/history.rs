@@ -1,27 +1,30 @@
 //! The points of the charts. Nothing here outlasts the process.
 //!
 //! Topic charts are derived from offsets and record timestamps, so they count transaction markers and omit deleted
-//! records. Lag charts come from the console's snapshots.
+//! records. Lag and throughput charts come from the console's snapshots.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, ops::Range};
 
 use client::{Admin, admin::OffsetSpec};
 use protocol::{
     sorted::SortedMap,
     types::{Offset, Timestamp, TopicPartition, Uuid},
 };
-use tools::{
-    cluster::{ClusterSnapshot, Total},
-    topic::TopicDescription,
-};
+use tools::{cluster::Total, topic::TopicDescription};
 
-use crate::state::{State, lock};
+use crate::state::{CachedSnapshot, State, lock};
 
 pub(crate) const HOUR_MS: i64 = 3_600_000;
 pub(crate) const BARS: i64 = 30;
 
 /// The least time between two points of a group.
 const POINTS_APART_MS: i64 = 25_000;
+
+/// Nothing is known between points that are further apart.
+pub(crate) const GAP_MS: i64 = 150_000;
+
+/// An hour of snapshots, unless forms cause additional ones.
+const RATES_MAX: usize = 720;
 
 /// Beyond these, groups get no line, and offsets are asked for again.
 const GROUPS_MAX: usize = 2000;
@@ -37,13 +40,22 @@ const SETTLED_MS: i64 = 10_000;
 pub(crate) struct History {
     /// The unread records of groups in the last hour, each with its time.
     pub(crate) lags: SortedMap<String, VecDeque<(i64, i64)>>,
+    /// The records per second of all topics between two snapshots, in the last hour.
+    pub(crate) rates: VecDeque<(Range<i64>, f64)>,
     /// By topic and time: the sum of its offsets, and whether records from then on may be gone.
     offsets: SortedMap<(Uuid, String, i64), (i64, bool)>,
 }
 
 impl History {
-    pub(crate) fn add(&mut self, snapshot: &ClusterSnapshot) {
+    pub(crate) fn add(&mut self, cached: &CachedSnapshot) {
+        let snapshot = &cached.report.snapshot;
         let now = snapshot.taken_at.0;
+        if let (Some(interval @ 1..=GAP_MS), (rate, true)) = (cached.interval_ms, cached.throughput()) {
+            self.rates.push_back((now - interval..now, rate));
+        }
+        while self.rates.len() > RATES_MAX || self.rates.front().is_some_and(|(span, _)| span.start < now - HOUR_MS) {
+            self.rates.pop_front();
+        }
         self.lags.retain(|_, points| {
             points.retain(|(at, _)| *at > now - HOUR_MS);
             !points.is_empty()

@@ -19,7 +19,7 @@ use metadata::config::server::Anonymous;
 use protocol::{ErrorCode, sorted::SortedMap};
 use security::Principal;
 use tokio::{sync::Mutex, task::spawn_local, time::timeout};
-use tools::cluster::{self, ClusterReport};
+use tools::cluster::{self, ClusterReport, Total};
 
 use crate::{Authority, Options, auth::User, history::History, rest::Writers, search::Pace};
 
@@ -71,8 +71,37 @@ pub(crate) struct CachedSnapshot {
     pub(crate) report: ClusterReport,
     /// The records that were written to each topic in a second, between the last two snapshots.
     pub(crate) rates: SortedMap<String, f64>,
+    /// The time between those snapshots; `None` for the first one.
+    pub(crate) interval_ms: Option<i64>,
+    sizes: OnceLock<Vec<Option<Total>>>,
+    lags: OnceLock<Vec<Option<Total>>>,
     ended: Instant,
     took: Duration,
+}
+
+impl CachedSnapshot {
+    /// The size of each topic, in the snapshot's order. Pages share it, because it visits every replica.
+    pub(crate) fn sizes(&self) -> &[Option<Total>] {
+        self.sizes.get_or_init(|| {
+            let (snapshot, sizes) = (&self.report.snapshot, self.report.snapshot.topic_sizes());
+            snapshot.topics.iter().map(|topic| sizes.get(topic.name.as_str()).copied()).collect()
+        })
+    }
+
+    /// The lag of each group, in the snapshot's order.
+    pub(crate) fn lags(&self) -> &[Option<Total>] {
+        let snapshot = &self.report.snapshot;
+        self.lags.get_or_init(|| snapshot.groups.all.iter().map(|group| snapshot.lag(group, |_| true)).collect())
+    }
+
+    /// The records per second in all but internal topics, and whether each topic's rate is known.
+    pub(crate) fn throughput(&self) -> (f64, bool) {
+        let topics = self.report.snapshot.topics.iter().filter(|topic| !topic.internal);
+        topics.fold((0.0, self.interval_ms.is_some()), |(sum, is_whole), topic| match self.rates.get(&topic.name) {
+            Some(rate) => (sum + rate, is_whole),
+            None => (sum, false),
+        })
+    }
 }
 
 pub(crate) struct State {
@@ -382,8 +411,10 @@ impl State {
         let report = taken.await.inspect_err(|error| *failed = Some((Instant::now(), error.clone())))?;
         let rates = self.last().map(|last| report.snapshot.rates(&last.report.snapshot)).unwrap_or_default();
         *lock(&self.cluster_id) = Some(report.snapshot.cluster.id.clone());
-        lock(&self.history).add(&report.snapshot);
-        let cached = Arc::new(CachedSnapshot { report, rates, ended: Instant::now(), took: began.elapsed() });
+        let interval_ms = self.last().map(|last| report.snapshot.taken_at.0 - last.report.snapshot.taken_at.0);
+        let (sizes, lags, ended) = (OnceLock::new(), OnceLock::new(), Instant::now());
+        let cached = Arc::new(CachedSnapshot { report, rates, interval_ms, sizes, lags, ended, took: ended - began });
+        lock(&self.history).add(&cached);
         *lock(&self.last) = Some(Arc::clone(&cached));
         Ok(cached)
     }

@@ -6,12 +6,12 @@ use client::Admin;
 use tokio::time::timeout;
 use tools::{cluster::Total, human, topic::TopicDescription};
 
-use super::{ago, unknown};
+use super::{ago, rate, unknown};
 use crate::{
-    history::{self, BARS, HOUR_MS, PARTITIONS_MAX},
+    history::{self, BARS, GAP_MS, HOUR_MS, PARTITIONS_MAX},
     html,
     html::{Html, link},
-    state::{State, lock},
+    state::{CachedSnapshot, State, lock},
 };
 
 const WIDTH: i64 = 600;
@@ -20,8 +20,8 @@ const HEIGHT: i64 = 60;
 /// How long a page waits for its chart. What it has got until then counts for the next one.
 const WAITED_MAX: Duration = Duration::from_secs(2);
 
-/// Between points that are further apart, nothing is known.
-const GAP_MS: i64 = 150_000;
+/// The shortest time that a line chart spans. It widens to an hour as points are added.
+const SPAN_MIN_MS: i64 = 60_000;
 
 /// How far back it looks to tell when a group catches up.
 const TREND_MS: i64 = 300_000;
@@ -46,6 +46,50 @@ fn chart(title: &str, when: Html, sentence: &str, drawing: Html, since: &str) ->
 /// Anything above 0 is visible.
 fn height(value: i64, most: i64) -> i64 {
     ((value as f64 / most.max(1) as f64 * (HEIGHT - 2) as f64).ceil()) as i64
+}
+
+/// A line with a shaded area through points of time and value, and how far back it goes. Each run is drawn separately.
+fn line<'a>(runs: impl Iterator<Item = &'a [(i64, f64)]> + Clone, now: i64) -> (Html, String) {
+    let points = runs.clone().flatten();
+    let oldest = points.clone().map(|(at, _)| *at).min().unwrap_or(now);
+    let span = ((now - oldest + SPAN_MIN_MS - 1) / SPAN_MIN_MS * SPAN_MIN_MS).clamp(SPAN_MIN_MS, HOUR_MS);
+    let most = points.map(|(_, value)| *value).fold(f64::MIN_POSITIVE, f64::max);
+    let x = |at: i64| (WIDTH - (now - at) * WIDTH / span).clamp(0, WIDTH);
+    let (mut outline, mut area) = (String::new(), String::new());
+    for run in runs {
+        let (Some((first, _)), Some((last, _))) = (run.first(), run.last()) else { continue };
+        let y = |value: f64| (HEIGHT - 1) as f64 - value / most * (HEIGHT - 2) as f64;
+        let points = run.iter().map(|(at, value)| format!("{} {:.1}", x(*at), y(*value))).collect::<Vec<_>>().join("L");
+        outline += &format!("M{points}h0");
+        area += &format!("M{} {HEIGHT}L{points}L{} {HEIGHT}z", x(*first), x(*last));
+    }
+    (html!("<path class=\"area\" d=\"{}\"/><path d=\"{}\"/>", area, outline), format!("{} min", span / 60_000))
+}
+
+/// The records per second of all topics, from this user's snapshots.
+pub(super) fn throughput(state: &State, cached: &CachedSnapshot) -> Html {
+    let mut runs = Vec::<Vec<(i64, f64)>>::new();
+    for (span, rate) in &lock(&state.history).rates {
+        match runs.last_mut().filter(|run| run.last().is_some_and(|(end, _)| *end == span.start)) {
+            Some(run) => run.push((span.end, *rate)),
+            None => runs.push(vec![(span.start, *rate), (span.end, *rate)]),
+        }
+    }
+    let current = match (cached.interval_ms, cached.throughput()) {
+        (None, _) => "Measuring. The first rate appears in a few seconds.".to_owned(),
+        (Some(ms), (sum, true)) => format!("Average over the last {}: {}.", ago(ms), rate(sum)),
+        (Some(_), (_, false)) => "The current rate of some topics is unknown.".to_owned(),
+    };
+    let peak = runs.iter().flatten().map(|(_, rate)| *rate).reduce(f64::max);
+    let sentence = current + &peak.map(|peak| format!(" Peak: {}.", rate(peak))).unwrap_or_default();
+    let (drawing, since) = line(runs.iter().map(Vec::as_slice), cached.report.snapshot.taken_at.0);
+    chart("Throughput", html!("records produced per second, without internal topics"), &sentence, drawing, &since)
+}
+
+/// A value's share of the largest in its column. The number beside it says the same.
+pub(super) fn bar(value: f64, most: f64) -> Html {
+    let percent = (value / most * 100.0).ceil() as i64;
+    html!("<svg class=\"bar\" aria-hidden=\"true\"><rect width=\"{}%\" height=\"100%\"/></svg>", percent)
 }
 
 pub(super) async fn written(state: &State, admin: &Admin, topic: &TopicDescription, is_day: bool) -> Html {
@@ -107,12 +151,6 @@ pub(super) fn unread(states: &[&State], group: &str, now: Option<Total>) -> Html
     let now = now.filter(|now| now.is_whole).map(|now| now.known);
     points.extend(now.map(|now| (time, now)));
     let Some(most) = points.iter().map(|(_, count)| *count).max() else { return Html::default() };
-    let (mut path, mut before) = (String::new(), 0);
-    for (at, count) in &points {
-        let (x, y) = (WIDTH - 2 - (time - at) * (WIDTH - 4) / HOUR_MS, HEIGHT - 1 - height(*count, most));
-        path += &if at - before > GAP_MS { format!("M{x} {y}h0") } else { format!("L{x} {y}") };
-        before = *at;
-    }
     let trend = match (now, points.iter().find(|(at, _)| (time - TREND_MS..time - 10_000).contains(at))) {
         (Some(0), _) => " The group has caught up.".to_owned(),
         (Some(now), Some((at, then))) if now < *then => {
@@ -126,5 +164,8 @@ pub(super) fn unread(states: &[&State], group: &str, now: Option<Total>) -> Html
     let sentence = format!("Current lag: {now}. Peak: {}.{trend}", human::count(most));
     let when = html!("since monitoring started {} ago", ago(time - points[0].0));
     let when = if time - points[0].0 > HOUR_MS - GAP_MS { html!("in the last hour") } else { when };
-    chart("Consumer lag", when, &sentence, html!("<path d=\"{}\"/>", path), "1 h")
+    let points = points.into_iter().map(|(at, count)| (at, count as f64)).collect::<Vec<_>>();
+    let runs = points.chunk_by(|a, b| b.0 - a.0 <= GAP_MS).collect::<Vec<_>>();
+    let (drawing, since) = line(runs.into_iter(), time);
+    chart("Consumer lag", when, &sentence, drawing, &since)
 }

@@ -11,8 +11,8 @@ use tools::{
 
 use super::{
     Failure, Page, action, heading,
-    table::{Column, table},
-    with_code,
+    table::{Column, empty, table},
+    tabs, topics, with_code,
 };
 use crate::{
     html,
@@ -40,31 +40,30 @@ pub(super) async fn page(of: &Arc<State>, request: &Request) -> Result<Page, Fai
     // Values that were set come first.
     shown.sort_by_key(|entry| (entry.source == ConfigSource::Default, &entry.name));
     let ids = cached.report.snapshot.cluster.nodes.iter().map(|node| node.id.0.to_string());
-    let brokers = ids.chain(["default".to_owned()]).map(|id| {
-        let here = what == "broker" && id == name;
-        let to = link("/console/configs", &[("name", &id), ("q", filter)]);
-        html!(
-            "<a href=\"{}\"{}>{}</a> ",
-            to,
-            if here { html!(" aria-current=\"page\"") } else { Html::default() },
-            if id == "default" { "all brokers".to_owned() } else { format!("broker {id}") }
-        )
-    });
+    let title_of = |id: &str| if id == "default" { "All brokers".to_owned() } else { format!("Broker {id}") };
+    let brokers = ids.chain(["default".to_owned()]).map(|id| (title_of(&id), id)).collect::<Vec<_>>();
+    let brokers =
+        brokers.iter().map(|(title, id)| (link("/console/configs", &[("name", id), ("q", filter)]), &**title));
+    let tabs = match kind {
+        ResourceType::Topic => topics::tabs(&name, "Configs"),
+        ResourceType::Broker => tabs("Brokers", &title_of(&name), brokers),
+        _ => tabs("Brokers", "", brokers),
+    };
     let title = match (what, &*name) {
         ("broker", "default") => "Configs for all brokers".to_owned(),
         _ => format!("Configs for {what} {name}"),
     };
     let main = html!(
-        "{}<nav class=\"turn\" aria-label=\"Brokers\">{}</nav>\
-         <form class=\"filter\" action=\"/console/configs\"><label for=\"q\">Filter by name</label>\
-         <input id=\"q\" name=\"q\" value=\"{}\"><input type=\"hidden\" name=\"kind\" value=\"{}\">\
+        "{}{}<form class=\"filter\" action=\"/console/configs\"><label for=\"q\">Filter by name</label>\
+         <input id=\"q\" name=\"q\" value=\"{}\" placeholder=\"Filter by name\">\
+         <input type=\"hidden\" name=\"kind\" value=\"{}\">\
          <input type=\"hidden\" name=\"name\" value=\"{}\"><button>Filter</button></form>{}",
         heading(&title, [action(of, "/console/configs/change", &[("kind", what), ("name", &name)], "Edit configs")]),
-        brokers.collect::<Html>(),
+        tabs,
         filter,
         what,
         name,
-        if shown.is_empty() { html!("<p>No matching configs.</p>") } else { table_of(&shown) },
+        if shown.is_empty() { empty("No matching configs.") } else { table_of(&shown) },
     );
     Ok(Page::still(title, main))
 }

@@ -1,36 +1,134 @@
 /* eslint-env browser */
-// Times in the reader's time zone, and pages that stay up to date. All of it works without this file.
+// Times in one zone for input and output, and pages that stay up to date. Without this file, all times are UTC.
 const NEW_EVERY = 5000
+const DAY = 86400000
+const ZONE_KEY = 'milena-time-zone'
+const BROWSER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone ?? 'UTC'
+/** The dates and times without an offset that the server accepts. */
+const WALL_CLOCK = /^@?(\d{4})[-/](\d+)[-/](\d+)(?:[Tt ](\d+):(\d+)(?::(\d+))?(?:[.,]\d+)?)?$/
 let readAt = Date.now()
+let zone = BROWSER_ZONE
+try {
+  if (localStorage.getItem(ZONE_KEY) === 'UTC') zone = 'UTC'
+} catch {
+  // Storage is blocked, so the switch lasts for one page.
+}
 
+/** @param {number} ms */
 function age (ms) {
   const steps = [[1000, 's'], [60000, 'min'], [3600000, 'h'], [86400000, 'days']]
   const [length, unit] = steps.filter(([length], i) => ms >= 2 * length || i === 0).pop()
   return `${Math.max(0, Math.floor(ms / length))} ${unit} ago`
 }
 
-/** Such as 2026-11-25 08:00:00.123, without the date if that is today. */
-function exact (at, isToday) {
-  const text = new Date(at - at.getTimezoneOffset() * 60000).toISOString().slice(0, -1).replace('T', ' ')
-  return isToday ? text.slice(11) : text
+/**
+ * How far the zone is ahead of UTC at an instant, in milliseconds.
+ * @param {number} at
+ */
+function offsetAt (at) {
+  return zone === 'UTC' ? 0 : Math.round(-new Date(at).getTimezoneOffset()) * 60000
+}
+
+/**
+ * Such as -05:00. Unlike an abbreviation, it is unambiguous and can be pasted into a field.
+ * @param {number} offset
+ */
+function label (offset) {
+  return offset === 0 ? 'UTC' : (offset < 0 ? '-' : '+') + new Date(Math.abs(offset)).toISOString().slice(11, 16)
+}
+
+/**
+ * Such as 2026-11-25 08:00:00.123.
+ * @param {number} at
+ */
+function wallClock (at) {
+  return new Date(at + offsetAt(at)).toISOString().slice(0, -1).replace('T', ' ')
+}
+
+/**
+ * Adds the offset that the zone has at a typed time. Other input is unchanged. A time that occurs twice means the first
+ * occurrence, so that no record is skipped. The result is null for a time that a clock change skips.
+ * @param {string} typed
+ */
+function withOffset (typed) {
+  const text = typed.trim()
+  const parts = text.match(WALL_CLOCK)
+  if (!parts) return typed
+  const [year, month, day, hour, minute, second] = parts.slice(1).map((part) => Number(part ?? 0))
+  const wall = Date.UTC(year, month - 1, day, hour, minute, second)
+  const offset = [offsetAt(wall - DAY), offsetAt(wall + DAY)].find((offset) => offsetAt(wall - offset) === offset)
+  return offset === undefined ? null : `${text}${parts[4] ? '' : ' 00:00'} ${label(offset)}`
+}
+
+/** @param {HTMLInputElement} input */
+function validate (input) {
+  input.setCustomValidity(withOffset(input.value) === null ? `This time does not exist in ${zone}.` : '')
 }
 
 function localize () {
-  for (const time of document.querySelectorAll('time[datetime]:not([title])')) {
-    const at = new Date(time.dateTime)
-    if (Number.isNaN(at.getTime())) continue
-    const isToday = at.toDateString() === new Date().toDateString()
-    const isExact = time.classList.contains('exact')
-    const text = isExact ? exact(at, isToday) : `${isToday ? at.toLocaleTimeString() : at.toLocaleString()}, ${age(Date.now() - at)}`
+  const today = wallClock(Date.now()).slice(0, 10)
+  for (const time of document.querySelectorAll(`time[datetime]:not([data-zone="${zone}"])`)) {
+    const at = Date.parse(time.dateTime)
+    if (Number.isNaN(at) || Number.isNaN(new Date(at + DAY).getTime())) continue
+    const [clock, isExact] = [wallClock(at), time.classList.contains('exact')]
+    const isToday = clock.startsWith(today)
+    const shown = `${clock.slice(isToday ? 11 : 0, isExact ? undefined : -4)} ${label(offsetAt(at))}`
+    const text = isExact ? shown : `${shown}, ${age(Date.now() - at)}`
     if (time.textContent !== text) time.textContent = text
     time.classList.toggle('today', isToday)
-    if (isExact) time.title = time.dateTime
+    time.title = time.dateTime
+    // Times with an age are updated every second.
+    if (isExact) time.dataset.zone = zone
   }
+  // A field is converted only once its label names the zone.
+  for (const input of document.querySelectorAll(`input[data-time]:not([data-zone="${zone}"])`)) {
+    const name = input.closest('label, div').querySelector('.zone-name')
+    if (!name) continue
+    name.textContent = input.dataset.zone = zone
+    // A submitted time keeps its instant. Its offset is hidden if that is the zone's, so that editing the date works.
+    if (input.value === (input.dataset.shown ?? input.defaultValue)) {
+      const sent = WALL_CLOCK.test(input.defaultValue) ? inUtc(input.defaultValue) : input.defaultValue
+      const bare = sent.replace(/ \S+$/, '')
+      input.value = input.dataset.shown = withOffset(bare) === sent ? bare : sent
+    }
+    validate(input)
+  }
+  const place = document.querySelector('header .zone:not(:has(select))')
+  if (place?.nextElementSibling && BROWSER_ZONE !== 'UTC') addSwitch(place)
 }
 
+/**
+ * Labels a time from a URL, which the server has read as UTC.
+ * @param {string} text
+ */
+function inUtc (text) {
+  return `${text}${text.includes(':') ? '' : ' 00:00'} UTC`
+}
+
+/** @param {Element} place */
+function addSwitch (place) {
+  const [text, name, select] = ['label', 'span', 'select'].map((tag) => document.createElement(tag))
+  name.textContent = 'Time zone'
+  select.append(...[BROWSER_ZONE, 'UTC'].map((it) => new Option(it, it, false, it === zone)))
+  select.addEventListener('change', () => {
+    zone = select.value
+    localize()
+    localStorage.setItem(ZONE_KEY, zone)
+  })
+  text.className = 'zone'
+  text.append(name, select)
+  place.replaceWith(text)
+}
+
+document.addEventListener('input', ({ target }) => {
+  if (target.matches('input[data-zone]')) validate(target)
+})
+document.addEventListener('formdata', ({ target, formData }) => {
+  for (const input of target.querySelectorAll('input[data-zone]')) formData.set(input.name, withOffset(input.value))
+}, true)
+
 function isBusy () {
-  const active = document.activeElement
-  const isTyping = active && ['INPUT', 'SELECT', 'BUTTON', 'TEXTAREA'].includes(active.tagName)
+  const isTyping = document.activeElement?.matches('#main :is(input, select, button, textarea)')
   return document.hidden || isTyping || String(document.getSelection()) !== ''
 }
 

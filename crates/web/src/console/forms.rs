@@ -16,6 +16,7 @@ mod command_line;
 mod configs;
 mod error;
 mod fields;
+mod groups;
 mod merge;
 mod offsets;
 mod proposal;
@@ -25,6 +26,7 @@ mod schema;
 mod submit;
 mod topics;
 mod transactions;
+mod trim;
 mod users;
 
 use command_line::CommandLine;
@@ -40,9 +42,11 @@ pub(super) enum Kind {
     CreateTopic,
     ChangeTopic,
     DeleteTopic,
+    EmptyTopic,
     DiscardLost,
     WriteRecord,
     MoveOffsets,
+    DeleteGroup,
     EndTransaction,
     AddUser,
     RemoveUser,
@@ -64,9 +68,11 @@ impl Kind {
             "topics/create" => Self::CreateTopic,
             "topic/change" => Self::ChangeTopic,
             "topic/delete" => Self::DeleteTopic,
+            "topic/empty" => Self::EmptyTopic,
             "topic/discard-lost" => Self::DiscardLost,
             "topic/write" => Self::WriteRecord,
             "group/move" => Self::MoveOffsets,
+            "group/delete" => Self::DeleteGroup,
             "transactions/end" => Self::EndTransaction,
             "users/add" => Self::AddUser,
             "user/remove" => Self::RemoveUser,
@@ -89,9 +95,11 @@ impl Kind {
             Self::CreateTopic => Ok(topics::creation_form()),
             Self::ChangeTopic => topics::change_form(visit).await,
             Self::DeleteTopic => topics::deletion_form(visit).await,
+            Self::EmptyTopic => trim::form(visit).await,
             Self::DiscardLost => Ok(topics::discard_form(visit)),
             Self::WriteRecord => record::form(visit).await,
             Self::MoveOffsets => Ok(offsets::form(visit).await),
+            Self::DeleteGroup => Ok(groups::deletion_form(visit)),
             Self::EndTransaction => Ok(transactions::form(visit)),
             Self::AddUser => Ok(users::add_form()),
             Self::RemoveUser => Ok(users::remove_form(visit)),
@@ -111,9 +119,11 @@ impl Kind {
             Self::CreateTopic => Box::pin(topics::create(visit, input)).await,
             Self::ChangeTopic => Box::pin(topics::change(visit, form, input)).await,
             Self::DeleteTopic => Box::pin(topics::delete(visit, form, input)).await,
+            Self::EmptyTopic => Box::pin(trim::empty(visit, form, input)).await,
             Self::DiscardLost => Box::pin(topics::discard_lost(visit, input)).await,
             Self::WriteRecord => Box::pin(record::write(visit, form, input)).await,
             Self::MoveOffsets => Box::pin(offsets::reset(visit, input)).await,
+            Self::DeleteGroup => Box::pin(groups::delete(visit)).await,
             Self::EndTransaction => Box::pin(transactions::end(visit, input)).await,
             Self::AddUser => Box::pin(users::add(visit, input)).await,
             Self::RemoveUser => Box::pin(users::remove(visit)).await,

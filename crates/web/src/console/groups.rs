@@ -14,14 +14,18 @@ use tools::{
 };
 
 use super::{
-    Failure, Page, action, ago, charts, count, group, heading, only_visible, records, state_of,
-    table::{Column, List, table},
+    Failure, Page, action, ago, charts, count, group, heading,
+    list::{Key, List},
+    only_visible, records, state_of,
+    table::{Column, table},
     taken, time, topic, total, totals, unknown,
 };
 use crate::{html, html::Html, site::Visit, state::State};
 
 /// How long a page waits for the times of unread records.
 const AGE_TIMEOUT: Duration = Duration::from_secs(1);
+
+const SORT_KEYS: [(&str, &str); 4] = [("name", "Group"), ("state", "State"), ("type", "Type"), ("lag", "Lag")];
 
 /// What is wrong with groups, by their ids.
 pub(super) fn troubles(Groups { slow, uncommitted, missed, ahead, .. }: &Groups) -> SortedMap<&str, &'static str> {
@@ -51,31 +55,41 @@ pub(super) fn state(text: &str, activity: Activity, trouble: Option<&&str>) -> H
 
 /// A warning, if a snapshot may lack groups.
 pub(super) fn gaps(snapshot: &ClusterSnapshot) -> Option<Html> {
-    let text = "Groups may be missing because some coordinators did not respond. See the Health page.";
+    let text = "Groups may be missing because some coordinators did not respond. See the Overview page.";
     snapshot.may_lack_groups().then(|| unknown(text))
 }
 
 pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Failure> {
     let cached = of.snapshot().await?;
-    let list = List::of("/console/groups", request);
+    let list = List::sortable("/console/groups", request, &SORT_KEYS);
     let snapshot = &cached.report.snapshot;
     let (all, troubles) = (&snapshot.groups.all, troubles(&snapshot.groups));
-    let mut groups = all.iter().filter(|group| group.id.contains(list.filter)).collect::<Vec<_>>();
-    groups.sort_by_key(|group| (!troubles.contains_key(group.id.as_str()), &group.id));
+    let mut groups = all.iter().zip(cached.lags()).filter(|(one, _)| list.matches(&one.id)).collect::<Vec<_>>();
+    groups.sort_by_cached_key(|&(one, _)| (!troubles.contains_key(one.id.as_str()), &one.id));
+    list.sort(&mut groups, |&(one, lag), column| match column {
+        "state" => Some(Key::Text(match troubles.get(one.id.as_str()) {
+            Some(trouble) => trouble,
+            None if one.activity == Activity::Standalone => "Active",
+            None => &one.state,
+        })),
+        "type" => Some(Key::Text(&one.kind)),
+        "lag" => Key::of(*lag),
+        _ => Some(Key::Text(&one.id)),
+    });
     let gaps = gaps(&cached.report.snapshot);
     let has_count = gaps.is_none() || !groups.is_empty();
     let (rows, around) = list.rows(groups, "group");
-    let rows = rows.into_iter().map(|one| {
+    let rows = rows.into_iter().map(|(one, lag)| {
         [
             group(&one.id),
             state(&one.state, one.activity, troubles.get(one.id.as_str())),
             html!("{}", one.kind.to_lowercase()),
-            total(snapshot.lag(one, |_| true), human::count),
+            total(*lag, human::count),
         ]
     });
     let columns = [(Column::Name, "Group"), (Column::State, "State"), (Column::Fact, "Type"), (Column::Figure, "Lag")];
     let mut main =
-        html!("<h1>Groups</h1>{}{}{}", gaps.unwrap_or_default(), list.form(), table("Groups", columns, rows));
+        html!("<h1>Groups</h1>{}{}{}", gaps.unwrap_or_default(), list.form(), list.table("Groups", columns, rows));
     main.extend(has_count.then_some(around));
     main.extend(only_visible(of, &cached.report.snapshot));
     main.push(taken(&cached));
@@ -103,7 +117,8 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
         Some(_) if error.is_none() => html!("{}", age(&admin, id).await.map_or_else(|| "?".to_owned(), ago)),
         _ => html!("?"),
     };
-    let mut main = heading(id, [action(of, "/console/group/move", &[("id", id)], "Reset offsets")]);
+    let forms = [("/console/group/move", "Reset offsets"), ("/console/group/delete", "Delete group")];
+    let mut main = heading(id, forms.map(|(path, text)| action(of, path, &[("id", id)], text)));
     main.push(totals([
         ("State", state(&described.state, report.activity, troubles(&snapshot.groups).get(id))),
         ("Lag", total(lag, human::count)),

@@ -1,4 +1,4 @@
-//! What is wrong, since when, why, and what helps.
+//! The overview: problems with their causes and fixes, then totals, activity and brokers.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tools::{
     human,
 };
 
-use super::{Failure, Page, brokers, count, sentence, taken, time, total, totals};
+use super::{Failure, Page, activity, brokers, count, only_visible, rate, sentence, taken, time, total, totals};
 use crate::{
     html,
     html::Html,
@@ -49,7 +49,9 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     if !missing.is_empty() {
         main.push(unanswered(missing));
     }
-    main.push(html!("{}<h2>Brokers</h2>{}", figures(&cached), brokers::table(&cached.report.snapshot)));
+    main.extend([figures(&cached), activity::section(state, &cached)]);
+    main.push(html!("<h2>Brokers</h2>{}", brokers::table(&cached.report.snapshot)));
+    main.extend(only_visible(state, &cached.report.snapshot));
     Ok(Page::live(title, main))
 }
 
@@ -57,7 +59,11 @@ fn figures(cached: &CachedSnapshot) -> Html {
     let snapshot = &cached.report.snapshot;
     let (nodes, number) = (&snapshot.cluster.nodes, |number: usize| count(Some(number as i64)));
     let up = nodes.iter().filter(|node| snapshot.brokers.is_available(node.id)).count();
-    let rates = snapshot.topics.iter().map(|topic| cached.rates.get(&topic.name).map(|rate| rate.round() as i64));
+    let throughput = match cached.throughput() {
+        (sum, true) => html!("{}", rate(sum)),
+        (sum, false) if sum > 0.0 => html!("at least {}", rate(sum)),
+        _ => html!("?"),
+    };
     let groups = Total { known: snapshot.groups.all.len() as i64, is_whole: !snapshot.may_lack_groups() };
     totals([
         ("Brokers online", html!("{} of {}", up, nodes.len())),
@@ -65,7 +71,7 @@ fn figures(cached: &CachedSnapshot) -> Html {
         ("Topics", number(snapshot.topics.len())),
         ("Partitions", number(snapshot.partitions().count())),
         ("Groups", total(Some(groups), human::count)),
-        ("Records/s", total(Total::of(rates), human::count)),
+        ("Records/s", throughput),
         ("Total size", total(Total::of(nodes.iter().map(|node| snapshot.load(node.id).used_bytes)), human::size)),
     ])
 }

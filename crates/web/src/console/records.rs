@@ -13,7 +13,7 @@ use protocol::types::{Timestamp, TopicPartition};
 use tokio::{sync::mpsc, task::spawn_local, time::timeout};
 use tools::{human, schemas::Counts, topic::TopicDescription};
 
-use super::{Around, HTML, action, alert, frame::frame, heading, html_page, time};
+use super::{Around, HTML, action, alert, frame::frame, heading, html_page, time, topics, zone};
 use crate::{
     html,
     html::{Html, link},
@@ -134,11 +134,12 @@ fn form(state: &State, request: &Request) -> Html {
     let has_more = ["where", "key", "all", "follow"].iter().any(|name| !request.trimmed(name).is_empty())
         || !["", SINCE[0].0].contains(&request.trimmed("since"));
     html!(
-        "{}<form class=\"search\" action=\"/console/records\">\
+        "{}{}<form class=\"search\" action=\"/console/records\">\
          <label>Topics <input name=\"topics\" value=\"{}\" placeholder=\"orders*\" list=\"names\" required></label>\
          <label>Text <input name=\"text\" value=\"{}\" placeholder=\"any\"></label>\
          <label>Partition <input name=\"partition\" value=\"{}\" placeholder=\"all\" inputmode=\"numeric\"></label>\
-         <label>Start at <input name=\"start\" value=\"{}\" placeholder=\"offset, -1h or time\"></label>\
+         <label><span>Start at ({})</span> <input name=\"start\" value=\"{}\" data-time \
+         placeholder=\"offset, -1h or 2026-11-25 08:00\"></label>\
          <button class=\"main\">Search records</button><details{}><summary>More options</summary><div>\
          <label>Filter <input name=\"where\" value=\"{}\" placeholder=\"value.customer.id = 7\"></label>\
          <label>Produced <select name=\"since\">{}</select></label>\
@@ -151,9 +152,11 @@ fn form(state: &State, request: &Request) -> Html {
             "Records",
             is_one.then(|| action(state, "/console/topic/write", &[("name", name)], "Produce a record"))
         ),
+        if is_one { topics::tabs(name, "Records") } else { Html::default() },
         name,
         request.trimmed("text"),
         request.trimmed("partition"),
+        zone(),
         request.trimmed("start"),
         if has_more { html!(" open") } else { Html::default() },
         request.trimmed("where"),

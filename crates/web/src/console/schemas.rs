@@ -12,8 +12,10 @@ use tools::{
 };
 
 use super::{
-    Failure, Page, action, heading, state_of,
-    table::{Column, List, ROWS, table},
+    Failure, Page, action, heading,
+    list::List,
+    state_of,
+    table::{Column, ROWS, table},
     topic,
 };
 use crate::{
@@ -65,7 +67,7 @@ pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, 
         return Ok(Page::live("Schemas", text));
     }
     let list = List::of("/console/schemas", request);
-    all.retain(|one| one.latest.subject().contains(list.filter));
+    all.retain(|one| list.matches(one.latest.subject()));
     let (rows, around) = list.rows(all, "subject");
     let rows = rows.into_iter().map(|one| {
         let subject = one.latest.subject();
@@ -175,14 +177,12 @@ pub(super) async fn of_topic(state: &State, name: &str) -> Html {
     for (subject, part) in [(subject::of_topic(name, true), "keys"), (subject::of_topic(name, false), "values")] {
         let Some(client) = state.registry() else { break };
         match client.version(&subject, "latest", false).await {
-            Ok(latest) => {
-                links.push(html!(" · {}", version(&subject, latest.version(), &format!("Schema for {part}"))))
-            }
+            Ok(latest) => links.push(version(&subject, latest.version(), &format!("Schema for {part}"))),
             Err(error) if error.is_absent() => {}
             Err(_) => break,
         }
     }
-    links
+    if links == Html::default() { links } else { html!("<p class=\"actions\">{}</p>", links) }
 }
 
 /// Why a visit may change no schema, if that is so.

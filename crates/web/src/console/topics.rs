@@ -16,8 +16,10 @@ use tools::{
 };
 
 use super::{
-    Failure, Page, action, ago, charts, configs, count, group, groups, heading, only_visible, records, state_of,
-    table::{Column, List, ROWS, table},
+    Failure, Page, action, ago, charts, configs, count, group, groups, heading,
+    list::{Key, List},
+    only_visible, rate, records, state_of,
+    table::{Column, ROWS, table},
     taken, topic, total, totals, unknown,
 };
 use crate::{
@@ -46,39 +48,58 @@ fn state(snapshot: &ClusterSnapshot, health: Health, topic: &str, partitions: &[
     }
 }
 
+const SORT_KEYS: [(&str, &str); 5] = [
+    ("name", "Topic"),
+    ("partitions", "Partitions"),
+    ("replication", "Replication factor"),
+    ("rate", "Records/s"),
+    ("size", "Size"),
+];
+
+/// The pages about one topic.
+pub(super) fn tabs(name: &str, current: &str) -> Html {
+    let all = [
+        (link("/console/topic", &[("name", name)]), "Overview"),
+        (link("/console/records", &[("topics", name)]), "Records"),
+        (link("/console/configs", &[("kind", "topic"), ("name", name)]), "Configs"),
+        (link("/console/topic/rights", &[("name", name)]), "ACLs"),
+    ];
+    super::tabs("Topic", current, all)
+}
+
 pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Failure> {
     let cached = of.snapshot().await?;
-    let (snapshot, list) = (&cached.report.snapshot, List::of("/console/topics", request));
-    let sizes = snapshot.topic_sizes();
+    let (snapshot, list) = (&cached.report.snapshot, List::sortable("/console/topics", request, &SORT_KEYS));
     // They begin with the worst.
     let mut worst = SortedMap::<&str, Health>::new();
     snapshot.unhealthy.iter().for_each(|one| _ = worst.entry(&one.partition.topic).or_insert(one.health.state));
-    let mut topics = snapshot.topics.iter().filter(|topic| topic.name.contains(list.filter)).collect::<Vec<_>>();
+    let mut topics =
+        snapshot.topics.iter().zip(cached.sizes()).filter(|(one, _)| list.matches(&one.name)).collect::<Vec<_>>();
     let is_at_risk = |topic: &Topic| {
         let is_full = |one: &Partition| !snapshot.brokers.on_full_disks(&topic.name, one).is_empty();
         topic.partitions.iter().any(|one| {
             snapshot.brokers.has_silent_replicas(one) || is_full(one) || snapshot.has_log_fault(&topic.name, one)
         })
     };
-    // Those with problems first, and Kafka's own last.
-    topics.sort_by_cached_key(|topic| {
-        (!worst.contains_key(topic.name.as_str()) && !is_at_risk(topic), topic.internal, &topic.name)
+    // Those with problems first, and Kafka's own last. The snapshot is sorted by name.
+    topics.sort_by_cached_key(|(one, _)| (!worst.contains_key(one.name.as_str()) && !is_at_risk(one), one.internal));
+    let replication = |one: &Topic| tools::topic::min_replication_factor(one, &snapshot.brokers);
+    list.sort(&mut topics, |&(one, size), column| match column {
+        "partitions" => Some(Key::Number(one.partitions.len() as i64)),
+        "replication" => Some(Key::Number(replication(one) as i64)),
+        "rate" => cached.rates.get(&one.name).map(|rate| Key::Number((rate * 1000.0).ceil() as i64)),
+        "size" => Key::of(*size),
+        _ => Some(Key::Text(&one.name)),
     });
     let (rows, around) = list.rows(topics, "topic");
-    let rows = rows.into_iter().map(|one| {
+    let rows = rows.into_iter().map(|(one, size)| {
         [
             topic(&one.name),
             state(snapshot, worst.get(one.name.as_str()).copied().unwrap_or(Health::Good), &one.name, &one.partitions),
             html!("{}", human::count(one.partitions.len() as i64)),
-            html!(
-                "{}",
-                tools::topic::replication_factors(one, tools::topic::min_replication_factor(one, &snapshot.brokers))
-            ),
-            html!(
-                "{}",
-                cached.rates.get(&one.name).map_or_else(|| "–".to_owned(), |rate| human::count(rate.round() as i64))
-            ),
-            total(sizes.get(one.name.as_str()).copied(), human::size),
+            html!("{}", tools::topic::replication_factors(one, replication(one))),
+            html!("{}", cached.rates.get(&one.name).map_or_else(|| "?".to_owned(), |own| rate(*own))),
+            total(*size, human::size),
         ]
     });
     let columns = [
@@ -90,7 +111,18 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
         (Column::Figure, "Size"),
     ];
     let title = heading("Topics", [action(of, "/console/topics/create", &[], "Create topic")]);
-    let mut main = html!("{}{}{}{}", title, list.form(), table("Topics", columns, rows), around);
+    let mut main = html!("{}{}{}{}", title, list.form(), list.table("Topics", columns, rows), around);
+    // The search box leads here if both topics and groups match.
+    if !list.filter.is_empty()
+        && let count @ 1.. = snapshot.groups.all.iter().filter(|one| list.matches(&one.id)).count()
+    {
+        let to = link("/console/groups", &[("q", list.filter)]);
+        main.push(html!(
+            "<p>The filter also matches <a href=\"{}\">{}</a>.</p>",
+            to,
+            human::counted(count as i64, "group")
+        ));
+    }
     main.extend(only_visible(of, snapshot));
     main.push(taken(&cached));
     Ok(Page::live("Topics", main))
@@ -170,7 +202,8 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
         (Column::Figure, "End offset"),
     ];
     let set = described.configs.iter().collect::<Vec<_>>();
-    let forms = [("write", "Produce a record"), ("change", "Edit topic"), ("delete", "Delete topic")];
+    let forms =
+        [("write", "Produce a record"), ("change", "Edit topic"), ("empty", "Empty topic"), ("delete", "Delete topic")];
     let forms =
         snapshot.has_lost_offsets(name).then_some(("discard-lost", "Discard lost offsets")).into_iter().chain(forms);
     let forms = forms.map(|(path, text)| action(of, &format!("/console/topic/{path}"), &[("name", name)], text));
@@ -183,19 +216,16 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
     let figures = totals([
         (if described.may_have_gaps { "Records (upper bound)" } else { "Records" }, records),
         ("Size", total(snapshot.topic_sizes().get(name).copied(), human::size)),
-        ("Records/s", count(cached.rates.get(name).map(|rate| rate.round() as i64))),
+        ("Records/s", html!("{}", cached.rates.get(name).map_or_else(|| "?".to_owned(), |own| rate(*own)))),
         ("Partitions", count(Some(described.partitions.len() as i64))),
         ("Retention", html!("{}", retention.unwrap_or_else(|| "?".to_owned()))),
     ]);
     let main = html!(
-        "{}{}{}<p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a> · \
-         <a href=\"{}\">ACLs</a>{}</p>{}{}{}<h2>Partitions</h2>{}{}{}",
+        "{}{}{}{}{}{}{}{}<h2>Partitions</h2>{}{}{}",
         heading(name, forms),
+        tabs(name, "Overview"),
         error.map(|error| unknown(&format!("Some configs or offsets are unavailable: {error}."))).unwrap_or_default(),
         figures,
-        link("/console/records", &[("topics", name)]),
-        link("/console/configs", &[("kind", "topic"), ("name", name)]),
-        link("/console/topic/rights", &[("name", name)]),
         super::schemas::of_topic(of, name).await,
         chart,
         newest,

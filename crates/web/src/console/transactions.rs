@@ -48,7 +48,7 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
         (Column::Long, "Action"),
     ];
     let end = html!("{}{}", only_visible(of, &cached.report.snapshot).unwrap_or_default(), taken(&cached));
-    let text = "Transactions may be missing because some coordinators did not respond. See the Health page.";
+    let text = "Transactions may be missing because some coordinators did not respond. See the Overview page.";
     let gaps = cached.report.snapshot.may_lack_transactions().then(|| unknown(text));
     let none = || html!("<p>The coordinators report no transactions open for more than 10 seconds.</p>");
     let end = html!("<p><a href=\"/console/transactions?hanging\">Find hanging transactions</a></p>{}", end);

@@ -13,9 +13,11 @@ use tools::{
 };
 
 use super::{
-    Failure, Page, action, count, heading, state_of,
-    table::{Column, List, table},
-    topic, totals, unknown,
+    Failure, Page, action, count, heading,
+    list::List,
+    state_of,
+    table::{Column, table},
+    totals, unknown,
 };
 use crate::{
     html,
@@ -86,7 +88,7 @@ pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, 
     let limited = known.quotas.iter().flatten().filter_map(|quota| user_of(&quota.entity));
     limited.for_each(|name| all.entry(principal(name)).or_default()[1] += 1);
     let is_whole = known.passwords.is_some();
-    let (rows, around) = list.rows(all.into_iter().filter(|(name, _)| name.contains(list.filter)).collect(), "user");
+    let (rows, around) = list.rows(all.into_iter().filter(|(name, _)| list.matches(name)).collect(), "user");
     let rows = rows.into_iter().map(|(principal, [acls, quotas])| {
         let name = principal.strip_prefix(USER_PREFIX);
         [
@@ -117,7 +119,7 @@ pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, 
 pub(super) async fn of_topic(state: &Arc<State>, name: &str) -> Result<Page, Failure> {
     let (title, mut notes) = (format!("ACLs for topic {name}"), Html::default());
     let acls = part(state.admin().await?.acls(None).await, "ACLs", state.who(), &mut notes)?;
-    let mut main = html!("{}{}", heading(&title, []), notes);
+    let mut main = html!("{}{}{}", heading(&title, []), super::topics::tabs(name, "ACLs"), notes);
     if let Some(acls) = acls {
         let rows = acls.iter().filter(|acl| acl.matches_resource(Resource::topic(name))).map(|acl| {
             let [right, state] = right_and_state(acl);
@@ -129,7 +131,6 @@ pub(super) async fn of_topic(state: &Arc<State>, name: &str) -> Result<Page, Fai
         main.push(if rights == Html::default() { html!("<p>{}</p>", none) } else { rights });
         main.push(html!("<p class=\"quiet\">Users in super.users bypass ACLs.</p>"));
     }
-    main.push(html!("<p>Back to {}</p>", topic(name)));
     Ok(Page::still(title, main))
 }
 

@@ -7,6 +7,7 @@ use super::{
     merge::{self, SHOWN},
 };
 use crate::{
+    console::zone,
     html,
     html::{Html, Lines},
 };
@@ -14,6 +15,8 @@ use crate::{
 pub(super) enum Control {
     Text,
     Number,
+    /// Text that may be a time in the page's time zone.
+    Time,
     /// It is never sent back.
     Password,
     Lines,
@@ -78,6 +81,7 @@ impl Field {
         let input = match control {
             Control::Hidden => return html!("<input type=\"hidden\" name=\"{}\" value=\"{}\">", *name, value),
             Control::Text => html!("<input {} {} value=\"{}\">", common, plain, value),
+            Control::Time => html!("<input {} {} data-time value=\"{}\">", common, plain, value),
             Control::Number => {
                 html!("<input {} {} class=\"short\" inputmode=\"numeric\" value=\"{}\">", common, plain, value)
             }
@@ -94,13 +98,14 @@ impl Field {
                 html!("<select {}>{}</select>", common, all.iter().map(option).collect::<Html>())
             }
         };
+        let zone = when(matches!(control, Control::Time), html!(" Times without an offset are in {}.", zone()));
         html!(
             "<div{}><label for=\"{}\">{}</label>{}{}</div>",
             when(matches!(control, Control::Check), html!(" class=\"check\"")),
             *name,
             *label,
             input,
-            when(!hint.is_empty(), html!("<p class=\"quiet\" id=\"{}-hint\">{}</p>", *name, hint))
+            when(!hint.is_empty(), html!("<p class=\"quiet\" id=\"{}-hint\">{}{}</p>", *name, hint, zone))
         )
     }
 }

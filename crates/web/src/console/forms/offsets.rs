@@ -12,7 +12,7 @@ use super::{
     fields::{Control, Field, Input},
     wrong,
 };
-use crate::{html::link, site::Visit};
+use crate::{console::exact_time, html, html::link, site::Visit};
 
 pub(super) async fn form(visit: &Visit) -> Form {
     let id = visit.request.get("id");
@@ -27,7 +27,7 @@ pub(super) async fn form(visit: &Visit) -> Form {
             .with(only)
             .hint("Leave empty for all topics with committed offsets."),
         Field::new("to", "Reset to", Control::Choice(targets.into())),
-        Field::new("at", "Time or offset", Control::Text).hint("For example, -1h, 2026-11-25T08:00:00Z or 1042."),
+        Field::new("at", "Time or offset", Control::Time).hint("For example, -1h, 2026-11-25 08:00 or 1042."),
         Field::new("partition", "Partition", Control::Number).hint("Leave empty for all partitions."),
     ];
     let back = link("/console/group", &[("id", id)]);
@@ -60,6 +60,10 @@ pub(super) async fn reset(visit: &Visit, input: &Input) -> Result<Proposal<'stat
     } else {
         Scope::Topics { names: &[topic], partitions: partition.as_slice() }
     };
+    let summary = match target {
+        Target::Datetime(time) => html!("<p>The group resumes at the first record from {} on.</p>", exact_time(time)),
+        _ => <_>::default(),
+    };
     let admin = connect(visit).await?;
     let mut plan = ResetPlan::new(&admin, id, scope, target).await?;
     // The end of a log and a relative time have moved on since the plan was shown.
@@ -72,5 +76,5 @@ pub(super) async fn reset(visit: &Visit, input: &Input) -> Result<Proposal<'stat
         let lines = plan.changes().into_iter().map(|Change { subject, old, new }| format!("{subject}: {old} → {new}"));
         Done::new(format!("Reset the offsets of group {}.", plan.group)).details(lines.collect())
     };
-    Ok(Proposal::new(admin, plan, done).command(command.flag("--execute", true)).pin(offsets))
+    Ok(Proposal::new(admin, plan, done).summary(summary).command(command.flag("--execute", true)).pin(offsets))
 }

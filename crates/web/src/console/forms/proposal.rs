@@ -63,6 +63,7 @@ pub(super) type Apply<'a> = Pin<Box<dyn Future<Output = Result<Done, FormError>>
 #[derive(Default)]
 pub(super) struct Proposal<'a> {
     pub(super) preview: Preview,
+    summary: Html,
     pub(super) details: Vec<String>,
     commands: Vec<CommandLine>,
     pub(super) pinned: Value,
@@ -91,6 +92,11 @@ impl<'a> Proposal<'a> {
         self
     }
 
+    /// Sets the paragraphs above the changes.
+    pub(super) fn summary(self, summary: Html) -> Self {
+        Self { summary, ..self }
+    }
+
     /// Sets preformatted text below the changes.
     pub(super) fn details(self, details: Vec<String>) -> Self {
         Self { details, ..self }
@@ -108,7 +114,7 @@ impl<'a> Proposal<'a> {
         };
         let output = |lines: &[String]| html!("<pre class=\"output\">{}</pre>", Lines(&lines.join("\n")));
         let columns = [(Column::Long, "Item"), (Column::Fact, "Current"), (Column::Fact, "New")];
-        let mut page = html!("<p>No changes have been made yet.</p>");
+        let mut page = html!("<p>No changes have been made yet.</p>{}", self.summary);
         page.extend((!changes.is_empty()).then(|| table("Changes", columns, changes.iter().take(ROWS_MAX).map(row))));
         page.extend((changes.len() > ROWS_MAX).then(|| html!("<p>And {} more.</p>", changes.len() - ROWS_MAX)));
         // A long text ends with its summary.
