@@ -43,6 +43,10 @@ pub struct FoundRecord {
     pub headers: Vec<(Excerpt, Option<Excerpt>)>,
     /// For the key and the value, if they name a schema.
     pub with_schemas: [Option<WithSchema>; 2],
+    /// For the key and the value, if a type was requested for them.
+    pub typed: [Option<Typed>; 2],
+    /// The complete record, for an export.
+    pub original: Option<Arc<ConsumedRecord>>,
     /// The memory reserved for it.
     pub lease: Option<Arc<budget::Lease>>,
 }
@@ -52,8 +56,17 @@ impl FoundRecord {
     pub fn excerpts(&self) -> impl Iterator<Item = &Excerpt> {
         let headers = self.headers.iter().flat_map(|(name, value)| std::iter::once(name).chain(value));
         let decoded = self.with_schemas.iter().flatten().flat_map(|part| &part.decoded).map(|(text, ..)| text);
-        self.key.iter().chain(&self.value).chain(headers).chain(decoded)
+        let typed = self.typed.iter().flatten().flat_map(|part| &part.decoded);
+        self.key.iter().chain(&self.value).chain(headers).chain(decoded).chain(typed)
     }
+}
+
+/// A key or value that was read as a type, such as `long`.
+#[derive(Clone, Debug)]
+pub struct Typed {
+    pub name: &'static str,
+    /// Its text, or why it is not of that type.
+    pub decoded: Result<Excerpt, String>,
 }
 
 /// A key or value that names a schema.
@@ -108,6 +121,8 @@ impl Wanted {
             value,
             headers,
             with_schemas: [None, None],
+            typed: [None, None],
+            original: None,
             lease: None,
         }
     }

@@ -8,6 +8,7 @@ use tools::{
     cluster::{ClusterSnapshot, Part, Sentence, Total},
     error::ErrorKind,
     human,
+    pattern::Pattern,
 };
 
 use crate::{
@@ -103,7 +104,8 @@ pub(crate) async fn answer(visit: &Visit) -> Response {
     if let Err(refusal) = request.only_reads() {
         return refusal;
     }
-    if request.accept.contains("application/json") && !request.accept.contains("text/html") {
+    let wants_json = request.accept.contains("application/json") && !request.accept.contains("text/html");
+    if wants_json && path != "/console/records/export" {
         return json::answer(visit).await;
     }
     let page = async {
@@ -135,6 +137,10 @@ pub(crate) async fn answer(visit: &Visit) -> Response {
         "/metrics" => return metrics::answer(state).await,
         "/console/find" => return find(state, request.trimmed("q")).await,
         "/console/records" => return records::answer(visit).await,
+        "/console/records/export" => match Box::pin(records::export::answer(visit)).await {
+            Ok(file) => return file,
+            Err(failure) => Err(failure),
+        },
         "/console/record/download" => match records::single::download(visit).await {
             Ok(file) => return file,
             Err(failure) => Err(failure),
@@ -193,14 +199,15 @@ async fn find(state: &Arc<State>, name: &str) -> Response {
         {
             return redirect(&link("/console/group", &[("id", name)]));
         }
-        if snapshot.topics.iter().any(|topic| topic.name.contains(name)) {
+        let pattern = Pattern::search(name);
+        if snapshot.topics.iter().any(|topic| pattern.matches(&topic.name)) {
             return redirect(&link("/console/topics", &[("q", name)]));
         }
-        if snapshot.groups.all.iter().any(|group| group.id.contains(name)) {
+        if snapshot.groups.all.iter().any(|group| pattern.matches(&group.id)) {
             return redirect(&link("/console/groups", &[("q", name)]));
         }
     }
-    redirect(&link("/console/records", &[("text", name), ("topics", "*")]))
+    redirect(&link("/console/records", &[("text", name), ("topics", "*"), ("ignore-case", "1")]))
 }
 
 fn alert(content: Html) -> Html {

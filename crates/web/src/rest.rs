@@ -28,7 +28,7 @@ mod lines;
 mod reading;
 mod writers;
 
-use lines::Lines;
+pub(crate) use lines::Lines;
 pub(crate) use reading::{Reading, Start};
 pub(crate) use writers::{Writers, write};
 

@@ -21,6 +21,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 use tools::{
+    data_type::DataType,
     offsets::PartitionOffsets,
     schemas::{Filter, Selector},
 };
@@ -82,6 +83,10 @@ pub(crate) fn key_partitions(key: &[u8], partitions: i32) -> [i32; 3] {
 pub(crate) struct Query {
     pub(crate) wanted: Wanted,
     pub(crate) filter: Filter,
+    /// The types of the key and the value.
+    pub(crate) types: [Option<DataType>; 2],
+    /// Whether results need the complete records.
+    pub(crate) is_export: bool,
     /// Where the schemas of records are, if they may be shown.
     pub(crate) registry: Option<registry::Client>,
     /// Each with its leader.
@@ -94,7 +99,9 @@ pub(crate) struct Query {
 
 impl Query {
     pub(crate) fn selector(&self) -> Selector {
-        Selector::new(self.wanted.clone(), self.filter.clone(), self.registry.clone())
+        let mut selector = Selector::new(self.wanted.clone(), self.filter.clone(), self.registry.clone());
+        (selector.types, selector.keeps_originals) = (self.types, self.is_export);
+        selector
     }
 }
 

@@ -5,7 +5,7 @@ use std::slice;
 use budget::Exceeded;
 use client::{
     consumer::ConsumedRecord,
-    search::{self, FoundRecord, Wanted, WithSchema},
+    search::{self, FoundRecord, Typed, Wanted, WithSchema},
 };
 use protocol::{
     sorted::SortedMap,
@@ -15,6 +15,8 @@ use registry::{
     Client, Code,
     codec::{Decoder, Filter, Part, shown},
 };
+
+use crate::data_type::{DataType, TypeError};
 
 /// The memory of a found record and of one of its headers, besides their excerpts.
 const RECORD_BYTES: usize = 2 * size_of::<FoundRecord>();
@@ -27,6 +29,10 @@ pub struct Selector {
     decoder: Decoder,
     /// How many records could not be compared with the filter, because they cannot be decoded.
     pub undecodable: usize,
+    /// The types of the key and the value. A type takes precedence over a schema.
+    pub types: [Option<DataType>; 2],
+    /// Whether results include the complete record.
+    pub keeps_originals: bool,
     text: String,
 }
 
@@ -34,7 +40,8 @@ impl Selector {
     /// Without a registry, no record is decoded.
     #[must_use]
     pub fn new(wanted: Wanted, filter: Filter, registry: Option<Client>) -> Self {
-        Self { wanted, filter, decoder: Decoder::new(registry), undecodable: 0, text: String::new() }
+        let (decoder, text) = (Decoder::new(registry), String::new());
+        Self { wanted, filter, decoder, undecodable: 0, types: [None; 2], keeps_originals: false, text }
     }
 
     /// Adds the wanted ones of the records that `counts` takes to `found`. Returns the bytes of all records.
@@ -50,7 +57,7 @@ impl Selector {
         let bytes = records.iter().map(search::size).sum();
         records.retain(|record| counts.has(record));
         let (mut records, mut is_prepared) = (records.into_iter(), false);
-        while let Some(record) = records.next() {
+        while let Some(mut record) = records.next() {
             if !is_prepared {
                 // One record at a time, because each may name another large schema.
                 let mut prepared = self.decoder.prepare(slice::from_ref(&record)).await;
@@ -64,7 +71,11 @@ impl Selector {
                     return Err(Exceeded::Busy);
                 }
             }
-            let (is_taken, failure) = budget::watch(|| self.takes(&record));
+            // Hex is twice as long as its bytes.
+            let is_hex = self.types.contains(&Some(DataType::Hex));
+            let _texts = is_hex.then(|| budget::reserve(2 * search::size(&record))).transpose()?;
+            let mut texts = Part::BOTH.map(|part| Some(self.types[part as usize]?.decode(part.of(&record)?)));
+            let (is_taken, failure) = budget::watch(|| self.takes_typed(&mut record, &mut texts));
             self.text.clear();
             self.text.shrink_to(1 << 20);
             if !is_taken {
@@ -73,12 +84,38 @@ impl Selector {
                 continue;
             }
             let mut lease = budget::reserve(RECORD_BYTES + record.headers.len() * HEADER_BYTES)?;
+            if self.keeps_originals {
+                lease.grow(search::size(&record) + record.headers.len() * HEADER_BYTES)?;
+            }
+            let original = self.keeps_originals.then(|| record.clone().into());
             let with_schemas = Part::BOTH.map(|part| self.with_schema(&record, part));
-            let one = FoundRecord { with_schemas, ..self.wanted.excerpts(record) };
+            let typed = [0, 1].map(|at| {
+                let decoded = texts[at].take()?.map(|text| self.wanted.excerpt(text)).map_err(|why| why.to_string());
+                Some(Typed { name: self.types[at]?.name(), decoded })
+            });
+            let one = FoundRecord { with_schemas, typed, original, ..self.wanted.excerpts(record) };
             lease.grow(one.excerpts().map(|excerpt| excerpt.bytes.capacity()).sum())?;
             found.push(FoundRecord { lease: Some(lease.into()), ..one });
         }
         Ok(bytes)
+    }
+
+    /// Matches typed parts by their text, because their bytes would only match by accident.
+    fn takes_typed(&mut self, record: &mut ConsumedRecord, texts: &mut [Option<Result<String, TypeError>>; 2]) -> bool {
+        let mut stored = [None, None];
+        for ((part, text), stored) in [&mut record.key, &mut record.value].into_iter().zip(&mut *texts).zip(&mut stored)
+        {
+            if let Some(Ok(text)) = text {
+                *stored = part.replace(std::mem::take(text).into_bytes());
+            }
+        }
+        let is_taken = self.takes(record);
+        for ((part, text), stored) in [&mut record.key, &mut record.value].into_iter().zip(texts).zip(stored) {
+            if let Some(bytes) = stored.and_then(|stored| part.replace(stored)) {
+                *text = Some(Ok(String::from_utf8(bytes).expect("it was a string")));
+            }
+        }
+        is_taken
     }
 
     fn takes(&mut self, record: &ConsumedRecord) -> bool {
@@ -95,6 +132,9 @@ impl Selector {
     }
 
     fn with_schema(&mut self, record: &ConsumedRecord, part: Part) -> Option<WithSchema> {
+        if self.types[part as usize].is_some() {
+            return None;
+        }
         let mut text = String::new();
         let decoded = self.decoder.to_json(record, part, &mut text)?;
         let known =

@@ -107,11 +107,12 @@ pub(super) fn frame(Around { cluster, user, status, .. }: &Around, path: &str, t
          <link rel=\"stylesheet\" href=\"/console/console.css\">\
          <script src=\"/console/console.js\" async></script></head>\n<body{}>\
          <a class=\"skip\" href=\"#main\">Skip to content</a>\
-         <header><a class=\"cluster\" href=\"/console\">{}<span>{}</span></a>{}</header>{}\n\
+         <header><a class=\"cluster\" href=\"/console\" title=\"{}\">{}<span>{}</span></a>{}</header>{}\n\
          <main>{}{}<div id=\"main\">",
         title,
         cluster,
         if is_live { html!(" data-live") } else { Html::default() },
+        cluster,
         icon(LOGO),
         cluster,
         tools.unwrap_or_default(),

@@ -45,11 +45,13 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
             ["The schema registry cannot accept changes", &why, &helps].map(|it| Sentence(vec![it.into()]));
         section(Severity::Stopped, Html::default(), [&what, &why, &helps], &state.options.program)
     }));
-    main.extend(problems.iter().map(|one| problem(one, &state.options.program)));
+    let (notes, problems): (Vec<_>, Vec<_>) = problems.iter().partition(|one| one.severity == Severity::Note);
+    main.extend(problems.into_iter().map(|one| problem(one, &state.options.program)));
     if !missing.is_empty() {
         main.push(unanswered(missing));
     }
     main.extend([figures(&cached), activity::section(state, &cached)]);
+    main.extend(notes.into_iter().map(|one| problem(one, &state.options.program)));
     main.push(html!("<h2>Brokers</h2>{}", brokers::table(&cached.report.snapshot)));
     main.extend(only_visible(state, &cached.report.snapshot));
     Ok(Page::live(title, main))

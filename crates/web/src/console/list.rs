@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use http::Request;
-use tools::cluster::Total;
+use tools::{cluster::Total, pattern::Pattern};
 
 use super::table::{Column, ROWS, with_headers};
 use crate::{
@@ -28,6 +28,7 @@ impl Key<'_> {
 pub(super) struct List<'a> {
     path: &'a str,
     pub(super) filter: &'a str,
+    pattern: Pattern,
     /// The sortable columns, by key and title.
     keys: &'a [(&'a str, &'a str)],
     /// A key, with a leading `-` for descending order. Empty for the list's own order.
@@ -43,11 +44,12 @@ impl<'a> List<'a> {
     pub(super) fn sortable(path: &'a str, request: &'a Request, keys: &'a [(&'a str, &'a str)]) -> Self {
         let is_known = |sort: &&str| keys.iter().any(|(key, _)| *key == sort.strip_prefix('-').unwrap_or(sort));
         let sort = Some(request.trimmed("sort")).filter(is_known).unwrap_or_default();
-        Self { path, filter: request.trimmed("q"), keys, sort, page: request.trimmed("p").parse().unwrap_or(1).max(1) }
+        let (filter, page) = (request.trimmed("q"), request.trimmed("p").parse().unwrap_or(1).max(1));
+        Self { path, filter, pattern: Pattern::search(filter), keys, sort, page }
     }
 
     pub(super) fn matches(&self, name: &str) -> bool {
-        name.contains(self.filter)
+        self.filter.is_empty() || self.pattern.matches(name)
     }
 
     /// Sorts by the selected column, if there is one. Unknown values come last, and ties keep their order.

@@ -24,12 +24,14 @@ use crate::{
     state::State,
 };
 
+pub(super) mod export;
 mod gaps;
 mod indent;
 pub(super) mod json;
 mod plan;
 mod record;
 pub(super) mod single;
+mod types;
 
 use plan::{Fields, Plan, SHOWN_MAX, link_but};
 
@@ -131,7 +133,10 @@ fn form(state: &State, request: &Request) -> Html {
     let (last, name) = (state.last(), request.trimmed("topics"));
     let topics = last.iter().flat_map(|last| &last.report.snapshot.topics).filter(|topic| !topic.internal);
     let is_one = !name.is_empty() && !name.contains(['*', ',']);
-    let has_more = ["where", "key", "all", "follow"].iter().any(|name| !request.trimmed(name).is_empty())
+    let has_more = ["where", "key", "all", "follow", "ignore-case"]
+        .iter()
+        .chain(&types::PARAMETERS)
+        .any(|name| !request.trimmed(name).is_empty())
         || !["", SINCE[0].0].contains(&request.trimmed("since"));
     html!(
         "{}{}<form class=\"search\" action=\"/console/records\">\
@@ -142,14 +147,15 @@ fn form(state: &State, request: &Request) -> Html {
          placeholder=\"offset, -1h or 2026-11-25 08:00\"></label>\
          <button class=\"main\">Search records</button><details{}><summary>More options</summary><div>\
          <label>Filter <input name=\"where\" value=\"{}\" placeholder=\"value.customer.id = 7\"></label>\
-         <label>Produced <select name=\"since\">{}</select></label>\
+         <label>Produced <select name=\"since\">{}</select></label>{}</div><div>\
+         <label class=\"check\"><input type=\"checkbox\" name=\"ignore-case\" value=\"1\"{}> Ignore case</label>\
          <label class=\"check\"><input type=\"checkbox\" name=\"key\" value=\"1\"{}> Match the exact key</label>\
          <label class=\"check\"><input type=\"checkbox\" name=\"all\" value=\"1\"{}> Include open and aborted \
          transactions</label>\
          <label class=\"check\"><input type=\"checkbox\" name=\"follow\" value=\"1\"{}> Live tail</label>\
          </div></details><datalist id=\"names\">{}</datalist></form>\n",
         heading(
-            "Records",
+            if is_one { name } else { "Records" },
             is_one.then(|| action(state, "/console/topic/write", &[("name", name)], "Produce a record"))
         ),
         if is_one { topics::tabs(name, "Records") } else { Html::default() },
@@ -161,6 +167,8 @@ fn form(state: &State, request: &Request) -> Html {
         if has_more { html!(" open") } else { Html::default() },
         request.trimmed("where"),
         since.collect::<Html>(),
+        types::fields(request),
+        checked("ignore-case"),
         checked("key"),
         checked("all"),
         checked("follow"),
@@ -182,6 +190,8 @@ pub(super) async fn newest(Visit { state, open, .. }: &Visit, of: &TopicDescript
     let query = Query {
         wanted: Wanted::new("", false),
         filter: <_>::default(),
+        types: [None; 2],
+        is_export: false,
         registry: state.registry(),
         partitions: partitions.collect(),
         since: Timestamp(0),
@@ -238,12 +248,14 @@ fn window(plan: &Plan, request: &Request, window: &Window) -> Html {
     }
     let items = list(records, &plan.query, if is_filtered { OPEN_MAX } else { 1 });
     html!(
-        "{}<p class=\"quiet\">{}</p>{}<ol class=\"records\">{}</ol><p class=\"actions\">{}</p>",
+        "{}<p class=\"quiet\">{}</p>{}<ol class=\"records\">{}</ol>\
+         <div class=\"pager export\"><p class=\"actions\">{}</p><p class=\"actions\">{}</p></div>",
         gaps::of(gaps, request),
         title,
         if records.is_empty() { Html::default() } else { record::titles() },
         items,
-        links
+        links,
+        if records.is_empty() { Html::default() } else { export::links(request) }
     )
 }
 
@@ -317,12 +329,13 @@ async fn fill(
     };
     let (outcome, ()) = tokio::join!(searching, answering);
     let mut end = html!("{}{}", gaps::of(&outcome.gaps, request), conclusion(&plan, request, &outcome));
-    if request.trimmed("key") == "1" {
+    if plan.is_by_hash {
         end.push(html!(
             "<p>Only the partitions that this key maps to were searched. <a href=\"{}\">Search all partitions</a></p>",
             link_but(request, &[("key", "all")])
         ));
     }
+    end.extend((outcome.count > 0).then(|| html!("<p class=\"actions export\">{}</p>", export::links(request))));
     Ok(end)
 }
 

@@ -1,4 +1,4 @@
-//! Renders records as lines of JSON until the response is full.
+//! Renders records as lines until the response is full.
 
 use std::{ops::ControlFlow, slice};
 
@@ -13,18 +13,23 @@ use super::Problem;
 /// A response ends with the line that takes it beyond this size.
 pub(super) const BYTES_MAX: usize = 4 << 20;
 
-pub(super) struct Lines {
+pub(crate) struct Lines {
     printer: Printer,
+    bytes_max: usize,
     text: Text,
 }
 
 impl Lines {
     pub(super) fn new(printer: Printer) -> Self {
-        Self { printer, text: Text::default() }
+        Self::up_to(printer, BYTES_MAX)
+    }
+
+    pub(crate) fn up_to(printer: Printer, bytes_max: usize) -> Self {
+        Self { printer, bytes_max, text: Text::default() }
     }
 
     /// Adds as many records as fit. A lack of memory is an error only for the first record of the response.
-    pub(super) async fn add(&mut self, records: &[ConsumedRecord]) -> Result<ControlFlow<()>, Problem> {
+    pub(crate) async fn add(&mut self, records: &[ConsumedRecord]) -> Result<ControlFlow<()>, Problem> {
         for record in records {
             // One record at a time, because each may name another large schema.
             let printed = match self.printer.prepare(slice::from_ref(record)).await {
@@ -34,7 +39,7 @@ impl Lines {
                 _ => self.print(record),
             };
             match printed {
-                Ok(()) if self.text.as_str().len() < BYTES_MAX => {}
+                Ok(()) if self.text.as_str().len() < self.bytes_max => {}
                 Err(error) if self.text.as_str().is_empty() => {
                     let partition = TopicPartition::new(&*record.topic, record.partition);
                     return Err(Problem::from(ConsumeError::Memory { partition, offset: record.offset, error }));
@@ -53,7 +58,7 @@ impl Lines {
         self.text.push(&String::from_utf8_lossy(&line))
     }
 
-    pub(super) fn into_text(self) -> String {
+    pub(crate) fn into_text(self) -> String {
         self.text.into_string()
     }
 }

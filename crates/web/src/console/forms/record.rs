@@ -1,11 +1,15 @@
 //! Writes a record, or an old one again.
 
+use std::time::Duration;
+
 use client::{consumer::ConsumedRecord, escape, producer::NewRecord, search::WithSchema};
 use http::Status;
 use registry::codec::{Encoder, Framed, Known, Part};
+use tokio::time::timeout;
+use tools::{human, tombstone};
 
 use super::{
-    Done, Failure, Form, FormError, Preview, Proposal, Rejection,
+    Done, Failure, Form, FormError, Preview, Proposal, Rejection, connect,
     fields::{Control, Field, Input},
     topics,
 };
@@ -18,6 +22,9 @@ use crate::{
 
 /// Stands for bytes that a field cannot hold. As long as it is there, they stay.
 const KEPT: &str = "(as in the old record)";
+
+/// How long a tombstone may search for its key.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl From<Problem> for FormError {
     fn from(problem: Problem) -> Self {
@@ -104,9 +111,9 @@ pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
         Field::new("partition", "Partition", Control::Number)
             .with(partition)
             .hint("Leave empty to partition by key. Editing the key of a resent record does the same."),
-        Field::new("tombstone", "Tombstone", Control::Check)
-            .with(if is_null { "1" } else { "" })
-            .hint("Sends a null value, which deletes the key from a compacted topic."),
+        Field::new("tombstone", "Tombstone", Control::Check).with(if is_null { "1" } else { "" }).hint(
+            "Deletes the key from a compacted topic. Without a partition, all partitions are searched for the key.",
+        ),
         topics::id_field(&topic),
     ];
     let (title, button) = (format!("Produce a record to {name}"), Some("Produce record"));
@@ -154,16 +161,53 @@ pub(super) async fn write<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
             }
         }
     }
-    // Another key belongs into its own partition.
-    let is_inherited = unchanged("partition").is_some() && unchanged("key").is_none();
+    // Another key belongs into its own partition, and a deleted key may be in several.
+    let is_deletion = is_null && record.key.is_some() && old.as_ref().is_none_or(|old| old.value.is_some());
+    let is_inherited = unchanged("partition").is_some() && (unchanged("key").is_none() || is_deletion);
     let partition = rest::number("partition", input.get("partition"))?.filter(|_| !is_inherited);
     // A schema that could not be loaded for lack of memory may have led to the wrong encoder.
     budget::Account::current().failure().map_or(Ok(()), Err).map_err(Problem::from)?;
+    if is_null && record.key.is_some() && partition.is_none() {
+        return Box::pin(delete_key(visit, name, record)).await;
+    }
     Ok(Proposal::custom(Preview::default(), async move {
         let (partition, offset) = rest::write_one(visit, name, (partition, record)).await?;
         let (partition, offset) = (partition.to_string(), offset.map(|offset| offset.to_string()));
         let at = offset.as_ref().map(|offset| format!(", offset {offset}")).unwrap_or_default();
         let then = visit.open.records.then(|| link("/console/records", &[("topics", name), ("partition", &partition)]));
         Ok(Done { then, ..Done::new(format!("Produced the record to {name}, partition {partition}{at}.")) })
+    }))
+}
+
+/// Writes a tombstone to each partition that holds its key, whichever partitioner put it there.
+async fn delete_key<'a>(visit: &'a Visit, name: &'a str, record: NewRecord) -> Result<Proposal<'a>, FormError> {
+    let needs_partition =
+        |why: &str| FormError::from(format!("{why}, so no tombstone was written; specify a partition"));
+    if !visit.open.records {
+        return Err(needs_partition("this console does not allow searching for the key"));
+    }
+    let permit = visit.site.searches.try_acquire(&visit.identity.owner());
+    let _permit = permit.ok_or_else(|| needs_partition("too many searches are running"))?;
+    let admin = connect(visit).await?;
+    let placed = timeout(SEARCH_TIMEOUT, tombstone::place(admin.cluster(), name, &[record])).await;
+    let records = placed.map_err(|_| needs_partition("the search for the key timed out"))??.records;
+    if records.is_empty() {
+        return super::wrong(format!("no partition of {name} has a value for this key, so no tombstone was written"));
+    }
+    Ok(Proposal::custom(Preview::default(), async move {
+        let mut written = Vec::new();
+        let partitions =
+            |all: &[i32]| format!("partition{} {}", if all.len() == 1 { "" } else { "s" }, human::ranges(all));
+        for record in records {
+            match rest::write_one(visit, name, record).await {
+                Ok((partition, _)) => written.push(partition),
+                Err(problem) if written.is_empty() => return Err(problem.into()),
+                Err(Problem { message, .. }) => {
+                    return super::wrong(format!("the key was deleted only in {}: {message}", partitions(&written)));
+                }
+            }
+        }
+        let done = Done::new(format!("Produced a tombstone to {name}, {}.", partitions(&written)));
+        Ok(done.then(link("/console/records", &[("topics", name)])))
     }))
 }

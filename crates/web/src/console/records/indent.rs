@@ -1,6 +1,8 @@
-//! Indents JSON. It changes only the space between tokens, so numbers, escapes and repeated keys stay as they are.
+//! Indents JSON. Numbers and repeated keys stay as they are, and needless escapes become characters.
 
 use std::ops::Range;
+
+use client::search::unescape;
 
 use crate::{html, html::Html};
 
@@ -62,8 +64,10 @@ fn end_of_token(bytes: &[u8], start: usize) -> usize {
 fn marked(text: &str, token: Range<usize>, matched: &Range<usize>) -> Html {
     let [from, to] = [matched.start, matched.end].map(|at| at.clamp(token.start, token.end));
     match (text.get(token.start..from), text.get(from..to), text.get(to..token.end)) {
-        (Some(before), Some(own), Some(after)) if !own.is_empty() => html!("{}<mark>{}</mark>{}", before, own, after),
-        _ => html!("{}", &text[token]),
+        (Some(before), Some(own), Some(after)) if !own.is_empty() => {
+            html!("{}<mark>{}</mark>{}", &*unescape(before), &*unescape(own), &*unescape(after))
+        }
+        _ => html!("{}", &*unescape(&text[token])),
     }
 }
 

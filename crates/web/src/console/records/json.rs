@@ -4,27 +4,20 @@
 //! excerpt (`start`). `since_ms`, `left_out`, `open_transactions`, `undecodable` and `unmatched_topics` describe what
 //! the search did not cover.
 
-use std::{error::Error, time::Duration};
+use std::error::Error;
 
-use client::search::{Excerpt, FoundRecord, WithSchema};
+use client::search::{Excerpt, FoundRecord, Typed, WithSchema};
 use http::{Request, Status};
 use serde_json::{Value, json};
-use tokio::{sync::mpsc, time::timeout};
+use tokio::time::timeout;
 use tools::{ToJson as _, base64, failure::Failure};
 
 use super::{
-    BUSY, NEWEST,
-    plan::{Fields, Plan, link_but},
+    BUSY,
+    plan::{COLLECT_TIMEOUT, Fields, Plan, TIMED_OUT, link_but},
     record::decoded,
 };
-use crate::{
-    search::{self, Event, Gaps, Outcome, Window},
-    site::Visit,
-    state::State,
-};
-
-/// How long a search may take. Nothing is sent before its end, so it cannot notice that its client has left.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
+use crate::{search::Gaps, site::Visit, state::State};
 
 /// The memory of an excerpt as a JSON object, and how often its text is copied on the way to the response.
 const EXCERPT_BYTES: usize = 4096;
@@ -47,11 +40,8 @@ pub(in crate::console) async fn answer(visit: &Visit) -> (Status, Value) {
     let Some(_place) = visit.site.searches.try_acquire(&visit.identity.owner()) else {
         return refused(Status::ServiceUnavailable, BUSY);
     };
-    let Ok(found) = timeout(SEARCH_TIMEOUT, find(state, request, fields)).await else {
-        return refused(
-            Status::ServiceUnavailable,
-            "The search timed out. Select fewer topics or a shorter time range.",
-        );
+    let Ok(found) = timeout(COLLECT_TIMEOUT, find(state, request, fields)).await else {
+        return refused(Status::ServiceUnavailable, TIMED_OUT);
     };
     match found {
         Ok(Some(found)) => (Status::Ok, found),
@@ -65,35 +55,11 @@ pub(in crate::console) async fn answer(visit: &Visit) -> (Status, Value) {
 /// `None` if there is no such topic.
 async fn find(state: &State, request: &Request, fields: Fields) -> Result<Option<Value>, Box<dyn Error>> {
     let plan = Plan::new(state, request, fields).await?;
-    let Plan { cluster, query, .. } = &plan;
+    let query = &plan.query;
     if query.partitions.is_empty() {
         return Ok(None);
     }
-    let mut neighbours = [None, None];
-    let (records, outcome) = if plan.is_search {
-        let (events, mut received) = mpsc::channel(4);
-        let collecting = async {
-            let mut records = Vec::new();
-            while let Some(event) = received.recv().await {
-                if let Event::Found(found) = event {
-                    records.extend(found);
-                }
-            }
-            records
-        };
-        let searching = async {
-            let outcome = search::search(cluster, &state.pace, query, plan.cursor, &events).await;
-            drop(events);
-            outcome
-        };
-        tokio::join!(collecting, searching)
-    } else {
-        let window = search::browse(cluster, &state.pace, query, &plan.place, NEWEST).await;
-        neighbours = Plan::neighbours(request, &window);
-        let Window { records, gaps, .. } = window;
-        let outcome = Outcome { count: records.len(), next: None, has_older: false, gaps };
-        (records, outcome)
-    };
+    let (records, outcome, neighbours) = plan.collect(state, request).await;
     let excerpts = records.iter().flat_map(FoundRecord::excerpts);
     budget::hold(
         excerpts.map(|excerpt| EXCERPT_BYTES + TEXT_COPIES * schema::json::escaped_len(&excerpt.bytes)).sum(),
@@ -135,7 +101,16 @@ fn record(record: &FoundRecord) -> Value {
         "decoded": decoded(record),
         "key_schema": record.with_schemas[0].as_ref().map(with_schema),
         "value_schema": record.with_schemas[1].as_ref().map(with_schema),
+        "key_typed": record.typed[0].as_ref().map(typed),
+        "value_typed": record.typed[1].as_ref().map(typed),
     })
+}
+
+fn typed(Typed { name, decoded }: &Typed) -> Value {
+    match decoded {
+        Ok(text) => json!({ "type": name, "decoded": part(text) }),
+        Err(why) => json!({ "type": name, "error": why }),
+    }
 }
 
 fn with_schema(WithSchema { id, decoded }: &WithSchema) -> Value {

@@ -1,17 +1,26 @@
 //! What the address of the page asks for: which partitions, which text, and how far back.
 
-use client::{Cluster, admin::AdminError, consumer::Isolation, search::Wanted};
+use std::time::Duration;
+
+use client::{
+    Cluster,
+    admin::AdminError,
+    consumer::Isolation,
+    search::{FoundRecord, Wanted},
+};
 use http::Request;
 use protocol::{
     sorted::SortedMap,
     types::{Timestamp, TopicPartition},
 };
-use tools::schemas::Filter;
+use tokio::sync::mpsc;
+use tools::{data_type::DataType, schemas::Filter};
 
+use super::{NEWEST, types};
 use crate::{
     html::link,
     rest::{self, Start},
-    search::{self, Cursor, FIRST_MS, Outcome, Place, Query, Window},
+    search::{self, Cursor, Event, FIRST_MS, Outcome, Place, Query, Window},
     state::State,
 };
 
@@ -21,6 +30,10 @@ pub(super) const SHOWN_MAX: usize = 100_000;
 /// An address has an offset for each partition, and has to fit twice into the head of a request.
 const EDGES_MAX: usize = 400;
 
+/// How long [`Plan::collect`] may take. Nothing is sent before its end, so it cannot notice that its client has left.
+pub(super) const COLLECT_TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const TIMED_OUT: &str = "The search timed out. Select fewer topics or a shorter time range.";
+
 pub(super) struct Plan {
     /// Connections of its own.
     pub(super) cluster: Cluster,
@@ -29,6 +42,8 @@ pub(super) struct Plan {
     /// place on.
     pub(super) is_search: bool,
     pub(super) place: Place,
+    /// Whether it reads only the partitions that the key maps to.
+    pub(super) is_by_hash: bool,
     /// How far back the form says to look; 0 for any time.
     pub(super) minutes: i64,
     pub(super) cursor: Option<Cursor>,
@@ -41,6 +56,7 @@ pub(super) struct Plan {
 /// The fields of the form that can be wrong.
 pub(super) struct Fields {
     filter: Filter,
+    types: [Option<DataType>; 2],
     partition: Option<i32>,
     place: Place,
 }
@@ -59,13 +75,13 @@ impl Fields {
         }
         let filter = request.trimmed("where").parse::<Filter>().map_err(|why| why.to_string())?;
         let partition = rest::number("partition", request.trimmed("partition")).map_err(|problem| problem.message)?;
-        Ok(Self { filter, partition, place })
+        Ok(Self { filter, types: types::of(request)?, partition, place })
     }
 }
 
 impl Plan {
     pub(super) async fn new(state: &State, request: &Request, fields: Fields) -> Result<Self, AdminError> {
-        let Fields { filter, partition, place } = fields;
+        let Fields { filter, types, partition, place } = fields;
         let (cluster, admin) = (state.connect().await?, state.admin().await?);
         let patterns = || request.trimmed("topics").split(',').map(str::trim).filter(|pattern| !pattern.is_empty());
         let mut topics = cluster.metadata(None, false).await?.topics;
@@ -76,12 +92,15 @@ impl Plan {
         let are_found = patterns().all(|name| topics.iter().any(|topic| topic.name == name));
         let may_lack_topics = !are_found && tools::cluster::may_hide(&admin).await;
         let (text, is_key) = (request.trimmed("text"), !request.trimmed("key").is_empty());
+        let ignores_case = !request.trimmed("ignore-case").is_empty();
+        let key = types[0].map_or_else(|| Some(text.into()), |data_type| data_type.encode(text.as_bytes()).ok());
+        // Keys that differ in case have different hashes.
+        let key = key.filter(|_| request.trimmed("key") == "1" && !ignores_case);
         let mut partitions = SortedMap::new();
         for topic in &topics {
             // Clients put a key into one partition, so there is no need to read the others.
-            let of_key = search::key_partitions(text.as_bytes(), topic.partitions.len() as i32);
-            let read =
-                topic.partitions.iter().filter(|one| request.trimmed("key") != "1" || of_key.contains(&one.index));
+            let of_key = key.as_ref().map(|key| search::key_partitions(key, topic.partitions.len() as i32));
+            let read = topic.partitions.iter().filter(|one| of_key.is_none_or(|of_key| of_key.contains(&one.index)));
             let read = read.filter(|one| partition.is_none_or(|index| index == one.index));
             partitions.extend(read.map(|one| (TopicPartition::new(topic.name.clone(), one.index), one.leader)));
         }
@@ -103,14 +122,49 @@ impl Plan {
         let is_search = matches!(place, Place::End) && (is_key || !text.is_empty() || !filter.is_empty());
         let registry = state.registry();
         let query = Query {
-            wanted: Wanted::new(text, is_key),
+            wanted: if ignores_case { Wanted::ignoring_case(text, is_key) } else { Wanted::new(text, is_key) },
             filter,
+            types,
+            is_export: false,
             registry,
             partitions,
             since: Timestamp(since),
             isolation,
         };
-        Ok(Self { cluster, query, is_search, place, minutes, cursor, unmatched, may_lack_topics })
+        let is_by_hash = key.is_some();
+        Ok(Self { cluster, query, is_search, place, is_by_hash, minutes, cursor, unmatched, may_lack_topics })
+    }
+
+    /// All records of the page at once, and the result of [`Self::neighbours`].
+    pub(super) async fn collect(
+        &self,
+        state: &State,
+        request: &Request,
+    ) -> (Vec<FoundRecord>, Outcome, [Option<String>; 2]) {
+        let Self { cluster, query, .. } = self;
+        if !self.is_search {
+            let window = search::browse(cluster, &state.pace, query, &self.place, NEWEST).await;
+            let neighbours = Self::neighbours(request, &window);
+            let outcome = Outcome { count: window.records.len(), next: None, has_older: false, gaps: window.gaps };
+            return (window.records, outcome, neighbours);
+        }
+        let (events, mut received) = mpsc::channel(4);
+        let collecting = async {
+            let mut records = Vec::new();
+            while let Some(event) = received.recv().await {
+                if let Event::Found(found) = event {
+                    records.extend(found);
+                }
+            }
+            records
+        };
+        let searching = async {
+            let outcome = search::search(cluster, &state.pace, query, self.cursor, &events).await;
+            drop(events);
+            outcome
+        };
+        let (records, outcome) = tokio::join!(collecting, searching);
+        (records, outcome, [None, None])
     }
 
     /// The addresses of the pages with older and with newer records, if there are any.
@@ -132,10 +186,10 @@ impl Plan {
 
 /// The address of the same search, except for some parameters.
 pub(super) fn link_but(request: &Request, others: &[(&str, &str)]) -> String {
-    let asked = ["text", "where", "topics", "partition", "start", "since", "key", "all"]
-        .map(|name| (name, request.trimmed(name)));
+    let asked = ["text", "where", "topics", "partition", "start", "since", "key", "all", "ignore-case"];
+    let asked = asked.into_iter().chain(types::PARAMETERS).map(|name| (name, request.trimmed(name)));
     let is_kept = |(name, value): &(&str, &str)| !value.is_empty() && others.iter().all(|(other, _)| other != name);
-    link("/console/records", &asked.into_iter().filter(is_kept).chain(others.iter().copied()).collect::<Vec<_>>())
+    link("/console/records", &asked.filter(is_kept).chain(others.iter().copied()).collect::<Vec<_>>())
 }
 
 /// Whether a name fits a pattern, in which `*` stands for anything.

@@ -1,11 +1,11 @@
 //! A record on a page, with a mark on the text that was searched for.
 
-use std::ops::Range;
+use std::{borrow::Cow, ops::Range};
 
-use client::search::{Excerpt, FoundRecord, Piece, WithSchema};
+use client::search::{Excerpt, FoundRecord, Piece, Typed, WithSchema, readable_json, unescape};
 use tools::{human, record_decoder};
 
-use super::indent;
+use super::{indent, types};
 use crate::{
     console::{exact_time, schemas, topic},
     html,
@@ -24,15 +24,21 @@ const BEFORE_MATCH: usize = 30;
 
 /// Key and value: decoded, or else as they are.
 fn parts(record: &FoundRecord) -> [Option<&Excerpt>; 2] {
-    [(&record.key, 0), (&record.value, 1)].map(|(bytes, at)| match &record.with_schemas[at] {
-        Some(WithSchema { decoded: Ok((text, ..)), .. }) => Some(text),
+    [(&record.key, 0), (&record.value, 1)].map(|(bytes, at)| match (&record.with_schemas[at], &record.typed[at]) {
+        (Some(WithSchema { decoded: Ok((text, ..)), .. }), _) | (_, Some(Typed { decoded: Ok(text), .. })) => {
+            Some(text)
+        }
         _ => bytes.as_ref(),
     })
 }
 
 pub(super) fn address(record: &FoundRecord) -> String {
     let (partition, offset) = (record.partition.to_string(), record.offset.0.to_string());
-    link("/console/record", &[("topic", &record.topic), ("partition", &partition), ("offset", &offset)])
+    let mut query = vec![("topic", &*record.topic), ("partition", &partition), ("offset", &offset)];
+    query.extend(
+        types::PARAMETERS.into_iter().zip(&record.typed).filter_map(|(name, it)| Some((name, it.as_ref()?.name))),
+    );
+    link("/console/record", &query)
 }
 
 pub(super) fn written_at(record: &FoundRecord) -> Html {
@@ -50,6 +56,10 @@ pub(super) fn titles() -> Html {
 /// A record in one line.
 fn line(record: &FoundRecord, names_topic: bool) -> Html {
     let [key, value] = parts(record);
+    let [key_mismatch, value_mismatch] = record.typed.each_ref().map(|typed| match typed {
+        Some(Typed { name, decoded: Err(_) }) => html!("<span class=\"risk\">not {}:</span> ", *name),
+        _ => Html::default(),
+    });
     let (key, value) = match decoded(record) {
         Some(text) => (Html::default(), html!("{}", text.chars().take(LINE_MAX).collect::<String>())),
         None => {
@@ -58,12 +68,14 @@ fn line(record: &FoundRecord, names_topic: bool) -> Html {
     };
     html!(
         "<span class=\"quiet when\">{}</span> <span class=\"quiet place\" title=\"partition:offset\">{}{}:{}</span> \
-         <bdi class=\"key\">{}</bdi> <bdi class=\"value\">{}</bdi>",
+         <bdi class=\"key\">{}{}</bdi> <bdi class=\"value\">{}{}</bdi>",
         written_at(record),
         if names_topic { html!("<span class=\"of-topic\">{}</span> ", &*record.topic) } else { Html::default() },
         record.partition,
         record.offset.0,
+        key_mismatch,
         key,
+        value_mismatch,
         value
     )
 }
@@ -73,10 +85,19 @@ fn briefly(excerpt: &Excerpt) -> Html {
     let Some(text) = excerpt.text() else { return quiet(&human::counted(excerpt.size as i64, "byte")) };
     let matched = matched(excerpt).filter(|matched| text.get(matched.clone()).is_some()).unwrap_or(0..0);
     let start = text[..matched.start].char_indices().rev().take(BEFORE_MATCH).last().map_or(0, |(at, _)| at);
-    let cut = |text: &str| text.chars().take(LINE_MAX).collect::<String>().replace(['\n', '\r', '\t'], " ");
+    let readable = readable(excerpt);
+    let cut = |text: &str| readable(text).chars().take(LINE_MAX).collect::<String>().replace(['\n', '\r', '\t'], " ");
     let marked = if matched.is_empty() { Html::default() } else { html!("<b>{}</b>", cut(&text[matched.clone()])) };
     let dots = if start > 0 || excerpt.start > 0 { "…" } else { "" };
     html!("{}{}{}{}", dots, cut(&text[start..matched.start]), marked, cut(&text[matched.end..]))
+}
+
+/// Replaces the escapes in the pieces of an excerpt, if it is JSON.
+fn readable(excerpt: &Excerpt) -> fn(&str) -> Cow<'_, str> {
+    match excerpt.text().filter(|_| excerpt.start == 0).map(readable_json) {
+        Some(Cow::Owned(_)) => unescape,
+        _ => |text| text.into(),
+    }
 }
 
 /// Where the match is in the text of an excerpt.
@@ -117,7 +138,11 @@ pub(super) fn content(record: &FoundRecord) -> Html {
     let part = |excerpt: Option<&Excerpt>, none: &str| excerpt.map_or_else(|| quiet(none), indented);
     let row = |name: &str, text: Html, note: Html| html!("<dt>{}</dt><dd><pre>{}</pre>{}</dd>", name, text, note);
     let [of_key, of_value] = [("key", 0), ("value", 1)].map(|(name, at)| match &record.with_schemas[at] {
-        None => Html::default(),
+        None => match &record.typed[at] {
+            None => Html::default(),
+            Some(Typed { name: kind, decoded: Ok(_) }) => html!("<p class=\"quiet\">{} decoded as {}</p>", name, *kind),
+            Some(Typed { decoded: Err(why), .. }) => html!("<p class=\"quiet\">{} not decoded: {}</p>", name, why),
+        },
         Some(WithSchema { id, decoded: Ok((_, subject, number)) }) => {
             html!(
                 "<p class=\"quiet\">{} decoded with {}</p>",
@@ -158,7 +183,8 @@ fn indented(excerpt: &Excerpt) -> Html {
 /// What a record of one of Kafka's own topics means.
 pub(super) fn decoded(record: &FoundRecord) -> Option<String> {
     let [key, value] = [&record.key, &record.value].map(Option::as_ref);
-    if key.into_iter().chain(value).any(|part| part.bytes.len() < part.size) {
+    if key.into_iter().chain(value).any(|part| part.bytes.len() < part.size) || record.typed.iter().any(Option::is_some)
+    {
         return None;
     }
     record_decoder::of_topic(&record.topic, key.map(|key| &key.bytes[..]), value.map(|value| &value.bytes[..]))
@@ -176,9 +202,10 @@ fn shown(excerpt: &Excerpt) -> Html {
         let more = if excerpt.size > DIGITS_MAX { "…" } else { "" };
         return html!("{} {}{}", quiet(&size), digits(&bytes[..bytes.len().min(DIGITS_MAX)]), more);
     }
+    let readable = readable(excerpt);
     let pieces = pieces.into_iter().map(|piece| match piece {
-        Piece::Text(text) => html!("{}", html::Lines(text)),
-        Piece::Match(text) => html!("<mark>{}</mark>", html::Lines(text)),
+        Piece::Text(text) => html!("{}", html::Lines(&readable(text))),
+        Piece::Match(text) => html!("<mark>{}</mark>", html::Lines(&readable(text))),
         Piece::Bytes(bytes) if bytes.len() <= DIGITS_BETWEEN_MAX => quiet(&format!("‹{}›", digits(bytes))),
         Piece::Bytes(bytes) => quiet(&format!("‹{}›", human::counted(bytes.len() as i64, "byte"))),
     });

@@ -4,14 +4,14 @@ use std::{ops::ControlFlow, time::Duration};
 
 use client::{
     consumer::{ConsumedRecord, Isolation},
-    search::{Excerpt, FoundRecord, WithSchema},
+    search::{Excerpt, FoundRecord, Typed, WithSchema},
 };
 use http::{Body, Response, Status};
 use protocol::types::Offset;
 use registry::codec::{Decoder, Part};
 use tools::human;
 
-use super::{link_to, record};
+use super::{link_to, record, types};
 use crate::{
     console::{Failure, Page, action, heading, state_of, topic, totals},
     html,
@@ -87,14 +87,34 @@ pub(in crate::console) async fn decoded(visit: &Visit, record: &ConsumedRecord) 
 
 pub(in crate::console) async fn page(visit: &Visit) -> Result<Page, Failure> {
     let name = visit.request.get("topic");
+    let types = types::of(&visit.request).map_err(Failure::Missing)?;
     let found = read(visit, name).await?;
     let is_committed = found.producer_id.0 < 0 || read_as(visit, name, Isolation::ReadCommitted).await?.is_some();
-    let (with_schemas, size) = (decoded(visit, &found).await, client::search::size(&found));
+    let (mut with_schemas, size) = (decoded(visit, &found).await, client::search::size(&found));
+    let mut typed = [None, None];
+    for (part, data_type) in Part::BOTH.into_iter().zip(types) {
+        let Some((data_type, bytes)) = data_type.zip(part.of(&found)) else { continue };
+        // Hex is twice as long as its bytes.
+        let _text = budget::reserve(2 * bytes.len())?;
+        let decoded = data_type.decode(bytes).map(|text| whole(text.into_bytes())).map_err(|why| why.to_string());
+        (with_schemas[part as usize], typed[part as usize]) = (None, Some(Typed { name: data_type.name(), decoded }));
+    }
     let ConsumedRecord { topic: own, partition, offset, timestamp, key, value, headers, .. } = found;
     let headers = headers.into_iter().map(|(name, value)| (whole(name), value.map(whole))).collect();
     let (key, value) = (key.map(whole), value.map(whole));
-    let found =
-        FoundRecord { topic: own, partition, offset, timestamp, key, value, headers, with_schemas, lease: None };
+    let found = FoundRecord {
+        topic: own,
+        partition,
+        offset,
+        timestamp,
+        key,
+        value,
+        headers,
+        with_schemas,
+        typed,
+        original: None,
+        lease: None,
+    };
     let place =
         [("partition", &*partition.to_string()), ("offset", &*offset.0.to_string())].map(|(a, b)| (a, b.to_owned()));
     let query = |first| [first, (place[0].0, &*place[0].1), (place[1].0, &*place[1].1)];
@@ -104,8 +124,11 @@ pub(in crate::console) async fn page(visit: &Visit) -> Result<Page, Failure> {
     let title = format!("{name}, partition {partition}, offset {}", human::count(offset.0));
     let doubt =
         "This record was aborted or is held back by an open transaction. Consumers using read_committed do not see it.";
+    let hidden = query(("topic", name))
+        .map(|(name, value)| html!("<input type=\"hidden\" name=\"{}\" value=\"{}\">", name, value));
     let main = html!(
-        "{}{}{}{}<p><a href=\"{}\">Browse from this offset</a></p>",
+        "{}{}{}<form class=\"types\" action=\"/console/record\">{}{}<button>Decode</button></form>{}\
+         <p><a href=\"{}\">Browse from this offset</a></p>",
         heading(&title, download.into_iter().chain([again])),
         totals([
             ("Topic", topic(name)),
@@ -117,6 +140,8 @@ pub(in crate::console) async fn page(visit: &Visit) -> Result<Page, Failure> {
         } else {
             html!("<p>{} {}</p>", state_of("risk", "▲ not committed"), doubt)
         },
+        hidden.into_iter().collect::<Html>(),
+        types::fields(&visit.request),
         record::content(&found),
         link_to(name, partition, offset.0),
     );
