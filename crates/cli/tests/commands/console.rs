@@ -30,6 +30,8 @@ pub(super) fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
 mod access;
 #[path = "console/forms.rs"]
 mod forms;
+#[path = "console/lists.rs"]
+mod lists;
 #[path = "console/records.rs"]
 mod records;
 

@@ -6,7 +6,9 @@
 
 'use strict'
 
+const assert = require('node:assert/strict')
 const { spawnSync } = require('node:child_process')
+const { readFileSync } = require('node:fs')
 const { WAIT_TIMEOUT, check, children, examine, run, start, withBrowser } = require('./shared.cjs')
 
 const picture = process.argv[4]
@@ -16,7 +18,6 @@ const picture = process.argv[4]
  * @param {string} server
  */
 function addTraffic (server) {
-  run(server, ['topic', 'create', 'payments', 'shipments', '--partitions', '6'])
   for (const [topic, count] of [['orders', 24_000], ['payments', 18_000], ['shipments', 9_000]]) {
     const line = (_, i) =>
       `${JSON.stringify({ order: `order-${100_000 + i}`, customer: i % 977, cents: i * 37 % 9_000 })}\n`
@@ -35,14 +36,101 @@ async function newPage (browser, options = {}) {
   return page
 }
 
+/**
+ * Clicks a button or a link, and waits for the next page.
+ * @param {import('playwright-core').Locator} target
+ */
+async function follow (target) {
+  await Promise.all([target.page().waitForEvent('load'), target.click()])
+}
+
+/** The records of the topic `clock`. New York sets its clocks forward on March 9, and back on November 2. */
+const CLOCK = ['03-09T06:30', '03-09T07:30', '07-01T12:30', '07-01T18:00', '07-01T22:00', '11-02T05:30', '11-02T06:30']
+
+/**
+ * What is typed means the same instant as what is shown.
+ * @param {import('playwright-core').Browser} browser
+ * @param {string} server
+ * @param {string} url
+ */
+async function timeZones (browser, server, url) {
+  run(server, ['topic', 'create', 'clock', '--partitions', '1', '--set', 'retention.ms=-1'])
+  const tick = (time) => `${JSON.stringify({ timestamp: Date.parse(`2025-${time}Z`), value: time })}\n`
+  run(server, ['produce', 'clock', '--input', 'json'], CLOCK.map(tick).join(''))
+  /** @type {(page: import('playwright-core').Page, zone: string, typed: string, shown: string) => Promise<void>} */
+  const startsAt = async (page, zone, typed, shown) => {
+    const field = page.getByLabel(`Start at (${zone})`)
+    await field.fill(typed)
+    await follow(page.getByRole('button', { name: 'Search records' }))
+    await page.locator('.when time[title]').first().waitFor()
+    assert.equal(await page.locator('.when').first().innerText(), shown)
+  }
+  const records = `${url}/console/records?topics=clock`
+  const west = await newPage(browser, { timezoneId: 'America/New_York' })
+  await west.goto(records)
+  for (const [typed, shown] of [
+    ['2025-03-09 03:00', '2025-03-09 03:30:00.000 -04:00'],
+    ['2025-11-02 01:30', '2025-11-02 01:30:00.000 -04:00'],
+    ['2025-11-02 01:30:00.000 -05:00', '2025-11-02 01:30:00.000 -05:00'],
+    ['2025-07-01 18:00', '2025-07-01 18:00:00.000 -04:00']
+  ]) await startsAt(west, 'America/New_York', typed, shown)
+  const field = west.getByLabel('Start at')
+  assert.equal(await field.inputValue(), '2025-07-01 18:00')
+  await west.getByLabel('Time zone').selectOption('UTC')
+  assert.equal(await field.inputValue(), '2025-07-01 18:00 -04:00')
+  await startsAt(west, 'UTC', '2025-07-01 18:00', '2025-07-01 18:00:00.000 UTC')
+  await west.getByLabel('Time zone').selectOption('America/New_York')
+  await field.fill('2025-03-09 02:30')
+  assert.match(await field.evaluate((input) => input.validationMessage), /does not exist/)
+  await west.close()
+
+  const east = await newPage(browser, { timezoneId: 'Asia/Colombo' })
+  await east.goto(records)
+  await startsAt(east, 'Asia/Colombo', '2025-07-01 18:00', '2025-07-01 18:00:00.000 +05:30')
+  await east.goto(`${url}/console/group/move?id=replay`)
+  await east.getByText('Times without an offset are in Asia/Colombo.').waitFor()
+  await east.getByLabel('Topic', { exact: true }).fill('clock')
+  await east.getByLabel('Reset to').selectOption('a time')
+  await east.getByLabel('Time or offset').fill('2025-07-01 18:00')
+  await follow(east.getByRole('button', { name: 'Preview changes' }))
+  await east.getByText('2025-07-01 18:00:00.000 +05:30').waitFor()
+  assert.match(await east.locator('main').innerText(), /2 \(lag 5\).*2025-07-01T12:30:00.000Z/s)
+  await east.close()
+}
+
+/**
+ * @param {import('playwright-core').Browser} browser
+ * @param {string} url
+ */
+async function sortAndExport (browser, url) {
+  const page = await newPage(browser, { javaScriptEnabled: false })
+  const names = () => page.locator('td.name').allInnerTexts()
+  await page.goto(`${url}/console/topics?q=*ments`)
+  await follow(page.getByRole('link', { name: 'Size' }))
+  assert.deepEqual(await names(), ['payments', 'shipments'])
+  await page.setViewportSize({ width: 390, height: 844 })
+  await page.getByLabel('Sort by').selectOption('Size, ascending')
+  await follow(page.getByRole('button', { name: 'Filter' }))
+  assert.deepEqual(await names(), ['shipments', 'payments'])
+
+  await page.goto(`${url}/console/records?topics=orders&text=ORDER-4712&ignore-case=1`)
+  const button = page.getByRole('link', { name: 'Export as CSV' })
+  const [file] = await Promise.all([page.waitForEvent('download'), button.click()])
+  assert.equal(file.suggestedFilename(), 'records.csv')
+  assert.match(readFileSync(await file.path(), 'utf8'), /^\uFEFFtopic,.*\r\n.*order-4712.*\r\n$/)
+  await page.close()
+}
+
 /** @param {import('playwright-core').Browser} browser */
 async function main (browser) {
   const [, server] = await start(['dev', '--nodes', '3', '--ephemeral', '--port', '0'], /--bootstrap-server (\S+)/)
   run(server, ['topic', 'create', 'orders', '--replica-assignment', '3:1:2'])
   run(server, ['produce', 'orders'], '{"order":"order-4711","note":"<i>&</i>"}\n{"order":"order-4712"}\n')
+  run(server, ['topic', 'create', 'payments', 'shipments', '--partitions', '6'])
   addTraffic(server)
   run(server, ['consume', 'orders', '--group', 'billing', '--format', ''])
-  const [, url] = await start(['console', '--listen', '127.0.0.1:0', '-b', server], /(http:\/\/\S+)/)
+  const [, url] = await start(['console', '--listen', '127.0.0.1:0', '--anonymous', 'pages,records,changes,schemas',
+    '-b', server], /(http:\/\/\S+)/)
 
   const pages = ['', '/topics', '/topic?name=orders', '/groups', '/group?id=billing', '/records?topics=orders',
     '/record?topic=orders&partition=0&offset=0', '/users', '/brokers', '/transactions', '/configs?q=log',
@@ -70,6 +158,9 @@ async function main (browser) {
     await page.close()
   })
 
+  await check('time zones', () => timeZones(browser, server, url))
+  await check('sorting and export', () => sortAndExport(browser, url))
+
   await check('a broker that dies', async () => {
     const page = await newPage(browser)
     await page.goto(url)
@@ -84,11 +175,22 @@ async function main (browser) {
   })
 
   await check('a picture', async () => {
-    const page = await newPage(browser, { viewport: { width: 1100, height: 660 } })
+    const page = await newPage(browser, { viewport: { width: 1280, height: 844 } })
     await page.goto(url)
     // Until its session ends, the broker only counts as unreachable.
     await page.getByText(/Broker 3 has been down/).first().waitFor()
+    for (const [group, topic] of [['fraud-check', 'payments'], ['warehouse', 'shipments']]) {
+      run(server, ['group', 'reset-offsets', group, '-t', topic, '--to-latest', '--execute'])
+    }
+    const busy = page.getByRole('table', { name: 'Busiest topics' }).getByRole('link', { name: 'shipments' })
+    // A burst shows in only one snapshot, which the page may miss.
+    const end = Date.now() + WAIT_TIMEOUT
+    do {
+      assert.ok(Date.now() < end, 'the overview shows no traffic')
+      addTraffic(server)
+    } while (await busy.waitFor({ timeout: 15_000 }).then(() => false, () => true))
     await page.screenshot({ path: picture })
+    await page.getByRole('table', { name: 'Groups with the most lag' }).getByRole('link', { name: 'billing' }).waitFor()
     await page.close()
   })
 }

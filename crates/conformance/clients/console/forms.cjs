@@ -123,6 +123,7 @@ async function startCluster () {
   admin(`schema add typed-value ${home}/order.avsc`)
   admin('topic create typed open')
   for (const round of [0, 1, 2]) {
+    admin(`group reset-offsets old-${round} -t large --to-earliest --execute`)
     const words = `produce open --transactional-id job-${round} --transaction-timeout 60m -b ${server}`.split(' ')
     children.push(spawn(milena, [...words, ...login], { stdio: ['pipe', 'ignore', 'ignore'] }))
     children.at(-1)?.stdin?.write('never committed\n')
@@ -157,10 +158,12 @@ function forms (round) {
       /partition 1, offset 0/, shows(`consume ${topic} --format %p|%k|%v|%h;`, /^1\|k\|one\n<b>two\|a=1,b=2;$/)),
     form(`/record?topic=${topic}&partition=1&offset=0`, 'Resend', {}, 'Produce record', /partition 1, offset 1/,
       shows(`consume ${topic} --format %k|%v|%h;`, /^(k\|one\n<b>two\|a=1,b=2;){2}$/)),
+    form(ofTopic, 'Empty topic', {}, '', /Deleted up to 2 records/, shows(`consume ${topic}`, /two/, false)),
     form(ofTopic, 'Delete topic', { 'Topic name': topic }, 'Delete topic', /Deleted topic t/,
       shows('topic list', new RegExp(`^${topic} `, 'm'), false)),
     form('/group?id=ann-billing', 'Reset offsets', { 'Reset to': 'an offset', 'Time or offset': `${round}` }, '', /ann-billing/,
       shows('group describe ann-billing -o json', new RegExp(`"lag": ${3 - round}`))),
+    form(`/group?id=old-${round}`, 'Delete group', {}, '', /Deleted group old/, shows('group list', new RegExp(`old-${round}`), false)),
     form('/transactions', `Abort job-${round}`, {}, '', /job-\d was aborted/, shows(`transaction describe job-${round}`, /Ongoing/, false)),
     form('/users', 'Add user', { Name: user, Password: 'hush' }, 'Add user', named, shows('user list', named)),
     form(ofUser, 'Add ACL', { Operation: 'write', Topic: '--x', Prefix: true, Deny: true }, 'Add ACL', named,
@@ -374,6 +377,7 @@ async function twoUsers () {
       }
     }
     assert.match(await ask(`/console/record/download?topic=${other}-orders&partition=0&offset=0`, user), /^403/)
+    assert.match(await ask(`/console/records/export?topics=${other}-orders&format=csv`, user), /^404/)
     assert.match(await ask(`/topics/${other}-orders/records`, user), /^403/)
     assert.match(await ask(`/topics/${user}-orders/records`, user), new RegExp(`^200 .*for ${user}`))
     assert.match(await ask(`/topics/${user}-orders`, user, { method: 'POST', body: 'x' }), /^403/)

@@ -18,8 +18,15 @@ use crate::{
 const WAIT_TIMEOUT: Duration = Duration::from_secs(1500);
 
 /// What is asked, in the order of the answers.
-const QUESTIONS: [&str; 5] =
-    ["every page", "every page on a phone", "a record by its text", "a broker that dies", "a picture"];
+const QUESTIONS: [&str; 7] = [
+    "every page",
+    "every page on a phone",
+    "a record by its text",
+    "time zones",
+    "sorting and export",
+    "a broker that dies",
+    "a picture",
+];
 
 const OF_FORMS: [&str; 8] = [
     "logins",

@@ -17,7 +17,7 @@ use super::{
     Failure, Page, action, ago, charts, count, group, heading,
     list::{Key, List},
     only_visible, records, state_of,
-    table::{Column, table},
+    table::{Column, empty, table},
     taken, time, topic, total, totals, unknown,
 };
 use crate::{html, html::Html, site::Visit, state::State};
@@ -172,7 +172,7 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
         (Column::Text, "Member ID"),
     ];
     match described.members.is_empty() {
-        true => main.push(html!("<h2>Members</h2><p>No active members.</p>")),
+        true => main.push(html!("<h2>Members</h2>{}", empty("No active members."))),
         false => main.push(html!("<h2>Members</h2>{}", table("Members", columns, members))),
     }
     if !described.rebalances.is_empty() {

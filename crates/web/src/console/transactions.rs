@@ -7,7 +7,7 @@ use tools::{human, transaction};
 
 use super::{
     Failure, Page, action, ago, only_visible, state_of,
-    table::{Column, table},
+    table::{Column, empty, table},
     taken, topic, unknown,
 };
 use crate::{html, html::Html, state::State};
@@ -50,7 +50,7 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
     let end = html!("{}{}", only_visible(of, &cached.report.snapshot).unwrap_or_default(), taken(&cached));
     let text = "Transactions may be missing because some coordinators did not respond. See the Overview page.";
     let gaps = cached.report.snapshot.may_lack_transactions().then(|| unknown(text));
-    let none = || html!("<p>The coordinators report no transactions open for more than 10 seconds.</p>");
+    let none = || empty("The coordinators report no transactions open for more than 10 seconds.");
     let end = html!("<p><a href=\"/console/transactions?hanging\">Find hanging transactions</a></p>{}", end);
     let main = match open.is_empty() {
         true => html!("<h1>Transactions</h1>{}{}", gaps.unwrap_or_else(none), end),
@@ -88,7 +88,7 @@ pub(super) async fn hanging(of: &Arc<State>) -> Result<Page, Failure> {
     let text = "Transactions may be missing because a partition or coordinator is unavailable or hidden by ACLs.";
     main.extend(found.may_be_incomplete().then(|| unknown(text)));
     main.push(if found.items.is_empty() {
-        html!("<p>No hanging transactions found.</p>")
+        empty("No hanging transactions found.")
     } else {
         table("Transactions", columns, rows)
     });

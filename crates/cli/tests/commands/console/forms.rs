@@ -182,3 +182,68 @@ fn whitespace_is_part_of_a_name() {
     groups.iter().for_each(|(group, offset)| assert_eq!(it.offset(group), *offset, "{group:?}"));
     assert!(it.open("find?q=+t+").contains("location: /console/topic?name=t\r"));
 }
+
+#[test]
+fn emptying_a_topic_keeps_the_records_that_arrive_after_the_preview() {
+    const EMPTY: &str = "topic/empty?name=t";
+    let it = Fixture::start();
+    assert!(it.submit(EMPTY, "", "", 422).contains("no records to delete"));
+    it.produce(10);
+    it.run("group reset-offsets g -t t --to-offset 4 --execute");
+    let plan = it.submit(EMPTY, &it.open(EMPTY), "", 200);
+    assert!(plan.contains("up to 10 records") && plan.contains("Group g has not consumed 6"), "{plan}");
+    it.produce(2);
+    it.apply(EMPTY, &plan);
+    assert_eq!(it.run("consume t --format %o,"), "10,11,");
+
+    let plan = it.submit(EMPTY, "", "", 200);
+    it.run("topic delete t");
+    it.run("topic create t --partitions 1");
+    it.produce(12);
+    assert!(it.submit(EMPTY, &plan, "", 200).contains(STALE));
+    assert_eq!(it.run("consume t").lines().count(), 12);
+    it.run("topic create _schemas compacted --set cleanup.policy=compact");
+    for (name, why) in [("__consumer_offsets", "internal"), ("_schemas", "depends on"), ("compacted", "compact")] {
+        let page = it.submit(&format!("topic/empty?name={name}"), "", "", 422);
+        assert!(page.split_once("role=\"alert\"").unwrap().1.split_once("</div>").unwrap().0.contains(why), "{page}");
+    }
+}
+
+#[test]
+fn a_group_that_commits_after_the_preview_is_not_deleted() {
+    const DELETE: &str = "group/delete?id=g";
+    let it = Fixture::start();
+    it.produce(10);
+    it.run("group reset-offsets g -t t --to-offset 4 --execute");
+    let plan = it.submit(DELETE, "", "", 200);
+    assert!(plan.contains("<bdi>4 (lag 6)<"), "{plan}");
+    it.run("group reset-offsets g -t t --to-offset 5 --execute");
+    let plan = it.submit(DELETE, &plan, "", 200);
+    assert!(plan.contains(STALE) && it.offset("g") == 5, "{plan}");
+    it.produce(1);
+    it.apply(DELETE, &plan);
+    assert_eq!(it.node.json(&["group", "list"])["groups"], Value::Array(Vec::new()));
+    it.submit(DELETE, &plan, "", 422);
+}
+
+#[test]
+fn a_tombstone_goes_to_every_partition_that_holds_its_key() {
+    const WRITE: &str = "topic/write?name=keys";
+    let it = Fixture::start();
+    it.run("topic create keys --partitions 4 --set cleanup.policy=compact");
+    for (partition, lines) in [("0", "a:1\nb:1\n"), ("2", "a:2\nb:2\n"), ("3", "c:3\n")] {
+        it.node.ok_with(&["produce", "keys", "--key-separator", ":", "-p", partition], lines);
+    }
+    it.submit(WRITE, "", "key=a&tombstone=1", 303);
+    it.submit(&format!("{WRITE}&partition=2&offset=1"), "", "key=b&partition=2&tombstone=1", 303);
+    it.submit(WRITE, "", "key=c&partition=1&tombstone=1", 303);
+    for key in ["a", "absent"] {
+        assert!(it.submit(WRITE, "", &format!("key={key}&tombstone=1"), 422).contains("No partition of keys"));
+    }
+    let records = it.run("consume keys -o json");
+    let records = records.lines().map(|line| line.parse::<Value>().unwrap()).filter(|one| one["value"].is_null());
+    let mut places =
+        records.map(|one| format!("{}{}", one["key"].as_str().unwrap(), one["partition"])).collect::<Vec<_>>();
+    places.sort_unstable();
+    assert_eq!(places, ["a0", "a2", "b0", "b2", "c1"]);
+}

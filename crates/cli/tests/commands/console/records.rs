@@ -60,9 +60,12 @@ fn nothing_changes_unless_the_operator_has_opened_it() {
     node.ok(&["topic", "create", "orders"]);
     let (closed, open) = (Console::of(&node), Console::with(&["-b", &node.address, "--anonymous", OPEN]));
     let own = ["Origin: http://localhost"];
-    for (request, body) in
-        [("POST /topics/orders", "x"), ("POST /console/topic/delete?name=orders", "confirmed=orders")]
-    {
+    for (request, body) in [
+        ("POST /topics/orders", "x"),
+        ("POST /console/topic/delete?name=orders", "confirmed=orders"),
+        ("POST /console/topic/empty?name=orders", ""),
+        ("POST /console/group/delete?id=g", ""),
+    ] {
         let (status, said) = closed.send(request, &own, body.as_bytes());
         assert!(status == 403 && said.contains("--anonymous pages,records,changes,schemas"), "{said}");
         assert_eq!(open.send(request, &["Origin: http://localhost:1"], body.as_bytes()).0, 403);
@@ -186,5 +189,44 @@ fn records_without_a_key_avoid_a_partition_without_a_leader() {
     let console = Console::with(&["-b", &site.address(1), "--anonymous", OPEN]);
     for _ in 0..4 {
         assert_eq!(console.send("POST /topics/orders", &[], b"x").0, 200);
+    }
+}
+
+#[test]
+fn records_are_searched_and_exported_as_they_are_shown() {
+    let node = Node::start();
+    node.ok(&["topic", "create", "counts", "notes", "--partitions", "8"]);
+    let console = Console::with(&["-b", &node.address, "--anonymous", OPEN]);
+    let get = |path: &str| console.send(&format!("GET /console/{path}"), &[], b"");
+    let long = format!(r#"{{"city":"M\u00dcnchen \u003cb\u003e\u202e","pad":"{}"}}"#, "x".repeat(5000));
+    for (path, value) in [
+        ("counts?key=%00%00%00%07", &4711_i64.to_be_bytes()[..]),
+        ("counts?key=short", b"abc"),
+        ("notes?key=Ann", long.as_bytes()),
+        ("notes?key=formula", b"=1+1"),
+    ] {
+        assert_eq!(console.send(&format!("POST /topics/{path}"), &[], value).0, 200);
+    }
+    for (query, text) in [
+        ("counts&value-type=long&text=471", "<mark>471</mark>1"),
+        ("counts&value-type=long", "not long:</span> abc"),
+        ("counts&value-type=long", "&amp;value-type=long\">partition"),
+        ("counts&value-type=hex", "0000000000001267"),
+        ("counts&key-type=int&key=1&text=7", "End of results: 1 record."),
+        ("notes&text=m%C3%BCnchen", "No records contain this text."),
+        ("notes&text=m%C3%BCnchen&ignore-case=1", r"<mark>MÜnchen</mark> &lt;b&gt;\u202e"),
+        ("notes&text=aNN&key=1&ignore-case=1", "End of results: 1 record."),
+    ] {
+        let (_, page) = get(&format!("records?topics={query}"));
+        assert!(page.contains(text), "{query}: {page}");
+    }
+    assert_eq!(get("records?topics=counts&value-type=money").0, 400);
+
+    let exported = get("records/export?topics=notes&text=PAD&ignore-case=1&format=jsonl");
+    assert_eq!(parsed(exported).1["value"], long, "it is neither cut nor unescaped");
+    assert!(get("records/export?topics=notes&format=csv").1.contains(",\"formula\",\"'=1+1\","));
+    assert!(get("records/export?topics=counts&value-type=long&text=4711&format=csv").1.contains(",4711,"));
+    for query in ["topics=notes&format=xml", "topics=none&format=csv", "format=csv"] {
+        assert_eq!(get(&format!("records/export?{query}")).0, 404, "{query}");
     }
 }

@@ -17,7 +17,8 @@ const GROUPS_MAX: usize = 20;
 pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
     let name = visit.request.get("name");
     let intro = html!(
-        "<p>This deletes all records, and keeps the topic, its configs and its groups. <b>This cannot be undone.</b></p>"
+        "<p>This deletes all records, and keeps the topic, its configs and its groups. \
+         <b>This cannot be undone.</b></p>"
     );
     let fields = vec![topics::id_field(&topics::target(visit).await?)];
     Ok(Form { title: format!("Empty topic {name}"), back: topics::address(name), intro, fields, ..Form::default() })
