@@ -1,25 +1,22 @@
-//! What the binary does only in the container image: it chooses the default command, and stands in for the programs
-//! that a compose file for another image calls.
+//! What the binary does only in the container image: it chooses the default command, runs a container's command that
+//! names another program, and stands in for Apache Kafka's tools. The image's scripts are in `packaging/image`.
 
 use std::{
     ffi::OsString,
-    net::{TcpStream, ToSocketAddrs as _},
+    os::unix::process::CommandExt as _,
     path::Path,
-    process::ExitCode,
-    time::Duration,
+    process::{Command, ExitCode},
 };
 
-use anyhow::{Error, Result, anyhow, bail};
+use anyhow::{Error, anyhow};
+use clap::CommandFactory as _;
 
 use crate::{
     commands::{dev, health, server},
     failure,
-    terminal::note,
 };
 
-mod checks;
-
-use checks::Step;
+mod kafka_tools;
 
 /// The line of a compose file that always works.
 pub(crate) const HEALTH_CHECK: &str = r#"test: ["CMD", "milena", "health"]"#;
@@ -29,6 +26,9 @@ pub(crate) const DATA: &str = "/var/lib/milena";
 
 /// Only the image has this file.
 pub(crate) const MARK: &str = "/etc/milena/image";
+
+/// Runs a container's command, and forwards signals to everything that it starts.
+const INIT: &str = "/usr/libexec/milena/init";
 
 /// Whether this process runs in the image. Tests set the variable, which a release build lacks.
 pub(crate) fn is_this() -> bool {
@@ -48,27 +48,25 @@ pub(crate) fn intercept(typed: &[OsString]) -> Option<ExitCode> {
                 milena(["dev", "--host", "0.0.0.0", "--advertised", "localhost:9092", "--data-dir", DATA])
             }
         }),
-        [program, ..] if checks::name(program) != "milena" && is_this() => Some(stand_in(&words)),
+        [program, ..] if file_name(program) != "milena" && is_this() => Some(stand_in(program, &typed[1..])),
         [_, "dev", ..] if is_this() && !words.contains(&"--help") => {
             refusal_of_dev().map(|error| match dev::wants_json(typed) {
                 true => failure::report(Err(error), true),
                 false => failure::report_lines(Err(error)),
             })
         }
-        [_, first, ..] if is_a_program(first) && is_this() => Some(failure::report_lines(Err(anyhow!(
-            "this container's command is for another image, and Milena's image has no shell and no scripts\n  \
-             For a node, remove `command:` (in Kubernetes, `args:`): the image reads the variables and formats the \
-             volume automatically.\n  \
-             For a service that only runs Apache Kafka's tools, keep the old image."
-        )))),
+        [_, first, ..] if is_this() && is_a_program(first) => {
+            let error = Command::new(INIT).args(&typed[1..]).exec();
+            Some(failure::report_lines(Err(anyhow!("cannot run {INIT}: {error}"))))
+        }
         _ => None,
     }
 }
 
 /// Whether the first argument names a program, as `command:` does for an image without an entry point.
 fn is_a_program(word: &str) -> bool {
-    let is_known = ["sh", "bash", "cub", "ub", "sleep", "tail"].contains(&word);
-    !word.starts_with('-') && (is_known || word.contains('/') || word.starts_with("kafka-") || word.ends_with(".sh"))
+    let is_program = word.contains('/') || word.starts_with("kafka-") || Path::new("/usr/bin").join(word).is_file();
+    is_program && !word.starts_with('-') && crate::Cli::command().find_subcommand(word).is_none()
 }
 
 /// Why `milena dev` must not run in this container, if it must not.
@@ -83,42 +81,28 @@ fn milena<'a>(arguments: impl IntoIterator<Item = &'a str>) -> ExitCode {
     crate::run(["milena"].into_iter().chain(arguments).map(OsString::from).collect())
 }
 
-/// Does what the program in `words` would check. The command line may have secrets, so no message repeats it.
-fn stand_in(words: &[&str]) -> ExitCode {
-    let Some(steps) = checks::steps(words) else {
+/// Runs as a link to this binary. The command line may have secrets, so no message repeats it.
+fn stand_in(program: &str, arguments: &[OsString]) -> ExitCode {
+    kafka_tools::run(file_name(program).trim_end_matches(".sh"), arguments).unwrap_or_else(|| {
         health::log_failed_command();
-        return failure::report_lines(Err(anyhow!(
-            "Milena's image has no {}, and cannot run this command\n  \
+        failure::report_lines(Err(anyhow!(
+            "Milena's image has no {program}, and cannot run this command\n  \
              As a health check, use: {HEALTH_CHECK}\n  \
-             As the `entrypoint:` or `command:` of a node, remove it.\n  \
-             For topics, groups and more, see `milena --help`, or run Apache Kafka's tools in their own image.",
-            words[0]
-        )));
-    };
-    for step in steps {
-        let code = match step {
-            Step::Connect { host, port, timeout } => failure::report_lines(connect(&host, port, timeout)),
-            Step::Milena(arguments) => milena(arguments.iter().map(String::as_str)),
-            Step::ListTopics(options) => {
-                note!("note: this image does not have Apache Kafka's tools, so it runs `milena topic list` instead");
-                milena(["topic", "list"].into_iter().chain(options.iter().map(String::as_str)))
-            }
-        };
-        // Container engines know only 0 and 1.
-        if code != ExitCode::SUCCESS {
-            return ExitCode::FAILURE;
-        }
-    }
-    ExitCode::SUCCESS
+             For topics, groups and more, see `milena --help`, or run Apache Kafka's tools in their own image."
+        )))
+    })
 }
 
-fn connect(host: &str, port: u16, timeout: Duration) -> Result<()> {
-    let mut reason = "the host name did not resolve".to_owned();
-    for address in (host, port).to_socket_addrs().into_iter().flatten() {
-        match TcpStream::connect_timeout(&address, timeout) {
-            Ok(_) => return Ok(()),
-            Err(error) => reason = error.to_string(),
-        }
+fn file_name(program: &str) -> &str {
+    program.rsplit('/').next().unwrap_or(program)
+}
+
+/// Logs the phrases that Testcontainers and similar tools wait for. Call it only once clients can connect.
+pub(crate) fn log_readiness(node_id: i32) {
+    if is_this() {
+        tracing::info!(
+            "ready for clients, which Apache Kafka logs as 'Transitioning from RECOVERY to RUNNING', 'Kafka Server \
+             started' or '[KafkaServer id={node_id}] started'"
+        );
     }
-    bail!("cannot connect to port {port} of {host}: {reason}")
 }

@@ -195,6 +195,7 @@ fn serve(
         }
         let node = server.node();
         tracing::info!(node = %node.broker_id, cluster = node.cluster_id, dirs, "started");
+        crate::image::log_readiness(node.broker_id.0);
         let image = node.image();
         scram_users::warn_of_differences(users, &image);
         let tokens = image.tokens.count();

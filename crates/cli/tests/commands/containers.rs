@@ -175,23 +175,53 @@ fn a_node_follows_its_variables_and_keeps_its_data() {
 }
 
 #[test]
-fn health_checks_for_other_images_work_or_say_what_to_write() {
+fn kafkas_tools_run_the_usual_commands_and_reject_the_rest() {
     let port = free_port();
     let mut kafka = Container::new(&apache(1, port, &[free_port()]));
-    let checks = [
-        format!("nc -z 127.0.0.1 {port} || exit 1"),
-        format!("/opt/kafka/bin/kafka-topics.sh --list --bootstrap-server 127.0.0.1:{port} > /dev/null 2>&1"),
-        "milena health".to_owned(),
-    ];
-    let codes = |kafka: &Container| checks.each_ref().map(|line| kafka.exec(&["/bin/sh", "-c", line]).0);
-    assert_eq!(codes(&kafka), [1; 3]);
+    kafka.set("CLUSTER_ID=shop");
+    let tool = |kafka: &Container, line: &str| {
+        kafka.exec(&format!("{line} --bootstrap-server 127.0.0.1:{port}").split(' ').collect::<Vec<_>>())
+    };
+    assert_eq!(tool(&kafka, "kafka-topics --list").0, 1);
     kafka.start();
-    kafka.wait_until("health");
-    assert_eq!(codes(&kafka), [0; 3]);
-    let (code, said) = kafka.exec(&["/bin/sh", "-c", "milena health && /check.sh hunter2"]);
-    let line = r#"test: ["CMD", "milena", "health"]"#;
-    assert!(code == 1 && said.contains(line) && !said.contains("hunter2"), "{said}");
-    assert!(kafka.log().contains(line));
+    eventually(|| kafka.log().contains("[KafkaServer id=1] started").then_some(()));
+    // The readiness line must not precede readiness.
+    kafka.ok("health");
+
+    let create =
+        "/opt/kafka/bin/kafka-topics.sh --create --topic orders --replication-factor 1 --config retention.ms=-1";
+    assert_eq!(tool(&kafka, create).0, 0);
+    fs::write(kafka.path("lines"), "a:tea\nb:milk\n").unwrap();
+    let produce = "kafka-console-producer.sh --topic orders --property parse.key=true --property key.separator=:";
+    let produce = format!("{produce} --broker-list 127.0.0.1:{port}");
+    let mut producer = kafka.command(&produce.split(' ').collect::<Vec<_>>());
+    assert!(producer.stdin(File::open(kafka.path("lines")).unwrap()).status().unwrap().success());
+
+    let consume = "kafka-console-consumer.sh --topic orders --max-messages";
+    let fields = "--property print.key=true --property print.offset=true --property key.separator=%";
+    for (line, code, expected) in [
+        (&*format!("{consume} 2 --from-beginning"), 0, "tea\nmilk\n"),
+        (&format!("{consume} 1 --partition 0 --offset 1 {fields}"), 0, "Offset:1%b%milk\n"),
+        (&format!("{consume} 1 --timeout-ms 5"), 1, "supports only the common options"),
+        (&format!("{consume} 1 --property password=hunter2"), 1, "--property supports only"),
+        (&format!("{consume} 1 --property print.key=maybe"), 1, "print.key must be true or false"),
+        (create, 1, "already exists"),
+        (&format!("{create} --if-not-exists"), 0, ""),
+        ("kafka-topics --alter --topic orders --partitions 2", 0, ""),
+        ("kafka-topics --describe --topic orders", 0, "retention.ms"),
+        ("kafka-topics --describe --partitions 2", 1, "cannot be used with"),
+        ("kafka-topics --create", 1, "--topic"),
+        ("kafka-cluster cluster-id", 0, "Cluster ID: shop\n"),
+        ("kafka-broker-api-versions", 0, "(id: 1 rack: null)"),
+        ("cub kafka-ready hunter2", 1, "has no cub"),
+    ] {
+        let (actual, output) = tool(&kafka, line);
+        assert!(actual == code && output.contains(expected) && !output.contains("hunter2"), "{line}: {output}");
+    }
+    assert!(kafka.log().contains(r#"test: ["CMD", "milena", "health"]"#));
+    assert_eq!(tool(&kafka, "kafka-topics --list --exclude-internal"), (0, "orders\n".to_owned()));
+    assert_eq!(tool(&kafka, "kafka-topics --delete --topic orders").0, 0);
+    eventually(|| tool(&kafka, "kafka-topics --list --exclude-internal").1.is_empty().then_some(()));
 }
 
 #[test]
@@ -541,8 +571,6 @@ fn no_other_command_of_the_image_ignores_the_variables() {
     for (command, expected) in [
         ("dev --advertised nowhere", "would ignore KAFKA_LOG_DIRS, KAFKA_SASL_ENABLED_MECHANISMS"),
         ("server --config none", "add --from-env"),
-        ("/etc/confluent/docker/run", "remove `command:`"),
-        ("bash -c true", "remove `command:`"),
     ] {
         let (code, said) = kafka.milena(command);
         assert!(code == 1 && said.contains(expected), "{command}: {said}");

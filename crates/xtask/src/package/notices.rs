@@ -31,9 +31,9 @@ pub(super) fn for_programs() -> Result<Vec<Entry>> {
     ])
 }
 
-/// The notices for the libraries and CA certificates that the image copies from this machine.
-pub(super) fn for_image(libraries: &[&Path]) -> Result<Entry> {
-    Ok(document("SYSTEM-NOTICES", system::describe(libraries)?))
+/// The notices for the programs, libraries and CA certificates that the image copies from this machine.
+pub(super) fn for_image(files: &[&Path]) -> Result<Entry> {
+    Ok(document("SYSTEM-NOTICES", system::describe(files)?))
 }
 
 /// Adds the standard library's licenses, and returns its copyright page, which only refers to them by name.

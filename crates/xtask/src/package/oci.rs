@@ -1,13 +1,13 @@
 //! A container image as an OCI archive, which `podman load`, `docker load` and `skopeo` take. No daemon makes it: it is
 //! three JSON files and a layer, each named by its checksum.
 //!
-//! The layer has only our programs, the libraries they are linked with, certificates and licenses. What looks
-//! like a shell or a tool of Apache Kafka is a link to the binary, which then does the health check of a compose file,
-//! or says what to write instead.
+//! The layer has our programs, this machine's Bash and a few utilities, their libraries, certificates and licenses.
+//! The scripts in `packaging/image` take the place of other Kafka images' scripts. Apache Kafka's tools are links to
+//! the binary, which runs their common commands, or explains what to use instead.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -33,11 +33,15 @@ const VOLUMES: [&str; 9] = [
     "var/log/kafka",
 ];
 
-/// The programs that compose files call in a broker's container.
-const PROGRAMS: [&str; 10] = ["bash", "cub", "curl", "env", "nc", "netstat", "sh", "timeout", "ub", "wget"];
+/// The programs that the image copies from this machine. Every Debian system has them.
+const UTILITIES: &str = "bash cat chmod cp cut date echo env false grep head hostname id ls mkdir mv rm sed seq sleep \
+                         sort tail tee test timeout touch tr true wc";
 
-/// The same for Kafka's tools, which the images have with `.sh` and without.
-const TOOLS: [&str; 10] = [
+/// Other programs that health checks call. These links to the binary suggest a health check that works.
+const MISSING_PROGRAMS: [&str; 5] = ["cub", "curl", "netstat", "ub", "wget"];
+
+/// Kafka's tools, which the images have with `.sh` and without.
+const TOOLS: [&str; 9] = [
     "acls",
     "broker-api-versions",
     "cluster",
@@ -46,17 +50,29 @@ const TOOLS: [&str; 10] = [
     "console-producer",
     "consumer-groups",
     "metadata-quorum",
-    "storage",
     "topics",
 ];
 
-/// The scripts that start a node in those images.
-const SCRIPTS: [&str; 4] = [
-    "etc/confluent/docker/run",
-    "etc/kafka/docker/run",
-    "opt/bitnami/scripts/kafka/entrypoint.sh",
-    "opt/bitnami/scripts/kafka/run.sh",
+/// The files in `packaging/image`, and their paths in the image.
+const SCRIPTS: [(&str, &str); 14] = [
+    ("hook", "etc/confluent/docker/bash-config"),
+    ("hook", "etc/confluent/docker/configure"),
+    ("hook", "etc/confluent/docker/ensure"),
+    ("init", "opt/bitnami/scripts/kafka/entrypoint.sh"),
+    ("init", "usr/libexec/milena/init"),
+    ("kafka-storage", "usr/bin/kafka-storage"),
+    ("kafka-storage", "usr/bin/kafka-storage.sh"),
+    ("launch", "etc/confluent/docker/launch"),
+    ("launch", "etc/kafka/docker/run"),
+    ("launch", "opt/bitnami/scripts/kafka/run.sh"),
+    ("nc", "usr/bin/nc"),
+    ("run", "etc/confluent/docker/run"),
+    ("sh", "usr/bin/sh"),
+    ("zookeeper-server-start", "usr/bin/zookeeper-server-start"),
 ];
+
+/// Testcontainers edits the scripts in this directory as the image's user.
+const EDITABLE: &str = "etc/confluent/docker";
 
 /// Durations are in nanoseconds. Failures in the first five minutes do not count: the node may wait for others.
 const HEALTHCHECK: &str = r#"{"Test":["CMD","/usr/bin/milena","health"],"Interval":5000000000,"Timeout":10000000000,"StartPeriod":300000000000,"Retries":3}"#;
@@ -112,26 +128,47 @@ fn root(product: &Product, licenses: &[Entry]) -> Result<Vec<Entry>> {
         Entry::link("var/tmp", "../tmp"),
         Entry::file("etc/milena/image", 0o644, "This file tells Milena that it runs in its container image.\n"),
         Entry::link("bin", "usr/bin"),
+        // Testcontainers for Go copies its start script here.
+        Entry::directory("usr/sbin", 0o755),
+        Entry { owner: USER, ..Entry::directory(EDITABLE, 0o755) },
         Entry::link("opt/kafka/bin", "../../usr/bin"),
         Entry::link("opt/bitnami/kafka/bin", "../../../usr/bin"),
     ];
     root.extend(product.programs());
     root.extend(VOLUMES.map(|path| Entry { owner: USER, ..Entry::directory(path, 0o777) }));
     let tools = TOOLS.iter().flat_map(|tool| [format!("kafka-{tool}"), format!("kafka-{tool}.sh")]);
-    let programs = PROGRAMS.into_iter().map(str::to_owned).chain(tools);
+    let programs = MISSING_PROGRAMS.into_iter().map(str::to_owned).chain(tools);
     root.extend(programs.map(|name| Entry::link(format!("usr/bin/{name}"), "milena")));
-    root.extend(SCRIPTS.map(|path| Entry::link(path, "/usr/bin/milena")));
+    for (name, path) in SCRIPTS {
+        let script = read(&crate::root().join("packaging/image").join(name))?;
+        root.push(Entry {
+            owner: if path.starts_with(EDITABLE) { USER } else { 0 },
+            ..Entry::file(path, 0o755, script)
+        });
+    }
+    let mut utilities = Vec::new();
+    for name in UTILITIES.split(' ') {
+        let path = ["/usr/bin", "/bin"].iter().map(|directory| Path::new(directory).join(name)).find(|it| it.exists());
+        let path = path.with_context(|| format!("the image needs {name}, which is not installed"))?;
+        root.push(Entry::file(format!("usr/bin/{name}"), 0o755, read(&path)?));
+        utilities.push(path);
+    }
     // `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)`; the loader comes without a name in front.
-    let linked = product.programs.iter().map(|(path, _)| output_of(Command::new("ldd").arg(path)));
+    let executables = product.programs.iter().map(|(path, _)| path).chain(&utilities);
+    let linked = executables.map(|path| output_of(Command::new("ldd").arg(path)));
     let linked = linked.collect::<Result<String>>()?;
     let libraries: BTreeSet<&str> = linked.split_whitespace().filter(|word| word.starts_with('/')).collect();
     root.extend_from_slice(licenses);
-    root.push(notices::for_image(&libraries.iter().map(Path::new).collect::<Vec<_>>())?);
+    let copied = libraries.iter().map(Path::new).chain(utilities.iter().map(PathBuf::as_path));
+    root.push(notices::for_image(&copied.collect::<Vec<_>>())?);
     for path in libraries {
-        let library = fs::read(path).with_context(|| format!("reading {path}"))?;
-        root.push(Entry::file(path.trim_start_matches('/'), 0o755, library));
+        root.push(Entry::file(path.trim_start_matches('/'), 0o755, read(Path::new(path))?));
     }
     Ok(root)
+}
+
+fn read(path: &Path) -> Result<Vec<u8>> {
+    fs::read(path).with_context(|| format!("reading {}", path.display()))
 }
 
 fn sha256(bytes: &[u8]) -> Result<String> {

@@ -285,7 +285,7 @@ impl Draft<'_> {
         let mounted = || Some(MOUNTED_FILES[0].to_owned()).filter(|path| self.machine.has(path));
         let path = named.map(str::to_owned).or_else(mounted).or_else(|| self.of_bitnami("server.properties"));
         if self.machine.has("/docker-entrypoint-initdb.d") {
-            let text = "this image cannot run scripts; remove that volume, and run them in a separate service";
+            let text = "this image does not run these scripts; remove that volume, and run them in a separate service";
             self.out.errors.push(format!("/docker-entrypoint-initdb.d: {text}"));
         }
         let Some(path) = path else { return };

@@ -1,4 +1,4 @@
-//! Collects the copyright files of the system libraries and CA certificates in the image.
+//! Collects the copyright files of the system programs, libraries and CA certificates in the image.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,16 +13,16 @@ use crate::package::output_of;
 /// Debian's copyright files refer to the texts in this directory instead of repeating them.
 const COMMON_LICENSES: &str = "/usr/share/common-licenses/";
 
-/// The notices for these libraries and for the CA certificates.
-pub(super) fn describe(libraries: &[&Path]) -> Result<String> {
+/// The notices for these files and for the CA certificates.
+pub(super) fn describe(files: &[&Path]) -> Result<String> {
     if !Path::new("/etc/debian_version").exists() {
         // Such an image is still useful locally, and the other packages are not affected.
         let warning =
-            "The image lacks the licenses of its system libraries. Build it on Debian or Ubuntu to distribute it.";
+            "The image lacks the licenses of its system software. Build it on Debian or Ubuntu to distribute it.";
         eprintln!("warning: {warning}");
         return Ok(format!("{warning}\n"));
     }
-    let mut packages = owners(libraries)?;
+    let mut packages = owners(files)?;
     // The bundle is generated during installation, so no package owns it.
     packages.insert("ca-certificates".to_owned());
     let mut query = Command::new("dpkg-query");
@@ -42,7 +42,7 @@ pub(super) fn describe(libraries: &[&Path]) -> Result<String> {
     let release = read(Path::new("/etc/os-release"))?;
     let system = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME=")).context("unknown distribution")?;
     Ok(format!(
-        "This image includes unmodified shared libraries and CA certificates from {system}.\n\
+        "This image includes unmodified programs, shared libraries and CA certificates from {system}.\n\
          On that distribution, `apt-get source NAME=VERSION` downloads their source code.\n{notices}"
     ))
 }

@@ -95,8 +95,8 @@ pub(super) fn name_files(draft: &mut Draft<'_>, is_needed: bool, is_chosen: bool
         let is_script = SCRIPTS.iter().any(|dir| Path::new(&point).starts_with(dir)) && !point.contains("log4j");
         if is_script && !found.contains(&point) {
             draft.out.errors.push(format!(
-                "{point}: this image has no scripts and no templates; use environment variables instead, and remove \
-                 that volume"
+                "{point}: this image does not support custom launch scripts or templates; use environment variables \
+                 instead, and remove that volume"
             ));
         } else {
             files.extend(found);

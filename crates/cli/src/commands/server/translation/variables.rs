@@ -274,7 +274,7 @@ pub(super) fn sort(draft: &mut Draft<'_>, variables: &Variables) {
             rest.push(variable.as_str());
         } else if variable.ends_with("_COMMAND") && begins(&["KAFKA_", "BROKER_ID_"]) && !value.is_empty() {
             let plain = variable.trim_start_matches("KAFKA_").trim_end_matches("_COMMAND");
-            draft.out.errors.push(format!("{variable}: this image has no shell to run it; add KAFKA_{plain} instead"));
+            draft.out.errors.push(format!("{variable}: this image does not run it; add KAFKA_{plain} instead"));
         } else if variable.starts_with("KAFKA_") || is_own(variable.strip_suffix("_FILE").unwrap_or(variable)) {
             sort_one(draft, variable, value);
             if let Some(meant) = spelling(variable, draft.is_bitnami).filter(|meant| !variables.contains_key(meant)) {
