@@ -7,6 +7,7 @@ mod engine;
 mod image;
 mod kubernetes;
 mod load;
+mod testcontainers;
 mod yaml;
 
 use std::fs;
@@ -71,8 +72,9 @@ pub(super) fn run(cx: &mut Context) -> Result<()> {
             works(&mut start(&packages, scratch, port)?, port, binary, || query(scratch, port))
         })?;
     }
-    let scenes: [(&str, Scene); 3] = [
+    let scenes: [(&str, Scene); 4] = [
         ("the image's own command", defaults::run),
+        ("Testcontainers' start commands", testcontainers::run),
         ("compose.yaml", compose::run),
         ("kubernetes.yaml", kubernetes::run),
     ];
@@ -196,6 +198,8 @@ fn installed(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> 
 fn image(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
     let root = Image::unpack(&packages.oci, scratch)?.root;
     has_notices(&root.join("usr"))?;
+    let notices = fs::read_to_string(root.join("usr/share/doc/milena/SYSTEM-NOTICES"))?;
+    ensure!(!Path::new("/etc/debian_version").exists() || notices.contains("\nbash ("), "the notices lack Bash");
     let mut node = Command::new("chroot");
     node.arg("--userspec=9092:9092").arg(root).args(["/usr/bin/milena", "dev", "--data-dir", "/var/lib/milena"]);
     node.args(["--host", "0.0.0.0", "--port", &port.to_string(), "--advertised", &format!("localhost:{port}")]);

@@ -16,6 +16,16 @@ const VARIABLES: [(&str, &str); 8] = [
     ("KAFKA_LOG_DIRS", "/var/lib/kafka/data"),
 ];
 
+/// Health checks from compose files for other images, with `PORT` for the port.
+const HEALTH_CHECKS: [&str; 6] = [
+    "nc -z localhost PORT || exit -1",
+    "nc -vz -w 2 localhost PORT && nc localhost PORT -zw3",
+    "echo > /dev/tcp/localhost/PORT",
+    "bash -c 'exec 3<>/dev/tcp/localhost/PORT' &>/dev/null",
+    "/opt/kafka/bin/kafka-topics.sh --bootstrap-server localhost:PORT --list 2>/dev/null | grep -qx orders",
+    "kafka-broker-api-versions --bootstrap-server=localhost:PORT > /dev/null 2>&1",
+];
+
 pub(super) fn run(engine: &mut Engine<'_>) -> Result<()> {
     let config = &engine.image.config;
     one_node(engine, &[], config.text("User")?, config.text("WorkingDir")?)?;
@@ -40,6 +50,11 @@ fn one_node(engine: &mut Engine<'_>, variables: &[(&str, &str)], user: &str, tar
     engine.publish(&node)?;
     node.wait_until_healthy(&image.config.texts("Healthcheck/Test")?)?;
     node.exec(&["milena", "topic", "create", "orders", "--timeout", "2m"])?;
+    for check in HEALTH_CHECKS {
+        let on_port = |port| node.exec(&["/bin/sh", "-c", &check.replace("PORT", port)]);
+        on_port("9092")?;
+        ensure!(on_port("9").is_err(), "`{check}` passes for a closed port");
+    }
     Container::stop(vec![node])?;
     ensure!(spec.volume.0.join("meta.properties").exists(), "the data is not in the volume at {target}");
     Ok(())

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -26,6 +26,7 @@ shift 6
 mount --bind "$root" "$root"
 mount --bind "$volume" "$root$target"
 mount -t proc proc "$root/proc"
+mount --bind /dev/null "$root/dev/null"
 mount -o "remount,bind,$mode" "$root"
 hostname "$HOSTNAME"
 exec unshare --root "$root" --wd "$folder" --setuid "${user%:*}" --setgid "${user#*:}" "$@" >&2
@@ -123,6 +124,8 @@ pub(super) struct Engine<'a> {
 impl<'a> Engine<'a> {
     pub(super) fn new(image: &'a Image, folder: &'a Path) -> Result<Self> {
         fs::create_dir_all(image.root.join("proc"))?;
+        fs::create_dir_all(image.root.join("dev"))?;
+        File::create(image.root.join("dev/null"))?;
         // A name may have several addresses.
         fs::write(image.root.join("etc/host.conf"), "multi on\n")?;
         let bridge = Namespace::new()?;
@@ -242,15 +245,29 @@ impl Container<'_> {
     pub(super) fn stop(containers: Vec<Self>) -> Result<()> {
         output_of(Command::new("kill").args(containers.iter().map(|container| &container.pid)))?;
         for mut container in containers {
-            let name = &container.spec.hostname;
-            let status = wait_for(&format!("the end of {name}"), || container.child.try_wait()?.context("it runs"))?;
+            let (name, status) = (&container.spec.hostname, container.wait()?);
             ensure!(status.success(), "{name} has ended with {status}. {}", container.last_lines());
         }
         Ok(())
     }
 
+    /// Sends SIGTERM to process 1, and returns the log once the container has exited with any status.
+    pub(super) fn terminate(mut self) -> Result<String> {
+        output_of(Command::new("kill").arg(&self.pid))?;
+        self.wait()?;
+        Ok(self.log())
+    }
+
+    fn wait(&mut self) -> Result<ExitStatus> {
+        wait_for(&format!("the end of {}", self.spec.hostname), || self.child.try_wait()?.context("it runs"))
+    }
+
+    pub(super) fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
     fn last_lines(&self) -> String {
-        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
         format!("Its log ends with:\n{}\n", lines[lines.len().saturating_sub(20)..].join("\n"))
     }
