@@ -384,12 +384,14 @@ impl Partition {
     }
 
     /// One past the last record that a reader may see, and whether that is certain. A new leader has yet to learn what
-    /// its predecessor had committed, and may return less than clients have already seen.
+    /// its predecessor had committed, and may return less than clients have already seen. A mirror that has skipped to
+    /// its source's log start returns less than its own start, until its followers have skipped too.
     #[must_use]
     pub fn last_offset(&self, isolation: Isolation) -> (Offset, bool) {
         let mut inner = self.inner();
         let is_certain = isolation == Isolation::Everything
-            || matches!(&inner.role, Role::Leader(leader) if leader.knows_committed());
+            || matches!(&inner.role, Role::Leader(leader) if leader.knows_committed())
+                && inner.role.high_watermark() >= inner.log.start();
         (inner.last_offset(isolation), is_certain)
     }
 
