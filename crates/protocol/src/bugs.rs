@@ -97,6 +97,10 @@
 //! | `reads-need-no-commit` | A client reads state that can still be lost | Redpanda #11840, #16475 |
 //! | `deleted-replica-leads` | A batch that waits while its replica moves away gets a storage error | |
 //! | `full-disk-ends-no-transaction` | A transaction whose last record found the disk full is never completed, and its producer begins no other | |
+//! | **Mirrors** | | |
+//! | `mirror-without-reset` | After a stop, the source's producer IDs collide with local ones, and new writes are dropped | |
+//! | `mirror-without-check` | A mirror continues a log that has diverged from the source's | |
+//! | `mirror-without-clamp` | A copied commit lies beyond the copied records, so the group skips records after a failover | |
 //! | **Tiered storage** | | |
 //! | `clocks-stop-copies` | A leader whose clock is an hour ahead of the others cannot record its copies | |
 //! | `incomplete-copies-count` | An unfinished copy counts as complete | |

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use metadata::Image;
 
-use crate::host::{Host, Look};
+use crate::{
+    host::{Host, Look},
+    settings::Options,
+};
 
 mod agreement;
 mod backlog;
@@ -38,8 +41,9 @@ impl Checks {
     ///
     /// # Errors
     /// Something is true that must not be.
-    pub(crate) fn after_event(&mut self, hosts: &mut [Host], has_corruption: bool) -> Result<(), String> {
-        let is_cluster = hosts.len() > 1;
+    pub(crate) fn after_event(&mut self, hosts: &mut [Host], options: &Options) -> Result<(), String> {
+        // That check has to follow every event, which it does not with mirrors.
+        let checks_quorum = hosts.len() > 1 && !options.mirrors;
         for (i, host) in hosts.iter_mut().enumerate() {
             if !host.has_changed_since(Look::Checks) {
                 continue;
@@ -48,13 +52,13 @@ impl Checks {
             if let Some(trouble) = node.trouble() {
                 return Err(format!("the node on host {i} cannot go on: {trouble}"));
             }
-            if has_corruption {
+            if options.corruption.is_some() {
                 // The checks below read the logs through the node, which would show it the corruption.
                 continue;
             }
             self.partitions.check(i, node, host.a_disk_failed)?;
             self.coordinators.check(i, node, host.a_disk_failed)?;
-            if is_cluster {
+            if checks_quorum {
                 self.quorum.check(i, node)?;
             }
         }

@@ -11,7 +11,7 @@ mod membership;
 mod operator;
 pub(crate) mod producer;
 pub(crate) mod reader;
-mod transactional;
+pub(crate) mod transactional;
 pub(crate) mod transactor;
 mod updater;
 pub(crate) mod verifier;

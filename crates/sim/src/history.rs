@@ -109,6 +109,8 @@ pub(crate) struct History {
     pub(crate) the_store_failed: bool,
     /// Whether the cluster was restored from that store, so that leader epochs may have gone back.
     pub(crate) is_restored: bool,
+    /// Whether committed records have to survive even the loss of disks.
+    pub(crate) has_racks: bool,
     /// The number of acknowledged records.
     pub(crate) acknowledged: u64,
 }
@@ -310,6 +312,13 @@ impl History {
     /// Checks the log of a new leader, for a topic with several replicas. `elsewhere`: the records on the disks of
     /// other hosts.
     pub(crate) fn succeed(&mut self, topic: usize, partition: usize, host: usize, seen: &Seen, elsewhere: &Records) {
+        let known = &self.topics[topic];
+        if self.has_racks
+            && let Ok([(offset, value), ..]) = known.partitions[partition].missing(seen).as_deref()
+        {
+            let name = &known.name;
+            return self.violated(format!("{name}-{partition}: host {host} leads without {value:#x} at {offset}"));
+        }
         let known = &mut self.topics[topic];
         let is_power_loss = known.is_power_loss;
         if let Err(problem) = known.partitions[partition].succeed(host, seen, is_power_loss, elsewhere) {

@@ -88,6 +88,8 @@ pub(crate) enum Look {
     Store,
     /// The check that its disk keeps intact records.
     Intact,
+    /// The checks of mirrors.
+    Mirrors,
 }
 
 /// A machine.
@@ -135,7 +137,7 @@ pub(crate) struct Host {
     /// How often its node may have done something.
     acts: u64,
     /// The same when each [`Look`] was taken.
-    looked: [u64; 6],
+    looked: [u64; 7],
     /// When the node that runs started.
     pub(crate) born_ns: u64,
     hands: Vec<Hand>,
@@ -201,7 +203,7 @@ impl Host {
             quirks: Quirks::NONE,
             log_began_at: Offset::ZERO,
             acts: 0,
-            looked: [0; 6],
+            looked: [0; 7],
             born_ns: 0,
             hands: Vec::new(),
             health_checks: HealthChecks::default(),

@@ -40,6 +40,10 @@
 //! must get exactly what was committed, no node may destroy the last intact copy of a record, and once the faults have
 //! ended, all replicas must be repaired.
 //!
+//! With [`Options::mirrors`], two clusters mirror a topic from each other, while an operator pauses, stops, fails over
+//! and switches back. With [`Options::racks`], whole racks are cut off and destroyed, and no acknowledged record may be
+//! lost.
+//!
 //! A run is a function of its seed and its [`Options`]. A seed that fails prints the command that replays it, with
 //! `--verbose` event by event.
 
@@ -51,6 +55,7 @@ mod disks;
 mod faults;
 mod history;
 mod host;
+mod mirrors;
 mod outcome;
 mod peers;
 mod restores;

@@ -65,6 +65,22 @@ struct Args {
         conflicts_with_all = ["pipelines", "restores", "moves", "acls", "open_files", "lost_disks"],
     )]
     corruption: Option<Corruption>,
+    /// Runs two clusters that mirror a topic from each other; the seed decides the number of their hosts.
+    #[arg(
+        long,
+        conflicts_with_all = ["hosts", "pipelines", "tiers", "restores", "moves", "acls", "open_files", "corruption"],
+    )]
+    mirrors: bool,
+    /// Cuts off and destroys whole racks, with this milena.min.insync.racks; needs --hosts 5.
+    #[arg(
+        long,
+        value_name = "MIN",
+        num_args = 0..=1,
+        default_missing_value = "2",
+        value_parser = clap::value_parser!(u8).range(1..=2),
+        conflicts_with_all = ["mirrors", "pipelines", "tiers", "restores", "moves", "acls", "corruption"],
+    )]
+    racks: Option<u8>,
     /// Gives the nodes a known bug, by the name that `protocol::bugs::on` has for it.
     #[arg(long)]
     bug: Option<String>,
@@ -87,6 +103,9 @@ fn main() -> Result<()> {
     if args.corruption.is_some() && args.hosts != 3 {
         bail!("--corruption needs --hosts 3");
     }
+    if args.racks.is_some() && args.hosts != 5 {
+        bail!("--racks needs --hosts 5");
+    }
     let options = Options {
         hosts: args.hosts.into(),
         steps: args.steps,
@@ -100,6 +119,8 @@ fn main() -> Result<()> {
         acls: args.acls,
         open_files: args.open_files,
         corruption: args.corruption,
+        mirrors: args.mirrors,
+        racks: args.racks,
         verbose: args.verbose,
     };
     if args.verbose {

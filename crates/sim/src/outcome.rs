@@ -34,13 +34,15 @@ impl fmt::Display for Failure {
             Some(Corruption::Repairable) => " --corruption",
             Some(Corruption::Lossy) => " --corruption=lossy",
         };
+        let mirrors = if options.mirrors { " --mirrors" } else { "" };
+        let racks = options.racks.map(|racks| format!(" --racks={racks}")).unwrap_or_default();
         let power = if options.power_cuts { "" } else { " --no-power-cuts" };
         let disks = if options.lost_disks || options.hosts == 1 { "" } else { " --no-lost-disks" };
         let room = if options.full_disks || options.hosts == 1 { "" } else { " --no-full-disks" };
         write!(
             f,
             "seed {seed}: {what}\nreplay: cargo run -p milena-sim -- --seed {seed}{hosts} --steps {}\
-             {crowd}{tiers}{restores}{moves}{acls}{files}{corruption}{power}{disks}{room} --verbose",
+             {crowd}{tiers}{restores}{moves}{acls}{files}{corruption}{mirrors}{racks}{power}{disks}{room} --verbose",
             options.steps
         )
     }

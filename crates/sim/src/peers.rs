@@ -59,6 +59,10 @@ impl World {
             }
             let Some(outbox) = self.hosts[host].node.as_ref().map(|node| Arc::clone(&node.outbox)) else { continue };
             while let Some((destination, outgoing)) = outbox.take_any() {
+                if let Destination::Source(id) = destination {
+                    self.border.requests.push((host, id, outgoing));
+                    continue;
+                }
                 self.links.entry((host, destination)).or_default().waiting.push_back(outgoing);
                 self.write(host, destination);
             }

@@ -59,6 +59,11 @@ pub struct Options {
     pub open_files: bool,
     /// Whether the files of replicas are corrupted and deleted. This needs three hosts, whose disks are not lost.
     pub corruption: Option<Corruption>,
+    /// Whether two clusters mirror a topic from each other. The seed decides the number of their hosts, and
+    /// [`steps`](Self::steps) is the duration of the faults, in units of 15 ms.
+    pub mirrors: bool,
+    /// `milena.min.insync.racks`, if the hosts have racks that are cut off and destroyed. This needs five hosts.
+    pub racks: Option<u8>,
     /// Whether each event is printed.
     pub verbose: bool,
 }
@@ -78,6 +83,8 @@ impl Default for Options {
             acls: false,
             open_files: false,
             corruption: None,
+            mirrors: false,
+            racks: None,
             verbose: false,
         }
     }
@@ -89,9 +96,14 @@ impl Options {
         self.pipelines || self.moves || self.restores
     }
 
-    /// How long a node may be down or cut off. A run with corruption has only a few seconds.
+    /// Whether the mode injects faults of its own. It then has short timeouts and outages, and a static quorum.
+    pub(crate) fn has_own_faults(&self) -> bool {
+        self.corruption.is_some() || self.mirrors || self.racks.is_some()
+    }
+
+    /// How long a node may be down or cut off.
     pub(crate) fn outage_ns_max(&self) -> u64 {
-        if self.corruption.is_some() { 5_000_000_000 } else { u64::MAX }
+        if self.has_own_faults() { 5_000_000_000 } else { u64::MAX }
     }
 }
 
@@ -118,7 +130,11 @@ impl Weather {
             events_between_faults: pick(
                 rng,
                 if options.corruption.is_some() { &[30, 60, 120] } else { &[30, 100, 400] },
-            ) * if options.is_long() { 4 * options.hosts as u64 } else { 1 },
+            ) * if options.is_long() || options.racks.is_some() {
+                4 * options.hosts as u64
+            } else {
+                1
+            },
             torn_percent: pick(rng, &[0, 50, 100]),
             power_percent: if options.power_cuts { pick(rng, &[20, 50, 100]) } else { 0 },
         }
@@ -128,6 +144,11 @@ impl Weather {
 /// One of `choices`.
 pub(crate) fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
     choices[rng.usize(..choices.len())]
+}
+
+/// The rack of a host, in runs with racks.
+pub(crate) fn rack_of(host: usize) -> usize {
+    host / 2
 }
 
 /// The settings of a node, and the size of its topics' segments: smaller than a broker may set it for all.
@@ -203,6 +224,17 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
     if options.corruption.is_some() {
         shorten_timers(&mut set, rng);
     }
+    if options.mirrors || options.racks.is_some() {
+        reduce_idle_events(&mut set);
+    }
+    if options.mirrors {
+        set("milena.durability", "power-loss");
+        set("default.replication.factor", &options.hosts.to_string());
+        set("min.insync.replicas", if options.hosts > 1 { "2" } else { "1" });
+    }
+    if options.racks.is_some() {
+        set("broker.rack", &format!("rack-{}", rack_of(index)));
+    }
     match ServerConfig::from_properties(&file).0 {
         Ok(mut config) => {
             // Producers run out of epochs after three transactions, and nodes out of producer ids.
@@ -241,4 +273,18 @@ fn shorten_timers(set: &mut impl FnMut(&str, &str), rng: &mut Rng) {
     set("milena.scrub.bytes.per.second", "4194304");
     set("milena.scrub.interval.ms", pick(rng, &["1000", "4000"]));
     set("metadata.log.max.record.bytes.between.snapshots", "20971520");
+}
+
+/// For runs that need much simulated time: failures are detected quickly, and idle workers rarely wake up.
+fn reduce_idle_events(set: &mut impl FnMut(&str, &str)) {
+    set("log.dirs", "/disk-0");
+    set("offsets.topic.num.partitions", "2");
+    set("transaction.state.log.num.partitions", "1");
+    set("broker.heartbeat.interval.ms", "1000");
+    set("broker.session.timeout.ms", "3000");
+    set("replica.lag.time.max.ms", "4000");
+    set("replica.fetch.wait.max.ms", "1500");
+    set("log.cleaner.backoff.ms", "2000");
+    set("log.retention.check.interval.ms", "2000");
+    set("milena.scrub.bytes.per.second", "0");
 }

@@ -11,6 +11,8 @@ pub(crate) struct Trace {
     digest: u64,
     last: VecDeque<String>,
     echo: bool,
+    /// Precedes each line, if a run has several traces.
+    pub(crate) label: &'static str,
 }
 
 impl Trace {
@@ -18,12 +20,12 @@ impl Trace {
     #[must_use]
     pub(crate) fn new(echo: bool) -> Self {
         // The start and the prime of FNV-1a.
-        Self { digest: 0xcbf2_9ce4_8422_2325, last: VecDeque::new(), echo }
+        Self { digest: 0xcbf2_9ce4_8422_2325, last: VecDeque::new(), echo, label: "" }
     }
 
     /// Adds a line.
     pub(crate) fn line(&mut self, at_ns: u64, line: fmt::Arguments<'_>) {
-        let text = format!("{:>12.6} {line}", at_ns as f64 / 1e9);
+        let text = format!("{:>12.6} {}{line}", at_ns as f64 / 1e9, self.label);
         for byte in text.bytes() {
             self.digest = (self.digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }

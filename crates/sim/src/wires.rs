@@ -59,6 +59,8 @@ pub(crate) enum End {
     World,
     /// The command that balances the cluster.
     Balancing,
+    /// A client or a broker outside this world, in runs with mirrors.
+    Outside,
 }
 
 /// A connection, as the node sees it.
@@ -95,7 +97,7 @@ impl Connection {
                 let is_controller = !matches!(destination, Destination::Broker { .. });
                 peer(host as u8 + 1, 50_000, is_controller)
             }
-            End::World | End::Balancing => peer(1, 1, false),
+            End::World | End::Balancing | End::Outside => peer(1, 1, false),
         };
         Self {
             host,
@@ -271,6 +273,7 @@ impl World {
             }
             End::Node { host, destination } => self.response_arrived(host, destination, connection, frame),
             End::World => self.voter_left(connection, &frame),
+            End::Outside => self.border.responses.push((connection, Some(frame))),
             End::Balancing => self.balancing_answered(connection),
         }
     }
@@ -287,6 +290,7 @@ impl World {
             }
             End::Node { host, destination } => self.link_lost(host, destination, connection, NoResponse::Disconnected),
             End::World => {}
+            End::Outside => self.border.responses.push((connection, None)),
             End::Balancing => self.balancing_answered(connection),
         }
     }

@@ -29,6 +29,7 @@ use crate::{
     faults::{Balancing, Operators, Outage},
     history::History,
     host::{Death, Host, Quirks},
+    mirrors::{self, Border},
     outcome::{Failure, Summary},
     peers::Link,
     restores::Restores,
@@ -40,6 +41,7 @@ use crate::{
 };
 
 mod corruption;
+mod racks;
 pub(crate) mod set_up;
 
 /// After the faults have ended, everything has to settle within this much simulated time.
@@ -51,6 +53,9 @@ const PROGRESS_NS: u64 = 10_000_000_000;
 /// So many times more events happen in a cluster with pipelines or moves: most are what its nodes say to each other,
 /// and a transaction needs hundreds of them.
 const CHATTER: u64 = 5;
+
+/// With mirrors, the checks of a single cluster follow only about one in so many events. Other modes cover them.
+const MIRROR_CHECK_INTERVAL: u64 = 32;
 
 /// What happens at some time.
 #[derive(Debug)]
@@ -93,6 +98,8 @@ pub(crate) enum Event {
     Balance,
     /// The last of so many faults of the remote store is over.
     MendStore { fault: u64 },
+    /// A rack is cut off or destroyed.
+    RackFault,
 }
 
 /// The world of one run.
@@ -113,6 +120,10 @@ pub(crate) struct World {
     pub(crate) store: Option<Store>,
     /// By the host that asks.
     pub(crate) links: SortedMap<(usize, Destination), Link>,
+    /// Traffic with the other cluster and its clients, in runs with mirrors.
+    pub(crate) border: Border,
+    /// Whether a rack has yet to be destroyed.
+    awaits_rack_loss: bool,
     /// What `meta.properties` says.
     pub(crate) cluster_id: String,
     /// Whether controllers join the quorum by themselves; else the configuration names the voters.
@@ -174,6 +185,9 @@ impl fmt::Debug for Participant {
 /// # Errors
 /// A rule was broken.
 pub fn run(seed: u64, options: Options) -> Result<Summary, Failure> {
+    if options.mirrors {
+        return mirrors::run(seed, options);
+    }
     let mut world = World::new(seed, options);
     let lived = catch_unwind(AssertUnwindSafe(|| world.live()));
     match lived.unwrap_or_else(|_| Err("something panicked; what, is above".to_owned())) {
@@ -190,7 +204,7 @@ impl World {
     #[must_use]
     pub(crate) fn new(seed: u64, options: Options) -> Self {
         let options = if options.restores { Options { tiers: true, lost_disks: false, ..options } } else { options };
-        let options = Options { lost_disks: options.lost_disks && options.corruption.is_none(), ..options };
+        let options = Options { lost_disks: options.lost_disks && !options.has_own_faults(), ..options };
         let mut rng = Rng::with_seed(seed);
         // Each part has its own chance, so that a draw more in one does not change the others.
         let (mut settings, disk) = (rng.fork(), rng.u64(..));
@@ -205,7 +219,7 @@ impl World {
             // Otherwise a tombstone from one host could be an hour overdue on another.
             hosts.iter_mut().for_each(|host| host.quirks.ahead_ms = host.quirks.ahead_ms.min(30));
         }
-        let joins = options.hosts > 1 && !options.restores && options.corruption.is_none() && settings.bool();
+        let joins = options.hosts > 1 && !options.restores && !options.has_own_faults() && settings.bool();
         if joins {
             hosts.iter_mut().for_each(Host::join_quorum);
         }
@@ -222,6 +236,8 @@ impl World {
             next_connection: 0,
             store: None,
             links: SortedMap::new(),
+            border: Border::default(),
+            awaits_rack_loss: options.racks.is_some(),
             cluster_id: String::new(),
             joins,
             work: Operators::default(),
@@ -248,7 +264,7 @@ impl World {
         }
     }
 
-    fn summary(&self) -> Summary {
+    pub(crate) fn summary(&self) -> Summary {
         Summary {
             digest: self.trace.digest(),
             stops: self.deaths[Death::Stop as usize],
@@ -280,7 +296,7 @@ impl World {
         let is_long = self.is_cluster() && self.options.is_long() || self.options.restores;
         let steps = self.options.steps * if is_long { CHATTER } else { 1 };
         let mut next_fault = 0;
-        while self.steps < steps {
+        while self.steps < steps || self.awaits_rack_loss {
             if self.may_lose_records()? {
                 // While the logs begin behind their copies, perhaps.
                 next_fault = self.steps + self.faults.u64(..500);
@@ -375,6 +391,11 @@ impl World {
         self.events.values().any(is_wanted)
     }
 
+    /// When the next event happens.
+    pub(crate) fn next_event_ns(&self) -> Option<u64> {
+        self.events.first_key_value().map(|((time_ns, _), _)| *time_ns)
+    }
+
     /// Lets the next event happen.
     pub(crate) fn step(&mut self) -> Result<(), String> {
         let Some(((time, _), event)) = self.events.pop_first() else { return Err("nothing happens any more".into()) };
@@ -396,7 +417,7 @@ impl World {
         }
         // Not those of a node that has just died: its connections are gone.
         outgoing.into_iter().for_each(|(connection, frame)| self.send_answer(connection, frame));
-        if self.is_cluster() {
+        if self.is_cluster() || self.options.mirrors {
             self.post_letters();
             self.operate_on()?;
             self.end_more()?;
@@ -405,7 +426,10 @@ impl World {
             return Err(violation.to_owned());
         }
         let _waiting = wait_in_shortage();
-        self.checks.after_event(&mut self.hosts, self.options.corruption.is_some())?;
+        if self.options.mirrors && !self.next_event.is_multiple_of(MIRROR_CHECK_INTERVAL) {
+            return Ok(());
+        }
+        self.checks.after_event(&mut self.hosts, &self.options)?;
         self.run_health_checks()?;
         if self.options.corruption.is_some() {
             return self.check_intact_copies();
@@ -473,6 +497,7 @@ impl World {
             Event::Descriptors { host } => self.end_shortage(host),
             Event::Balance => self.balance()?,
             Event::MendStore { fault } => self.end_store_fault(fault),
+            Event::RackFault => self.rack_fault(),
             Event::Call { .. } | Event::Deadline { .. } | Event::Leave { .. } | Event::Resume { .. } => {}
         }
         Ok(())

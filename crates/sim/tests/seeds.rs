@@ -106,6 +106,8 @@ fn a_seed_gives_the_same_run_each_time() {
 #[test]
 fn all_that_runs_beside_requests_is_simulated() {
     let mut missing = LIST.iter().map(|work| work.name).collect::<SortedSet<_>>();
+    let with_mirrors = run(4, mirroring()).unwrap_or_else(|failure| panic!("{failure}"));
+    missing.retain(|name| !with_mirrors.worked.contains_key(name));
     // Some of it only a cluster needs, and some only a node with several log directories, which not every seed gives
     // it.
     for (seed, hosts) in seeds(0, 50).flat_map(|seed| [(seed, 1), (seed, 3)]) {
@@ -188,6 +190,36 @@ fn some_run_finds_each_known_bug_of_repair() {
     for bug in ["reads-are-not-verified", "segment-list-is-ignored"] {
         find(bug, 0, corrupting(Corruption::Repairable));
     }
+}
+
+fn mirroring() -> Options {
+    Options { mirrors: true, ..Options::default() }
+}
+
+#[test]
+fn mirrors_keep_one_history_through_switchover_failover_and_failback() {
+    let mut missing = vec!["switchovers completed", "commands: failover", "commands: recover"];
+    for seed in seeds(2, 6) {
+        let summary = run(seed, mirroring()).unwrap_or_else(|failure| panic!("{failure}"));
+        missing.retain(|what| !summary.happened.contains_key(what));
+    }
+    assert!(missing.is_empty() || std::env::var_os("SEED").is_some(), "no run has {missing:?}");
+}
+
+#[test]
+fn some_run_finds_each_known_bug_of_mirrors() {
+    for (bug, first) in [("mirror-without-reset", 3), ("mirror-without-check", 3), ("mirror-without-clamp", 11)] {
+        find(bug, first, mirroring());
+    }
+}
+
+#[test]
+fn a_destroyed_rack_loses_records_unless_two_racks_have_to_acknowledge() {
+    let options = |racks| Options { hosts: 5, racks: Some(racks), ..Options::default() };
+    let loses_records =
+        |seed: &u64| run(*seed, options(1)).is_err_and(|failure| failure.what.contains("leads without"));
+    let seed = (11..51).find(loses_records).expect("no run loses a record");
+    check(seeds(seed, 1), options(2));
 }
 
 /// Looks for a seed from `first` on that fails with a bug, and passes without it.

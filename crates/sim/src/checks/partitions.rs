@@ -1,7 +1,7 @@
 //! A log's start is never above its high watermark, which is never above its end and never falls while the node leads;
 //! no partition is offline or damaged whose directory has not failed.
 
-use broker::node::Node;
+use broker::{node::Node, replicas::partition::Isolation};
 use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, Uuid},
@@ -21,7 +21,12 @@ impl Partitions {
             if partition.dir().is_some_and(|dir| dir.is_offline()) {
                 continue;
             }
-            if start > high_watermark || high_watermark > end || partition.is_offline() {
+            // A mirror skips to its source's log start before its followers do, and lists no latest offset meanwhile.
+            let is_skipping = || {
+                let is_mirror = partition.config().topic.mirror.as_ref().is_some_and(|mirror| mirror.is_read_only());
+                is_mirror && !partition.last_offset(Isolation::Uncommitted).1
+            };
+            if start > high_watermark && !is_skipping() || high_watermark > end || partition.is_offline() {
                 let state = if partition.is_offline() { "offline" } else { "impossible" };
                 return Err(format!("{partition:?} is {state}: {start} <= {high_watermark} <= {end}"));
             }
@@ -32,6 +37,8 @@ impl Partitions {
             let epoch = partition.leader_epoch();
             let known = self.high_watermarks.insert(key, (epoch, high_watermark));
             let leads = !partition.is_open() || partition.check_leader(LeaderEpoch::NONE).is_ok();
+            // `recover` truncates within an epoch, and `mirrors::ledger` checks that.
+            let leads = leads && partition.config().topic.mirror.is_none();
             if let Some((_, before)) = known.filter(|known| leads && known.0 == epoch && high_watermark < known.1) {
                 return Err(format!("{partition:?}: the high watermark fell from {before} to {high_watermark}"));
             }

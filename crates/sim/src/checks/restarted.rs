@@ -52,6 +52,10 @@ impl World {
 
     /// Compares what a node has, right after its start, with what the clients know.
     pub(crate) fn compare(&mut self, host: usize) -> Result<(), String> {
+        if self.options.mirrors {
+            // The history is empty: `mirrors::ledger` tracks the topic.
+            return Ok(());
+        }
         self.compare_metadata(host)?;
         self.compare_logs(host)
     }

@@ -16,11 +16,11 @@ use crate::{
 };
 
 /// The version of Fetch.
-pub(super) const FETCH: i16 = 12;
+pub(crate) const FETCH: i16 = 12;
 
 /// Fetches the committed records of a partition from an offset on. The epoch makes sure that no follower answers in the
 /// leader's place, because it may not have that offset yet.
-pub(super) fn fetch_committed(
+pub(crate) fn fetch_committed(
     topic: &str,
     partition: usize,
     current_leader_epoch: LeaderEpoch,
@@ -44,7 +44,7 @@ pub(super) fn fetch_committed(
 }
 
 /// Calls `each` with the committed records in a response, from `position` on, and moves `position` behind them.
-pub(super) fn read_committed(
+pub(crate) fn read_committed(
     position: &mut i64,
     data: &PartitionData<'_>,
     mut each: impl FnMut(i64, &[u8]) -> Result<(), String>,

@@ -29,8 +29,8 @@ use crate::{history::History, settings::TRANSACTION_MS};
 
 /// API versions that both protocols use.
 pub(super) const FIND: i16 = 6;
-pub(super) const INIT: i16 = 5;
-pub(super) const ADD: i16 = 3;
+pub(crate) const INIT: i16 = 5;
+pub(crate) const ADD: i16 = 3;
 
 /// The longest wait before a retry: Kafka's `retry.backoff.ms`.
 pub(super) const BACKOFF_US: u64 = 100_000;
@@ -59,22 +59,22 @@ pub(super) fn find(key: &str, key_type: i8) -> FindCoordinatorRequest<'static> {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Transactional {
+pub(crate) struct Transactional {
     id: String,
     /// Whether it uses the second version of the protocol.
-    pub(super) is_second: bool,
+    pub(crate) is_second: bool,
     producer: (ProducerId, ProducerEpoch),
     /// The next sequence number for each topic and partition in this epoch.
     sequences: SortedMap<(usize, usize), i32>,
 }
 
 impl Transactional {
-    pub(super) fn new(id: String, is_second: bool) -> Self {
+    pub(crate) fn new(id: String, is_second: bool) -> Self {
         Self { id, is_second, producer: (ProducerId::NONE, ProducerEpoch::NONE), sequences: SortedMap::new() }
     }
 
     /// The versions of Produce, TxnOffsetCommit and EndTxn that make up the protocol.
-    pub(super) const fn versions(&self) -> (i16, i16, i16) {
+    pub(crate) const fn versions(&self) -> (i16, i16, i16) {
         if self.is_second { (12, 5, 5) } else { (11, 4, 4) }
     }
 
@@ -83,7 +83,7 @@ impl Transactional {
     }
 
     /// Claims the transactional id, and so fences its previous producer.
-    pub(super) fn init(&self) -> InitProducerIdRequest<'static> {
+    pub(crate) fn init(&self) -> InitProducerIdRequest<'static> {
         InitProducerIdRequest {
             transactional_id: Some(self.id()),
             transaction_timeout_ms: TRANSACTION_MS,
@@ -92,14 +92,14 @@ impl Transactional {
     }
 
     /// Sets the producer id and epoch.
-    pub(super) fn is_now(&mut self, id: ProducerId, epoch: ProducerEpoch) {
+    pub(crate) fn is_now(&mut self, id: ProducerId, epoch: ProducerEpoch) {
         if self.producer != (id, epoch) {
             self.producer = (id, epoch);
             self.sequences.clear();
         }
     }
 
-    pub(super) fn add(&self, topic: &str, partitions: Vec<i32>) -> AddPartitionsToTxnRequest<'static> {
+    pub(crate) fn add(&self, topic: &str, partitions: Vec<i32>) -> AddPartitionsToTxnRequest<'static> {
         AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.id(),
             v3_and_below_producer_id: self.producer.0,
@@ -149,7 +149,7 @@ impl Transactional {
         TxnOffsetCommitRequest { transactional_id: self.id(), producer_id, producer_epoch, ..Default::default() }
     }
 
-    pub(super) fn end(&self, is_commit: bool) -> EndTxnRequest<'static> {
+    pub(crate) fn end(&self, is_commit: bool) -> EndTxnRequest<'static> {
         let (producer_id, producer_epoch) = self.producer;
         EndTxnRequest { transactional_id: self.id(), producer_id, producer_epoch, committed: is_commit }
     }

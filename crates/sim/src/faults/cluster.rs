@@ -5,7 +5,7 @@ use std::{ops::Range, path::Path};
 use storage::{disk::Disk, space::RESERVE_FILE};
 
 use super::{Balancing, Death, Operators, Outage, World, pick};
-use crate::world::Event;
+use crate::{wires::WIRE_NS, world::Event};
 
 /// How long it takes: from less than anybody notices to longer than a broker's session.
 pub(super) const DURATIONS_NS: [u64; 4] = [20_000_000, 1_000_000_000, 4_000_000_000, 20_000_000_000];
@@ -64,10 +64,23 @@ impl World {
                 let hosts = if self.faults.bool() { 0..self.hosts.len() } else { host..host + 1 };
                 self.fill_disks(hosts, duration);
             }
-            7..10 if !self.options.restores && self.options.corruption.is_none() => return self.operate(host),
+            7..10 if !self.options.restores && self.options.corruption.is_none() && self.options.racks.is_none() => {
+                return self.operate(host);
+            }
             _ => return false,
         }
         true
+    }
+
+    /// The hosts lose their power, and stay down for a while.
+    pub(crate) fn black_out(&mut self, hosts: &[usize], for_ns: u64) {
+        for &host in hosts {
+            if self.hosts[host].node.is_some() {
+                self.die(host, Death::PowerCut);
+            }
+            drop(self.take_events(|event| matches!(event, Event::Start { host: at } if *at == host)));
+            self.after(WIRE_NS + for_ns, Event::Start { host });
+        }
     }
 
     /// Something else takes all the room on the disks of some hosts, for a while.

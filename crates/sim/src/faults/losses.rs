@@ -99,7 +99,7 @@ impl World {
     }
 
     /// Another disk takes the place of one whose node is down: an old copy, if there is one, or an empty one.
-    pub(super) fn change_disk(&mut self, host: usize) {
+    pub(crate) fn change_disk(&mut self, host: usize) {
         let backup = self.hosts[host].backup.take().filter(|_| self.faults.bool());
         let what = if backup.is_some() { "disks replaced by an old copy" } else { "disks replaced by an empty one" };
         self.count(what);

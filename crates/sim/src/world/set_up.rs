@@ -8,6 +8,7 @@ use protocol::{
     api::{self, FRAME_SIZE_LEN, Request},
     messages::{
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
+        incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
         offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics},
     },
     sorted::SortedMap,
@@ -50,7 +51,15 @@ impl World {
         self.history.is_cluster = self.is_cluster();
         self.history.has_tiers = self.options.tiers;
         self.agree()?;
+        if self.options.mirrors {
+            return Ok(());
+        }
         let (mut stable, mut rng) = (Vec::new(), self.people.fork());
+        if let Some(racks) = self.options.racks {
+            let clients = self.set_up_racks(racks, &mut rng)?;
+            self.let_in(clients, &mut rng);
+            return Ok(());
+        }
         if self.options.restores {
             let clients = self.set_up_restores(&mut rng)?;
             self.let_in(clients, &mut rng);
@@ -150,20 +159,17 @@ impl World {
         durability: &str,
         policy: &str,
     ) -> Result<usize, String> {
-        let config = |name: &str, value: &str| CreatableTopicConfig {
-            name: name.to_owned().into(),
-            value: Some(value.to_owned().into()),
-        };
         let min_isr = self.is_replicated(name).then(|| pick(&mut self.people, &[1, 2]));
         let mut configs = vec![
-            config("milena.durability", durability),
-            config("cleanup.policy", policy),
-            config("internal.segment.bytes", self.hosts[0].segment_bytes),
+            topic_config("milena.durability", durability),
+            topic_config("cleanup.policy", policy),
+            topic_config("internal.segment.bytes", self.hosts[0].segment_bytes),
         ];
-        configs.extend(min_isr.map(|min_isr| config("min.insync.replicas", &min_isr.to_string())));
+        configs.extend(min_isr.map(|min_isr| topic_config("min.insync.replicas", &min_isr.to_string())));
         if self.options.tiers && policy == "delete" {
             let local = if name == BACKLOG { "0" } else { pick(&mut self.people, &["0", "0", "3000", "-2"]) };
-            configs.extend([config("remote.storage.enable", "true"), config("local.retention.bytes", local)]);
+            configs
+                .extend([topic_config("remote.storage.enable", "true"), topic_config("local.retention.bytes", local)]);
         }
         let topic = CreatableTopic {
             name: name.into(),
@@ -172,20 +178,25 @@ impl World {
             configs,
             ..Default::default()
         };
-        let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-        let controller = self.hosts.iter().position(|host| host.decides()).ok_or("there is no controller")?;
-        let frame = self.ask(controller, &request, 7)?;
-        let answer = answer::<CreateTopicsRequest<'_>>(&frame, 7)?;
-        if answer.topics[0].error_code != ErrorCode::NONE {
-            return Err(format!("{name} cannot be made: {answer:?}"));
-        }
-        let id = answer.topics[0].topic_id;
+        let id = self.send_create_topic(topic)?;
         self.history.facts.topics.insert(name.to_owned(), TopicFact::Present(Some(id)));
         let topic = self.history.add_topic(name, id, partitions as usize, durability == "power-loss");
         self.history.topics[topic].min_isr = min_isr;
         // Who leads it is to be compared with what is known from now on.
         self.hosts.iter_mut().for_each(Host::acts);
         Ok(topic)
+    }
+
+    /// Creates a topic without adding it to the history. Returns its ID.
+    pub(crate) fn send_create_topic(&mut self, topic: CreatableTopic<'_>) -> Result<Uuid, String> {
+        let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
+        let controller = self.hosts.iter().position(|host| host.decides()).ok_or("there is no controller")?;
+        let frame = self.ask(controller, &request, 7)?;
+        let answer = answer::<CreateTopicsRequest<'_>>(&frame, 7)?;
+        if answer.topics[0].error_code != ErrorCode::NONE {
+            return Err(format!("a topic cannot be created: {answer:?}"));
+        }
+        Ok(answer.topics[0].topic_id)
     }
 
     /// Whether a topic has three replicas. One has not, so that this is seen in clusters, too.
@@ -307,6 +318,28 @@ impl World {
         }
         self.check_backlog()
     }
+}
+
+pub(crate) fn topic_config(name: &str, value: &str) -> CreatableTopicConfig<'static> {
+    CreatableTopicConfig { name: name.to_owned().into(), value: Some(value.to_owned().into()) }
+}
+
+/// Sets configs, or deletes those without a value. Without a `topic`, they are the cluster's defaults.
+pub(crate) fn alter_configs(
+    topic: Option<&'static str>,
+    configs: impl IntoIterator<Item = (String, Option<String>)>,
+) -> IncrementalAlterConfigsRequest<'static> {
+    let configs = configs.into_iter().map(|(name, value)| AlterableConfig {
+        name: name.into(),
+        config_operation: value.is_none().into(),
+        value: value.map(Into::into),
+    });
+    let resource = AlterConfigsResource {
+        resource_type: if topic.is_some() { 2 } else { 4 },
+        resource_name: topic.unwrap_or_default().into(),
+        configs: configs.collect(),
+    };
+    IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false }
 }
 
 pub(crate) fn uuid(rng: &mut Rng) -> Uuid {

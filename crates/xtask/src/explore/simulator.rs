@@ -41,6 +41,9 @@ const MODES: &[&str] = &[
     "--hosts 3 --corruption=lossy --tiers",
     "--hosts 4 --moves",
     "--hosts 5",
+    "--hosts 5 --racks",
+    "--hosts 5 --racks --no-power-cuts",
+    "--mirrors",
 ];
 
 /// A seed takes seconds. The limit is for the CPU time of its process, because other work may keep it waiting.

@@ -1,0 +1,397 @@
+//! Two clusters that mirror one topic from each other.
+//!
+//! Each cluster is a [`World`] with its usual faults. [`Regions`] runs the events of both in one time order, carries the
+//! connections between them, and adds faults of its own: cut links, and the loss of a whole cluster. Both clusters have
+//! producers at all times, whose IDs overlap. One consumer group moves between them, and an operator issues commands.
+//!
+//! | invariant | checked in |
+//! |---|---|
+//! | 1. A copied record was committed in the source at that offset, and no log mixes two histories | [`ledger`] |
+//! | 2. Only the source's log start, compaction or `recover` removes a record | [`ledger`] |
+//! | 3. A switchover keeps every record, and a fenced cluster takes no writes | [`operator`], [`ledger`] |
+//! | 4. Each acknowledged record is stored once, and nothing is copied after a stop | [`producer`], [`ledger`] |
+//! | 5. `read_committed` returns no aborted record, and is not stuck after a stop | [`consumer`], [`observe`] |
+//! | 6. The group skips no record | [`consumer`] |
+//! | 7. Once the faults end, each partition catches up or reports a true reason | [`observe`] |
+
+use std::{
+    fmt,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+};
+
+use fastrand::Rng;
+use metadata::{
+    Image,
+    mirror::{TopicMirror, TopicState},
+};
+use protocol::{messages::create_topics::CreatableTopic, sorted::SortedMap, types::Offset};
+
+use crate::{
+    host::Death,
+    outcome::{Failure, Summary},
+    settings::{Options, pick},
+    world::{self, World, set_up::topic_config},
+};
+
+mod actor;
+mod consumer;
+mod ledger;
+mod links;
+mod observe;
+mod operator;
+mod producer;
+
+use actor::{Actor, Input};
+use consumer::Consumer;
+use ledger::Ledger;
+pub(crate) use links::Border;
+use links::{LinkId, Links};
+use operator::Operator;
+use producer::Producer;
+
+const TOPIC: &str = "orders";
+const GROUP: &str = "billing";
+const PARTITIONS: usize = 2;
+
+const MS: u64 = 1_000_000;
+const SECOND: u64 = 1000 * MS;
+
+/// The unit of [`Options::steps`].
+const STEP_NS: u64 = 15 * MS;
+
+/// After the faults have ended, everything has to settle within this time.
+const REST_NS: u64 = 90 * SECOND;
+
+/// Long enough for the last outage, an election and a mirror's backoff.
+const RECOVERY_NS: u64 = 28 * SECOND;
+
+/// The index of a cluster. The topic begins in [`A`].
+type Side = usize;
+const A: Side = 0;
+const B: Side = 1;
+const NAMES: [&str; 2] = ["A", "B"];
+
+const fn other(side: Side) -> Side {
+    1 - side
+}
+
+/// What a seed decides about the topic and the link.
+#[derive(Clone, Copy, Debug)]
+struct Scenario {
+    /// Whether [`A`] may lose committed records, in unclean elections and power cuts.
+    is_lossy: bool,
+    cleanup: Cleanup,
+    max_bytes_per_second: Option<u64>,
+    round_trip_ns: u64,
+    fault_interval_ns: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cleanup {
+    None,
+    Compaction,
+    Retention,
+    DeleteRecords,
+}
+
+impl Scenario {
+    fn draw(rng: &mut Rng) -> Self {
+        use Cleanup::{Compaction, DeleteRecords, None, Retention};
+        Self {
+            is_lossy: rng.u8(..4) == 0,
+            cleanup: pick(rng, &[None, None, None, Compaction, Retention, DeleteRecords]),
+            max_bytes_per_second: (rng.u8(..5) == 0).then_some(150),
+            round_trip_ns: pick(rng, &[MS, 70 * MS]),
+            fault_interval_ns: pick(rng, &[2, 5, 15]) * SECOND,
+        }
+    }
+
+    fn may_lose(&self, side: Side) -> bool {
+        self.is_lossy && side == A
+    }
+}
+
+#[derive(Debug)]
+enum Event {
+    Actor(usize, Input),
+    /// A response from a source reaches the mirror's host; `None` if the connection ends.
+    Arrival(LinkId, Option<Vec<u8>>),
+    /// A blocked link tries again.
+    Retry(LinkId),
+    /// A fault, and whether it schedules the next one.
+    Fault {
+        repeats: bool,
+    },
+}
+
+struct Cluster {
+    world: World,
+    /// The newest metadata that any of its nodes has published, with its offset.
+    image: (Offset, Arc<Image>),
+    /// The topic's `milena.mirror` in that metadata.
+    mirror: Option<TopicMirror>,
+    /// Whether the operator has stopped its producers.
+    is_halted: bool,
+}
+
+impl Cluster {
+    fn state(&self) -> Option<TopicState> {
+        self.mirror.as_ref().map(|mirror| mirror.state)
+    }
+
+    fn has_topic(&self) -> bool {
+        self.image.1.topics.by_name(TOPIC).is_some()
+    }
+
+    fn is_writable(&self) -> bool {
+        self.has_topic() && self.mirror.as_ref().is_none_or(|mirror| !mirror.is_read_only())
+    }
+}
+
+/// See the [module](self).
+struct Regions {
+    scenario: Scenario,
+    clusters: [Cluster; 2],
+    time_ns: u64,
+    events: SortedMap<(u64, u64), Event>,
+    next_event: u64,
+    links: Links,
+    /// `None` while an actor handles an input.
+    actors: Vec<Option<Box<dyn Actor>>>,
+    /// The actors' requests in flight, by cluster and connection, and whether the actor gets the response.
+    calls: SortedMap<(Side, u64), (usize, bool)>,
+    /// Where the group consumes; `None` while the operator has stopped it.
+    consumer_side: Option<Side>,
+    /// Whether the consumer may still commit an offset in its current cycle.
+    is_consuming: bool,
+    ledger: Ledger,
+    rng: Rng,
+    is_ending: bool,
+    /// From when on no mirror may report its source as unreachable.
+    reachable_from_ns: u64,
+}
+
+pub(crate) fn run(seed: u64, options: Options) -> Result<Summary, Failure> {
+    let mut regions = Regions::new(seed, options);
+    let outcome = catch_unwind(AssertUnwindSafe(|| regions.live(options.steps * STEP_NS)));
+    match outcome.unwrap_or_else(|_| Err("something panicked; what, is above".to_owned())) {
+        Ok(()) => Ok(regions.summary()),
+        Err(what) => {
+            let lines = regions.clusters.iter().flat_map(|cluster| cluster.world.trace.last());
+            let mut trace: Vec<_> = lines.map(str::to_owned).collect();
+            // Lines begin with their right-aligned time.
+            trace.sort_by(|one, other| one[..12].cmp(&other[..12]));
+            Err(Failure { seed, options, what, trace })
+        }
+    }
+}
+
+impl Regions {
+    fn new(seed: u64, options: Options) -> Self {
+        let mut rng = Rng::with_seed(seed);
+        let scenario = Scenario::draw(&mut rng);
+        let clusters = ["A: ", "B: "].map(|label| {
+            // Three hosts cost about ten times as much as one.
+            let hosts = pick(&mut rng, &[1, 1, 1, 3]);
+            let mut world = World::new(rng.u64(..), Options { hosts, ..options });
+            world.trace.label = label;
+            Cluster { world, image: (Offset::ZERO, Arc::default()), mirror: None, is_halted: false }
+        });
+        Self {
+            scenario,
+            clusters,
+            time_ns: 0,
+            events: SortedMap::new(),
+            next_event: 0,
+            links: Links::default(),
+            actors: Vec::new(),
+            calls: SortedMap::new(),
+            consumer_side: Some(A),
+            is_consuming: false,
+            ledger: Ledger::new(scenario),
+            rng,
+            is_ending: false,
+            reachable_from_ns: u64::MAX,
+        }
+    }
+
+    fn summary(&self) -> Summary {
+        let [mut sum, second] = self.clusters.each_ref().map(|cluster| cluster.world.summary());
+        sum.digest = sum.digest.rotate_left(1) ^ second.digest;
+        sum.kills += second.kills;
+        sum.power_cuts += second.power_cuts;
+        sum.stops += second.stops;
+        (sum.acknowledged, sum.committed) = (self.ledger.acknowledged, self.ledger.committed_transactions());
+        second.happened.iter().for_each(|(what, count)| *sum.happened.entry(what).or_default() += count);
+        second.worked.iter().for_each(|(what, count)| *sum.worked.entry(what).or_default() += count);
+        sum
+    }
+
+    fn live(&mut self, duration_ns: u64) -> Result<(), String> {
+        self.set_up()?;
+        self.run_for(duration_ns)?;
+        self.end_faults()?;
+        let deadline = self.time_ns + REST_NS;
+        while let Some(reason) = self.unrest()? {
+            if self.time_ns > deadline {
+                return Err(format!("the clusters do not settle: {reason}"));
+            }
+            self.run_for(500 * MS)?;
+        }
+        Ok(())
+    }
+
+    fn set_up(&mut self) -> Result<(), String> {
+        let (scenario, hosts) = (self.scenario, self.clusters.each_ref().map(|cluster| cluster.world.hosts.len()));
+        self.note(A, format_args!("{scenario:?}, hosts {hosts:?}"));
+        self.clusters.iter_mut().try_for_each(|cluster| cluster.world.set_up())?;
+        let mut configs = match scenario.cleanup {
+            Cleanup::None | Cleanup::DeleteRecords => vec![],
+            Cleanup::Compaction => vec![("cleanup.policy", "compact"), ("segment.ms", "3000")],
+            Cleanup::Retention => vec![("retention.bytes", "1000"), ("segment.ms", "3000")],
+        };
+        if scenario.is_lossy {
+            configs.push(("milena.durability", "process-crash"));
+            configs.extend([("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")]);
+        }
+        self.clusters[A].world.send_create_topic(CreatableTopic {
+            name: TOPIC.into(),
+            num_partitions: PARTITIONS as i32,
+            replication_factor: -1,
+            configs: configs.into_iter().map(|(name, value)| topic_config(name, value)).collect(),
+            ..Default::default()
+        })?;
+        self.time_ns = self.clusters[A].world.time_ns.max(self.clusters[B].world.time_ns);
+        for side in [A, B] {
+            self.world(side).call_workers();
+            self.observe(side)?;
+            self.add(Producer::idempotent(side));
+            // A log that loses a marker turns aborted records into committed ones, even without a mirror.
+            if !scenario.may_lose(side) && self.rng.u8(..4) > 0 {
+                let is_second = self.rng.bool();
+                self.add(Producer::transactional(side, is_second));
+            }
+        }
+        self.add(Consumer::default());
+        self.add(Operator::default());
+        self.after(scenario.fault_interval_ns, Event::Fault { repeats: true });
+        Ok(())
+    }
+
+    fn add(&mut self, actor: impl Actor + 'static) {
+        self.after(0, Event::Actor(self.actors.len(), Input::Timer));
+        self.actors.push(Some(Box::new(actor)));
+    }
+
+    /// A cluster's world, with its clock advanced to the present.
+    fn world(&mut self, side: Side) -> &mut World {
+        let world = &mut self.clusters[side].world;
+        world.time_ns = self.time_ns;
+        world
+    }
+
+    fn note(&mut self, side: Side, line: fmt::Arguments<'_>) {
+        self.world(side).note(line);
+    }
+
+    fn count(&mut self, side: Side, what: &'static str) {
+        self.note(side, format_args!("{what}"));
+        self.world(side).count(what);
+    }
+
+    fn after(&mut self, delay_ns: u64, event: Event) {
+        self.next_event += 1;
+        self.events.insert((self.time_ns + delay_ns, self.next_event), event);
+    }
+
+    fn run_for(&mut self, duration_ns: u64) -> Result<(), String> {
+        let until = self.time_ns + duration_ns;
+        loop {
+            let own = self.events.first_key_value().map(|((time_ns, _), _)| (*time_ns, None));
+            let of_worlds = [A, B].map(|side| Some((self.clusters[side].world.next_event_ns()?, Some(side))));
+            let next = of_worlds.into_iter().chain([own]).flatten().min();
+            let Some((time_ns, side)) = next.filter(|(time_ns, _)| *time_ns <= until) else { break };
+            self.time_ns = self.time_ns.max(time_ns);
+            if let Some(side) = side {
+                self.world(side).step().map_err(|what| format!("{}: {what}", NAMES[side]))?;
+                self.observe(side)?;
+                self.cross_border(side);
+            } else if let Some((_, event)) = self.events.pop_first() {
+                self.handle(event)?;
+            }
+        }
+        self.time_ns = until;
+        Ok(())
+    }
+
+    fn handle(&mut self, event: Event) -> Result<(), String> {
+        match event {
+            Event::Actor(actor, input) => self.run_actor(actor, input)?,
+            Event::Arrival(link, frame) => self.arrive(link, frame),
+            Event::Retry(link) => self.retry(link),
+            Event::Fault { .. } if self.is_ending => {}
+            Event::Fault { repeats } => {
+                self.fault()?;
+                if repeats {
+                    let delay_ns = self.rng.u64(..2 * self.scenario.fault_interval_ns);
+                    self.after(delay_ns, Event::Fault { repeats });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn fault(&mut self) -> Result<(), String> {
+        let side = self.rng.usize(..2);
+        match self.rng.u8(..12) {
+            0 => self.lose_cluster(side),
+            1 | 2 => self.cut_links(),
+            _ => self.world(side).fault().map_err(|what| format!("{}: {what}", NAMES[side]))?,
+        }
+        self.wake(side);
+        Ok(())
+    }
+
+    /// Faults on a timer mostly hit idle nodes, so an actor calls this when it starts something delicate.
+    fn provoke_fault(&mut self) {
+        if self.rng.u8(..4) == 0 {
+            let limit_ns = pick(&mut self.rng, &[5 * MS, 50 * MS, 300 * MS]);
+            let delay_ns = self.rng.u64(..limit_ns);
+            self.after(delay_ns, Event::Fault { repeats: false });
+        }
+    }
+
+    fn lose_cluster(&mut self, side: Side) {
+        let duration_ns = self.rng.u64(..12 * SECOND);
+        let world = self.world(side);
+        // A cluster that is refilling a replaced disk cannot survive a second fault.
+        if world.options.power_cuts && !world.work.needs_calm() {
+            world.black_out(&Vec::from_iter(0..world.hosts.len()), duration_ns);
+            self.count(side, "clusters lost");
+        }
+    }
+
+    /// Makes a world notice what was done to its nodes from outside.
+    fn wake(&mut self, side: Side) {
+        self.world(side).after(0, world::Event::Look { connection: 0 });
+    }
+
+    fn end_faults(&mut self) -> Result<(), String> {
+        (self.is_ending, self.reachable_from_ns) = (true, self.time_ns + RECOVERY_NS);
+        self.links.mend();
+        for side in [A, B] {
+            let world = self.world(side);
+            world.note(format_args!("the faults end"));
+            world.is_ending = true;
+            world.end_faults()?;
+            for host in 0..world.hosts.len() {
+                if world.hosts[host].dying.is_some() {
+                    world.die(host, Death::PowerCut);
+                }
+            }
+            self.wake(side);
+        }
+        Ok(())
+    }
+}

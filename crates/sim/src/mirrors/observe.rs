@@ -1,0 +1,230 @@
+//! Reads the nodes' metadata, logs and status without an event, and decides whether both clusters have settled.
+
+use std::sync::Arc;
+
+use broker::replicas::partition::{Isolation, Partition};
+use metadata::mirror::{TopicMirror, TopicState};
+use protocol::{
+    messages::describe_configs::DescribeConfigsRequest,
+    records::ControlRecordType,
+    status::{MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, StatusReport, legacy},
+    types::{LeaderEpoch, Offset},
+};
+
+use super::{
+    A, B, Cleanup, NAMES, PARTITIONS, Regions, Side, TOPIC,
+    actor::frame,
+    ledger::{Kind, Record, Stored, Term},
+    other,
+};
+use crate::{
+    host::{Host, Look, host_of},
+    wires::{Connection, End},
+    world::set_up::answer,
+};
+
+/// What the brokers of a cluster report about its mirror.
+#[derive(Debug)]
+pub(super) struct Status {
+    /// By host; `None` if it does not respond, or does not know the mirror.
+    pub(super) brokers: Vec<Option<MirrorStatus>>,
+    /// From the leaders that the newest metadata names.
+    pub(super) partitions: [Option<MirrorPartitionStatus>; PARTITIONS],
+}
+
+impl Status {
+    pub(super) fn diverged_at(&self, partition: usize) -> Option<Offset> {
+        match self.partitions[partition].as_ref()?.fault.as_ref()?.kind {
+            MirrorFaultKind::Diverged { offset } => Some(offset),
+            _ => None,
+        }
+    }
+}
+
+impl Host {
+    fn led(&self, partition: usize) -> Option<Arc<Partition>> {
+        let node = self.node.as_ref().filter(|node| node.is_up())?;
+        let topic = node.replicas.topics.by_name(TOPIC)?;
+        let replica = topic.partition(partition as i32)?;
+        (replica.is_open() && replica.check_leader(LeaderEpoch::NONE).is_ok()).then(|| Arc::clone(replica))
+    }
+}
+
+impl Regions {
+    /// Brings the ledger up to date after an event in a cluster.
+    pub(super) fn observe(&mut self, side: Side) -> Result<(), String> {
+        for host in 0..self.clusters[side].world.hosts.len() {
+            if !self.clusters[side].world.hosts[host].has_changed_since(Look::Mirrors) {
+                continue;
+            }
+            self.observe_metadata(side, host);
+            for partition in 0..PARTITIONS {
+                self.observe_log(side, host, partition)
+                    .map_err(|what| format!("{}, host {host}, {TOPIC}-{partition}: {what}", NAMES[side]))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn observe_metadata(&mut self, side: Side, host: usize) {
+        let cluster = &mut self.clusters[side];
+        let node = cluster.world.hosts[host].node.as_ref();
+        let Some(node) = node.filter(|node| node.metadata_offset() > cluster.image.0) else { return };
+        cluster.image = (node.metadata_offset(), node.image());
+        let mirror = TopicMirror::of_topic(&cluster.image.1, TOPIC);
+        if mirror == cluster.mirror {
+            return;
+        }
+        cluster.mirror.clone_from(&mirror);
+        self.ledger.set_state(side, cluster.state());
+        if let Some(mirror) = mirror {
+            self.note(side, format_args!("milena.mirror: {mirror}"));
+            for (partition, truncation) in &mirror.truncations {
+                self.ledger.allow_truncation(side, *partition as usize, *truncation);
+            }
+        }
+    }
+
+    fn observe_log(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
+        let machine = &self.clusters[side].world.hosts[host];
+        let Some(leader) = machine.led(partition) else { return Ok(()) };
+        let term = Term {
+            side,
+            partition,
+            host,
+            id: (leader.leader_epoch(), machine.life),
+            start: leader.log_start().0,
+            high_watermark: leader.high_watermark().0,
+            end: leader.log_end().0,
+        };
+        let Some(from) = self.ledger.wanted_from(term) else { return Ok(()) };
+        let stored = self.read(&leader, from)?;
+        let Term { id: (epoch, _), start, high_watermark, end, .. } = term;
+        let line = format_args!("host {host} leads {TOPIC}-{partition} in {epoch}: {start}..{high_watermark}..{end}");
+        self.note(side, line);
+        self.ledger.update(term, from, &stored)
+    }
+
+    fn read(&self, leader: &Partition, from: i64) -> Result<Vec<Stored>, String> {
+        let mut stored = Vec::new();
+        let walked = leader.walk_from(Offset(from), |batch| {
+            for record in batch.records(batch.body()) {
+                let record = record.map_err(|error| format!("{error:?}"))?;
+                let control = record.key.filter(|_| batch.attributes.is_control()).map(ControlRecordType::from_key);
+                let kind = match control {
+                    None => Kind::Data(self.ledger.value_of(record.value.unwrap_or_default())?),
+                    Some(Some(ControlRecordType::Commit)) => Kind::Commit,
+                    Some(Some(ControlRecordType::Abort)) => Kind::Abort,
+                    Some(Some(ControlRecordType::ProducerReset)) => Kind::ProducerReset,
+                    Some(other) => return Err(format!("an unexpected control record: {other:?}")),
+                };
+                let producer = (batch.producer_id, batch.producer_epoch);
+                let record = Record { offset: record.offset.0, kind, producer, timestamp: record.timestamp };
+                stored.push((record, batch.partition_leader_epoch));
+            }
+            Ok(())
+        });
+        walked.map_err(|error| error.to_string())?;
+        Ok(stored)
+    }
+
+    /// Sends a status request to each broker, and checks the divergences that they report.
+    pub(super) fn status(&mut self, side: Side) -> Result<Status, String> {
+        let mut brokers = Vec::new();
+        for (index, host) in self.clusters[side].world.hosts.iter().enumerate() {
+            let Some(node) = host.node.as_ref().filter(|node| node.is_up() && !host.is_paused) else {
+                brokers.push(None);
+                continue;
+            };
+            let mut connection = Connection::new(index, End::Outside);
+            let mut request = StatusReport::request(host.id(), Sections::MIRRORS);
+            // With only this key, the broker does not describe its configs.
+            request.resources[0].configuration_keys = Some(vec![legacy::CHECKS.into()]);
+            connection.receive(frame(&request, 4));
+            let response = connection.step(node, host.now(self.time_ns))?.pop().ok_or("a status request waits")?;
+            let response = answer::<DescribeConfigsRequest<'_>>(&response, 4)?;
+            let report = StatusReport::from_result(host.id(), Sections::MIRRORS, &response.results[0]);
+            let mirrors = report.map_err(|error| format!("{error:?}"))?.node.mirrors;
+            brokers.push(mirrors.ok_or_else(|| format!("no status of mirrors in {response:?}"))?.pop());
+        }
+        let topic = self.clusters[side].image.1.topics.by_name(TOPIC);
+        let partitions = std::array::from_fn(|partition| {
+            let leader = topic?.partitions.get(&(partition as i32))?.leader?;
+            let led = &brokers[host_of(leader)].as_ref()?.topics.first()?.partitions;
+            led.iter().find(|status| status.partition == partition as i32).cloned()
+        });
+        let status = Status { brokers, partitions };
+        let mut faults = status.partitions.iter().flatten().filter_map(|status| status.fault.as_ref());
+        if self.time_ns > self.reachable_from_ns
+            && let Some(fault) = faults.find(|fault| fault.kind == MirrorFaultKind::Unreachable)
+        {
+            return Err(format!("{}: long after the last fault, the mirror reports {fault:?}", NAMES[side]));
+        }
+        for partition in 0..PARTITIONS {
+            if let Some(offset) = status.diverged_at(partition) {
+                self.ledger.check_divergence(side, partition, offset.0)?;
+            }
+        }
+        Ok(status)
+    }
+
+    /// What has not settled since the faults ended.
+    pub(super) fn unrest(&mut self) -> Result<Option<String>, String> {
+        if let Some(pending) = self.actors.iter().flatten().find_map(|actor| actor.pending(self)) {
+            return Ok(Some(pending));
+        }
+        for side in [A, B] {
+            let cluster = &self.clusters[side];
+            let reason = if let Some(disagreement) = cluster.world.disagreement() {
+                Some(disagreement)
+            } else if !cluster.has_topic() {
+                Some("the topic does not exist".to_owned())
+            } else if cluster.is_writable() {
+                (0..PARTITIONS).find_map(|partition| self.stuck_readers(side, partition))
+            } else {
+                let status = self.status(side)?;
+                self.unexplained(side, &status)
+            };
+            if let Some(reason) = reason {
+                return Ok(Some(format!("{}: {reason}", NAMES[side])));
+            }
+        }
+        Ok(None)
+    }
+
+    fn stuck_readers(&self, side: Side, partition: usize) -> Option<String> {
+        let leader = self.clusters[side].world.hosts.iter().find_map(|host| host.led(partition))?;
+        let (stable, end) = (leader.last_offset(Isolation::Committed).0, leader.log_end());
+        let is_stuck = stable < end && !self.scenario.may_lose(side);
+        is_stuck.then(|| format!("read_committed is stuck at {stable} in {TOPIC}-{partition}, which ends at {end}"))
+    }
+
+    /// Describes a mirror topic that has neither caught up nor a reason not to.
+    fn unexplained(&self, side: Side, status: &Status) -> Option<String> {
+        let (state, source) = (self.clusters[side].state()?, &self.clusters[other(side)]);
+        let has_reason = |partition: usize| {
+            let fault = status.partitions[partition].as_ref().and_then(|status| status.fault.as_ref());
+            fault.is_some_and(|fault| match fault.kind {
+                MirrorFaultKind::SourceIsMirror => !source.is_writable(),
+                // The operator recovers the other topics.
+                MirrorFaultKind::Diverged { .. } => self.scenario.cleanup == Cleanup::Compaction,
+                _ => false,
+            })
+        };
+        let is_caught_up = |partition: usize| {
+            let end = Offset(self.ledger.log(other(side), partition).end);
+            let is_reported = status.partitions[partition].as_ref().is_some_and(|status| {
+                (&status.fault, status.source_offset, status.destination_offset) == (&None, Some(end), end)
+            });
+            is_reported && self.ledger.first_missing(side, partition).is_none()
+        };
+        let is_final =
+            state == TopicState::Mirroring || state == TopicState::LogAlignment && (0..PARTITIONS).any(has_reason);
+        let is_explained =
+            is_final && (0..PARTITIONS).all(|partition| has_reason(partition) || is_caught_up(partition));
+        (!is_explained).then(|| {
+            let missing = Vec::from_iter((0..PARTITIONS).map(|partition| self.ledger.first_missing(side, partition)));
+            format!("the topic is {state}, lacks {missing:?}, and reports {status:?}")
+        })
+    }
+}
