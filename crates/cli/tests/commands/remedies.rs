@@ -19,6 +19,8 @@ mod findings;
 mod group_progress;
 #[path = "remedies/layout.rs"]
 mod layout;
+#[path = "remedies/mirrors.rs"]
+mod mirrors;
 #[path = "remedies/operations.rs"]
 mod operations;
 #[path = "remedies/repairs.rs"]
@@ -45,6 +47,7 @@ fn tests_of(kind: Kind) -> &'static str {
         Kind::RecordsDamaged => "remedies/repairs.rs",
         Kind::GroupsWithoutMembers | Kind::DeliveryLimitReached => "remedies/group_progress.rs",
         Kind::FollowerStalled | Kind::OperationFails => "remedies/operations.rs",
+        Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten => "remedies/mirrors.rs",
         Kind::ClientsThrottled => "quotas.rs",
         Kind::RemoteStorageFails => "store_failures.rs",
         Kind::CertificateExpires | Kind::CertificateExpired | Kind::StoresUnusable => "certificates.rs",

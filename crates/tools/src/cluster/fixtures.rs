@@ -21,6 +21,7 @@ use super::{ClusterSnapshot, TopicSettings, handshakes::FailedHandshake, health:
 pub(super) const NOW: Timestamp = Timestamp(1_000_000_000);
 
 pub(super) const SETTINGS: TopicSettings = TopicSettings {
+    mirror_state: None,
     min_isr: 2,
     min_racks: 1,
     can_delete: true,

@@ -17,6 +17,7 @@ pub mod disks;
 mod kind;
 pub mod layout;
 pub mod logs;
+pub mod mirrors;
 pub mod operations;
 pub mod quorum;
 pub mod quotas;
@@ -51,6 +52,7 @@ pub enum Detail {
     DiskSpace(disk_space::SpaceProblem),
     Layout(layout::LayoutProblem),
     Log(logs::LogProblem),
+    Mirror(mirrors::MirrorProblem),
     Operation(operations::OperationProblem),
     Quorum(quorum::QuorumProblem),
     Quota(quotas::QuotaProblem),
@@ -68,6 +70,7 @@ pub enum Remedy {
     DiskSpace(disk_space::SpaceRemedy),
     Layout(layout::LayoutRemedy),
     Log(logs::LogRemedy),
+    Mirror(mirrors::MirrorRemedy),
     Node(root_cause::NodeRemedy),
     Operation(operations::OperationRemedy),
     Quorum(quorum::QuorumRemedy),
@@ -99,6 +102,7 @@ impl Problem {
             Detail::DiskSpace(problem) => problem.kind(),
             Detail::Layout(problem) => problem.kind(),
             Detail::Log(_) => Kind::RecordsDamaged,
+            Detail::Mirror(problem) => problem.kind(),
             Detail::Operation(problem) => problem.kind(),
             Detail::Quorum(problem) => problem.kind(),
             Detail::Quota(_) => Kind::ClientsThrottled,
@@ -135,6 +139,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         let (severity, remedies, since) = (problem.severity(), problem.remedies(), problem.since());
         Problem::new(severity, Detail::Client(problem), remedies.into_iter().map(Remedy::Client)).since(since)
     }));
+    all.extend(mirrors::problems(snapshot));
     all.extend(quotas::problems(snapshot));
     all.extend(racks::problems(snapshot));
     all.extend(layout::imbalances(snapshot));

@@ -23,6 +23,7 @@ mod disk_space;
 mod disks;
 mod layout;
 pub(super) mod logs;
+mod mirrors;
 mod operations;
 mod quorum;
 mod quotas;
@@ -53,6 +54,7 @@ impl Problem {
             Detail::DiskSpace(problem) => disk_space::describe(problem),
             Detail::Layout(problem) => layout::describe(problem),
             Detail::Log(problem) => logs::describe(problem),
+            Detail::Mirror(problem) => mirrors::describe(problem),
             Detail::Operation(problem) => operations::describe(problem),
             Detail::Quorum(problem) => quorum::describe(problem),
             Detail::Quota(problem) => quotas::describe(problem),
@@ -76,6 +78,7 @@ fn advise(remedy: &Remedy) -> Sentence {
         Remedy::DiskSpace(remedy) => disk_space::advise(remedy),
         Remedy::Layout(remedy) => layout::advise(*remedy),
         Remedy::Log(remedy) => logs::advise(remedy),
+        Remedy::Mirror(remedy) => mirrors::advise(remedy),
         Remedy::Node(remedy) => root_cause::advise(remedy),
         Remedy::Operation(remedy) => operations::advise(remedy),
         Remedy::Quorum(remedy) => quorum::advise(remedy),

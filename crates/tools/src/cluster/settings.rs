@@ -4,7 +4,10 @@ use client::{
     Admin,
     admin::{AdminError, ConfigResource, ResourceType},
 };
-use metadata::racks::MIN_INSYNC_RACKS;
+use metadata::{
+    mirror::{TOPIC_CONFIG, TopicMirror, TopicState},
+    racks::MIN_INSYNC_RACKS,
+};
 use protocol::{sorted::SortedMap, types::BrokerId};
 
 /// What the file of a broker says about the whole cluster.
@@ -61,6 +64,7 @@ pub(crate) struct TopicSettings {
     pub(super) is_copy_disabled: bool,
     /// Unless `unclean.leader.election.enable` is known to be false.
     pub(super) may_elect_unclean: bool,
+    pub(super) mirror_state: Option<TopicState>,
 }
 
 impl TopicSettings {
@@ -76,10 +80,12 @@ impl TopicSettings {
             "remote.log.copy.disable",
             "unclean.leader.election.enable",
             MIN_INSYNC_RACKS,
+            TOPIC_CONFIG,
         ];
         let found = admin.describe_topic_configs(topics, names).await?;
         let settings = found.into_iter().filter_map(|(topic, values)| {
-            let [min_isr, policy, is_tiered, is_disabled, unclean, min_racks] = values;
+            let [min_isr, policy, is_tiered, is_disabled, unclean, min_racks, mirror] = values;
+            let mirror_state = mirror.parse().ok().map(|mirror: TopicMirror| mirror.state);
             // Apache Kafka does not have this config.
             let min_racks = min_racks.trim().parse().unwrap_or(1);
             let [is_tiered, is_copy_disabled] = [is_tiered, is_disabled].map(|flag| flag.eq_ignore_ascii_case("true"));
@@ -88,7 +94,16 @@ impl TopicSettings {
                 (policy.contains("compact"), !unclean.eq_ignore_ascii_case("false"));
             Some((
                 topic,
-                Self { min_isr, min_racks, can_delete, is_compacted, is_tiered, is_copy_disabled, may_elect_unclean },
+                Self {
+                    min_isr,
+                    min_racks,
+                    can_delete,
+                    is_compacted,
+                    is_tiered,
+                    is_copy_disabled,
+                    may_elect_unclean,
+                    mirror_state,
+                },
             ))
         });
         Ok(settings.collect())

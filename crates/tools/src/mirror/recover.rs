@@ -3,7 +3,7 @@
 use std::{convert::Infallible, time::Duration};
 
 use client::{Admin, admin::OffsetSpec};
-use metadata::mirror::{Patterns, Phase, TopicMirror, Truncation};
+use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode,
     sorted::SortedMap,
@@ -217,7 +217,8 @@ impl RecoverPlan {
             let is_cut = topic.mirror.truncations.contains_key(&partition.index);
             let is_done =
                 partition.status.as_ref().is_some_and(|status| status.is_settled) && partition.diverged_at().is_none();
-            (is_cut && !is_done).then_some("the replicas are still truncating")
+            let is_aligning = topic.mirror.state == TopicState::LogAlignment && self.remaining.is_empty();
+            (is_cut && !is_done || is_aligning).then_some("the replicas are still truncating")
         };
         confirm(admin, &name, &revisions, self.timeout, progress, unfinished).await?;
         let uncreated = |mirror: &Mirror, _| {

@@ -93,6 +93,12 @@ kinds! {
     CompactionFails => "compaction_fails": AtRisk,
     /// Remote segments cannot be written or read, or are missing from the remote log metadata.
     RemoteStorageFails => "remote_storage_fails": Stopped | AtRisk,
+    /// A mirror cannot copy some partitions, topics, ACLs or committed offsets until an operator acts.
+    MirrorFailed => "mirror_failed": AtRisk,
+    /// A mirror is paused, cannot reach its source, or lags by more than `--overdue`.
+    MirrorBehind => "mirror_behind": AtRisk | Note,
+    /// The source of a stopped mirror has taken new records, which are not copied.
+    MirrorSourceWritten => "mirror_source_written": AtRisk,
     /// A certificate expires within 30 days.
     CertificateExpires => "certificate_expires": AtRisk,
     /// A certificate has expired.
