@@ -31,7 +31,7 @@ pub fn parse_name(name: &str) -> Result<String, Usage> {
     is_valid.then(|| name.to_owned()).ok_or_else(|| Usage("use only letters, digits, '_' and '-'".to_owned()))
 }
 
-pub async fn create(admin: &Admin, name: &str, settings: Settings) -> Result<Mirror, Error> {
+pub async fn create(admin: &Admin, name: &str, mut settings: Settings) -> Result<Mirror, Error> {
     if !settings.contains_key(keys::BOOTSTRAP_SERVERS) {
         return Err(Error::usage("--source is required, unless --mirror-config has bootstrap.servers"));
     }
@@ -50,6 +50,10 @@ pub async fn create(admin: &Admin, name: &str, settings: Settings) -> Result<Mir
         })
         .into());
     }
+    if !has_topics(&settings) {
+        // A mirror that is prepared for a failback must not replace the ACLs of the active cluster yet.
+        settings.insert(keys::PHASE.to_owned(), Some(Phase::Stopped.name().to_owned()));
+    }
     write(admin, name, settings).await?;
     propagate(admin, name, true).await;
     describe_one(admin, name).await
@@ -61,10 +65,17 @@ pub async fn alter(admin: &Admin, name: &str, mut settings: Settings, replaces_s
         return Err(Error::usage("use `milena mirror pause`, `resume`, `stop` or `start` to change the phase"));
     }
     let mirror = stored_one(admin, name).await?;
+    if has_topics(&settings) && !has_topics(&mirror.settings) {
+        settings.insert(keys::PHASE.to_owned(), Some(Phase::Active.name().to_owned()));
+    }
     for key in mirror.settings.keys().filter(|key| replaces_security && MirrorConfig::is_security_key(key)) {
         settings.entry(key.clone()).or_insert(None);
     }
     write(admin, name, settings).await
+}
+
+fn has_topics(settings: &Settings) -> bool {
+    settings.get(keys::TOPICS_INCLUDE).and_then(Option::as_ref).is_some_and(|patterns| !patterns.trim().is_empty())
 }
 
 async fn write(admin: &Admin, name: &str, settings: Settings) -> Result<(), Error> {
