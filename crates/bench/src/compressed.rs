@@ -71,7 +71,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>) -> Result<()> {
 }
 
 /// A batch and its uncompressed size.
-fn payload(codec: CompressionType) -> Result<(Payload, u64)> {
+pub(crate) fn payload(codec: CompressionType) -> Result<(Payload, u64)> {
     let (mut builder, now) = (BatchBuilder::new(Compression::of(codec)), now());
     for first in (0..RECORDS).map(|record| record * ORDERS_PER_RECORD) {
         let orders = (first..first + ORDERS_PER_RECORD).map(|number| Order::new(number).json());

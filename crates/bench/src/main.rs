@@ -33,6 +33,7 @@ mod groups;
 mod http;
 mod idle;
 mod logins;
+mod mirror;
 mod neighbours;
 mod options;
 mod pairs;
@@ -136,6 +137,7 @@ fn main() -> Result<()> {
             Row::Tls => tls::run(&mut launches, cli.rounds, home)?,
             Row::Cluster => cluster::run(&mut launches, &cli.load(home), cli.idle_partitions, cli.floor)?,
             Row::Replication => cluster::replication::run(&mut launches, &cli.load(home), cli.floor)?,
+            Row::Mirror => mirror::run(&mut launches, &cli.load(home))?,
             Row::Neighbours => neighbours::run(&mut launches, running()?, &cli.neighbours(home))?,
             Row::Growth => {
                 let volume = cli.volume.unwrap_or(2048) << 20;

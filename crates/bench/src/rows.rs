@@ -37,6 +37,8 @@ pub(crate) enum Row {
     Cluster,
     /// Only the cost of a GiB in such a cluster, with requests of 1 MiB and 16 KiB, in passes that alternate
     Replication,
+    /// CPU and memory of a mirror beside a follower's, and with --kafka beside MirrorMaker 2's; a forced stop
+    Mirror,
     /// The latency of a small flow beside clients that keep the disk busy; see --case
     Neighbours,
     /// 1,000 partitions move from three nodes to six and back, while producers write: what they notice

@@ -131,6 +131,14 @@ impl Kafka {
         Kafka::fetch_as(&format!("kafka-connect-{VERSION}"), VERSION, &["connect-runtime", "connect-file"])
     }
 
+    /// Downloads Kafka together with MirrorMaker 2.
+    ///
+    /// # Errors
+    /// Fails if Maven cannot run or cannot download.
+    pub fn fetch_with_mirror_maker() -> Result<Kafka> {
+        Kafka::fetch_as(&format!("kafka-mirror-maker-{VERSION}"), VERSION, &["connect-runtime", "connect-mirror"])
+    }
+
     /// Downloads Kafka together with the remote store that its own tests use, a folder.
     ///
     /// # Errors
@@ -190,6 +198,14 @@ impl Kafka {
     pub fn program(&self, name: &str) -> Command {
         let mut java = self.java("warn");
         java.args(SHORT_LIVED_JVM).arg(class(name));
+        java
+    }
+
+    /// A Java command for a long-running class, with the heap of Kafka Connect's scripts.
+    #[must_use]
+    pub fn service(&self, class: &str) -> Command {
+        let mut java = self.java("error");
+        java.args(["-Xms256m", "-Xmx2g"]).args(self.broker_options).arg(class);
         java
     }
 

@@ -172,6 +172,11 @@ impl Background {
         Ok(Background { name, child, seen })
     }
 
+    #[must_use]
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Waits until `found` returns something for the lines printed so far.
     ///
     /// # Errors
