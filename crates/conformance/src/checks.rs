@@ -185,6 +185,10 @@ pub fn http_auth(cx: &mut Context) -> Result<()> {
     cx.record_all(judges::http_auth::run(&cx.milena, &cx.home))
 }
 
+pub fn mirror(cx: &mut Context) -> Result<()> {
+    cx.record_all(judges::mirror::run(&cx.milena, &cx.home))
+}
+
 pub fn sql(cx: &mut Context) -> Result<()> {
     cx.record_all(judges::sql::judge(&cx.milena, &cx.lake, &cx.home))
 }

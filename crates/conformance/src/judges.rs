@@ -12,6 +12,7 @@ pub mod http_auth;
 pub mod identity;
 pub mod kill_9;
 pub mod logins;
+pub mod mirror;
 pub mod moves;
 pub mod numbers;
 pub mod objects;

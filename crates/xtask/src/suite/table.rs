@@ -48,6 +48,7 @@ const CHECKS: &[Check] = &[
     check("directories", Slots(1), checks::directories).needs(&[MILENA]).uses(&[KAFKA, KAFKA_3]),
     check("takeover", Slots(1), |cx| checks::cluster(cx, Scene::Takeover)).needs(&[MILENA]).uses(&[KAFKA]),
     check("faults", Slots(1), |cx| checks::cluster(cx, Scene::Faults)).needs(&[MILENA]).uses(&[KAFKA]),
+    check("mirror", Slots(1), checks::mirror).needs(&[MILENA]).uses(&[KAFKA_STREAMS, KAFKA_3, OPENSSL, PYTHON_CLIENTS]),
     check("repair", Slots(1), checks::repair).needs(&[MILENA]).uses(&[KAFKA, PYTHON_CLIENTS]),
     check("identity", Slots(2), checks::identity).needs(&[MILENA, KERBEROS])
         .uses(&[KAFKA, KDC, KCAT, OPENSSL, PYTHON_CLIENTS, OIDC_PROVIDER]),
