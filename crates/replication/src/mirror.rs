@@ -85,7 +85,7 @@ pub trait LocalLog {
 /// What the topic's state asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Like [`Copy`](Self::Copy), for a log with a history of its own: records that cannot be compared are diverged.
+    /// Only compares a log that has a history of its own. Records that cannot be compared count as diverged.
     Align,
     Copy,
     /// Only polls the source's end.
@@ -414,6 +414,11 @@ impl Copier {
     fn conclude(&mut self, divergence: Option<MirrorFault>, now: Monotonic) {
         if let Some(divergence) = divergence {
             return self.fail(divergence, now);
+        }
+        if self.mode == Mode::Align {
+            // Copying now would make the source's transactions indistinguishable from local ones.
+            (self.is_aligned, self.fault, self.failures) = (true, None, 0);
+            return self.postpone(None, now.plus_ms(RECHECK_MS));
         }
         self.fault.take_if(|fault| matches!(fault.kind, MirrorFaultKind::Diverged { .. }));
         (self.phase, self.doubt) = (Phase::Copy(self.local.end.max(self.source_start)), None);

@@ -4,6 +4,8 @@
 //! none, STOPPED ─▶ LOG_ALIGNMENT ─▶ MIRRORING ◀─▶ PAUSED
 //!                        └──────────────┴───────────┴─▶ STOPPING ─▶ STOPPED ─▶ none
 //! ```
+//!
+//! LOG_ALIGNMENT copies nothing, so unless a log was truncated it can also return to STOPPED directly.
 
 use super::{ParseTopicMirrorError, TOPIC_CONFIG, TopicMirror, TopicState, Truncation};
 use crate::image::Configs;
@@ -62,6 +64,7 @@ impl TopicMirror {
         let is_copying = match (old.state, new.state) {
             (LogAlignment, LogAlignment | Mirroring) | (Mirroring | Paused, Mirroring | Paused) => true,
             (_, Stopping) | (Stopping, Stopped) => false,
+            (_, Stopped) if old.is_untouched() => false,
             (from, to) => return Err(TransitionError::State { from, to }),
         };
         if new.name != old.name {
@@ -74,6 +77,16 @@ impl TopicMirror {
             return Err(TransitionError::Truncation);
         }
         Ok(())
+    }
+
+    fn is_untouched(&self) -> bool {
+        self.state == TopicState::LogAlignment && self.truncations.is_empty()
+    }
+
+    /// The revision that begins a stop. A log that the mirror has not changed keeps its producers and transactions.
+    #[must_use]
+    pub fn stopping(&self) -> Self {
+        self.next(if self.is_untouched() { TopicState::Stopped } else { TopicState::Stopping })
     }
 
     /// The truncations that `old` lacks, by partition.

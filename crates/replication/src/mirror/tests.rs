@@ -156,6 +156,10 @@ impl World {
         self.copier.change(self.copier.mode, false, self.now);
         for _ in 0..10_000 {
             self.now = self.now.plus_ms(100);
+            if self.copier.mode == Mode::Align && self.copier.is_aligned() {
+                assert_eq!(self.copier.position(), None, "alignment copies nothing");
+                self.copier.change(Mode::Copy, true, self.now);
+            }
             let need = self.copier.need(self.now);
             self.queries += usize::from(matches!(need, Need::Query(_)));
             match need {

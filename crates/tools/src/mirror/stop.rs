@@ -127,7 +127,7 @@ impl StopPlan {
             }
             let next = |current: Option<&TopicMirror>| match current {
                 Some(current) if current.name == name && current.state < TopicState::Stopping => {
-                    Some(current.next(TopicState::Stopping))
+                    Some(current.stopping())
                 }
                 other => other.cloned(),
             };

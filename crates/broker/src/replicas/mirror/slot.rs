@@ -26,10 +26,6 @@ const RETRY_MS: u64 = 100;
 /// The same after a reported fault.
 const SLOW_RETRY_MS: u64 = 500;
 
-/// How long LOG_ALIGNMENT waits for the markers of local transactions. Some never come: a new leader cannot tell these
-/// transactions from copied ones. Going on is safe, because the log skips local markers once it has copied anything.
-const MARKER_WAIT_MS: u64 = 15_000;
-
 /// Reads a partition for a comparison.
 pub(super) struct Reader<'a>(&'a Partition, Monotonic);
 
@@ -196,8 +192,7 @@ impl Slot {
                 return self.copier.postpone(fault, now.plus_ms(retry_ms));
             }
         }
-        let awaits_markers = is_joining && now < self.term_began_at.plus_ms(MARKER_WAIT_MS);
-        match partition.begin_mirroring(&self.term, is_aligned, awaits_markers, context.now) {
+        match partition.begin_mirroring(&self.term, is_aligned, context.now) {
             Ok(local) => self.copier.begin(local, now),
             Err(NotReady::Changing) => self.copier.postpone(None, now.plus_ms(RETRY_MS)),
             Err(reason) => self.copier.postpone(Some(reason.into()), now.plus_ms(SLOW_RETRY_MS)),

@@ -33,6 +33,8 @@ pub(in crate::replicas) enum NotReady {
     Stalled,
     #[error("the partition's log is offline")]
     Offline,
+    #[error("a local transaction has to end or time out first")]
+    OpenTransaction,
     #[error("too few replicas are in sync")]
     NotEnoughReplicas,
     #[error("{0}")]
@@ -104,12 +106,10 @@ impl Partition {
     ///
     /// # Arguments
     /// - `needs_replicas`: whether a comparison is pointless unless records can be appended afterwards.
-    /// - `awaits_markers`: whether transactions of local producers have to end first.
     pub(in crate::replicas) fn begin_mirroring(
         &self,
         term: &MirrorTerm,
         needs_replicas: bool,
-        awaits_markers: bool,
         now: Now,
     ) -> Result<Local, NotReady> {
         if !self.open() {
@@ -121,8 +121,8 @@ impl Partition {
             inner.check_replicas()?;
         }
         let local = inner.local(now);
-        if awaits_markers && local.first_open.is_some() && inner.owns_transactions() {
-            return Err(NotReady::Changing);
+        if local.first_open.is_some() && inner.owns_transactions() {
+            return Err(NotReady::OpenTransaction);
         }
         Ok(local)
     }
@@ -158,6 +158,7 @@ impl Partition {
         let Some(mut guard) = self.try_inner(LockTimeout::Long) else {
             return (Err(NotReady::Stalled), Follows::default());
         };
+        assert_eq!(term.mirror.state, TopicState::Mirroring, "only a mirroring partition copies");
         let writes = append.restart_at.is_some() || !append.records.is_empty();
         let checked = guard.check_copies(term).and_then(|()| match () {
             () if guard.log.end() != append.expected_end => Err(NotReady::Changing),

@@ -42,8 +42,6 @@ pub(super) struct Mirroring {
     epoch: Option<LeaderEpoch>,
     /// Where the leader has yet to truncate its log.
     cut: Option<Offset>,
-    /// In LOG_ALIGNMENT: where the log ends as long as this leader has copied nothing.
-    own_end: Option<Offset>,
     /// In STOPPING: the end of the reset that this leader has appended.
     reset_end: Option<Offset>,
 }
@@ -54,7 +52,7 @@ impl Inner {
         let old = self.mirroring.take();
         let Some(mirror) = &config.topic.mirror else { return };
         let epoch = self.term.is_leader.then_some(self.term.epoch);
-        let mut new = Mirroring { mirror: Arc::clone(mirror), epoch, cut: None, own_end: None, reset_end: None };
+        let mut new = Mirroring { mirror: Arc::clone(mirror), epoch, cut: None, reset_end: None };
         if epoch.is_some() {
             let old = old.filter(|old| old.epoch.is_some());
             let in_same_state = old.as_ref().filter(|old| old.mirror.state == mirror.state);
@@ -63,10 +61,6 @@ impl Inner {
                 Some(old) if old.epoch == epoch && self.truncation_in(&old.mirror) == truncation => old.cut,
                 _ => truncation.and_then(|truncation| self.plan_cut(truncation)),
             };
-            // A truncation may reopen transactions, but their markers then come from the source.
-            if mirror.state == TopicState::LogAlignment && truncation.is_none() {
-                new.own_end = in_same_state.map_or(Some(self.log.end()), |old| old.own_end);
-            }
             new.reset_end = in_same_state.filter(|old| old.epoch == epoch).and_then(|old| old.reset_end);
         }
         self.mirroring = Some(Box::new(new));
@@ -139,7 +133,9 @@ impl Inner {
 
     /// Whether this cluster's coordinators are responsible for the open transactions.
     pub(super) fn owns_transactions(&self) -> bool {
-        self.mirroring.as_ref().is_none_or(|it| !it.mirror.is_read_only() || it.own_end == Some(self.log.end()))
+        // Nothing is copied in LOG_ALIGNMENT. A truncation may reopen transactions, whose markers come from the source.
+        self.read_only_mirror()
+            .is_none_or(|mirror| mirror.state == TopicState::LogAlignment && self.truncation_in(mirror).is_none())
     }
 
     /// Whether a local marker belongs in the log. In a mirror topic, a redundant one would take an offset of the
@@ -147,13 +143,6 @@ impl Inner {
     pub(super) fn takes_marker(&self, producer_id: ProducerId) -> bool {
         let is_open = || self.log.producers().open_transactions().any(|(_, id)| id == producer_id);
         self.read_only_mirror().is_none() || self.owns_transactions() && is_open()
-    }
-
-    /// Call this after appending a marker that the log [takes](Self::takes_marker).
-    pub(super) fn note_own_marker(&mut self) {
-        if let Some(mirroring) = &mut self.mirroring {
-            mirroring.own_end = mirroring.own_end.and(Some(self.log.end()));
-        }
     }
 
     /// See [`Partition::mirror_readiness`]. The result holds for as long as the caller keeps the lock.

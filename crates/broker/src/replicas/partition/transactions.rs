@@ -150,7 +150,6 @@ impl Partition {
         let is_moved = leader.appended(inner.log.end(), now.mono);
         let (promise, ticket) = promise();
         leader.wait_for_disk(promise);
-        inner.note_own_marker();
         // A committed marker may release old records to readers of committed data, so they all look again.
         let follows = inner.after(is_moved);
         let woken = inner.waiters.appended(batch.len() as i64, false).into_iter().chain(follows.woken).collect();

@@ -93,6 +93,7 @@ fn only_the_documented_transitions_pass_and_only_at_the_next_revision() {
         (Some(LogAlignment), Some(LogAlignment)),
         (Some(LogAlignment), Some(Mirroring)),
         (Some(LogAlignment), Some(Stopping)),
+        (Some(LogAlignment), Some(Stopped)),
         (Some(Mirroring), Some(Mirroring)),
         (Some(Mirroring), Some(Paused)),
         (Some(Mirroring), Some(Stopping)),
