@@ -101,6 +101,8 @@ pub enum Query {
     Start,
     /// ListOffsets for the high watermark.
     End,
+    /// ListOffsets for the log end offset, committed or not. It is welcome at any time.
+    LogEnd,
     /// ListOffsets for a timestamp that no record has. Milena fails it if the end of its log awaits a repair.
     Future,
     /// A fetch that may share its request, and with it the size limit.
@@ -357,6 +359,9 @@ impl Copier {
 
     /// Takes the response to a ListOffsets query. [`Query::End`] is welcome at any time.
     pub fn listed(&mut self, query: Query, offset: Offset, log: &dyn LocalLog, now: Monotonic) {
+        if query == Query::LogEnd {
+            return self.progress.observe_log_end(offset, now);
+        }
         if query == Query::Future {
             if let Some(Doubt::Future(end)) = self.doubt {
                 self.doubt = Some(Doubt::Confirm(end));

@@ -1,5 +1,7 @@
 //! The source's high watermark over time, from which lag is computed.
 
+use std::time::Duration;
+
 use protocol::types::{Monotonic, Offset};
 
 /// The source's high watermark at a time.
@@ -29,6 +31,8 @@ pub struct Progress {
     /// The last samples of the previous and the current high watermark.
     samples: [Option<Sample>; 2],
     changed_at: Monotonic,
+    /// When the source last had no records above its high watermark.
+    drained_at: Monotonic,
     copied: CaughtUp,
     committed: CaughtUp,
 }
@@ -36,7 +40,7 @@ pub struct Progress {
 impl Progress {
     pub(super) fn new(now: Monotonic) -> Self {
         let never = CaughtUp::default();
-        Self { began_at: now, samples: [None; 2], changed_at: now, copied: never, committed: never }
+        Self { began_at: now, samples: [None; 2], changed_at: now, drained_at: now, copied: never, committed: never }
     }
 
     pub(super) fn observe(&mut self, source_end: Offset, now: Monotonic) {
@@ -44,6 +48,14 @@ impl Progress {
             (self.samples[0], self.changed_at) = (self.samples[1], now);
         }
         self.samples[1] = Some((source_end, now));
+    }
+
+    /// A stalled high watermark hides records that producers with `acks=1` consider written.
+    pub(super) fn observe_log_end(&mut self, log_end: Offset, now: Monotonic) {
+        match self.source_end() == Some(log_end) {
+            true => self.drained_at = now,
+            false => self.changed_at = now,
+        }
     }
 
     /// Notes that the source's high watermark was still the same at this time.
@@ -71,10 +83,10 @@ impl Progress {
         self.samples[1].map(|(_, at)| at)
     }
 
-    /// When the source first reported it.
+    /// For how long the source is known to have taken no records, committed or not.
     #[must_use]
-    pub fn changed_at(&self) -> Monotonic {
-        self.changed_at
+    pub fn idle(&self) -> Duration {
+        self.drained_at.max(self.changed_at).since(self.changed_at)
     }
 
     /// The last time at which the source had no records beyond `end`.

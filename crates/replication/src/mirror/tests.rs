@@ -168,7 +168,7 @@ impl World {
                     self.copier.fail(fault(MirrorFaultKind::Unreachable, "damaged"), self.now);
                 }
                 Need::Query(query @ Query::Start) => self.copier.listed(query, self.source.start, &self.ours, self.now),
-                Need::Query(query @ (Query::End | Query::Future)) => {
+                Need::Query(query @ (Query::End | Query::LogEnd | Query::Future)) => {
                     let end = self.source_high_watermark.unwrap_or(self.source.end);
                     self.copier.listed(query, end, &self.ours, self.now);
                 }
@@ -366,4 +366,17 @@ fn lag_stays_bounded_for_a_copy_that_is_always_a_little_behind() {
         progress.advance(Offset(second), Offset(second - 5));
     }
     assert!((at(89)..=at(94)).contains(&progress.committed_at(Offset(94)).unwrap()));
+}
+
+#[test]
+fn a_source_with_uncommitted_records_is_not_idle() {
+    let at = |seconds: u64| Monotonic::default().plus_ms(seconds * 1000);
+    let mut progress = Progress::new(at(0));
+    progress.observe(Offset(5), at(0));
+    progress.confirm(at(6));
+    assert_eq!(progress.idle(), Duration::ZERO);
+    progress.observe_log_end(Offset(5), at(6));
+    assert_eq!(progress.idle(), Duration::from_secs(6));
+    progress.observe_log_end(Offset(6), at(9));
+    assert_eq!(progress.idle(), Duration::ZERO);
 }

@@ -145,7 +145,7 @@ impl StopPlan {
 
     /// Waits until the partitions are ready, and the rest has been copied once more since then.
     async fn catch_up(&self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<Mirror, Error> {
-        let mut ready: Option<(Instant, Vec<Option<Offset>>)> = None;
+        let mut ready: Option<(Instant, Vec<Option<Offset>>, Vec<Option<u64>>)> = None;
         let pending = |mirror: &Mirror, requested: Instant| {
             let blockers = |topic: &MirrorTopic, partition: &MirrorPartition| {
                 stop_blocker(&topic.mirror, partition.status.as_ref())
@@ -171,12 +171,20 @@ impl StopPlan {
                 return Ok(Vec::new());
             }
             let ends = self.partitions(mirror).map(|(_, partition)| partition.status.as_ref()?.source_offset).collect();
-            let since = match ready.take() {
-                Some((since, known)) if known == ends => since,
-                _ => Instant::now(),
+            let idle = self.partitions(mirror).map(|(topic, partition)| {
+                partition.status.as_ref().filter(|_| topic.is_copying())?.source_unchanged_ms
+            });
+            let idle = idle.collect::<Vec<_>>();
+            let (since, _, idle_before) = match &ready {
+                Some(known) if known.1 == ends && known.2.iter().zip(&idle).all(|(before, now)| before <= now) => known,
+                _ => ready.insert((Instant::now(), ends, idle.clone())),
             };
-            ready = Some((since, ends));
-            Ok(pending_syncs(mirror, requested.saturating_duration_since(since), adds_topics))
+            let mut lines = pending_syncs(mirror, requested.saturating_duration_since(*since), adds_topics);
+            // A silent source broker leaves the status unchanged, while its successor may take writes.
+            if idle_before.iter().zip(&idle).any(|(before, now)| now.is_some() && before == now) {
+                lines.push("the source has not confirmed its end offsets yet".to_owned());
+            }
+            Ok(lines)
         };
         match poll(admin, &self.mirror, Instant::now() + self.timeout, progress, pending).await? {
             (mirror, reasons) if reasons.is_empty() => Ok(mirror),
@@ -217,7 +225,9 @@ fn pending_syncs(mirror: &Mirror, period: Duration, adds_topics: bool) -> Vec<St
         }
     }
     let copies_acls = adds_topics && !mirror.config.acl_principals.is_empty();
-    for (task, what, is_needed) in [(SyncTask::Topics, "topics", adds_topics), (SyncTask::Acls, "ACLs", copies_acls)] {
+    for (task, what, is_needed) in
+        [(SyncTask::Topics, "topics and partitions", true), (SyncTask::Acls, "ACLs", copies_acls)]
+    {
         if is_needed && !mirror.sync_statuses().any(|(_, sync)| is_done(sync, task)) {
             lines.push(format!("the latest {what} have not been copied yet"));
         }

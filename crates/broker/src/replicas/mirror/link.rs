@@ -24,7 +24,7 @@ use replication::{
         Position,
         session::{FetchSession, Wanted},
     },
-    mirror::{Append, Need},
+    mirror::{Append, Need, Query},
 };
 
 use super::{
@@ -56,7 +56,7 @@ const MIN_EMPTY_INTERVAL_MS: u64 = 20;
 /// Bounds the effect of an absurd throttle time.
 const MAX_THROTTLE_MS: u64 = 60_000;
 
-/// How often a link polls the source's ends while `max.bytes.per.second` keeps it from fetching.
+/// How often a link polls the source's log ends, and its high watermarks while a rate limit keeps it from fetching.
 const POLL_MS: u64 = 3_000;
 
 /// What the links of one mirror share.
@@ -113,6 +113,7 @@ pub(super) struct Link {
     throttled_until: Monotonic,
     next_fetch_at: Monotonic,
     next_poll_at: Monotonic,
+    next_log_end_at: Monotonic,
 }
 
 impl Link {
@@ -133,6 +134,7 @@ impl Link {
             throttled_until: now,
             next_fetch_at: now,
             next_poll_at: now,
+            next_log_end_at: now.plus_ms(POLL_MS),
         }
     }
 
@@ -248,10 +250,14 @@ impl Link {
         if now < due {
             if self.next_poll_at <= now {
                 self.next_poll_at = now.plus_ms(POLL_MS);
-                self.queries.poll_all();
+                self.queries.poll_all(Query::End);
                 return Ok(Some(now));
             }
             return Ok(Some(due.min(self.next_poll_at)));
+        }
+        if self.next_log_end_at <= now {
+            self.next_log_end_at = now.plus_ms(POLL_MS);
+            self.queries.poll_all(Query::LogEnd);
         }
         let (data, limit) = (self.session.request(), self.limit(shared));
         let partitions =

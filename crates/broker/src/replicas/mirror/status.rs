@@ -101,11 +101,11 @@ impl Tracked {
             let detail = format!("the source has not responded for {} seconds", age_ms / 1000);
             status.fault.get_or_insert(MirrorFault { kind: MirrorFaultKind::Unreachable, detail });
         }
-        let (Some(end), Some(seen_at), true) = (progress.source_end(), progress.seen_at(), age_ms <= MAX_AGE_MS) else {
+        let Some(end) = progress.source_end().filter(|_| age_ms <= MAX_AGE_MS) else {
             return status;
         };
         status.source_offset = Some(end);
-        status.source_unchanged_ms = Some(ms(progress.changed_at(), seen_at));
+        status.source_unchanged_ms = u64::try_from(progress.idle().as_millis()).ok();
         let is_diverged = status.fault.as_ref().is_some_and(|it| matches!(it.kind, MirrorFaultKind::Diverged { .. }));
         status.lag_ms = match current.map(|report| report.writes).unwrap_or_default() {
             SourceWrites::Since(at) => Some(ms(at, now).max(1)),

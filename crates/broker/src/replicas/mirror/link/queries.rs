@@ -8,7 +8,7 @@ use protocol::{
     messages::{fetch::FetchRequest, list_offsets::ListOffsetsRequest},
     sorted::{SortedMap, SortedSet},
     status::MirrorFault,
-    types::{LeaderEpoch, Monotonic, Timestamp, Uuid},
+    types::{BrokerId, LeaderEpoch, Monotonic, Timestamp, Uuid},
 };
 use replication::mirror::{Need, Query};
 
@@ -21,6 +21,9 @@ use crate::{
 /// Long enough for a source to read from its remote storage.
 const ALONE_WAIT_MS: i32 = 500;
 
+/// Makes ListOffsets return the log end offset instead of the high watermark.
+const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
+
 type Asked = SortedMap<Key, (Query, LeaderEpoch)>;
 
 #[derive(Default)]
@@ -28,7 +31,7 @@ pub(super) struct Queries {
     waiting: SortedSet<Key>,
     /// The next request starts with this partition, so that all get their turn.
     next: Option<Key>,
-    polls_all: bool,
+    poll: Option<Query>,
     pending: Option<(SourceRequest, Asked)>,
 }
 
@@ -37,13 +40,13 @@ impl Queries {
         _ = if is_waiting { self.waiting.insert(key) } else { self.waiting.remove(&key) };
     }
 
-    /// Requests the source's end for every partition.
-    pub(super) fn poll_all(&mut self) {
-        self.polls_all = true;
+    /// Sends `query` for every partition.
+    pub(super) fn poll_all(&mut self, query: Query) {
+        self.poll = Some(query);
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.pending.is_none() && !self.polls_all
+        self.waiting.is_empty() && self.pending.is_none() && self.poll.is_none()
     }
 
     /// Takes waiting partitions whose queries fit into one request. Without `limit`, none of them may fetch records.
@@ -59,7 +62,7 @@ impl Queries {
                 continue;
             };
             let size = match query {
-                Query::Start | Query::End | Query::Future => 0,
+                Query::Start | Query::End | Query::LogEnd | Query::Future => 0,
                 Query::Probe { bytes, .. } => bytes,
                 Query::Alone { .. } => limit.unwrap_or(1),
             };
@@ -91,8 +94,8 @@ impl Link {
             return Ok(Some(request.deadline()));
         }
         let limit = self.limit(shared);
-        let asked: Asked = if std::mem::take(&mut self.queries.polls_all) {
-            let poll = |key: &Key| Some((*key, (Query::End, shared.slots.get(*key)?.route?.epoch)));
+        let asked: Asked = if let Some(query) = self.queries.poll.take() {
+            let poll = |key: &Key| Some((*key, (query, shared.slots.get(*key)?.route?.epoch)));
             self.members.iter().filter_map(poll).collect()
         } else {
             self.queries.take((paid_at <= shared.now()).then_some(limit), shared)
@@ -102,18 +105,19 @@ impl Link {
         };
         let timestamp = match first {
             Query::Start => Some(Timestamp(-2)),
-            Query::End => Some(Timestamp(-1)),
+            Query::End | Query::LogEnd => Some(Timestamp(-1)),
             Query::Future => Some(Timestamp(i64::MAX)),
             Query::Probe { .. } | Query::Alone { .. } => None,
         };
         let request = if let Some(timestamp) = timestamp {
             let request = self.topics.list_offsets(asked.iter().map(|(key, (_, epoch))| (*key, *epoch)), timestamp);
-            self.request(request, i16::MAX, shared)?
+            let replica_id = if first == Query::LogEnd { DEBUGGING_REPLICA } else { request.replica_id };
+            self.request(ListOffsetsRequest { replica_id, ..request }, i16::MAX, shared)?
         } else {
             let wanted = asked.iter().filter_map(|(&key, &(query, epoch))| match query {
                 Query::Probe { offset, bytes } => Some((key, epoch, offset, bytes)),
                 Query::Alone { offset } => Some((key, epoch, offset, limit)),
-                Query::Start | Query::End | Query::Future => None,
+                Query::Start | Query::End | Query::LogEnd | Query::Future => None,
             });
             let request = self.topics.fetch(&wanted.collect::<Vec<_>>(), &[], limit);
             let max_wait_ms = if matches!(first, Query::Alone { .. }) { ALONE_WAIT_MS } else { 0 };
@@ -132,7 +136,8 @@ impl Link {
         // A partition may have moved on since the request. Those that have not will repeat an unanswered query.
         asked.retain(|key, (query, epoch)| {
             shared.slots.change(*key).is_some_and(|slot| {
-                let is_needed = *query == Query::End || slot.copier.need(now) == Need::Query(*query);
+                let is_needed =
+                    matches!(query, Query::End | Query::LogEnd) || slot.copier.need(now) == Need::Query(*query);
                 is_needed && self.members.contains(key) && slot.route.is_some_and(|route| route.epoch == *epoch)
             })
         });
@@ -195,7 +200,7 @@ impl Link {
                     slot.note_committed();
                     let (copier, log) = slot.with_log(now);
                     copier.listed(query, data.offset, &log, now);
-                } else {
+                } else if query != Query::LogEnd {
                     slot.fail(rejected("ListOffsets", data.error_code), now);
                 }
             }
