@@ -28,6 +28,9 @@ use crate::{
 /// How many partitions of a topic one run truncates, which keeps the config within its size limit.
 const TRUNCATIONS_MAX: usize = 1000;
 
+/// A leader polls its source at least every five seconds.
+const SOURCE_AGE_MAX_MS: u64 = 7000;
+
 /// The records to delete at the end of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
@@ -46,7 +49,7 @@ pub enum RecopyReason {
     MissedCompaction,
     #[error("it is compacted, so diverged records may have replaced older ones")]
     Compacted,
-    #[error("it diverges before its local segments")]
+    #[error("it diverges within its remote segments")]
     BeforeLocalLog,
 }
 
@@ -98,6 +101,9 @@ impl RecoverPlan {
                     Some(fault) => fault.kind.needs_operator(),
                     None => status.is_settled && status.source_offset.is_some(),
                 });
+                if is_outdated(partition) {
+                    return Some("the source has stopped responding since the comparison".to_owned());
+                }
                 (!is_known).then(|| partition.reason().unwrap_or_else(|| "the comparison is in progress".to_owned()))
             });
             // Truncating would spread to the source, which still copies from this cluster.
@@ -123,7 +129,7 @@ impl RecoverPlan {
         let diverged = topics.iter().flat_map(|topic| cuts_of(topic)).collect::<Vec<_>>();
         let mut names = diverged.iter().map(|cut| &*cut.partition.topic).collect::<Vec<_>>();
         names.dedup();
-        let policies = admin.describe_topic_configs(&names, ["cleanup.policy"]).await?;
+        let policies = admin.describe_topic_configs(&names, ["cleanup.policy", "remote.storage.enable"]).await?;
         let places = diverged.iter().map(|cut| (cut.partition.clone(), OffsetSpec::EarliestLocal)).collect();
         let starts = admin.list_offsets(&places).await?;
         let (mut cuts, mut recopies, mut others) = (Vec::new(), Vec::new(), Vec::new());
@@ -134,16 +140,22 @@ impl RecoverPlan {
             for Cut { partition, from, .. } in &own {
                 let start = starts.get(partition).copied().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR));
                 is_before_local_log |=
-                    *from < start.prefixed(format!("cannot get the start offset of {partition}"))?.offset;
+                    *from <= start.prefixed(format!("cannot get the start offset of {partition}"))?.offset;
             }
-            let is_compacted = policies.get(&topic.name).is_some_and(|[policy]| policy.contains("compact"));
+            let is_compacted = policies.get(&topic.name).is_some_and(|[policy, _]| policy.contains("compact"));
+            let is_tiered = policies.get(&topic.name).is_some_and(|[_, tiered]| tiered.eq_ignore_ascii_case("true"));
+            // Deleting the topic would also delete the partitions that the source cannot replace.
+            let is_replaceable = topic.partitions.iter().all(|it| it.fault().is_none_or(|fault| can_fix(fault.kind)));
             let reason = [
                 (has_fault(MirrorFaultKind::TopicRecreated), RecopyReason::Recreated),
                 (has_fault(MirrorFaultKind::MissedCompaction), RecopyReason::MissedCompaction),
                 (is_compacted, RecopyReason::Compacted),
-                (is_before_local_log, RecopyReason::BeforeLocalLog),
+                (is_tiered && is_before_local_log, RecopyReason::BeforeLocalLog),
             ];
             match reason.into_iter().find(|(applies, _)| *applies) {
+                Some(_) if !is_replaceable => {
+                    others.extend(topic.partitions.iter().map(|partition| (topic, partition)))
+                }
                 Some(_) if mirror.config.phase != Phase::Active || !mirror.config.includes_topic(&topic.name) => {
                     let (mirror, topic) = (mirror.name().to_owned(), topic.name.clone());
                     return Err(MirrorGuard::WouldNotRecopy { mirror, topic }.into());
@@ -180,7 +192,9 @@ impl RecoverPlan {
         let name = self.mirror.clone();
         let mirror = describe_one(admin, &name).await?;
         let current = Self::of(admin, &mirror, self.patterns.as_ref(), self.timeout).await?;
-        if (&current.cuts, &current.recopies) != (&self.cuts, &self.recopies) {
+        let has_lost_source =
+            mirror.select(self.patterns.as_ref())?.iter().flat_map(|topic| &topic.partitions).any(is_outdated);
+        if has_lost_source || (&current.cuts, &current.recopies) != (&self.cuts, &self.recopies) {
             return Err(plan::stale(format!("mirror '{name}'")));
         }
         // Lowered first: an offset beyond the cut would skip the records that are copied there next.
@@ -239,6 +253,14 @@ pub(crate) fn can_fix(fault: MirrorFaultKind) -> bool {
         fault,
         MirrorFaultKind::Diverged { .. } | MirrorFaultKind::TopicRecreated | MirrorFaultKind::MissedCompaction
     )
+}
+
+/// Whether the source has fallen silent since a comparison failed. The records to delete may then be the last copy.
+fn is_outdated(partition: &MirrorPartition) -> bool {
+    partition
+        .fault()
+        .is_some_and(|fault| matches!(fault.kind, MirrorFaultKind::Diverged { .. } | MirrorFaultKind::MissedCompaction))
+        && partition.status.as_ref().and_then(|status| status.source_age_ms).is_none_or(|age| age > SOURCE_AGE_MAX_MS)
 }
 
 fn cuts_of(topic: &MirrorTopic) -> impl Iterator<Item = Cut> {
