@@ -192,7 +192,10 @@ impl MirrorConfig {
 
     #[must_use]
     pub fn is_security_key(key: &str) -> bool {
-        key == "security.protocol" || key.starts_with("sasl.") || key.starts_with("ssl.")
+        key == "security.protocol"
+            || key.starts_with("sasl.")
+            || key.starts_with("ssl.")
+            || key.starts_with("milena.ssl.")
     }
 
     /// Whether a key decides where the mirror connects to, or how.

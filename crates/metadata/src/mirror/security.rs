@@ -41,7 +41,9 @@ impl SourceSecurity {
         let get = |key: &str| values.get(key).map(String::as_str);
         let protocol = SecurityProtocol::from_name(get("security.protocol").unwrap_or("PLAINTEXT").trim())
             .ok_or_else(|| invalid("security.protocol: expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
-        for (prefix, is_used) in [("ssl.", protocol.has_tls()), ("sasl.", protocol.has_logins())] {
+        for (prefix, is_used) in
+            [("ssl.", protocol.has_tls()), ("milena.ssl.", protocol.has_tls()), ("sasl.", protocol.has_logins())]
+        {
             if let Some(key) = values.keys().find(|key| !is_used && key.starts_with(prefix)) {
                 return Err(invalid(format!("{key} has no effect with security.protocol={}", protocol.name())));
             }

@@ -32,6 +32,8 @@ configs! { pub(super) static OWN, Milena:
 /// Those that name a file with an OAuth token or assertion are missing on purpose: a broker would send that file's
 /// contents to another host.
 pub(super) const SHARED: &[&str] = &[
+    "milena.ssl.crl.location",
+    "milena.ssl.key.location",
     "sasl.jaas.config",
     "sasl.kerberos.service.name",
     "sasl.login.callback.handler.class",
