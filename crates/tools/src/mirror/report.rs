@@ -66,10 +66,6 @@ impl fmt::Display for PartitionState {
 }
 
 impl MirrorPartition {
-    fn is_copying(&self) -> bool {
-        !matches!(self.state, PartitionState::Topic(TopicState::Stopping | TopicState::Stopped))
-    }
-
     #[must_use]
     pub fn fault(&self) -> Option<&MirrorFault> {
         self.status.as_ref()?.fault.as_ref().filter(|_| self.state != PartitionState::Topic(TopicState::Stopped))
@@ -89,8 +85,9 @@ impl MirrorPartition {
     /// In offsets. `None` if it is unknown, or meaningless because the two logs are not known to be the same.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
-        let status = self.status.as_ref().filter(|status| status.is_settled)?;
-        let end = status.source_offset.filter(|_| self.is_copying() && self.state != PartitionState::Failed)?;
+        let is_copy = matches!(self.state, PartitionState::Topic(TopicState::Mirroring | TopicState::Paused));
+        let status = self.status.as_ref().filter(|_| is_copy)?;
+        let end = status.source_offset?;
         Some(end.0.saturating_sub(status.destination_offset.0).max(0))
     }
 

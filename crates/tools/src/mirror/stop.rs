@@ -94,7 +94,8 @@ impl StopPlan {
         let names = self.read_only(mirror).map(|topic| topic.name.clone()).collect::<SortedSet<_>>();
         let points = self.partitions(mirror).map(|(topic, partition)| {
             let status = partition.status.as_ref();
-            let comparable = status.filter(|status| status.is_settled && partition.diverged_at().is_none());
+            let comparable =
+                status.filter(|_| topic.mirror.state != TopicState::LogAlignment && partition.diverged_at().is_none());
             StopPoint {
                 partition: TopicPartition::new(&*topic.name, partition.index),
                 offset: status.map(|status| status.destination_offset),

@@ -233,6 +233,7 @@ impl Slot {
             progress: *self.copier.progress(),
             heartbeat: self.heartbeat.clone(),
             is_aligned: self.copier.is_aligned(),
+            is_copying: self.copier.position().is_some(),
             fault: fault.cloned(),
             writes: self.after_stop.writes,
         });

@@ -63,6 +63,8 @@ pub(super) struct Report {
     pub(super) progress: Progress,
     pub(super) heartbeat: Option<Arc<Heartbeat>>,
     pub(super) is_aligned: bool,
+    /// Whether the last comparison still holds.
+    pub(super) is_copying: bool,
     pub(super) fault: Option<MirrorFault>,
     pub(super) writes: SourceWrites,
 }
@@ -75,6 +77,7 @@ impl Tracked {
             report.filter(|report| report.term.epoch == readiness.leader_epoch && report.term.mirror == *mirror);
         let is_settled = match mirror.state {
             TopicState::LogAlignment => current.is_some_and(|report| report.is_aligned),
+            TopicState::Mirroring => current.is_some_and(|report| report.is_copying),
             TopicState::Stopping => readiness.is_reset_committed,
             _ => true,
         };
