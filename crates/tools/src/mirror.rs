@@ -75,7 +75,7 @@ impl Guard for MirrorGuard {
             }
             Self::Stopped(mirror) => format!("`milena mirror start {mirror}` makes its topics mirror topics again"),
             Self::NotCaughtUp { mirror, .. } => format!(
-                "stop the clients of the source and try again; if the source is lost, run `milena mirror stop {mirror} --force`"
+                "fix that and try again; to stop without what is missing, run `milena mirror stop {mirror} --force`"
             ),
             Self::Unconfirmed { mirror, .. } | Self::NotCompared { mirror, .. } => {
                 format!("`milena mirror describe {mirror}` shows the progress")

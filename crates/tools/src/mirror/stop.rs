@@ -171,6 +171,9 @@ impl StopPlan {
             if !adds_topics && !self.read_only(mirror).any(MirrorTopic::is_copying) {
                 return Ok(Vec::new());
             }
+            if self.lacks_metadata(mirror, adds_topics) {
+                return Err(self.not_caught_up(mirror.sync_faults()));
+            }
             let ends = self.partitions(mirror).map(|(_, partition)| partition.status.as_ref()?.source_offset).collect();
             let idle = self.partitions(mirror).map(|(topic, partition)| {
                 partition.status.as_ref().filter(|_| topic.is_copying())?.source_unchanged_ms
@@ -191,6 +194,19 @@ impl StopPlan {
             (mirror, reasons) if reasons.is_empty() => Ok(mirror),
             (_, reasons) => Err(self.not_caught_up(reasons)),
         }
+    }
+
+    /// Whether a topic, a group or the ACLs cannot be copied. A round that skips them still counts as successful.
+    fn lacks_metadata(&self, mirror: &Mirror, is_whole: bool) -> bool {
+        let is_selected = |name: &String| self.patterns.as_ref().is_none_or(|patterns| patterns.matches(name));
+        mirror.sync_statuses().any(|(_, sync)| {
+            let mut lasting = sync.faults.items.iter().filter(|item| item.fault.kind.needs_operator());
+            lasting.any(|item| match sync.task {
+                SyncTask::Topics => item.resource.as_ref().is_none_or(is_selected),
+                SyncTask::Acls => is_whole,
+                SyncTask::Offsets | SyncTask::Unknown => true,
+            })
+        })
     }
 
     fn not_caught_up(&self, reasons: Vec<String>) -> Error {
