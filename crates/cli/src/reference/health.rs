@@ -67,7 +67,7 @@ fn anchor(kind: Kind) -> &'static str {
         Kind::ReplicasMissing => "under-replicated-partitions",
         Kind::FollowerStalled | Kind::ClientsThrottled => "producers-are-slow-or-time-out",
         Kind::OperationFails => "coordinator-not-available",
-        Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten => "mirror-has-failed-or-is-behind",
+        Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten => "mirror-is-failing-or-lagging",
         Kind::DiskFailed => "failed-or-hung-disk",
         Kind::DiskFull => "disk-full",
         Kind::RecordsDamaged => "corrupt-records",
