@@ -202,6 +202,15 @@ impl Context<'_> {
         let mut members = self.image.configs.mirror_topics().filter_map(|topic| self.member(mirror, topic));
         members.any(|member| states.contains(&member.state))
     }
+
+    /// During a switchover, the source is still this cluster's standby, so its topics and ACLs must not be copied back.
+    fn require_aligned(&self, mirror: &MirrorConfig) -> Result<(), MirrorFault> {
+        if self.has_topics_in(mirror, &[TopicState::LogAlignment]) {
+            let detail = "no topics are created and no ACLs are copied while a topic is in LOG_ALIGNMENT";
+            return Err(fault(MirrorFaultKind::Destination, detail));
+        }
+        Ok(())
+    }
 }
 
 /// The mirrors and the states of their topics, as of the last change of configs.

@@ -60,6 +60,7 @@ impl Round for AclsRound {
                     return Poll::Ready(Err(fault(MirrorFaultKind::Unsupported, detail)));
                 }
                 Self::Start => {
+                    cx.require_aligned(&scope.mirror)?;
                     let request = MetadataRequest::default();
                     Self::Identifying(cx.send(&mut scope.client, Target::Any, request, METADATA_VERSION))
                 }
@@ -84,6 +85,7 @@ impl Round for AclsRound {
                     if !listing.error_code.is_none() {
                         return Poll::Ready(Err(sources::rejected("DescribeAcls", listing.error_code)));
                     }
+                    cx.require_aligned(&scope.mirror)?;
                     Self::Writing { calls: calls(cx, scope, &listing), was_rejected: false }
                 }
                 Self::Writing { calls, was_rejected } => {

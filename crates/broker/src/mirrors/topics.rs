@@ -20,7 +20,7 @@ use protocol::{
         metadata::{MetadataRequest, MetadataResponse},
     },
     sorted::SortedMap,
-    status::{MirrorFault, MirrorFaultKind, SyncTask},
+    status::{MirrorFault, MirrorFaultKind, SyncFault, SyncTask},
 };
 
 use self::plan::{Local, SourceTopic};
@@ -129,6 +129,7 @@ impl TopicsRound {
 fn local<'a>(cx: &Context<'a>, name: &str) -> Option<Local<'a>> {
     let topic = cx.image.topics.by_name(name)?;
     Some(Local {
+        id: topic.id,
         partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
         member: TopicMirror::of_topic(cx.image, name),
         configs: cx.image.configs.topic(name).map(|configs| &**configs),
@@ -161,6 +162,8 @@ fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTop
 
 fn calls(cx: &Context<'_>, scope: &mut Scope, topics: &SortedMap<String, SourceTopic>) -> VecDeque<ControllerCall> {
     let (mut created, mut grown, mut altered) = (Vec::new(), Vec::new(), Vec::new());
+    let mut aligning = cx.require_aligned(&scope.mirror).err();
+    let may_create = aligning.is_none();
     for (name, source) in topics {
         let local = local(cx, name);
         let plan = plan::plan(&scope.mirror, source, local.as_ref(), cx.has_remote_storage);
@@ -169,6 +172,8 @@ fn calls(cx: &Context<'_>, scope: &mut Scope, topics: &SortedMap<String, SourceT
             let topic = |count| CreatePartitionsTopic { name: name.clone().into(), count, assignments: None };
             grown.extend(plan.partitions.map(|count| (count - local.partitions, topic(count))));
             altered.extend((!plan.configs.is_empty()).then(|| set_configs(ResourceType::Topic, name, plan.configs)));
+        } else if plan.partitions.is_some() && !may_create {
+            scope.faults.extend(aligning.take().map(|fault| SyncFault { resource: None, fault }));
         } else if let Some(count) = plan.partitions {
             let configs = plan.configs.into_iter();
             let configs =

@@ -1,6 +1,6 @@
 //! What a mirror copies besides records: topics, configs, ACLs and committed offsets.
 
-use metadata::mirror::{TopicMirror, TopicState};
+use metadata::mirror::{MirrorConfig, TopicMirror, TopicState};
 use protocol::{
     ErrorCode,
     api::ApiKey,
@@ -200,6 +200,32 @@ fn acls_are_created_and_deleted_for_the_selected_principals() {
     ["User:app-new", "User:remote"].into_iter().for_each(|principal| grant(&mut cluster.source().cluster, principal));
     create_mirror(&mut cluster, "milena.mirror.dr.acls.principals", "User:app-.*");
     cluster.until("the ACLs", |cluster| principals(cluster) == ["User:app-new", "User:local"]);
+}
+
+#[test]
+fn no_topics_or_acls_are_copied_while_a_log_is_being_aligned() {
+    let mut cluster = with_source(1, &SECURED, &SECURED);
+    grant(&mut cluster, "User:app");
+    // The source lacks this topic, so it stays in LOG_ALIGNMENT.
+    create(&mut cluster, "own");
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "own");
+    configure(&mut cluster, 2, "own", &[("milena.mirror", "name=dr,state=LOG_ALIGNMENT,revision=1")]);
+    cluster.until("the cluster ID", |cluster| {
+        MirrorConfig::all(&cluster.node(0).image()).iter().any(|mirror| mirror.source_cluster_id.is_some())
+    });
+    let selection = [("milena.mirror.dr.topics.include", "own,t"), ("milena.mirror.dr.acls.principals", "User:app")];
+    configure(&mut cluster, 4, "", &selection);
+    for task in [SyncTask::Topics, SyncTask::Acls] {
+        cluster.until("the delay", |cluster| {
+            let sync = status(cluster, 0, task);
+            sync.is_some_and(|sync| sync.faults.items.iter().any(|it| it.fault.detail.contains("LOG_ALIGNMENT")))
+        });
+    }
+    assert_eq!(state(&cluster, "t"), None);
+    assert_eq!(principals(&cluster), ["User:app"]);
+
+    configure(&mut cluster, 2, "own", &[("milena.mirror", "name=dr,state=STOPPED,revision=2")]);
+    cluster.until("the topic and the ACLs", |cluster| state(cluster, "t").is_some() && principals(cluster).is_empty());
 }
 
 #[test]

@@ -239,7 +239,11 @@ impl RecoverPlan {
             let is_back =
                 |recopy: &Recopy| mirror.topics.iter().any(|it| it.name == recopy.topic && it.id != recopy.id);
             let missing = self.recopies.iter().filter(|recopy| !is_back(recopy));
-            Ok(missing.map(|recopy| format!("{}: not created again yet", recopy.topic)).collect())
+            let reason = match mirror.topics.iter().find(|topic| topic.mirror.state == TopicState::LogAlignment) {
+                Some(topic) => format!("will be created again once topic '{}' has left LOG_ALIGNMENT", topic.name),
+                None => "not created again yet".to_owned(),
+            };
+            Ok(missing.map(|recopy| format!("{}: {reason}", recopy.topic)).collect())
         };
         match poll(admin, &name, Instant::now() + self.timeout, progress, uncreated).await? {
             (_, reasons) if reasons.is_empty() => Ok(()),

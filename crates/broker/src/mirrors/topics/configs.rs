@@ -3,7 +3,7 @@
 use metadata::{
     config::{Kind, ResourceType, def::Valid, table, value},
     image::Configs,
-    mirror::COPIED_CONFIGS,
+    mirror::{COPIED_CONFIGS, TOPIC_CONFIG},
 };
 use protocol::status::{MirrorFault, MirrorFaultKind};
 
@@ -28,7 +28,8 @@ const SAME_AS_TOTAL: i64 = -2;
 
 /// The configs to request from the source.
 pub(super) fn source_keys() -> impl Iterator<Item = &'static str> {
-    COPIED_CONFIGS.iter().copied().chain([TIMESTAMP_DIFFERENCE, TIERED]).chain(LOCAL_RETENTION.map(|(local, _)| local))
+    let others = [TIMESTAMP_DIFFERENCE, TIERED, TOPIC_CONFIG];
+    COPIED_CONFIGS.iter().copied().chain(others).chain(LOCAL_RETENTION.map(|(local, _)| local))
 }
 
 /// The values that a topic with the dynamic configs `current` needs in order to match `source`.

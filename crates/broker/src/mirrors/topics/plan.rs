@@ -23,6 +23,7 @@ pub(in crate::mirrors) struct SourceTopic {
 
 /// The topic with the same name here.
 pub(super) struct Local<'a> {
+    pub(super) id: Uuid,
     pub(super) partitions: i32,
     pub(super) member: Option<TopicMirror>,
     pub(super) configs: Option<&'a Configs>,
@@ -39,8 +40,14 @@ pub(super) struct Plan {
 
 /// In `LOG_ALIGNMENT` a topic keeps its own configs, because compaction could remove records that the source lacks.
 pub(super) fn needs_configs(mirror: &MirrorConfig, local: Option<&Local<'_>>) -> bool {
-    let is_mirroring = |member: &TopicMirror| *member.name == *mirror.name && member.state == TopicState::Mirroring;
-    local.map_or(mirror.phase == Phase::Active, |local| local.member.as_ref().is_some_and(is_mirroring))
+    let member = local.and_then(|local| local.member.as_ref()).filter(|member| *member.name == *mirror.name);
+    member.map_or(mirror.phase == Phase::Active, |member| member.state == TopicState::Mirroring)
+}
+
+/// Whether a mirror at the source copies the topic from this cluster.
+fn is_copy_of(source: &SourceTopic, local: &Local<'_>) -> bool {
+    let member = source.configs.as_ref().ok().and_then(TopicMirror::from_configs);
+    member.is_some_and(|member| member.is_read_only() && member.source_topic_id == Some(local.id))
 }
 
 pub(super) fn plan(mirror: &MirrorConfig, source: &SourceTopic, local: Option<&Local<'_>>, has_store: bool) -> Plan {
@@ -48,6 +55,7 @@ pub(super) fn plan(mirror: &MirrorConfig, source: &SourceTopic, local: Option<&L
     let plan = match (local, member) {
         (Some(local), Some(member)) => follow(source, local, member, has_store),
         _ if mirror.phase != Phase::Active => Ok(Plan::default()),
+        (Some(local), None) if is_copy_of(source, local) => Ok(Plan::default()),
         (Some(_), None) => {
             Err(fault(MirrorFaultKind::TopicExists, "a topic with this name exists here, and is not in this mirror"))
         }
@@ -94,6 +102,7 @@ mod tests {
     use super::{configs::tests::configs, *};
 
     const ID: Uuid = Uuid([1; 16]);
+    const LOCAL_ID: Uuid = Uuid([9; 16]);
 
     fn mirror(phase: &str) -> MirrorConfig {
         MirrorConfig::new("dr", &configs(&[("bootstrap.servers", "a:1"), ("phase", phase)])).unwrap()
@@ -106,7 +115,7 @@ mod tests {
 
     fn local(state: TopicState, source_topic_id: Option<Uuid>) -> Local<'static> {
         let member = TopicMirror { source_topic_id, ..TopicMirror::new("dr", state) };
-        Local { partitions: 2, member: Some(member), configs: None }
+        Local { id: LOCAL_ID, partitions: 2, member: Some(member), configs: None }
     }
 
     #[test]
@@ -117,7 +126,7 @@ mod tests {
             (created.partitions, member.state, member.source_topic_id),
             (Some(3), TopicState::Mirroring, Some(ID))
         );
-        let local = Local { partitions: 3, member: Some(member), configs: Some(&created.configs) };
+        let local = Local { id: LOCAL_ID, partitions: 3, member: Some(member), configs: Some(&created.configs) };
         assert_eq!(plan(&mirror("active"), &source(), Some(&local), false), Plan::default());
     }
 
@@ -135,9 +144,26 @@ mod tests {
     #[test]
     fn an_existing_topic_is_reported_and_never_taken() {
         for member in [None, Some(TopicMirror::new("other", TopicState::Mirroring))] {
-            let plan = plan(&mirror("active"), &source(), Some(&Local { partitions: 1, member, configs: None }), false);
+            let local = Local { id: LOCAL_ID, partitions: 1, member, configs: None };
+            let plan = plan(&mirror("active"), &source(), Some(&local), false);
             assert_eq!(plan.fault.map(|fault| fault.kind), Some(MirrorFaultKind::TopicExists));
             assert!(plan.partitions.is_none() && plan.configs.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_copy_of_our_own_topic_is_no_conflict() {
+        let local = Local { id: LOCAL_ID, partitions: 1, member: None, configs: None };
+        for (state, id, is_conflict) in [
+            (TopicState::Mirroring, LOCAL_ID, false),
+            (TopicState::Mirroring, ID, true),
+            (TopicState::Stopped, LOCAL_ID, true),
+        ] {
+            let member = TopicMirror { source_topic_id: Some(id), ..TopicMirror::new("back", state) };
+            let mut values = Configs::new();
+            values.insert(TOPIC_CONFIG.to_owned(), member.to_string());
+            let plan = plan(&mirror("active"), &SourceTopic { configs: Ok(values), ..source() }, Some(&local), false);
+            assert_eq!((plan.fault.is_some(), plan.partitions), (is_conflict, None), "{member}");
         }
     }
 
