@@ -3,6 +3,8 @@
 //!
 //! Denials of `User:*` apply to every principal, so they are always created. They are deleted only if the mirror
 //! selects `User:*` itself, because otherwise they may be this cluster's own.
+//!
+//! Grants to `User:*` are limited by the denials of every principal, so a mirror that selects it creates them all.
 
 use std::sync::Arc;
 
@@ -62,18 +64,23 @@ pub(super) fn plan<'a>(
     let others = mirrors.iter().filter(|other| other.name != mirror.name && other.phase != Phase::Stopped);
     let others = others.filter(|other| !other.acl_principals.is_empty()).collect::<Vec<_>>();
     let mut plan = Plan::default();
-    let mut owns = |acl: &Binding<'_>| {
+    let creates_all_denials = mirror.acl_principals.matches(EVERYONE);
+    let mut owns = |acl: &Binding<'_>, is_deletion: bool| {
         let principal = acl.principal.to_text();
         if !mirror.acl_principals.matches(&principal) {
             return false;
         }
-        let rival = others.iter().find(|other| acl.denies_everyone() || other.acl_principals.matches(&principal));
+        let rival = others.iter().find(|other| {
+            let may_recreate = is_deletion && acl.is_denial() && other.acl_principals.matches(EVERYONE);
+            may_recreate || acl.denies_everyone() || other.acl_principals.matches(&principal)
+        });
         plan.contested.extend(rival.map(|other| (principal.into_owned(), Arc::clone(&other.name))));
         rival.is_none()
     };
-    let new = source.difference(&local).filter(|acl| acl.denies_everyone() || owns(acl));
+    let is_required = |acl: &Binding<'_>| acl.denies_everyone() || creates_all_denials && acl.is_denial();
+    let new = source.difference(&local).filter(|acl| is_required(acl) || owns(acl, false));
     (plan.new_denials, plan.new_grants) = new.cloned().partition(Binding::is_denial);
-    let old = local.difference(&source).filter(|acl| owns(acl));
+    let old = local.difference(&source).filter(|acl| owns(acl, true));
     (plan.old_denials, plan.old_grants) = old.cloned().partition(Binding::is_denial);
     plan
 }
@@ -121,6 +128,13 @@ mod tests {
         assert_eq!(steps(&[mirror("dr", "User:a", "active")], "-* +*", ""), "*||||");
         assert_eq!(steps(&[mirror("dr", "User:a", "active")], "", "-*"), "||||");
         assert_eq!(steps(&[mirror("dr", "User:.*", "active")], "", "-*"), "|||*|");
+    }
+
+    #[test]
+    fn grants_to_everyone_come_with_all_denials() {
+        let (dr, other) = (mirror("dr", "User:[*a]", "active"), mirror("other", "User:[ab]", "active"));
+        assert_eq!(steps(&[Arc::clone(&dr), Arc::clone(&other)], "+* -a -b -c +c", "-d"), "abc|*|||");
+        assert_eq!(steps(&[other, dr], "", "-b"), "||||b", "dr would create it again");
     }
 
     #[test]
