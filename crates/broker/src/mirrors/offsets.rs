@@ -3,6 +3,9 @@
 //! It reads the source's offsets first, and then waits until each partition's leader has heard from the source again.
 //! An offset means the same record here only while our log is a prefix of the source's, and an older status could not
 //! rule out that the source diverged before the commit. The coordinator decides what to write.
+//!
+//! It also waits for all other partitions to catch up, because a job's commit implies that its output was written. That
+//! wait is bounded, so that the groups of a lagging mirror still get offsets.
 
 use std::{
     sync::Arc,
@@ -13,7 +16,11 @@ use coordinator::{
     KeyHash,
     group::{MirroredOffset, NotMirrored, Response},
 };
-use metadata::{mirror::TopicState, topic_name::CONSUMER_OFFSETS};
+use metadata::{
+    image::TopicImage,
+    mirror::{TopicMirror, TopicState},
+    topic_name::CONSUMER_OFFSETS,
+};
 use protocol::{
     ErrorCode,
     messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
@@ -36,10 +43,10 @@ use crate::{
 
 mod reader;
 
-/// The pause before each poll of the leaders.
+/// The shortest pause before a poll of the leaders.
 const POLL_MS: u64 = 300;
-/// How long a round waits for leaders that have not heard from the source.
-const CONFIRM_MS: u64 = 4_000;
+/// How long a round waits for leaders that have not heard from the source, or have not caught up.
+const CONFIRM_MS: u64 = 5_000;
 
 /// The approximate size of one write, well below the default `message.max.bytes`.
 const BATCH_BYTES: usize = 256 << 10;
@@ -101,14 +108,21 @@ impl Round for OffsetsRound {
                 }
                 Self::Confirming { offsets, read_at, due, leaders } => {
                     ready!(cx.sleep_until(*due));
-                    let topics = offsets.by_topic.keys().map(|topic| &**topic);
-                    let poll = leaders.get_or_insert_with(|| LeaderPoll::send(cx, topics));
+                    let poll = leaders.get_or_insert_with(|| {
+                        let topics = mirroring_topics(cx, scope);
+                        LeaderPoll::send(cx, topics.iter().map(|(topic, _)| &*topic.name))
+                    });
                     ready!(poll.poll(cx));
-                    let confirmed = confirm(cx, scope, offsets, poll, *read_at);
-                    if confirmed.is_waiting && elapsed_ms(*read_at, now) < CONFIRM_MS {
-                        (*due, *leaders) = (now.plus_ms(POLL_MS), None);
+                    let waited_ms = elapsed_ms(*read_at, now);
+                    let is_overdue = waited_ms >= CONFIRM_MS;
+                    let is_ready = is_overdue || has_caught_up(cx, scope, poll, *read_at);
+                    let confirmed = is_ready.then(|| confirm(cx, scope, offsets, poll, *read_at));
+                    let Some(confirmed) = confirmed.filter(|confirmed| is_overdue || !confirmed.is_waiting) else {
+                        // Each poll returns the status of every partition, so the pauses grow.
+                        let pause_ms = (waited_ms / 2).max(POLL_MS).min(CONFIRM_MS - waited_ms);
+                        (*due, *leaders) = (now.plus_ms(pause_ms), None);
                         continue;
-                    }
+                    };
                     scope.faults.extend(confirmed.faults);
                     Self::Writing(write(cx, confirmed.offsets))
                 }
@@ -143,6 +157,34 @@ fn readers(
         scope.faults.push(SyncFault { resource: None, fault });
     }
     Ok(brokers.into_iter().map(|id| BrokerReader::new(cx, &mut scope.client, id)).collect())
+}
+
+fn mirroring_topics<'a>(cx: &Context<'a>, scope: &Scope) -> Vec<(&'a TopicImage, TopicMirror)> {
+    let mut topics = Vec::new();
+    for name in cx.image.configs.mirror_topics() {
+        let member = cx.member(&scope.mirror, name).filter(|member| member.state == TopicState::Mirroring);
+        let Some((topic, member)) = cx.image.topics.by_name(name).zip(member) else { continue };
+        let topic: &TopicImage = topic;
+        topics.push((topic, member));
+    }
+    topics
+}
+
+/// Whether the mirror has everything that the source had at `read_at`.
+fn has_caught_up(cx: &Context<'_>, scope: &Scope, leaders: &LeaderPoll, read_at: Monotonic) -> bool {
+    let since_ms = elapsed_ms(read_at, leaders.sent_at);
+    mirroring_topics(cx, scope).iter().all(|(topic, member)| {
+        topic.partitions.keys().all(|partition| !is_awaited(leaders.status(topic, *partition, member), since_ms))
+    })
+}
+
+/// Whether a partition has not been caught up within the last `since_ms`. Waiting does not help one that has failed.
+fn is_awaited(status: Option<&MirrorPartitionStatus>, since_ms: u64) -> bool {
+    let Some(status) = status else { return true };
+    let has_failed = status.fault.as_ref().is_some_and(|fault| fault.kind.needs_operator());
+    // A lag of 0 is only as recent as the source's last response.
+    let is_recent = [status.lag_ms, status.source_age_ms].into_iter().all(|ms| ms.is_some_and(|ms| ms <= since_ms));
+    !has_failed && !is_recent
 }
 
 /// Whether offsets can be copied for a partition.
@@ -259,6 +301,18 @@ fn report(result: Result<Vec<(Arc<str>, NotMirrored)>, ErrorCode>, faults: &mut 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_round_waits_for_partitions_that_have_not_caught_up_since_it_read_the_offsets() {
+        let status = |lag_ms, source_age_ms| MirrorPartitionStatus { lag_ms, source_age_ms, ..Default::default() };
+        assert!(!is_awaited(Some(&status(Some(100), Some(10))), 100));
+        assert!(is_awaited(None, 100));
+        for (lag_ms, age_ms) in [(Some(101), Some(10)), (Some(0), Some(101)), (None, Some(10))] {
+            assert!(is_awaited(Some(&status(lag_ms, age_ms)), 100), "{lag_ms:?} {age_ms:?}");
+        }
+        let deleted = Some(fault(MirrorFaultKind::TopicDeleted, ""));
+        assert!(!is_awaited(Some(&MirrorPartitionStatus { fault: deleted, ..status(None, None) }), 100));
+    }
 
     #[test]
     fn offsets_are_copied_only_while_the_log_is_known_to_be_a_prefix() {
