@@ -65,6 +65,8 @@ pub struct TopicMirror {
     pub revision: u64,
     /// `None` until it is known, and for sources without topic IDs.
     pub source_topic_id: Option<Uuid>,
+    /// Whether the topic has passed `LOG_ALIGNMENT`, so that it existed here before it joined the mirror.
+    pub was_aligned: bool,
     /// By partition.
     pub truncations: SortedMap<i32, Truncation>,
 }
@@ -72,7 +74,8 @@ pub struct TopicMirror {
 impl TopicMirror {
     #[must_use]
     pub fn new(name: impl Into<String>, state: TopicState) -> Self {
-        Self { name: name.into(), state, revision: 1, source_topic_id: None, truncations: SortedMap::new() }
+        let truncations = SortedMap::new();
+        Self { name: name.into(), state, revision: 1, source_topic_id: None, was_aligned: false, truncations }
     }
 
     /// From a topic's dynamic configs. The controller stores only valid values.
@@ -104,6 +107,9 @@ impl fmt::Display for TopicMirror {
         write!(f, "name={},state={},revision={}", self.name, self.state, self.revision)?;
         if let Some(id) = self.source_topic_id {
             write!(f, ",source.topic.id={id}")?;
+        }
+        if self.was_aligned {
+            f.write_str(",aligned=true")?;
         }
         for (index, (partition, truncation)) in self.truncations.iter().enumerate() {
             let separator = if index == 0 { ",truncate=" } else { ";" };
@@ -140,6 +146,7 @@ fn parse(text: &str) -> Option<TopicMirror> {
         state: TopicState::ALL.into_iter().find(|known| known.name() == state)?,
         revision: field("revision")?.parse().ok()?,
         source_topic_id: field("source.topic.id").map(str::parse).transpose().ok()?,
+        was_aligned: field("aligned") == Some("true"),
         truncations: field("truncate")
             .iter()
             .flat_map(|list| list.split(';'))
@@ -159,6 +166,9 @@ mod tests {
         assert_eq!(mirror.truncations[&7], Truncation { offset: Offset(0), leader_epoch: LeaderEpoch(9) });
         assert_eq!(mirror.to_string(), text);
         assert_eq!(format!("{text},later=1").parse(), Ok(mirror));
+        let aligned = TopicMirror { was_aligned: true, ..TopicMirror::new("dr", TopicState::Mirroring) };
+        assert_eq!(aligned.to_string(), "name=dr,state=MIRRORING,revision=1,aligned=true");
+        assert_eq!(aligned.to_string().parse(), Ok(aligned));
         for invalid in ["", "name=dr", "name=dr,state=FAILED,revision=1", "name=dr,state=PAUSED,revision=1,truncate=1"]
         {
             assert_eq!(invalid.parse::<TopicMirror>(), Err(ParseTopicMirrorError), "{invalid}");

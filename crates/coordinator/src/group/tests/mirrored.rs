@@ -15,6 +15,7 @@ fn source(offset: i64, high_watermark: i64) -> MirroredOffset {
         topic_id: topic_id(1),
         high_watermark: Offset(high_watermark),
         revision: 1,
+        replaces_commits: false,
     }
 }
 
@@ -70,10 +71,18 @@ fn a_commit_here_yields_only_to_a_change_at_the_source() {
 }
 
 #[test]
-fn a_failback_passes_the_old_commit_once_the_records_are_here() {
+fn a_copy_passes_a_commit_here_once_the_records_are_here() {
     let mut bench = Bench::new();
     commit(&mut bench, 50);
     assert_eq!([40, 60, 99].map(|end| copy(&mut bench, 70, end)), [50, 60, 70]);
+}
+
+#[test]
+fn a_failback_replaces_a_higher_commit() {
+    let mut bench = Bench::new();
+    commit(&mut bench, 50);
+    assert_eq!(skipped(&mut bench, MirroredOffset { replaces_commits: true, ..source(20, 99) }), None);
+    assert_eq!(bench.fetch("t1").0, 20);
 }
 
 #[test]
