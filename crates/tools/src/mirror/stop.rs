@@ -200,6 +200,10 @@ impl StopPlan {
     fn lacks_metadata(&self, mirror: &Mirror, is_whole: bool) -> bool {
         let is_selected = |name: &String| self.patterns.as_ref().is_none_or(|patterns| patterns.matches(name));
         mirror.sync_statuses().any(|(_, sync)| {
+            // An omitted fault may be a lasting one, of any resource.
+            if sync.faults.omitted > 0 && (is_whole || sync.task != SyncTask::Acls) {
+                return true;
+            }
             let mut lasting = sync.faults.items.iter().filter(|item| item.fault.kind.needs_operator());
             lasting.any(|item| match sync.task {
                 SyncTask::Topics => item.resource.as_ref().is_none_or(is_selected),
