@@ -202,6 +202,12 @@ impl Link {
                     copier.listed(query, data.offset, &log, now);
                 } else if query != Query::LogEnd {
                     slot.fail(rejected("ListOffsets", data.error_code), now);
+                } else if !data.error_code.is_retriable() {
+                    // The source does not reveal its log end. Without a substitute, it would never count as idle.
+                    let (copier, log) = slot.with_log(now);
+                    if let Some(high_watermark) = copier.progress().source_end() {
+                        copier.listed(query, high_watermark, &log, now);
+                    }
                 }
             }
         }
