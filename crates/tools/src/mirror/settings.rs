@@ -2,7 +2,10 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use client::Admin;
+use client::{
+    Admin,
+    admin::{AdminError, is_disabled},
+};
 use metadata::mirror::{MirrorConfig, Phase, TopicMirror, config_name, keys};
 use protocol::sorted::SortedMap;
 use serde_json::{Value as Json, json};
@@ -50,6 +53,7 @@ pub async fn create(admin: &Admin, name: &str, mut settings: Settings) -> Result
         })
         .into());
     }
+    check_authorizer(admin, &settings).await?;
     if !has_topics(&settings) {
         // A mirror that is prepared for a failback must not replace the ACLs of the active cluster yet.
         settings.insert(keys::PHASE.to_owned(), Some(Phase::Stopped.name().to_owned()));
@@ -65,6 +69,7 @@ pub async fn alter(admin: &Admin, name: &str, mut settings: Settings, replaces_s
         return Err(Error::usage("use `milena mirror pause`, `resume`, `stop` or `start` to change the phase"));
     }
     let mirror = stored_one(admin, name).await?;
+    check_authorizer(admin, &settings).await?;
     if has_topics(&settings) && !has_topics(&mirror.settings) {
         settings.insert(keys::PHASE.to_owned(), Some(Phase::Active.name().to_owned()));
     }
@@ -75,7 +80,26 @@ pub async fn alter(admin: &Admin, name: &str, mut settings: Settings, replaces_s
 }
 
 fn has_topics(settings: &Settings) -> bool {
-    settings.get(keys::TOPICS_INCLUDE).and_then(Option::as_ref).is_some_and(|patterns| !patterns.trim().is_empty())
+    has_patterns(settings, keys::TOPICS_INCLUDE)
+}
+
+fn has_patterns(settings: &Settings, key: &str) -> bool {
+    settings.get(key).and_then(Option::as_ref).is_some_and(|patterns| !patterns.trim().is_empty())
+}
+
+/// A mirror that cannot copy its ACLs would reject every planned stop.
+async fn check_authorizer(admin: &Admin, settings: &Settings) -> Result<(), Error> {
+    if !has_patterns(settings, keys::ACL_PRINCIPALS) {
+        return Ok(());
+    }
+    match admin.acls(Some("User:ANONYMOUS")).await {
+        Err(AdminError::Refused(refusal)) if is_disabled(&refusal) => {
+            Err(Error::usage("--acls requires an authorizer on this cluster; set authorizer.class.name, or omit it"))
+        }
+        Err(error @ AdminError::Cluster(_)) => Err(error.into()),
+        // Only an authorizer denies the request.
+        Ok(_) | Err(AdminError::Refused(_)) => Ok(()),
+    }
 }
 
 async fn write(admin: &Admin, name: &str, settings: Settings) -> Result<(), Error> {
