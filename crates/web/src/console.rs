@@ -30,6 +30,7 @@ mod health;
 mod json;
 mod list;
 pub(crate) mod login;
+mod mirrors;
 pub(crate) mod moves;
 mod quotas;
 mod records;
@@ -125,6 +126,7 @@ pub(crate) async fn answer(visit: &Visit) -> Response {
             "/console/topic/rights" => users::of_topic(state, request.get("name")).await,
             "/console/users" => users::list(state, request).await,
             "/console/user" => users::page(state, request.get("name")).await,
+            "/console/mirrors" => mirrors::page(state).await,
             "/console/quotas" => quotas::page(state).await,
             "/console/transactions" if request.has("hanging") => transactions::hanging(state).await,
             "/console/transactions" => transactions::page(state).await,

@@ -114,6 +114,7 @@ fn the_console_shows_a_cluster_and_finds_a_record_by_its_text() {
         ("/console/group?id=a%2Fb%26c", "Committed offset"),
         ("/console/brokers", "up</span>"),
         ("/console/transactions", "no transactions open"),
+        ("/console/mirrors", "mirror create NAME"),
         ("/console/configs", "node.id"),
         ("/console/records?topics=orders", "The newest 2 records"),
         ("/console/records?topics=__consumer_offsets", "&quot;group&quot;:&quot;a/b&amp;c&quot;"),

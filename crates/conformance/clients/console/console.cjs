@@ -133,7 +133,7 @@ async function main (browser) {
     '-b', server], /(http:\/\/\S+)/)
 
   const pages = ['', '/topics', '/topic?name=orders', '/groups', '/group?id=billing', '/records?topics=orders',
-    '/record?topic=orders&partition=0&offset=0', '/users', '/brokers', '/transactions', '/configs?q=log',
+    '/record?topic=orders&partition=0&offset=0', '/users', '/brokers', '/mirrors', '/transactions', '/configs?q=log',
     '/topic/rights?name=orders']
   for (const [name, width, colorScheme] of [['every page', 1280, 'light'], ['every page on a phone', 390, 'dark']]) {
     await check(name, async () => {

@@ -15,6 +15,7 @@ const MENU: &[(&str, &str, &str)] = &[
     ("/console/records", "Records", "M5 2.5h7l3.5 3.5v11.5H5zM8 9.5h4.5M8 13h4.5"),
     ("/console/schemas", "Schemas", "M7.5 3.5h-2v5L3.5 10l2 1.5v5h2M12.5 3.5h2v5l2 1.5-2 1.5v5h-2"),
     ("/console/brokers", "Brokers", "M3 3.5h14V9H3zM3 11h14v5.5H3zM6 6.2h1M6 13.8h1"),
+    ("/console/mirrors", "Mirrors", "M10 2.5v15M7 6v8H2.5zM13 6v8h4.5z"),
     ("/console/users", "Users", "M7 6a3 3 0 1 0 6 0 3 3 0 1 0-6 0M4 17c0-7 12-7 12 0"),
     ("/console/quotas", "Quotas", "M4.5 16a7.5 7.5 0 1 1 11 0M10 11.5l3-4"),
     ("/console/transactions", "Transactions", "M3 6.5h14l-3-3M17 13.5H3l3 3"),

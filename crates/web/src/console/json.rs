@@ -69,6 +69,7 @@ async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJs
             Box::new(schemas::describe(&registry()?, or("subject", "?"), or("version", "latest")).await?)
         }
         "/console/transactions" => Box::new(transaction::open(&admin().await?, &[]).await?),
+        "/console/mirrors" => Box::new(tools::mirror::describe(&admin().await?).await?),
         "/console/quotas" => Box::new(tools::quota::list(&admin().await?).await?),
         "/console/configs" => {
             let resource = config::resource(config::kind(or("kind", "broker"))?, or("name", "default"))?;

@@ -221,9 +221,10 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
         ("Retention", html!("{}", retention.unwrap_or_else(|| "?".to_owned()))),
     ]);
     let main = html!(
-        "{}{}{}{}{}{}{}{}<h2>Partitions</h2>{}{}{}",
+        "{}{}{}{}{}{}{}{}{}<h2>Partitions</h2>{}{}{}",
         heading(name, forms),
         tabs(name, "Overview"),
+        super::mirrors::notice(&described.configs).unwrap_or_default(),
         error.map(|error| unknown(&format!("Some configs or offsets are unavailable: {error}."))).unwrap_or_default(),
         figures,
         super::schemas::of_topic(of, name).await,

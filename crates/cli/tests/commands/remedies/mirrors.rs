@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::site::Site;
-use crate::Node;
+use crate::{Node, console::Console};
 
 fn partition(site: &Site) -> Value {
     let report: Value = serde_json::from_str(&site.ok("mirror describe dr --output json")).unwrap();
@@ -42,6 +42,13 @@ fn a_mirror_recovers_from_a_pause_and_from_writes_on_both_sides() {
     let failed = site.problem("mirror_failed", "has failed");
     assert_eq!((&partition(&site)["state"], &partition(&site)["diverged_at"]), (&"FAILED".into(), &2.into()));
     has("a\nb\nstranded\n");
+    let console = Console::with(&["-b", &site.address(1)]);
+    let shown = [source.address.as_str(), "■ FAILED", ">unknown<", "role=\"alert\""];
+    site.until(|| {
+        let page = console.answered("/console/mirrors");
+        shown.iter().all(|text| page.contains(*text)).then_some(())
+    });
+    assert!(console.answered("/console/topic?name=orders").contains("read-only topic of mirror"));
     failed.follow_and_agree("mirror recover");
     has(&source.ok(&["consume", "orders"]));
     site.recovers_from("mirror_failed");
