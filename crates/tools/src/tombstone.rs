@@ -14,20 +14,19 @@ use protocol::{
     types::TopicPartition,
 };
 
-use crate::{
-    Error,
-    consume::POLL,
-    error::{Activity, RequiredAcl},
-    offsets::PartitionOffsets,
-    writer::Placed,
-};
+use crate::{Error, consume::POLL, offsets::PartitionOffsets, writer::Placed};
 
 /// Keeps the search within the memory budget of an HTTP request.
 const FETCH_BYTES: i32 = 4 << 20;
 
+/// Ends the warning about a tombstone whose partition the search did not determine.
+pub const FALLBACK: &str = "the default partitioner chooses the tombstone's partition; if a client with another \
+                            partitioner wrote the key, specify the partition";
+
 #[derive(Debug, Default)]
 pub struct Placement {
-    /// A copy of each tombstone for every partition in which its key has a value.
+    /// A copy of each tombstone for every partition in which its key has a value, or one without a
+    /// partition if there is none.
     pub records: Vec<Placed>,
     /// The indexes of the tombstones whose key has no value in any partition.
     pub not_found: Vec<usize>,
@@ -41,15 +40,15 @@ pub async fn place(cluster: &Cluster, topic: &str, tombstones: &[NewRecord]) -> 
     let keys = tombstones.iter().filter_map(|record| record.key.as_deref());
     let mut holders = keys.map(|key| (key, SortedSet::new())).collect();
     // A waiting fetch would block the caller's other requests on a shared connection.
-    search(&cluster.apart(), topic, &mut holders).await.map_err(|error| {
-        let error = Error::from(error).prefixed("cannot search for the key without an explicit partition");
-        error.during(Activity::Consume { is_by_regex: false }).requires(RequiredAcl::consumer(&[topic], None))
-    })?;
+    search(&cluster.apart(), topic, &mut holders).await?;
     let mut placement = Placement::default();
     for (index, record) in tombstones.iter().enumerate() {
         match record.key.as_deref().and_then(|key| holders.get(key)).filter(|found| !found.is_empty()) {
             Some(found) => placement.records.extend(found.iter().map(|partition| (Some(*partition), record.clone()))),
-            None => placement.not_found.push(index),
+            None => {
+                placement.records.push((None, record.clone()));
+                placement.not_found.push(index);
+            }
         }
     }
     Ok(placement)

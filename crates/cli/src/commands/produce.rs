@@ -100,8 +100,8 @@ pub(crate) struct Produce {
     tombstone: bool,
     /// Write a tombstone for this key, which deletes it from a compacted topic, and read no input; may be repeated
     ///
-    /// The command reads the whole topic, writes to each partition in which the key has a value, and warns if there is
-    /// none. With --partition, it writes to that partition without reading.
+    /// The command reads the whole topic, and writes to each partition in which the key has a value. If there is none,
+    /// or the topic cannot be read, it warns and uses the default partitioner. --partition skips the search.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["file", "key", "key_separator", "tombstone"])]
     #[arg(conflicts_with_all = ["input", "keep_partitions", "skip", "as_is", "value_type"])]
     #[arg(allow_negative_numbers = true)]
@@ -286,7 +286,7 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     let (is_idempotent, skip) = (options.idempotent, command.skip.clone().unwrap_or_default());
     let (admin, program) = (Admin::new(cluster.clone()), context.out.program.clone());
     let expiry = expired::confirm(&admin, command, &program).await?;
-    let mut missing_keys = Vec::new();
+    let mut missing_keys = None;
     let input = match lines {
         Some(lines) => Source::Lines(lines),
         None => Source::Tombstones(tombstones(&cluster, command, &layout, &mut missing_keys).await?),
@@ -336,7 +336,7 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     if let Some((expiry, count)) = expiry.zip(expired) {
         expired::report(&admin, command, &expiry, count).await;
     }
-    if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written, &missing_keys) }
+    if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written, missing_keys) }
 }
 
 /// What to write.
@@ -345,12 +345,12 @@ enum Source {
     Tombstones(Vec<Placed>),
 }
 
-/// The records for `--delete`. Adds the keys that need none to `missing`.
+/// The records for `--delete`. If the search completes, sets `missing` to the keys that have no value.
 async fn tombstones(
     cluster: &Cluster,
     command: &Produce,
     layout: &Layout,
-    missing: &mut Vec<String>,
+    missing: &mut Option<Vec<String>>,
 ) -> Result<Vec<Placed>> {
     let records = command.delete.iter().map(|key| layout.tombstone(key)).collect::<Result<Vec<_>, _>>()?;
     if command.partition.is_some() {
@@ -359,11 +359,21 @@ async fn tombstones(
     if io::stderr().is_terminal() && !command.quiet {
         note!("Searching all partitions of {}...", command.topic);
     }
-    let placement = tombstone::place(cluster, &command.topic, &records).await?;
-    for key in placement.not_found.into_iter().map(|index| &command.delete[index]) {
-        note!("warning: no partition of {} has a value for key '{key}', so it was not deleted", command.topic);
-        missing.push(key.clone());
+    let topic = &command.topic;
+    let placed = tombstone::place(cluster, topic, &records).await;
+    let placement = match placed {
+        Ok(placement) => placement,
+        Err(error) if error.is_not_found() => return Err(error.into()),
+        Err(error) => {
+            note!("warning: cannot search {topic} for the key ({}), so {}", error.reason(), tombstone::FALLBACK);
+            return Ok(records.into_iter().map(|record| (None, record)).collect());
+        }
+    };
+    let keys = placement.not_found.iter().map(|index| command.delete[*index].clone()).collect::<Vec<_>>();
+    for key in &keys {
+        note!("warning: no partition of {topic} has a value for key '{key}', so {}", tombstone::FALLBACK);
     }
+    *missing = Some(keys);
     Ok(placement.records)
 }
 

@@ -21,8 +21,12 @@ fn a_key_is_deleted_from_every_partition_that_has_a_value_for_it() {
     let delete = || node.json(&words("produce users --delete -7 --delete 8 --key-type long"));
     assert_eq!(delete()["keys_not_found"], json!(["8"]));
     for (partition, records) in [(0, "-7=1;-7=-1;"), (1, ""), (2, "-7=1;-7=-1;")] {
-        assert_eq!(node.ok(&words(&format!("consume users -p {partition} --key-type long --format %k=%V;"))), records);
+        let consume = format!("consume users -p {partition} --key=-7 --key-type long --format %k=%V;");
+        assert_eq!(node.ok(&words(&consume)), records);
     }
+    assert_eq!(node.ok(&words("consume users --key 8 --key-type long --format %V;")), "-1;");
+    let (code, _, said) = outcome(&node, "produce users --delete 9 --key-type long", "");
+    assert!(code == 0 && said.contains("key '9', so the default partitioner"), "{said}");
     assert_eq!(delete()["keys_not_found"], json!(["-7", "8"]));
 
     // An aborted tombstone has deleted nothing. The records are large enough to be sent before the invalid line.

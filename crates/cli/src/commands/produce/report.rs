@@ -38,7 +38,13 @@ pub(super) fn lines_to_skip(text: &str) -> Result<LineSet, String> {
     }
 }
 
-pub(super) fn written(out: &mut Out, command: &Produce, written: &Written, missing_keys: &[String]) -> Result<()> {
+/// `missing_keys` is `None` unless a search for the keys to delete has completed.
+pub(super) fn written(
+    out: &mut Out,
+    command: &Produce,
+    written: &Written,
+    missing_keys: Option<Vec<String>>,
+) -> Result<()> {
     let (topic, count) = (&command.topic, written.values().map(|(count, _)| count).sum::<i64>());
     if out.is_json() {
         let partitions: Vec<_> = written

@@ -237,13 +237,12 @@ fn a_tombstone_goes_to_every_partition_that_holds_its_key() {
     it.submit(WRITE, "", "key=a&tombstone=1", 303);
     it.submit(&format!("{WRITE}&partition=2&offset=1"), "", "key=b&partition=2&tombstone=1", 303);
     it.submit(WRITE, "", "key=c&partition=1&tombstone=1", 303);
-    for key in ["a", "absent"] {
-        assert!(it.submit(WRITE, "", &format!("key={key}&tombstone=1"), 422).contains("No partition of keys"));
-    }
+    it.submit(WRITE, "", "key=absent&tombstone=1", 303);
     let records = it.run("consume keys -o json");
     let records = records.lines().map(|line| line.parse::<Value>().unwrap()).filter(|one| one["value"].is_null());
     let mut places =
         records.map(|one| format!("{}{}", one["key"].as_str().unwrap(), one["partition"])).collect::<Vec<_>>();
     places.sort_unstable();
-    assert_eq!(places, ["a0", "a2", "b0", "b2", "c1"]);
+    assert!(places.remove(2).starts_with("absent"), "a key without a value also gets a tombstone");
+    assert_eq!(places, ["a0", "a2", "b2", "c1"]);
 }

@@ -1,12 +1,12 @@
 //! Writes a record, or an old one again.
 
-use std::time::Duration;
+use std::{slice, time::Duration};
 
 use client::{consumer::ConsumedRecord, escape, producer::NewRecord, search::WithSchema};
 use http::Status;
 use registry::codec::{Encoder, Framed, Known, Part};
 use tokio::time::timeout;
-use tools::{human, tombstone};
+use tools::{human, tombstone, writer::Placed};
 
 use super::{
     Done, Failure, Form, FormError, Preview, Proposal, Rejection, connect,
@@ -161,9 +161,8 @@ pub(super) async fn write<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
             }
         }
     }
-    // Another key belongs into its own partition, and a deleted key may be in several.
-    let is_deletion = is_null && record.key.is_some() && old.as_ref().is_none_or(|old| old.value.is_some());
-    let is_inherited = unchanged("partition").is_some() && (unchanged("key").is_none() || is_deletion);
+    // Another key belongs in its own partition.
+    let is_inherited = unchanged("partition").is_some() && unchanged("key").is_none();
     let partition = rest::number("partition", input.get("partition"))?.filter(|_| !is_inherited);
     // A schema that could not be loaded for lack of memory may have led to the wrong encoder.
     budget::Account::current().failure().map_or(Ok(()), Err).map_err(Problem::from)?;
@@ -179,21 +178,32 @@ pub(super) async fn write<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
     }))
 }
 
-/// Writes a tombstone to each partition that holds its key, whichever partitioner put it there.
-async fn delete_key<'a>(visit: &'a Visit, name: &'a str, record: NewRecord) -> Result<Proposal<'a>, FormError> {
-    let needs_partition =
-        |why: &str| FormError::from(format!("{why}, so no tombstone was written; specify a partition"));
+/// A copy of the tombstone for each partition that holds its key, or the reason why none is known.
+async fn place(visit: &Visit, name: &str, record: &NewRecord) -> Result<Result<Vec<Placed>, String>, FormError> {
     if !visit.open.records {
-        return Err(needs_partition("this console does not allow searching for the key"));
+        return Ok(Err("this console does not allow searching for the key".to_owned()));
     }
-    let permit = visit.site.searches.try_acquire(&visit.identity.owner());
-    let _permit = permit.ok_or_else(|| needs_partition("too many searches are running"))?;
+    let Some(_permit) = visit.site.searches.try_acquire(&visit.identity.owner()) else {
+        return Ok(Err("too many searches are running to search for the key".to_owned()));
+    };
     let admin = connect(visit).await?;
-    let placed = timeout(SEARCH_TIMEOUT, tombstone::place(admin.cluster(), name, &[record])).await;
-    let records = placed.map_err(|_| needs_partition("the search for the key timed out"))??.records;
-    if records.is_empty() {
-        return super::wrong(format!("no partition of {name} has a value for this key, so no tombstone was written"));
-    }
+    let placed = timeout(SEARCH_TIMEOUT, tombstone::place(admin.cluster(), name, slice::from_ref(record))).await;
+    budget::Account::current().failure().map_or(Ok(()), Err).map_err(Problem::from)?;
+    Ok(match placed {
+        Ok(Ok(placement)) if placement.not_found.is_empty() => Ok(placement.records),
+        Ok(Ok(_)) => Err(format!("no partition of {name} has a value for this key")),
+        Ok(Err(error)) => Err(format!("the search for the key failed ({})", error.reason())),
+        Err(_) => Err("the search for the key timed out".to_owned()),
+    })
+}
+
+/// Writes a tombstone to each partition that holds its key, or else to the default partitioner's partition.
+async fn delete_key<'a>(visit: &'a Visit, name: &'a str, record: NewRecord) -> Result<Proposal<'a>, FormError> {
+    let placed = place(visit, name, &record).await?;
+    let (records, warning) = match placed {
+        Ok(records) => (records, String::new()),
+        Err(why) => (vec![(None, record)], format!(" Warning: {why}, so {}.", tombstone::FALLBACK)),
+    };
     Ok(Proposal::custom(Preview::default(), async move {
         let mut written = Vec::new();
         let partitions =
@@ -207,7 +217,7 @@ async fn delete_key<'a>(visit: &'a Visit, name: &'a str, record: NewRecord) -> R
                 }
             }
         }
-        let done = Done::new(format!("Produced a tombstone to {name}, {}.", partitions(&written)));
-        Ok(done.then(link("/console/records", &[("topics", name)])))
+        let then = visit.open.records.then(|| link("/console/records", &[("topics", name)]));
+        Ok(Done { then, ..Done::new(format!("Produced a tombstone to {name}, {}.{warning}", partitions(&written))) })
     }))
 }
