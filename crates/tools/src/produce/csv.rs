@@ -45,6 +45,8 @@ pub struct CsvRows<R> {
     columns: Option<Vec<String>>,
     /// The number of the current row.
     number: u64,
+    /// Whether the last row ended with `\r`, so that a following `\n` belongs to it.
+    is_after_cr: bool,
 }
 
 fn invalid(problem: String) -> io::Error {
@@ -54,15 +56,28 @@ fn invalid(problem: String) -> io::Error {
 impl<R: BufRead> CsvRows<R> {
     /// Waits for the header.
     pub fn new(mut input: R, options: CsvOptions) -> io::Result<Self> {
-        let (mut header, mut delimiter) = sniff(&mut input)?;
+        let (mut header, mut candidates) = sniff(&mut input)?;
+        let mut is_after_cr = false;
+        // Spreadsheets do not show this line, so it is not a row.
         if let [b's', b'e', b'p', b'=', declared, b'\r' | b'\n'] | [b'"', b's', b'e', b'p', b'=', declared, b'"', _] =
             header[..]
         {
-            (header, delimiter) = (Vec::new(), declared);
+            is_after_cr = header.ends_with(b"\r");
+            (header, candidates) = (Vec::new(), vec![declared]);
         }
-        let parser = ReaderBuilder::new().delimiter(options.delimiter.unwrap_or(delimiter)).build();
+        let delimiter = match (options.delimiter, candidates.as_slice()) {
+            (Some(delimiter), _) | (None, &[delimiter]) => delimiter,
+            (None, []) => b',',
+            (None, several) => {
+                let names = crate::human::list(several.iter().map(|byte| format!("'{}'", byte.escape_ascii())));
+                return Err(invalid(format!(
+                    "the header has several possible delimiters ({names}); choose one with --delimiter"
+                )));
+            }
+        };
+        let parser = ReaderBuilder::new().delimiter(delimiter).build();
         let input = BufReader::with_capacity(64 << 10, Cursor::new(header).chain(input));
-        Ok(Self { input, parser, options, encoding: Encoding::Undecided, columns: None, number: 0 })
+        Ok(Self { input, parser, options, encoding: Encoding::Undecided, columns: None, number: 0, is_after_cr })
     }
 
     /// Whether the input has turned out not to be UTF-8.
@@ -129,6 +144,19 @@ impl<R: BufRead> CsvRows<R> {
     }
 
     fn read_row(&mut self) -> io::Result<Option<Vec<Vec<u8>>>> {
+        // The parser skips empty lines, but they count as rows.
+        loop {
+            let Some(byte) = self.input.fill_buf()?.first().copied() else { return Ok(None) };
+            if !matches!(byte, b'\r' | b'\n') {
+                break;
+            }
+            self.input.consume(1);
+            let ends_last_row = self.is_after_cr && byte == b'\n';
+            self.is_after_cr = byte == b'\r';
+            if !ends_last_row {
+                return Ok(Some(Vec::new()));
+            }
+        }
         let (mut cells, mut cell, mut size, mut output) = (Vec::new(), Vec::new(), 0, [0; 1024]);
         loop {
             let buffer = self.input.fill_buf()?;
@@ -136,6 +164,7 @@ impl<R: BufRead> CsvRows<R> {
             // The parser would accept an unclosed quote at the end. A final newline reveals it by becoming cell text.
             let (result, read, written) = self.parser.read_field(if is_end { b"\n" } else { buffer }, &mut output);
             if !is_end {
+                self.is_after_cr = buffer[..read].ends_with(b"\r");
                 self.input.consume(read);
             }
             cell.extend_from_slice(&output[..written]);
@@ -177,24 +206,24 @@ fn from_windows_1252(byte: u8) -> char {
     byte.checked_sub(0x80).and_then(|index| WINDOWS_1252.chars().nth(index.into())).unwrap_or(byte.into())
 }
 
-/// Reads the first non-empty line, and picks the most frequent delimiter outside quotes.
-fn sniff(input: &mut impl BufRead) -> io::Result<(Vec<u8>, u8)> {
-    // Later ones win a tie, because they are less likely to be part of a name.
-    let mut counts = [(b',', 0), (b';', 0), (b'\t', 0)];
-    let (mut line, mut is_quoted) = (Vec::new(), false);
+/// Reads through the first non-empty line, and returns the input so far and the possible delimiters outside quotes.
+fn sniff(input: &mut impl BufRead) -> io::Result<(Vec<u8>, Vec<u8>)> {
+    let (mut text, mut candidates) = (Vec::new(), Vec::new());
+    let (mut is_quoted, mut has_begun) = (false, false);
     for byte in input.bytes().take(HEADER_BYTES_MAX) {
         let byte = byte?;
-        line.push(byte);
+        text.push(byte);
         match byte {
             b'"' => is_quoted = !is_quoted,
             _ if is_quoted => {}
-            b'\r' | b'\n' if line.len() == 1 => line.clear(),
-            b'\r' | b'\n' => break,
-            _ => counts.iter_mut().filter(|(delimiter, _)| *delimiter == byte).for_each(|(_, count)| *count += 1),
+            b'\r' | b'\n' if has_begun => break,
+            b'\r' | b'\n' => continue,
+            b',' | b';' | b'\t' if !candidates.contains(&byte) => candidates.push(byte),
+            _ => {}
         }
+        has_begun = true;
     }
-    let most = counts.into_iter().filter(|(_, count)| *count > 0).max_by_key(|(_, count)| *count);
-    Ok((line, most.map_or(b',', |(delimiter, _)| delimiter)))
+    Ok((text, candidates))
 }
 
 #[cfg(test)]
@@ -228,11 +257,24 @@ mod tests {
     }
 
     #[test]
+    fn an_ambiguous_header_requires_a_delimiter() {
+        let input = b"Name, Vorname;Preis (netto, EUR)\nMeier, Ute;1,50\n";
+        assert!(values(input, CsvOptions::default()).unwrap_err().contains("--delimiter"));
+        let given = values(input, CsvOptions { delimiter: Some(b';'), ..<_>::default() });
+        assert_eq!(given.unwrap(), [r#"{"Name, Vorname":"Meier, Ute","Preis (netto, EUR)":"1,50"}"#]);
+        assert_eq!(values(b"\"a,b\";c\n1;2\n", CsvOptions::default()).unwrap(), [r#"{"a,b":"1","c":"2"}"#]);
+    }
+
+    #[test]
     fn malformed_input_is_reported_with_its_row() {
         for (input, problem) in [
             (&b"a,b\n1,\"2\n3,4\n"[..], "row 2: a quote is never closed"),
             (b"a,b\n1,\"", "row 2: a quote is never closed"),
             (b"a,b\n1,2\n1,2,3\n", "row 3: column 3 has no name"),
+            (b"a,b\n\n\n1,2,3\n", "row 4: column 3 has no name"),
+            (b"\r\na,b\r\n\r\n1,\"\r\n\r\n\"\r\n1,2,3\r\n", "row 5: column 3 has no name"),
+            (b"a,b\r\r1,2,3\r", "row 3: column 3 has no name"),
+            (b"sep=;\r\na;b\r\n\r\n1;2;3\r\n", "row 3: column 3 has no name"),
             (b"a,a\n", "row 1: the header has two columns named 'a'"),
             (b"x,y\n", "row 1: the header has no column 'a'"),
             (b"a\n\xc3\xbc\n\xfc\n", "row 3: invalid UTF-8"),
