@@ -114,7 +114,7 @@ async function sortAndExport (browser, url) {
   assert.deepEqual(await names(), ['shipments', 'payments'])
 
   await page.goto(`${url}/console/records?topics=orders&text=ORDER-4712&ignore-case=1`)
-  const button = page.getByRole('link', { name: 'Export as CSV' })
+  const button = page.getByRole('link', { name: 'Export this page as CSV' })
   const [file] = await Promise.all([page.waitForEvent('download'), button.click()])
   assert.equal(file.suggestedFilename(), 'records.csv')
   assert.match(readFileSync(await file.path(), 'utf8'), /^\uFEFFtopic,.*\r\n.*order-4712.*\r\n$/)

@@ -26,7 +26,7 @@ pub(super) fn links(request: &Request) -> Html {
         let query = request.query.iter().map(|(name, value)| (&**name, &**value));
         let query = query.filter(|(name, value)| !value.is_empty() && !["done", "format"].contains(name));
         let to = link("/console/records/export", &query.chain([("format", format)]).collect::<Vec<_>>());
-        html!("<a class=\"button\" href=\"{}\">Export as {}</a>", to, name)
+        html!("<a class=\"button\" href=\"{}\">Export this page as {}</a>", to, name)
     };
     [("jsonl", "JSON Lines"), ("csv", "CSV")].into_iter().map(button).collect()
 }
@@ -48,7 +48,7 @@ pub(in crate::console) async fn answer(visit: &Visit) -> Result<Response, Failur
     let mut plan = Plan::new(state, request, fields).await?;
     plan.query.is_export = true;
     let collected = timeout(COLLECT_TIMEOUT, plan.collect(state, request)).await;
-    let (records, outcome, _) = collected.map_err(|_| unavailable(TIMED_OUT))?;
+    let (records, outcome, neighbours) = collected.map_err(|_| unavailable(TIMED_OUT))?;
     Account::current().failure().map_or(Ok(()), Err)?;
     if records.is_empty() {
         return Err(match outcome.gaps.left_out.values().next() {
@@ -70,7 +70,8 @@ pub(in crate::console) async fn answer(visit: &Visit) -> Result<Response, Failur
             return Err(unavailable("There is not enough memory to export these records"));
         }
     }
-    let name = if outcome.gaps.is_empty() { "records" } else { "records-incomplete" };
+    let has_other_pages = outcome.next.is_some() || request.has("before") || neighbours.iter().any(Option::is_some);
+    let name = if outcome.gaps.is_empty() && !has_other_pages { "records" } else { "records-incomplete" };
     let headers = vec![("content-disposition", format!("attachment; filename=\"{name}.{format}\""))];
     Ok(Response { headers, ..Response::new(Status::Ok, kind, lines.into_text()) })
 }
