@@ -44,6 +44,8 @@ pub struct GroupList {
     pub may_hide: bool,
     /// The coordinators that did not answer. Their groups are missing.
     pub unanswered: Vec<(BrokerId, AdminError)>,
+    /// Whether the lags may omit topics, because coordinators silently omit the offsets in unauthorized ones.
+    pub may_hide_topics: bool,
     /// `None` before [`Self::measure_lag`].
     lags: Option<SortedMap<String, Option<Total>>>,
 }
@@ -56,16 +58,12 @@ impl GroupList {
         }
         let silent = self.unanswered.iter().map(|(id, _)| *id).collect::<Vec<_>>();
         let (lags, may_hide_topics) = tokio::join!(total_lags(admin, &silent), hidden::may_hide_topics(admin));
-        let mut lags = lags?;
-        // Coordinators silently omit the offsets in unauthorized topics.
-        if may_hide_topics {
-            lags.values_mut().for_each(|lag| *lag = Some(Total { is_whole: false, ..lag.unwrap_or(Total::UNKNOWN) }));
-        }
-        self.lags = Some(lags);
+        self.lags = Some(lags?);
+        self.may_hide_topics = may_hide_topics;
         Ok(())
     }
 
-    /// A group's total lag; `None` if it has neither offsets nor assigned partitions.
+    /// A group's lag in the visible topics; `None` if it has neither offsets nor assigned partitions in them.
     #[must_use]
     pub fn lag(&self, id: &str) -> Option<Total> {
         self.lags.as_ref().and_then(|lags| lags.get(id).copied()).unwrap_or(Some(Total::UNKNOWN))
@@ -101,7 +99,7 @@ async fn with_gaps(
 ) -> Result<GroupList, AdminError> {
     let may_hide = hidden::may_hide_groups(admin).await;
     let leaderless = topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await?;
-    Ok(GroupList { items, leaderless, may_hide, unanswered, lags: None })
+    Ok(GroupList { items, leaderless, may_hide, unanswered, may_hide_topics: false, lags: None })
 }
 
 impl ToJson for GroupList {
@@ -109,7 +107,11 @@ impl ToJson for GroupList {
         let groups = self.items.iter().map(|group| {
             let mut object = group.to_json();
             if self.lags.is_some() {
-                object["lag"] = self.lag(&group.id).and_then(Total::exact).into();
+                let lag = self.lag(&group.id).and_then(Total::exact);
+                object["lag"] = lag.filter(|_| !self.may_hide_topics).into();
+                if self.may_hide_topics {
+                    object["visible_lag"] = lag.into();
+                }
             }
             object
         });
@@ -142,4 +144,20 @@ async fn positions(
     is_share: bool,
 ) -> Result<SortedMap<TopicPartition, GroupPosition>, AdminError> {
     Ok(admin.group_offsets(id, is_share).await?.positions.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_in_visible_topics_is_not_reported_as_the_total() {
+        let group =
+            GroupListing { id: "g".into(), state: String::new(), kind: String::new(), protocol_type: String::new() };
+        let lags = Some([("g".to_owned(), Total::of([Some(0)]))].into_iter().collect());
+        let (items, unanswered) = (vec![group], Vec::new());
+        let list = GroupList { items, leaderless: 0, may_hide: true, unanswered, may_hide_topics: true, lags };
+        let json = list.to_json();
+        assert_eq!((&json["groups"][0]["lag"], &json["groups"][0]["visible_lag"]), (&Value::Null, &json!(0)));
+    }
 }

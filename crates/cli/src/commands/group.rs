@@ -139,7 +139,8 @@ fn print_list(out: &mut Out, groups: &GroupList, if_none: &str) -> Result<()> {
     if groups.items.is_empty() {
         return Ok(out.advice(if_none)?);
     }
-    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL TYPE", ">LAG"]);
+    let lag_title = if groups.may_hide_topics { ">LAG IN VISIBLE TOPICS" } else { ">LAG" };
+    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL TYPE", lag_title]);
     for group in &groups.items {
         let or_dash = |text: &str| text::or_dash(Some(text).filter(|text| !text.is_empty()));
         let lag = text::or_dash(groups.lag(&group.id).map(|lag| listing::cell(lag, text::count)));
