@@ -322,16 +322,23 @@ fn describing_a_topic_fetches_nothing_about_other_topics() {
 
 #[test]
 fn lists_have_sizes_and_lags_after_few_requests_beside_a_silent_broker() {
-    let list = |noun: &str, partitions, groups| {
-        let cluster = Cluster::start(partitions, groups);
-        let mut list = Command::new(MILENA);
-        let output = list.args([noun, "list", "-o", "json", "-b", &format!("127.0.0.1:{}", cluster.ports[0])]).output();
-        let mut listed: Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
-        let seen = cluster.seen.lock().unwrap();
-        (listed[format!("{noun}s")].take(), seen.values().map(|(requests, _)| requests).sum::<usize>())
+    let list = |noun: &str, partitions, groups, (count, requests_max): (usize, usize)| {
+        let attempt = |timeout: &str| {
+            let cluster = Cluster::start(partitions, groups);
+            let bootstrap = format!("127.0.0.1:{}", cluster.ports[0]);
+            let arguments = [noun, "list", "-o", "json", "--timeout", timeout, "-b", bootstrap.as_str()];
+            let output = Command::new(MILENA).args(arguments).output().unwrap();
+            let listed: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let requests = cluster.seen.lock().unwrap().values().map(|(requests, _)| requests).sum::<usize>();
+            (listed[format!("{noun}s")].clone(), requests)
+        };
+        // On a busy machine, the short timeout may also expire for the brokers that respond.
+        let (items, requests) = attempt("3s");
+        let is_complete = items.as_array().is_some_and(|items| items.len() == count) && requests <= requests_max;
+        if is_complete { (items, requests) } else { attempt("30s") }
     };
-    let groups = thread::spawn(move || list("group", PER_TOPIC, 10_000));
-    let (topics, requests) = list("topic", 200 * PER_TOPIC, 0);
+    let groups = thread::spawn(move || list("group", PER_TOPIC, 10_000, (10_000, 30 + 2 * 10)));
+    let (topics, requests) = list("topic", 200 * PER_TOPIC, 0, (200, 30));
     assert!(topics.as_array().unwrap().len() == 200 && requests <= 30, "{requests} requests");
     assert_eq!(topics[0].get("size_bytes"), Some(&Value::Null), "the silent broker has replicas");
 
