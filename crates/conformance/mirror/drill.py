@@ -5,7 +5,6 @@ import os
 import re
 import signal
 import subprocess
-from collections import defaultdict
 from pathlib import Path
 
 from servers import LIMIT, expect_in, free_port
@@ -17,8 +16,10 @@ GUIDE = Path(__file__).parents[3] / "docs/guides/backup-and-disaster-recovery.md
 
 def drill() -> str:
     section = GUIDE.read_text().split("\n## Practice on a laptop\n")[1].split("\n## ")[0]
-    script, ports = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)), defaultdict[str, int](free_port)
-    script = re.sub(r"\b(?:909|808)\d\b", lambda port: str(ports[port[0]]), script)
+    script = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL))
+    # Each node's controller listens on the port after the broker's.
+    ports = {name: free_port() for name in ("9092", "9093", "9094", "9095", "8081", "8082")}
+    script = re.sub("|".join(ports), lambda port: str(ports[port[0]]), script)
     home = HOME / "drill"
     (home / "bin").mkdir(parents=True)
     (home / "bin/milena").symlink_to(MILENA)
