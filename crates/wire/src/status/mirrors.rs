@@ -25,8 +25,8 @@ pub struct MirrorPartitionStatus {
     pub partition: i32,
     /// The revision of the topic's `milena.mirror` config that the leader follows.
     pub revision: u64,
-    /// Whether the leader has done what that revision requires: compared its log with the source's (`LOG_ALIGNMENT`),
-    /// committed the producer reset (`STOPPING`), or truncated together with its ISR. Otherwise always true.
+    /// Whether the leader has done what that revision requires: passed the comparison with the source (`LOG_ALIGNMENT`,
+    /// `MIRRORING`) or committed the producer reset (`STOPPING`), and completed any truncation together with its ISR.
     pub is_settled: bool,
     /// The high watermark here.
     pub destination_offset: Offset,
@@ -36,9 +36,10 @@ pub struct MirrorPartitionStatus {
     pub last_source_offset: Option<Offset>,
     /// The time since the source last responded for this partition.
     pub source_age_ms: Option<u64>,
-    /// How long `source_offset` has been observed without changing.
+    /// For how long the source is known to have taken no records, committed or not.
     pub source_unchanged_ms: Option<u64>,
-    /// The time since the partition was last caught up: 0 if it is now.
+    /// The time since the partition was last caught up: 0 if it is now. After a stop, it is instead the time
+    /// since the source was first seen to take new records, and 0 if it has taken none.
     pub lag_ms: Option<u64>,
     /// How many transactions are open in the log here.
     pub open_transactions: usize,

@@ -38,10 +38,10 @@ fn topics(names: &[&String]) -> String {
 
 pub(super) fn print_start(out: &mut Out, plan: &StartPlan) -> Result<()> {
     out.line(format!(
-        "This makes {} read-only: their producers get errors.",
+        "This makes {} read-only, so producers get errors.",
         topics(&plan.topics.iter().collect::<Vec<_>>())
     ))?;
-    out.line(format!("They follow {} once their logs match, and take its configs and retention.", plan.source))?;
+    out.line(format!("Once the logs match, records, configs and deletions are copied from {}.", plan.source))?;
     Ok(out.line(format!("New topics there are copied if they match {}", plan.include))?)
 }
 
@@ -64,7 +64,7 @@ pub(super) fn print_stop(out: &mut Out, plan: &StopPlan) -> Result<()> {
         ))?;
         out.line("A transaction over several partitions may be committed in some and aborted in others.")?;
     } else {
-        out.line(format!("This waits until {topics} have caught up, and then makes them writable."))?;
+        out.line(format!("This makes {topics} writable, once everything has been copied."))?;
     }
     if plan.ends_mirror {
         out.line("New topics and ACLs are no longer copied.")?;
