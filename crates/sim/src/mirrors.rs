@@ -1,8 +1,8 @@
 //! Two clusters that mirror one topic from each other.
 //!
-//! Each cluster is a [`World`] with its usual faults. [`Regions`] runs the events of both in one time order, carries the
-//! connections between them, and adds faults of its own: cut links, and the loss of a whole cluster. Both clusters have
-//! producers at all times, whose IDs overlap. One consumer group moves between them, and an operator issues commands.
+//! Each cluster is a [`World`] with its usual faults. [`Regions`] runs the events of both in one time order, carries
+//! the connections between them, and adds faults of its own: cut links, and the loss of a whole cluster. Both clusters
+//! always have producers, whose IDs overlap. One consumer group moves between them, and an operator issues commands.
 //!
 //! | invariant | checked in |
 //! |---|---|

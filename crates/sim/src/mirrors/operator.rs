@@ -37,7 +37,7 @@ const PACE_NS: u64 = 4 * SECOND;
 /// `--timeout` of a planned stop, while there are faults.
 const STOP_TIMEOUT_NS: u64 = 25 * SECOND;
 
-/// A step of a command. All but the last ones of a planned stop can fail, which cancels the command.
+/// A step of a command.
 #[derive(Clone, Debug)]
 enum Step {
     /// Creates the mirror unless it exists, or removes its rate limit once the faults have ended.

@@ -111,7 +111,9 @@ impl Ledger {
             return Ok(());
         };
         log.end = log.end.min(record_of(log.entries[first].0).offset);
-        let mut removed = log.entries.drain(first..);
+        // Records below the previous log start were deleted already.
+        let start = log.start;
+        let mut removed = log.entries.drain(first..).filter(|(entry, _)| record_of(*entry).offset >= start);
         match removed.find(|removed| is_newest && !self.may_truncate(term, *removed)) {
             Some((entry, _)) => Err(format!("{:?} was committed, and is gone", record_of(entry))),
             None => Ok(()),
