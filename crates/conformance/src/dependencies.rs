@@ -39,6 +39,7 @@ pub const KAFKAJS: Dependency = Dependency::new(
 );
 pub const KAFKA_GO: Dependency = Dependency::new("kafka-go", Source::Go("clients/go"));
 pub const KCAT: Dependency = Dependency::new("kcat", Source::Program { package: "kcat" });
+pub const SHELLCHECK: Dependency = Dependency::new("shellcheck", Source::Program { package: "shellcheck" });
 pub const OPENSSL: Dependency = Dependency::new("openssl", Source::Program { package: "openssl" });
 
 pub const CHROMIUM: Dependency = Dependency::new("chromium", Source::Program { package: "chromium" });

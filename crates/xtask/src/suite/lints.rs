@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use conformance::checks::Context;
-use conformance::dependencies::{ACTIONLINT, CARGO_DENY, PROMTOOL};
+use conformance::dependencies::{ACTIONLINT, CARGO_DENY, PROMTOOL, SHELLCHECK};
 use conformance::process::there_is;
 use conformance::report::Skip;
 
@@ -18,7 +18,17 @@ pub(super) fn format(cx: &mut Context) -> Result<()> {
 pub(super) fn workflows(cx: &mut Context) -> Result<()> {
     // Without file names, it only works in a Git repository.
     let files = root().join(".github/workflows").read_dir()?.map(|file| Ok(file?.path()));
-    lint(cx, "actionlint", Command::new(ACTIONLINT.install()?).args(files.collect::<Result<Vec<_>>>()?))
+    lint(
+        cx,
+        "actionlint",
+        Command::new(ACTIONLINT.install()?).arg("-shellcheck=").args(files.collect::<Result<Vec<_>>>()?),
+    )
+}
+
+pub(super) fn image_scripts(cx: &mut Context) -> Result<()> {
+    let files = root().join("packaging/image").read_dir()?.map(|file| Ok(file?.path()));
+    let mut shellcheck = Command::new(SHELLCHECK.install()?);
+    lint(cx, "shellcheck", shellcheck.arg("--severity=warning").args(files.collect::<Result<Vec<_>>>()?))
 }
 
 pub(super) fn alerts(cx: &mut Context) -> Result<()> {

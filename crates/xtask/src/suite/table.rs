@@ -77,6 +77,7 @@ const CHECKS: &[Check] = &[
     check("wire", Slots(1), checks::wire).needs(&[MILENA]).uses(&[KAFKA]),
     check("configs", Slots(1), checks::configs).needs(&[MILENA]).uses(&[KAFKA]),
     check("workflows", Slots(1), lints::workflows).uses(&[ACTIONLINT]),
+    check("image-scripts", Slots(1), lints::image_scripts).uses(&[SHELLCHECK]),
     check("alerts", Slots(1), lints::alerts).uses(&[PROMTOOL]),
     check("dependencies", Slots(1), lints::dependencies).uses(&[CARGO_DENY]),
 
