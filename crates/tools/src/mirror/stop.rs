@@ -38,6 +38,13 @@ pub struct StopPoint {
     pub open_transactions: Option<usize>,
 }
 
+/// The source's partitions when they were first all ready for a stop.
+struct Ready {
+    since: Instant,
+    ends: Vec<Option<Offset>>,
+    idle: Vec<Option<u64>>,
+}
+
 #[derive(Debug)]
 pub struct StopPlan {
     pub mirror: String,
@@ -146,7 +153,7 @@ impl StopPlan {
 
     /// Waits until the partitions are ready, and the rest has been copied once more since then.
     async fn catch_up(&self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<Mirror, Error> {
-        let mut ready: Option<(Instant, Vec<Option<Offset>>, Vec<Option<u64>>)> = None;
+        let mut ready: Option<Ready> = None;
         let pending = |mirror: &Mirror, requested: Instant| {
             let blockers = |topic: &MirrorTopic, partition: &MirrorPartition| {
                 stop_blocker(&topic.mirror, partition.status.as_ref())
@@ -179,9 +186,13 @@ impl StopPlan {
                 partition.status.as_ref().filter(|_| topic.is_copying())?.source_unchanged_ms
             });
             let idle = idle.collect::<Vec<_>>();
-            let (since, _, idle_before) = match &ready {
-                Some(known) if known.1 == ends && known.2.iter().zip(&idle).all(|(before, now)| before <= now) => known,
-                _ => ready.insert((Instant::now(), ends, idle.clone())),
+            let Ready { since, idle: idle_before, .. } = match &ready {
+                Some(known)
+                    if known.ends == ends && known.idle.iter().zip(&idle).all(|(before, now)| before <= now) =>
+                {
+                    known
+                }
+                _ => ready.insert(Ready { since: Instant::now(), ends, idle: idle.clone() }),
             };
             let mut lines = pending_syncs(mirror, requested.saturating_duration_since(*since), adds_topics);
             // A silent source broker leaves the status unchanged, while its successor may take writes.

@@ -28,6 +28,8 @@ use crate::{
     sources::{self, SourceClient, SourceRequest, Target},
 };
 
+type CommitsByGroup = SortedMap<Arc<str>, SourceCommit>;
+
 /// From this version of OffsetFetch on, the source reports offsets with a pending transaction.
 const STABLE_SINCE: i16 = 7;
 /// From this version on, a request has several groups.
@@ -52,7 +54,7 @@ pub(in crate::mirrors) struct SourceCommit {
 #[derive(Default)]
 pub(in crate::mirrors) struct SourceOffsets {
     /// By topic, partition and group.
-    pub(super) by_topic: SortedMap<Arc<str>, SortedMap<i32, SortedMap<Arc<str>, SourceCommit>>>,
+    pub(super) by_topic: SortedMap<Arc<str>, SortedMap<i32, CommitsByGroup>>,
     bytes: usize,
 }
 

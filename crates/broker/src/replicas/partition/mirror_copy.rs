@@ -93,7 +93,7 @@ impl Partition {
     /// `None` unless the metadata say that this node leads the partition of a mirror topic. Waits for no disk.
     pub(in crate::replicas) fn mirror_term(&self) -> Option<MirrorTerm> {
         let mirror = self.config.load().topic.mirror.clone()?;
-        self.with_assigned(|term| term.is_leader.then(|| MirrorTerm { mirror, epoch: term.epoch }))
+        self.with_assigned(|term| term.is_leader.then_some(MirrorTerm { mirror, epoch: term.epoch }))
     }
 
     /// The readiness with the high watermark. `None` also while the partition is stalled.

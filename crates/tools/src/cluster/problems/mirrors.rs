@@ -34,6 +34,9 @@ pub enum MirrorRemedy {
     MoveProducers(String),
 }
 
+/// Takes the mirror's name.
+type RemedyFor = fn(String) -> MirrorRemedy;
+
 impl MirrorProblem {
     pub(super) fn kind(&self) -> Kind {
         match self.trouble {
@@ -86,7 +89,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             }
         }
     }
-    let problem = |severity, mirror: &String, trouble, remedies: &[fn(String) -> MirrorRemedy]| {
+    let problem = |severity, mirror: &String, trouble, remedies: &[RemedyFor]| {
         let remedies = remedies.iter().map(|remedy| Remedy::Mirror(remedy(mirror.clone())));
         Problem::new(severity, Detail::Mirror(MirrorProblem { mirror: mirror.clone(), trouble }), remedies)
     };
@@ -95,7 +98,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         let fault = members[0].1.fault.clone();
         let lag_ms = members.iter().filter_map(|(_, status)| status.lag_ms).max().unwrap_or(0);
         let lagging = |partitions| MirrorTrouble::Lagging { partitions, lag_ms, is_paused: *class == Class::Paused };
-        let (trouble, remedies): (_, &[fn(String) -> MirrorRemedy]) = match class {
+        let (trouble, remedies): (_, &[RemedyFor]) = match class {
             Class::Recoverable => (MirrorTrouble::Failed(partitions, fault?), &[MirrorRemedy::Recover]),
             Class::Failed => (MirrorTrouble::Failed(partitions, fault?), &[MirrorRemedy::Describe]),
             Class::Stalled => {
