@@ -163,6 +163,14 @@ groups:
           summary: "Mirror {{ $labels.mirror }} cannot reach the source of {{ $labels.topic }}"
           runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
 
+      - alert: MilenaMirrorSyncFailing
+        expr: max by (env, job, mirror, task) (milena_mirror_sync_failures) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} cannot copy some {{ $labels.task }}"
+          runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
       # Set the threshold to how much you can afford to lose. It also applies to paused mirrors.
       - alert: MilenaMirrorLag
         expr: max by (env, job, mirror, topic) (milena_mirror_lag_seconds) > 60

@@ -226,6 +226,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: milena_mirror_sync_failures{job="milena", instance="one", mirror="dr", task="offsets"}
+        values: 0+0x19 1+0x20
+    alert_rule_test:
+      - {alertname: MilenaMirrorSyncFailing, eval_time: 24m, exp_alerts: []}
+      - alertname: MilenaMirrorSyncFailing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: milena, mirror: dr, task: offsets}
+            exp_annotations:
+              summary: Mirror dr cannot copy some offsets
+              runbook: docs/guides/troubleshooting.md#mirror-is-failing-or-lagging
+
+  - interval: 1m
+    input_series:
       - series: milena_mirror_unreachable_partitions{job="milena", instance="one", mirror="dr", topic="orders"}
         values: 0+0x19 1+0x20
     alert_rule_test:
