@@ -23,6 +23,7 @@ const ROOMS: &[(&str, Option<&[&str]>)] = &[
     ("random", Some(&[])),
     ("stall", Some(&[])),
     ("outbox", Some(&["answer"])),
+    ("sources", Some(&["outbox"])),
     ("pipeline", Some(&["answer"])),
     ("quotas", Some(&["logging", "pace", "published"])),
     ("telemetry", Some(&["published"])),
@@ -42,6 +43,7 @@ const ROOMS: &[(&str, Option<&[&str]>)] = &[
             "published",
             "quorum",
             "random",
+            "sources",
             "stall",
         ]),
     ),
@@ -66,6 +68,10 @@ const ROOMS: &[(&str, Option<&[&str]>)] = &[
     (
         "shares",
         Some(&["answer", "broker", "coordinators", "logging", "notify", "outbox", "published", "replicas", "request"]),
+    ),
+    (
+        "mirrors",
+        Some(&["answer", "broker", "coordinators", "logging", "notify", "outbox", "pace", "published", "sources"]),
     ),
     ("node", None),
     ("handlers", None),

@@ -58,7 +58,7 @@ const OUTPUT_BUFFER_BYTES: usize = 32 << 10;
   milena consume orders --isolation read_committed
   milena consume orders --decode
   milena consume counts --value-type long --format '%k %v\\n'
-  milena consume orders --value-contains müller --ignore-case --format csv > orders.csv
+  milena consume orders --value-contains müller --ignore-case --format csv
   milena consume jobs --share-group workers
 
 Formats:

@@ -53,7 +53,7 @@ enum Action {
     /// Create a mirror, after a broker has tested the connection to the source
     #[command(after_help = r"Examples:
   milena mirror create dr --source old:9092 --topics 'shop\..*,_schemas'
-  milena mirror create dr --mirror-config source.properties --topics '.*' --acls 'User:.*'")]
+  milena mirror create dr --mirror-config source.properties --topics '.*'")]
     Create {
         #[command(flatten)]
         name: Name,

@@ -143,7 +143,8 @@ impl Operator {
                 self.plan(regions, side, "commands: resume", [transition(regions, side, Mirroring)]);
             }
             (Some(Mirroring), _) if regions.is_ending => {
-                if !std::mem::replace(&mut self.has_ended, true) && (is_fenced || roll < 15) {
+                let had_ended = std::mem::replace(&mut self.has_ended, true);
+                if !had_ended && (is_fenced || roll < 15) {
                     self.plan_stop(regions, side);
                 }
             }

@@ -65,7 +65,7 @@ impl Printer {
         Self { style, filter, max, printed: 0, decoding: None }
     }
 
-    /// Prints CSV that is safe to open in a spreadsheet. The first [`Self::print`] adds the header, even without records.
+    /// Prints CSV that is safe to open in a spreadsheet. The first [`Self::print`] always adds the header.
     #[must_use]
     pub fn csv(filter: Filter, max: Option<u64>) -> Self {
         Self { style: Style::Csv { has_header: false }, ..Self::new(None, filter, max) }
