@@ -125,7 +125,7 @@ fn a_match_is_shown_wherever_and_however_it_is_written() {
     write(&node, "orders", &values.map(|value| (instant::now().0, value)));
     let console = Console::of(&Shell::of(&node));
     for (text, shown, at) in [
-        ("M%C3%BCller", r"<mark>M\u00fcller</mark>", 9),
+        ("M%C3%BCller", "<mark>Müller</mark>", 9),
         ("4711", "order-<mark>4711</mark>", 77),
         ("4711", "Berlin", 77),
         ("failed", r"\x1b[31m<mark>failed</mark>", 5),
