@@ -8,10 +8,11 @@ use std::{
 
 use broker::{
     format::{self, Format, Voters},
+    node::OpenError,
     notify::Notify,
 };
 use metadata::config::{BrokerLayers, ResourceType, ServerConfig, properties::Properties, resolved::Resolved};
-use milena_server::runtime::Server;
+use milena_server::runtime::{Server, StartError};
 use protocol::{
     ErrorCode,
     api::{FRAME_SIZE_LEN, request_frame},
@@ -28,7 +29,7 @@ use security::{
     login::{Login, Next},
     ssl::SslConfig,
 };
-use storage::disk::OsDisk;
+use storage::{LogDirError, disk::OsDisk};
 use tempfile::TempDir;
 use tls::rustls::{ClientConnection, StreamOwned};
 
@@ -135,7 +136,13 @@ impl Cluster {
         if !self.dir.path().join(id.to_string()).exists() {
             format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).unwrap();
         }
-        Server::start(config).unwrap()
+        // A thread of the node's previous run may still hold the directory's lock.
+        let mut server = None;
+        until("the directory is unlocked", || match Server::start(self.config(id)) {
+            Err(StartError::Open(OpenError::Dir(LogDirError::InUse { .. }))) => false,
+            started => server.replace(started.unwrap()).is_none(),
+        });
+        server.unwrap()
     }
 
     fn run<const N: usize>(&self, ids: [i32; N]) -> [Server; N] {
