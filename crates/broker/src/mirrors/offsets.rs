@@ -245,7 +245,7 @@ fn confirm(
                         topic_id: topic.id,
                         high_watermark,
                         revision: member.revision,
-                        replaces_commits: member.was_aligned,
+                        replaces_before: member.aligned_at,
                     }));
                 }
                 Verdict::Failed => {}

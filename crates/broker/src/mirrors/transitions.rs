@@ -108,7 +108,9 @@ fn successor(state: TopicState) -> Option<TopicState> {
 fn transition(cx: &Context<'_>, leaders: &LeaderPoll, name: &str) -> Option<AlterConfigsResource<'static>> {
     let (topic, member) = (cx.image.topics.by_name(name)?, TopicMirror::of_topic(cx.image, name)?);
     let mut next = member.next(successor(member.state)?);
-    next.was_aligned |= member.state == TopicState::LogAlignment;
+    if member.state == TopicState::LogAlignment {
+        next.aligned_at = Some(cx.now.wall);
+    }
     let is_settled = |partition: &i32| leaders.status(topic, *partition, &member).is_some_and(|it| it.is_settled);
     let change = || set_configs(ResourceType::Topic, name, [(TOPIC_CONFIG.to_owned(), next.to_string())]);
     topic.partitions.keys().all(is_settled).then(change)

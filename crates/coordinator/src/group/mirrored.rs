@@ -8,7 +8,7 @@
 //! | none | always |
 //! | an earlier copy | if it differs, or is halfway to expiration |
 //! | committed by a client here | if the source's offset has advanced beyond it, or has gone back |
-//! | the same, in a topic that existed before it joined the mirror | always |
+//! | the same, but before the topic joined the mirror | always |
 //!
 //! The log records which offsets are copies, so they follow the source across a failover. The source's previous offset
 //! is soft state: without it, a client's commit only moves forward.
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use protocol::{
     bugs,
     sorted::SortedMap,
-    types::{LeaderEpoch, Now, Offset, Str, Uuid},
+    types::{LeaderEpoch, Now, Offset, Str, Timestamp, Uuid},
 };
 
 use super::{
@@ -41,8 +41,8 @@ pub struct MirroredOffset {
     pub high_watermark: Offset,
     /// The revision of the topic's mirror state in which the leader reported that high watermark.
     pub revision: u64,
-    /// Whether a client's commit yields even to a lower offset. In a failback, its output may have been truncated.
-    pub replaces_commits: bool,
+    /// Earlier commits of clients yield even to a lower offset. In a failback, their output may have been truncated.
+    pub replaces_before: Option<Timestamp>,
 }
 
 /// Why an offset that should have been copied was not.
@@ -129,7 +129,8 @@ impl GroupCoordinator {
                     || age_ms > self.config.offsets_retention_ms / 2
             } else {
                 let went_back = previous.is_some_and(|previous| current.offset < previous.offset);
-                source.replaces_commits || went_back || previous != Some(current) && copy.offset >= stored.offset
+                let is_outdated = source.replaces_before.is_some_and(|at| stored.committed < at);
+                is_outdated || went_back || previous != Some(current) && copy.offset >= stored.offset
             }
         });
         if is_replaced {

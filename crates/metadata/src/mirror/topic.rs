@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use protocol::{
     sorted::SortedMap,
-    types::{LeaderEpoch, Offset, Uuid},
+    types::{LeaderEpoch, Offset, Timestamp, Uuid},
 };
 
 use crate::image::{Configs, Image};
@@ -65,8 +65,8 @@ pub struct TopicMirror {
     pub revision: u64,
     /// `None` until it is known, and for sources without topic IDs.
     pub source_topic_id: Option<Uuid>,
-    /// Whether the topic has passed `LOG_ALIGNMENT`, so that it existed here before it joined the mirror.
-    pub was_aligned: bool,
+    /// When the topic passed `LOG_ALIGNMENT`; `None` if the mirror created it.
+    pub aligned_at: Option<Timestamp>,
     /// By partition.
     pub truncations: SortedMap<i32, Truncation>,
 }
@@ -75,7 +75,7 @@ impl TopicMirror {
     #[must_use]
     pub fn new(name: impl Into<String>, state: TopicState) -> Self {
         let truncations = SortedMap::new();
-        Self { name: name.into(), state, revision: 1, source_topic_id: None, was_aligned: false, truncations }
+        Self { name: name.into(), state, revision: 1, source_topic_id: None, aligned_at: None, truncations }
     }
 
     /// From a topic's dynamic configs. The controller stores only valid values.
@@ -108,8 +108,8 @@ impl fmt::Display for TopicMirror {
         if let Some(id) = self.source_topic_id {
             write!(f, ",source.topic.id={id}")?;
         }
-        if self.was_aligned {
-            f.write_str(",aligned=true")?;
+        if let Some(at) = self.aligned_at {
+            write!(f, ",aligned={}", at.0)?;
         }
         for (index, (partition, truncation)) in self.truncations.iter().enumerate() {
             let separator = if index == 0 { ",truncate=" } else { ";" };
@@ -146,7 +146,7 @@ fn parse(text: &str) -> Option<TopicMirror> {
         state: TopicState::ALL.into_iter().find(|known| known.name() == state)?,
         revision: field("revision")?.parse().ok()?,
         source_topic_id: field("source.topic.id").map(str::parse).transpose().ok()?,
-        was_aligned: field("aligned") == Some("true"),
+        aligned_at: field("aligned").map(str::parse).transpose().ok()?.map(Timestamp),
         truncations: field("truncate")
             .iter()
             .flat_map(|list| list.split(';'))
@@ -166,8 +166,8 @@ mod tests {
         assert_eq!(mirror.truncations[&7], Truncation { offset: Offset(0), leader_epoch: LeaderEpoch(9) });
         assert_eq!(mirror.to_string(), text);
         assert_eq!(format!("{text},later=1").parse(), Ok(mirror));
-        let aligned = TopicMirror { was_aligned: true, ..TopicMirror::new("dr", TopicState::Mirroring) };
-        assert_eq!(aligned.to_string(), "name=dr,state=MIRRORING,revision=1,aligned=true");
+        let aligned = TopicMirror { aligned_at: Some(Timestamp(9)), ..TopicMirror::new("dr", TopicState::Mirroring) };
+        assert_eq!(aligned.to_string(), "name=dr,state=MIRRORING,revision=1,aligned=9");
         assert_eq!(aligned.to_string().parse(), Ok(aligned));
         for invalid in ["", "name=dr", "name=dr,state=FAILED,revision=1", "name=dr,state=PAUSED,revision=1,truncate=1"]
         {

@@ -15,7 +15,7 @@ fn source(offset: i64, high_watermark: i64) -> MirroredOffset {
         topic_id: topic_id(1),
         high_watermark: Offset(high_watermark),
         revision: 1,
-        replaces_commits: false,
+        replaces_before: None,
     }
 }
 
@@ -78,11 +78,14 @@ fn a_copy_passes_a_commit_here_once_the_records_are_here() {
 }
 
 #[test]
-fn a_failback_replaces_a_higher_commit() {
+fn a_failback_replaces_only_earlier_commits() {
     let mut bench = Bench::new();
     commit(&mut bench, 50);
-    assert_eq!(skipped(&mut bench, MirroredOffset { replaces_commits: true, ..source(20, 99) }), None);
-    assert_eq!(bench.fetch("t1").0, 20);
+    for (aligned_at, expected) in [(i64::MIN, 50), (i64::MAX, 20)] {
+        let replaces_before = Some(protocol::types::Timestamp(aligned_at));
+        assert_eq!(skipped(&mut bench, MirroredOffset { replaces_before, ..source(20, 99) }), None);
+        assert_eq!(bench.fetch("t1").0, expected);
+    }
 }
 
 #[test]
