@@ -71,14 +71,18 @@ impl StopPlan {
         timeout: Duration,
     ) -> Result<Self, Error> {
         let mirror = describe_one(admin, name).await?;
-        mirror.select(patterns)?;
+        let selected = mirror.select(patterns)?;
+        // Otherwise the mirror would go on to replace this cluster's ACLs with those of its own standby.
+        let aligning = selected.iter().filter(|topic| topic.mirror.state == TopicState::LogAlignment).count();
+        let undoes_start =
+            aligning > 0 && aligning == mirror.topics.iter().filter(|it| it.mirror.is_read_only()).count();
         let mut plan = Self {
             mirror: name.to_owned(),
             is_forced,
             topics: SortedSet::new(),
             points: Vec::new(),
             sync_faults: Vec::new(),
-            ends_mirror: patterns.is_none() && mirror.config.phase != Phase::Stopped,
+            ends_mirror: (patterns.is_none() || undoes_start) && mirror.config.phase != Phase::Stopped,
             patterns: patterns.cloned(),
             timeout,
             is_applied: false,
