@@ -129,7 +129,7 @@ const BUGS: [(&str, usize, bool, u64); 5] = [
     ("metadata-log-begins-behind-snapshot", 1, false, 9),
     ("incomplete-copies-count", 1, false, 16),
     ("last-leader-empties-others", 3, true, 13),
-    ("forgetful-voter-counts", 3, true, 47),
+    ("forgetful-voter-counts", 3, true, 53),
 ];
 
 #[test]
@@ -157,7 +157,7 @@ fn some_run_finds_corrupt_metadata_that_counts_as_a_torn_write() {
 fn some_run_finds_a_replica_that_leads_without_the_end_of_its_log() {
     let options = Options { hosts: 3, power_cuts: false, ..Options::default() };
     find("replica-with-lost-end-leads", 1, options);
-    find("lost-end-is-accepted-at-once", 1, options);
+    find("lost-end-is-accepted-at-once", 3, options);
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn mirrors_keep_one_history_through_switchover_failover_and_failback() {
 
 #[test]
 fn some_run_finds_each_known_bug_of_mirrors() {
-    for (bug, first) in [("mirror-without-reset", 3), ("mirror-without-check", 3), ("mirror-without-clamp", 11)] {
+    for (bug, first) in [("mirror-without-reset", 3), ("mirror-without-check", 4), ("mirror-without-clamp", 11)] {
         find(bug, first, mirroring());
     }
 }

@@ -220,8 +220,12 @@ impl Regions {
         };
         let is_final =
             state == TopicState::Mirroring || state == TopicState::LogAlignment && (0..PARTITIONS).any(has_reason);
-        let is_explained =
-            is_final && (0..PARTITIONS).all(|partition| has_reason(partition) || is_caught_up(partition));
+        // Nothing is copied until every partition is aligned.
+        let is_done = |partition: usize| match state {
+            TopicState::LogAlignment => status.partitions[partition].as_ref().is_some_and(|status| status.is_settled),
+            _ => is_caught_up(partition),
+        };
+        let is_explained = is_final && (0..PARTITIONS).all(|partition| has_reason(partition) || is_done(partition));
         (!is_explained).then(|| {
             let missing = Vec::from_iter((0..PARTITIONS).map(|partition| self.ledger.first_missing(side, partition)));
             format!("the topic is {state}, lacks {missing:?}, and reports {status:?}")
