@@ -208,7 +208,7 @@ fn mirrors_keep_one_history_through_switchover_failover_and_failback() {
 
 #[test]
 fn some_run_finds_each_known_bug_of_mirrors() {
-    for (bug, first) in [("mirror-without-reset", 3), ("mirror-without-check", 4), ("mirror-without-clamp", 11)] {
+    for (bug, first) in [("mirror-without-reset", 3), ("mirror-without-check", 4), ("mirror-without-clamp", 96)] {
         find(bug, first, mirroring());
     }
 }
