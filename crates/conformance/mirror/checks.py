@@ -12,11 +12,13 @@ from drill import drill
 from migration import from_secured_kafka, from_zookeeper
 from nodes import HOME, KAFKA_4
 from regions import switchover_disaster_failback
+from schemas import schemas_after_failback
 
 CASES = {
     "migration from a secured Kafka 4": from_secured_kafka,
     "migration from Kafka 3 with ZooKeeper": from_zookeeper,
     "switchover, disaster and failback": switchover_disaster_failback,
+    "schemas after a failback": schemas_after_failback,
     "the drill in the guide": drill,
 }
 

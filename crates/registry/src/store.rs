@@ -109,6 +109,9 @@ pub(crate) trait Topic {
     /// `is_thorough`, all brokers are asked before it says that.
     async fn end(&mut self, read: Position, is_thorough: bool) -> Result<Option<End>, Failure>;
 
+    /// Whether the topic is, or was, a mirror's copy of another cluster's.
+    async fn is_mirrored(&mut self) -> Result<bool, Failure>;
+
     /// Some batches from a position on, and the high watermark.
     async fn fetch(&mut self, from: Position) -> Result<(Vec<Batch>, Offset), Failure>;
 

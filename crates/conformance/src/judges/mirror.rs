@@ -13,10 +13,11 @@ use crate::{
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
-const CASES: [&str; 4] = [
+const CASES: [&str; 5] = [
     "migration from a secured Kafka 4",
     "migration from Kafka 3 with ZooKeeper",
     "switchover, disaster and failback",
+    "schemas after a failback",
     "the drill in the guide",
 ];
 

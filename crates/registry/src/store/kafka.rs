@@ -362,6 +362,16 @@ impl Topic for Kafka {
         .await
     }
 
+    async fn is_mirrored(&mut self) -> Result<bool, Failure> {
+        self.noting(async |this| {
+            match Admin::new(this.cluster().await?).describe_topic_configs(&[TOPIC], ["milena.mirror"]).await {
+                Err(AdminError::Refused(_)) => Ok(false),
+                configs => Ok(configs?.get(TOPIC).is_some_and(|[mirror]| !mirror.is_empty())),
+            }
+        })
+        .await
+    }
+
     async fn fetch(&mut self, from: Position) -> Result<(Vec<Batch>, Offset), Failure> {
         self.noting(async |this| this.fetch_once(from).await).await
     }

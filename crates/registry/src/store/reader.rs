@@ -59,7 +59,11 @@ impl<T: Topic> Reader<T> {
             None if has_records => return Err(self.lost("was deleted")),
             None => self.position.topic_id = Uuid::ZERO,
             Some(end) if has_records && end.topic_id != self.position.topic_id => {
-                return Err(self.lost("was deleted and recreated"));
+                if !self.topic.is_mirrored().await? {
+                    return Err(self.lost("was deleted and recreated"));
+                }
+                self.start_over();
+                return Err(Failure::Again("a mirror has replaced it".to_owned()));
             }
             Some(end) => {
                 (self.position.topic_id, self.state.is_trimmed) = (end.topic_id, end.is_trimmed);
@@ -117,6 +121,16 @@ impl<T: Topic> Reader<T> {
             }
         }
         (self.position.offset, self.position.epoch) = (batch.next, batch.leader_epoch);
+    }
+
+    /// Forgets all schemas. The mirror's source may use the same IDs for other ones.
+    fn start_over(&mut self) {
+        tracing::warn!("a mirror has replaced the topic {TOPIC}, so this registry reads it again");
+        let changes = self.state.changes + 1;
+        (self.state, self.position.offset, self.position.epoch) = (State::default(), Offset::ZERO, LeaderEpoch::NONE);
+        (self.state.changes, self.confirmed_in) = (changes, LeaderEpoch::NONE);
+        self.shared.state.store(Arc::new(self.state.clone()));
+        self.shared.status().is_loaded = false;
     }
 
     fn shrunk(&mut self) -> Failure {

@@ -88,6 +88,10 @@ impl Network {
 }
 
 impl Topic for Network {
+    async fn is_mirrored(&mut self) -> Result<bool, Failure> {
+        Ok(false)
+    }
+
     async fn end(&mut self, _: Position, _: bool) -> Result<Option<End>, Failure> {
         let topic_id = Uuid([1; 16]);
         self.call(move |it| Ok(Some(End { topic_id, offset: it.end, leader_epoch: LeaderEpoch(0), is_trimmed: false })))
