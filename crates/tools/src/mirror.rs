@@ -56,6 +56,8 @@ pub enum MirrorGuard {
     NotCompared { mirror: String, reasons: Vec<String> },
     #[error("topic '{topic}' has to be copied again, but mirror '{mirror}' would not create it")]
     WouldNotRecopy { mirror: String, topic: String },
+    #[error("topic '{topic}' cannot be aligned, which would keep deleted topics from being copied again")]
+    BlocksRecopy { mirror: String, topic: String },
     #[error("group '{0}' has members, and its offsets have to be lowered")]
     ActiveGroup(String),
     #[error("some groups cannot be listed, and their offsets may have to be lowered")]
@@ -83,6 +85,9 @@ impl Guard for MirrorGuard {
             Self::WouldNotRecopy { mirror, .. } => {
                 format!("include it with `milena mirror alter {mirror} --topics PATTERNS`, and resume the mirror")
             }
+            Self::BlocksRecopy { mirror, topic } => format!(
+                "recover it too, or keep it as it is with `milena mirror stop {mirror} --force --topics {topic}`"
+            ),
             Self::ActiveGroup(_) => "stop its consumers, and try again".into(),
             Self::HiddenGroups => {
                 "run this as a user who may describe all groups, once `milena cluster describe` is healthy".into()

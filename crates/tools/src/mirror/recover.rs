@@ -59,6 +59,8 @@ pub struct Recopy {
     pub topic: String,
     id: Uuid,
     pub reason: RecopyReason,
+    /// By partition, where the records begin that the source does not have.
+    pub diverged: Vec<(i32, Offset)>,
 }
 
 /// A group whose committed offsets lie in the deleted ranges.
@@ -160,7 +162,12 @@ impl RecoverPlan {
                     let (mirror, topic) = (mirror.name().to_owned(), topic.name.clone());
                     return Err(MirrorGuard::WouldNotRecopy { mirror, topic }.into());
                 }
-                Some((_, reason)) => recopies.push(Recopy { topic: topic.name.clone(), id: topic.id, reason }),
+                Some((_, reason)) => recopies.push(Recopy {
+                    topic: topic.name.clone(),
+                    id: topic.id,
+                    reason,
+                    diverged: own.iter().map(|cut| (cut.partition.partition, cut.from)).collect(),
+                }),
                 None => {
                     let own = &own[..own.len().min(TRUNCATIONS_MAX)];
                     let is_cut = |index| own.binary_search_by_key(&index, |cut| cut.partition.partition).is_ok();
@@ -170,6 +177,20 @@ impl RecoverPlan {
                     cuts.extend_from_slice(own);
                 }
             }
+        }
+        // The mirror creates no topic while another one is aligning.
+        let stays_aligning = |topic: &&MirrorTopic| {
+            let is_fixed = |it: &MirrorPartition| {
+                it.fault().is_none_or(|fault| {
+                    can_fix(fault.kind) && patterns.is_none_or(|patterns| patterns.matches(&topic.name))
+                })
+            };
+            topic.mirror.state == TopicState::LogAlignment && !topic.partitions.iter().all(is_fixed)
+        };
+        if let Some(topic) = mirror.topics.iter().find(stays_aligning).filter(|_| !recopies.is_empty()) {
+            return Err(
+                MirrorGuard::BlocksRecopy { mirror: mirror.name().to_owned(), topic: topic.name.clone() }.into()
+            );
         }
         Ok(Self {
             mirror: mirror.name().to_owned(),
@@ -340,7 +361,11 @@ impl ToJson for RecoverPlan {
         let cuts = self.cuts.iter().map(|Cut { partition, from, end }| {
             json!({ "topic": partition.topic, "partition": partition.partition, "diverged_at": from.0, "end_offset": end.0 })
         });
-        let recopies = self.recopies.iter().map(|it| json!({ "topic": it.topic, "reason": it.reason.to_string() }));
+        let recopies = self.recopies.iter().map(|it| {
+            let diverged =
+                it.diverged.iter().map(|(partition, at)| json!({ "partition": partition, "diverged_at": at.0 }));
+            json!({ "topic": it.topic, "reason": it.reason.to_string(), "partitions": diverged.collect::<Json>() })
+        });
         json!({
             "mirror": self.mirror,
             "executed": self.is_applied,

@@ -93,6 +93,11 @@ pub(super) fn print_recover(out: &mut Out, plan: &RecoverPlan) -> Result<()> {
     }
     for recopy in &plan.recopies {
         out.line(format!("Topic {} is deleted and copied again, because {}.", recopy.topic, recopy.reason))?;
+        for (partition, from) in recopy.diverged.iter().take(ROWS_MAX) {
+            let command =
+                format!("milena consume {} --partition {partition} --offset {from} --output json", recopy.topic);
+            out.advice(format!("  Save what the source does not have with `{command}`."))?;
+        }
     }
     for group in &plan.groups {
         let partitions = text::counted(group.offsets.len() as i64, "partition");
