@@ -57,7 +57,7 @@ pub(super) fn print_stop(out: &mut Out, plan: &StopPlan) -> Result<()> {
         print_rows(out, &["PARTITION", ">LAST KNOWN LAG", ">TRANSACTIONS TO ABORT"], rows)?;
         out.line(format!("This makes {topics} writable now, without the source."))?;
         let lag = text::total(plan.points.iter().map(|point| point.lag), text::count, "unknown");
-        let age = plan.points.iter().filter_map(|point| point.lag_age_ms).max();
+        let age = plan.points.iter().filter_map(|point| point.lag.and(point.lag_age_ms)).max();
         let age = age.map(|ms| format!(", {} ago", text::duration(ms))).unwrap_or_default();
         out.line(format!(
             "The last known lag was {lag}{age}. Anything written at the source since then is missing too."
@@ -74,6 +74,9 @@ pub(super) fn print_stop(out: &mut Out, plan: &StopPlan) -> Result<()> {
 }
 
 pub(super) fn print_stopped(out: &mut Out, plan: &StopPlan) -> Result<()> {
+    if plan.topics.is_empty() {
+        return Ok(out.line("Stopped the mirror. It had no read-only topics.")?);
+    }
     let count = text::counted(plan.topics.len() as i64, "topic");
     Ok(out.line(format!("Stopped mirroring {count}. Clients can now write here."))?)
 }
