@@ -37,7 +37,9 @@ def start_link() -> None:
         if select.select([device], [], [], max(0, queue[0][0] - time.monotonic()) if queue else 1)[0]:
             packet = os.read(device, 65536)
             # Swapping the addresses leaves the checksums valid.
-            queue.append((time.monotonic() + ONE_WAY_SECONDS, packet[:12] + packet[16:20] + packet[12:16] + packet[20:]))
+            queue.append(
+                (time.monotonic() + ONE_WAY_SECONDS, packet[:12] + packet[16:20] + packet[12:16] + packet[20:])
+            )
         while queue and queue[0][0] <= time.monotonic():
             os.write(device, queue.popleft()[1])
     os._exit(0)
@@ -86,7 +88,9 @@ def copy_rate(cluster: Cluster, node: int) -> float:
 def lag_p99(source: Cluster, destination: Cluster) -> float:
     """From the append at the source until a consumer of the destination has the record, at 200 records per second."""
     source.run("topic", "create", "live", "--config", "message.timestamp.type=LogAppendTime")
-    until("live is mirrored", lambda: any(it["topic"] == "live" and it["lag"] == 0 for it in destination.partitions("dr")))
+    until(
+        "live is mirrored", lambda: any(it["topic"] == "live" and it["lag"] == 0 for it in destination.partitions("dr"))
+    )
     producer, consumer = Producer(source.client | {"linger.ms": 0}), Consumer(destination.client | {"group.id": "lag"})
     consumer.assign([TopicPartition("live", 0, 0)])
     lags, due = list[float](), time.monotonic()

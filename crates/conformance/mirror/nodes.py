@@ -63,7 +63,9 @@ class Cluster:
                 "inter.broker.listener.name": "INTERNAL",
                 "log.dirs": self.home / f"data-{number}",
             }
-            self.format(write_properties(self.home / f"{number}.properties", settings | replication(size) | (more or {})))
+            self.format(
+                write_properties(self.home / f"{number}.properties", settings | replication(size) | (more or {}))
+            )
 
     def format(self, config: Path) -> None:
         run(MILENA, "format", "--cluster-id", self.id, "--config", config)
@@ -111,7 +113,9 @@ class Kafka(Cluster):
 
     def format(self, config: Path) -> None:
         user = "SCRAM-SHA-512=[name=mirror,password=mirror-secret]"
-        run(*JAVA, "-cp", KAFKA_4, "kafka.tools.StorageTool", "format", "-t", self.id, "-c", config, "--add-scram", user)
+        run(
+            *JAVA, "-cp", KAFKA_4, "kafka.tools.StorageTool", "format", "-t", self.id, "-c", config, "--add-scram", user
+        )
 
     def command(self, config: Path) -> list[object]:
         return [*JAVA, "-cp", KAFKA_4, "kafka.Kafka", config]
