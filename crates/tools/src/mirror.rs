@@ -17,6 +17,7 @@ use crate::{
 pub mod config_file;
 mod json;
 pub mod recover;
+mod recover_groups;
 mod report;
 pub mod settings;
 pub mod start;
@@ -24,6 +25,7 @@ pub mod stop;
 mod transition;
 
 pub use metadata::mirror::{Patterns, TopicState};
+pub use recover_groups::LoweredGroup;
 pub use report::{Mirror, MirrorPartition, MirrorTopic, PartitionState, describe, describe_one, describe_topics};
 pub use transition::{Waiting, set_paused};
 

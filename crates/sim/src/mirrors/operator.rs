@@ -11,6 +11,7 @@ use protocol::{
     ErrorCode,
     messages::{
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+        fetch::FetchRequest,
         incremental_alter_configs::IncrementalAlterConfigsRequest,
     },
     status::{MirrorStatus, SyncTask},
@@ -24,6 +25,7 @@ use super::{
     other,
 };
 use crate::{
+    clients::auditor::{FETCH, fetch_committed},
     settings::pick,
     world::set_up::{alter_configs, answer},
 };
@@ -57,6 +59,8 @@ enum Step {
     VerifyRecords,
     /// Checks that the group resumes where it had stopped.
     VerifyOffset(usize),
+    /// Finds the aborted transactions that a cut reopens. The source may have committed them.
+    FindReopened(usize, Offset),
     /// Reads the group's offset, to see whether it is above a cut.
     CompareOffset(usize, Offset),
     LowerOffset(usize, Offset),
@@ -196,7 +200,7 @@ impl Operator {
             if let Some(offset) = status.diverged_at(partition).filter(|_| is_current) {
                 let leader_epoch = LeaderEpoch(topic.partitions[&(partition as i32)].leader_epoch.0 + 1);
                 next.truncations.insert(partition as i32, Truncation { offset, leader_epoch });
-                steps.push(Step::CompareOffset(partition, offset));
+                steps.push(Step::FindReopened(partition, offset));
             }
         }
         if steps.is_empty() {
@@ -235,6 +239,10 @@ impl Operator {
                 let is_switchover = !regions.clusters[source].is_writable();
                 regions.count(side, if is_switchover { "switchovers completed" } else { "migrations completed" });
                 None
+            }
+            Step::FindReopened(partition, cut) => {
+                let request = fetch_committed(TOPIC, partition, LeaderEpoch::NONE, cut.0);
+                Some(Action::send(side, Target::Leader(partition), &request, FETCH))
             }
             Step::CompareOffset(..) if regions.is_consuming => wait,
             Step::VerifyOffset(partition) | Step::CompareOffset(partition, _) => Some(fetch_offset(side, partition)),
@@ -315,6 +323,15 @@ impl Operator {
                     return Err(format!("{name}: the group resumes {TOPIC}-{partition} at {offset}, not {at_source}"));
                 }
                 offset.is_some()
+            }
+            Step::FindReopened(partition, cut) => {
+                let response = answer::<FetchRequest<'_>>(frame, FETCH)?;
+                let data = &response.responses[0].partitions[0];
+                if matches!(data.error_code, ErrorCode::NONE | ErrorCode::OFFSET_OUT_OF_RANGE) {
+                    let starts = data.aborted_transactions.iter().flatten().map(|it| it.first_offset);
+                    self.steps[0] = Step::CompareOffset(partition, starts.fold(cut, Offset::min));
+                }
+                false
             }
             Step::CompareOffset(partition, cut) => match fetched_offset(frame)? {
                 Some(offset) if offset > cut.0 => {

@@ -6,7 +6,6 @@ use client::{Admin, admin::OffsetSpec};
 use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode,
-    sorted::SortedMap,
     status::MirrorFaultKind,
     types::{LeaderEpoch, Offset, TopicPartition, Uuid},
 };
@@ -15,13 +14,13 @@ use tokio::time::Instant;
 
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
+    recover_groups::{LoweredGroup, groups_to_lower},
     report::describe_one,
     transition::{confirm, poll, reasons, write},
 };
 use crate::{
     Error, ToJson,
     error::{Resource, ResultExt as _},
-    group,
     plan::{self, Change, Plan, Progress, Value},
 };
 
@@ -61,14 +60,6 @@ pub struct Recopy {
     pub reason: RecopyReason,
     /// By partition, where the records begin that the source does not have.
     pub diverged: Vec<(i32, Offset)>,
-}
-
-/// A group whose committed offsets lie in the deleted ranges.
-#[derive(Clone, Debug)]
-pub struct LoweredGroup {
-    pub id: String,
-    is_share: bool,
-    pub offsets: SortedMap<TopicPartition, Offset>,
 }
 
 #[derive(Debug)]
@@ -308,35 +299,6 @@ fn with_truncations(topic: &MirrorTopic, cuts: &[Cut]) -> TopicMirror {
         }
     }
     next
-}
-
-async fn groups_to_lower(admin: &Admin, cuts: &[Cut]) -> Result<Vec<LoweredGroup>, Error> {
-    if cuts.is_empty() {
-        return Ok(Vec::new());
-    }
-    let cuts = cuts.iter().map(|cut| (&cut.partition, cut.from)).collect::<SortedMap<_, _>>();
-    let groups = group::list(admin).await?;
-    if groups.may_be_incomplete() {
-        return Err(MirrorGuard::HiddenGroups.into());
-    }
-    let mut lowered = Vec::new();
-    for group in groups.items {
-        let is_share = group.protocol_type == "share";
-        let positions = admin.group_offsets(&group.id, is_share).await.about(Resource::group(&*group.id))?.positions;
-        let beyond = positions.into_iter().filter_map(|(partition, position)| {
-            let cut = *cuts.get(&partition).filter(|cut| position.offset > **cut)?;
-            Some((partition, cut))
-        });
-        let offsets = beyond.collect::<SortedMap<_, _>>();
-        if offsets.is_empty() {
-            continue;
-        }
-        if !matches!(&*group.state, "Empty" | "Dead") {
-            return Err(MirrorGuard::ActiveGroup(group.id).into());
-        }
-        lowered.push(LoweredGroup { id: group.id, is_share, offsets });
-    }
-    Ok(lowered)
 }
 
 impl Plan for &mut RecoverPlan {
