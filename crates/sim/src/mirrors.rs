@@ -25,7 +25,11 @@ use metadata::{
     Image,
     mirror::{TopicMirror, TopicState},
 };
-use protocol::{messages::create_topics::CreatableTopic, sorted::SortedMap, types::Offset};
+use protocol::{
+    messages::create_topics::CreatableTopic,
+    sorted::SortedMap,
+    types::{LeaderEpoch, Offset},
+};
 
 use crate::{
     host::Death,
@@ -161,6 +165,8 @@ struct Regions {
     actors: Vec<Option<Box<dyn Actor>>>,
     /// The actors' requests in flight, by cluster and connection, and whether the actor gets the response.
     calls: SortedMap<(Side, u64), (usize, bool)>,
+    /// The newest leader epoch that each actor has seen for each partition.
+    epochs: SortedMap<(usize, Side, usize), LeaderEpoch>,
     /// Where the group consumes; `None` while the operator has stopped it.
     consumer_side: Option<Side>,
     /// Whether the consumer may still commit an offset in its current cycle.
@@ -207,6 +213,7 @@ impl Regions {
             links: Links::default(),
             actors: Vec::new(),
             calls: SortedMap::new(),
+            epochs: SortedMap::new(),
             consumer_side: Some(A),
             is_consuming: false,
             ledger: Ledger::new(scenario),

@@ -130,7 +130,13 @@ impl Regions {
         };
         host = match target {
             Target::AnyBroker => host,
-            Target::Leader(partition) => leader(TOPIC, partition as i32)?,
+            Target::Leader(partition) => {
+                // Like real clients (KIP-320), an actor ignores metadata that is older than what it has seen.
+                let epoch = image.topics.by_name(TOPIC)?.partitions.get(&(partition as i32))?.leader_epoch;
+                let newest = self.epochs.entry((actor, side, partition)).or_insert(epoch);
+                *newest = epoch.max(*newest);
+                leader(TOPIC, partition as i32).filter(|_| epoch == *newest)?
+            }
             Target::GroupCoordinator => coordinator(CONSUMER_OFFSETS, 0)?,
             Target::TransactionCoordinator => coordinator(TRANSACTION_STATE, 1)?,
         };
