@@ -90,9 +90,13 @@ fn needs_config(regions: &Regions, side: Side) -> bool {
 
 fn transition(regions: &Regions, side: Side, state: TopicState) -> Step {
     let current = regions.clusters[side].mirror.clone();
-    let mut next = current.as_ref().map_or_else(|| TopicMirror::new(MIRRORS[side], state), |it| it.next(state));
+    let mut next = match &current {
+        Some(current) if state == TopicState::Stopping => current.stopping(),
+        Some(current) => current.next(state),
+        None => TopicMirror::new(MIRRORS[side], state),
+    };
     if state == TopicState::LogAlignment {
-        next.source_topic_id = None;
+        (next.source_topic_id, next.aligned_at) = (None, None);
         next.truncations.clear();
     }
     Step::Change(current, Some(next))
