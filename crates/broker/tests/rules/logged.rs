@@ -2,12 +2,12 @@
 
 use std::{
     fmt::{Debug, Write as _},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 use parking_lot::Mutex;
 use tracing::{
-    Event, Metadata, Subscriber,
+    Dispatch, Event, Metadata, Subscriber,
     field::Field,
     span::{Attributes, Id, Record},
 };
@@ -40,6 +40,9 @@ impl Subscriber for Lines {
 
 /// The lines that this thread logs meanwhile: the level, and each field with its value.
 pub(crate) fn logged(act: impl FnOnce()) -> Vec<String> {
+    // With only one subscriber, `tracing` disables a line for good if another thread reaches it first.
+    static SECOND: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(Lines(Arc::default())));
+    LazyLock::force(&SECOND);
     let lines = Arc::default();
     tracing::subscriber::with_default(Lines(Arc::clone(&lines)), act);
     std::mem::take(&mut *lines.lock())
