@@ -402,7 +402,9 @@ impl Copier {
         if bugs::on("mirror-without-check") {
             return self.conclude(None, now);
         }
-        let is_strict = self.mode == Mode::Align && !self.is_aligned;
+        // Compacting the records that differed must not end a divergence.
+        let has_diverged = self.fault.as_ref().is_some_and(|it| matches!(it.kind, MirrorFaultKind::Diverged { .. }));
+        let is_strict = has_diverged || self.mode == Mode::Align && !self.is_aligned;
         match Search::new(&self.local, self.source_start, shorter, is_strict, log) {
             Ok(search) => self.resume(search, now),
             Err(fault) => self.fail(fault, now),

@@ -154,6 +154,10 @@ impl World {
     /// Runs until the copy has caught up or has a fault.
     fn run(&mut self) -> Option<MirrorFaultKind> {
         self.copier.change(self.copier.mode, false, self.now);
+        self.resume()
+    }
+
+    fn resume(&mut self) -> Option<MirrorFaultKind> {
         for _ in 0..10_000 {
             self.now = self.now.plus_ms(100);
             if self.copier.mode == Mode::Align && self.copier.is_aligned() {
@@ -379,4 +383,16 @@ fn a_source_with_uncommitted_records_is_not_idle() {
     assert_eq!(progress.idle(), Duration::from_secs(6));
     progress.observe_log_end(Offset(6), at(9));
     assert_eq!(progress.idle(), Duration::ZERO);
+}
+
+#[test]
+fn a_divergence_remains_after_the_source_has_compacted_it() {
+    let log = |history| Log::of(&[2]).and(&[1], history);
+    let mut world = World::new(Mode::Copy, log(1), log(2).and(&[2], 2)).compacted();
+    world.fails(diverged(2));
+    world.source = world.source.clone().compacted(&[3, 0, 3]);
+    for _ in 0..400 {
+        assert_eq!(world.resume(), Some(diverged(2)));
+    }
+    assert_eq!(world.ours, log(1));
 }
