@@ -1,7 +1,7 @@
 """Measures one partition over a link with 70 ms of round-trip time, beside a bare TCP connection.
 
-Arguments: the milena binary, an empty directory, and two empty strings. It needs a network namespace of its own.
-A TUN device reflects packets after a delay, so TCP's windows behave as they do between regions.
+Arguments: the milena binary, an empty directory, and two empty strings. Run it under `unshare -n`, with `../identity`
+in PYTHONPATH. A TUN device reflects packets after a delay, so TCP's windows behave as they do between regions.
 """
 
 import collections
