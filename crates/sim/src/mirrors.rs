@@ -386,7 +386,7 @@ impl Regions {
 
     fn end_faults(&mut self) -> Result<(), String> {
         (self.is_ending, self.reachable_from_ns) = (true, self.time_ns + RECOVERY_NS);
-        self.links.mend();
+        self.links.heal();
         for side in [A, B] {
             let world = self.world(side);
             world.note(format_args!("the faults end"));

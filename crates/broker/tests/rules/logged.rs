@@ -40,7 +40,7 @@ impl Subscriber for Lines {
 
 /// The lines that this thread logs meanwhile: the level, and each field with its value.
 pub(crate) fn logged(act: impl FnOnce()) -> Vec<String> {
-    // With only one subscriber, `tracing` disables a line for good if another thread reaches it first.
+    // With only one subscriber, `tracing` permanently disables a line if another thread reaches it first.
     static SECOND: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(Lines(Arc::default())));
     LazyLock::force(&SECOND);
     let lines = Arc::default();

@@ -56,7 +56,7 @@ pub(super) struct Links {
 }
 
 impl Links {
-    pub(super) fn mend(&mut self) {
+    pub(super) fn heal(&mut self) {
         self.cut_until_ns = Default::default();
     }
 }

@@ -72,7 +72,7 @@ impl StopPlan {
     ) -> Result<Self, Error> {
         let mirror = describe_one(admin, name).await?;
         let selected = mirror.select(patterns)?;
-        // Otherwise the mirror would go on to replace this cluster's ACLs with those of its own standby.
+        // Otherwise the mirror would then replace this cluster's ACLs with those of its own standby.
         let aligning = selected.iter().filter(|topic| topic.mirror.state == TopicState::LogAlignment).count();
         let undoes_start =
             aligning > 0 && aligning == mirror.topics.iter().filter(|it| it.mirror.is_read_only()).count();
