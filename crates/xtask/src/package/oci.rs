@@ -54,7 +54,7 @@ const TOOLS: [&str; 9] = [
 ];
 
 /// The files in `packaging/image`, and their paths in the image.
-const SCRIPTS: [(&str, &str); 14] = [
+const SCRIPTS: [(&str, &str); 15] = [
     ("hook", "etc/confluent/docker/bash-config"),
     ("hook", "etc/confluent/docker/configure"),
     ("hook", "etc/confluent/docker/ensure"),
@@ -67,7 +67,8 @@ const SCRIPTS: [(&str, &str); 14] = [
     ("launch", "opt/bitnami/scripts/kafka/run.sh"),
     ("nc", "usr/bin/nc"),
     ("run", "etc/confluent/docker/run"),
-    ("sh", "usr/bin/sh"),
+    ("shell", "usr/bin/bash"),
+    ("shell", "usr/bin/sh"),
     ("zookeeper-server-start", "usr/bin/zookeeper-server-start"),
 ];
 
@@ -150,7 +151,9 @@ fn root(product: &Product, licenses: &[Entry]) -> Result<Vec<Entry>> {
     for name in UTILITIES.split(' ') {
         let path = ["/usr/bin", "/bin"].iter().map(|directory| Path::new(directory).join(name)).find(|it| it.exists());
         let path = path.with_context(|| format!("the image needs {name}, which is not installed"))?;
-        root.push(Entry::file(format!("usr/bin/{name}"), 0o755, read(&path)?));
+        // A script wraps Bash.
+        let directory = if name == "bash" { "usr/libexec/milena" } else { "usr/bin" };
+        root.push(Entry::file(format!("{directory}/{name}"), 0o755, read(&path)?));
         utilities.push(path);
     }
     // `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)`; the loader comes without a name in front.

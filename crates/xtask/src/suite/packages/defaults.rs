@@ -17,9 +17,11 @@ const VARIABLES: [(&str, &str); 8] = [
 ];
 
 /// Health checks from compose files for other images, with `PORT` for the port.
-const HEALTH_CHECKS: [&str; 6] = [
+const HEALTH_CHECKS: [&str; 8] = [
     "nc -z localhost PORT || exit -1",
     "nc -vz -w 2 localhost PORT && nc localhost PORT -zw3",
+    "nc -z localhost PORT>/dev/null && nc -z localhost PORT -w 3> /dev/null 2>&1",
+    "milena health && kafka-cluster cluster-id --bootstrap-server localhost:PORT>/dev/null",
     "echo > /dev/tcp/localhost/PORT",
     "bash -c 'exec 3<>/dev/tcp/localhost/PORT' &>/dev/null",
     "/opt/kafka/bin/kafka-topics.sh --bootstrap-server localhost:PORT --list 2>/dev/null | grep -qx orders",
@@ -50,8 +52,8 @@ fn one_node(engine: &mut Engine<'_>, variables: &[(&str, &str)], user: &str, tar
     engine.publish(&node)?;
     node.wait_until_healthy(&image.config.texts("Healthcheck/Test")?)?;
     node.exec(&["milena", "topic", "create", "orders", "--timeout", "2m"])?;
-    for check in HEALTH_CHECKS {
-        let on_port = |port| node.exec(&["/bin/sh", "-c", &check.replace("PORT", port)]);
+    for (shell, check) in ["/bin/sh", "bash"].into_iter().flat_map(|shell| HEALTH_CHECKS.map(|check| (shell, check))) {
+        let on_port = |port| node.exec(&[shell, "-c", &check.replace("PORT", port)]);
         on_port("9092")?;
         ensure!(on_port("9").is_err(), "`{check}` passes for a closed port");
     }
