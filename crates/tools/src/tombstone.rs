@@ -34,13 +34,20 @@ pub struct Placement {
 
 /// Reads the topic up to its current end, and writes nothing. Dropping the future cancels the search.
 ///
+/// After each fetch, it calls `throttle` with the size of the records and waits for the result.
+///
 /// # Errors
 /// A partition cannot be read, so the result would be incomplete.
-pub async fn place(cluster: &Cluster, topic: &str, tombstones: &[NewRecord]) -> Result<Placement, Error> {
+pub async fn place<F: Future<Output = ()>>(
+    cluster: &Cluster,
+    topic: &str,
+    tombstones: &[NewRecord],
+    throttle: impl Fn(usize) -> F,
+) -> Result<Placement, Error> {
     let keys = tombstones.iter().filter_map(|record| record.key.as_deref());
     let mut holders = keys.map(|key| (key, SortedSet::new())).collect();
     // A waiting fetch would block the caller's other requests on a shared connection.
-    search(&cluster.apart(), topic, &mut holders).await?;
+    search(&cluster.apart(), topic, &mut holders, throttle).await?;
     let mut placement = Placement::default();
     for (index, record) in tombstones.iter().enumerate() {
         match record.key.as_deref().and_then(|key| holders.get(key)).filter(|found| !found.is_empty()) {
@@ -54,10 +61,11 @@ pub async fn place(cluster: &Cluster, topic: &str, tombstones: &[NewRecord]) -> 
     Ok(placement)
 }
 
-async fn search(
+async fn search<F: Future<Output = ()>>(
     cluster: &Cluster,
     topic: &str,
     holders: &mut SortedMap<&[u8], SortedSet<i32>>,
+    throttle: impl Fn(usize) -> F,
 ) -> Result<(), ConsumeError> {
     let partitions = cluster.topic(topic, false).await?.partitions;
     let all_at = |spec| partitions.iter().map(|one| (TopicPartition::new(topic, one.index), spec)).collect();
@@ -81,6 +89,7 @@ async fn search(
     {
         consumer.assign(from.clone());
         while let Some(records) = next_before(&mut consumer, to).await? {
+            let bytes = records.iter().map(client::search::size).sum();
             for record in records {
                 let Some(found) = record.key.as_deref().and_then(|key| holders.get_mut(key)) else { continue };
                 if record.value.is_some() {
@@ -89,6 +98,7 @@ async fn search(
                     found.remove(&record.partition);
                 }
             }
+            throttle(bytes).await;
         }
     }
     Ok(())

@@ -58,7 +58,7 @@ impl Pace {
     }
 
     /// Counts bytes, and waits if there were too many.
-    async fn count(&self, bytes: usize) {
+    pub(crate) async fn count(&self, bytes: usize) {
         let due = {
             let mut due = self.due.lock().expect("nothing panics while it holds this lock");
             *due = (*due).max(Instant::now()) + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second);

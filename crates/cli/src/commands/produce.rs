@@ -360,7 +360,7 @@ async fn tombstones(
         note!("Searching all partitions of {}...", command.topic);
     }
     let topic = &command.topic;
-    let placed = tombstone::place(cluster, topic, &records).await;
+    let placed = tombstone::place(cluster, topic, &records, |_| async {}).await;
     let placement = match placed {
         Ok(placement) => placement,
         Err(error) if error.is_not_found() => return Err(error.into()),

@@ -37,14 +37,17 @@ mod records;
 
 /// `milena console` for a node.
 pub(super) struct Console {
-    process: Child,
+    /// `None` for the console inside a node.
+    process: Option<Child>,
     address: String,
 }
 
 impl Drop for Console {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        if let Some(process) = &mut self.process {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
     }
 }
 
@@ -63,7 +66,7 @@ impl Console {
         let mut line = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().rsplit_once("http://").unwrap().1.replace("localhost", "127.0.0.1");
-        Self { process, address }
+        Self { process: Some(process), address }
     }
 
     fn ask(&self, path: &str, host: &str) -> TcpStream {

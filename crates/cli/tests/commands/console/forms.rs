@@ -1,8 +1,14 @@
 //! Forms apply what they showed, to the target that they named, while others change the cluster too.
 
+use std::time::{Duration, Instant};
+
 use serde_json::Value;
 
 use super::{Console, Node, eventually};
+use crate::{
+    free_port,
+    remedies::site::{COMBINED, Site},
+};
 
 const RESET: &str = "group/move?id=g";
 const TOPIC: &str = "topic/change?name=t";
@@ -245,4 +251,23 @@ fn a_tombstone_goes_to_every_partition_that_holds_its_key() {
     places.sort_unstable();
     assert!(places.remove(2).starts_with("absent"), "a key without a value also gets a tombstone");
     assert_eq!(places, ["a0", "a2", "b2", "c1"]);
+}
+
+#[test]
+fn the_search_for_a_tombstones_key_obeys_the_read_rate() {
+    let (mut site, address) = (Site::new(&[1]), format!("127.0.0.1:{}", free_port()));
+    let configs = "milena.web.anonymous=pages,records,changes\nmilena.web.read.rate=1000";
+    site.add(1, COMBINED, &format!("milena.web.listener={address}\n{configs}"));
+    site.wait_for_brokers(1);
+    site.create("keys", "");
+    site.produce("keys --key a", &"x".repeat(3000));
+    let console = Console { process: None, address };
+    console.answered("/console/topic/write?name=keys");
+
+    let started = Instant::now();
+    let (request, body) = ("POST /console/topic/write?name=keys", b"key=a&tombstone=1");
+    let (status, page) = console.send(request, &["Origin: http://localhost"], body);
+    assert_eq!(status, 303, "{page}");
+    // A slow machine only takes longer.
+    assert!(started.elapsed() >= Duration::from_secs(3));
 }

@@ -187,7 +187,9 @@ async fn place(visit: &Visit, name: &str, record: &NewRecord) -> Result<Result<V
         return Ok(Err("too many searches are running to search for the key".to_owned()));
     };
     let admin = connect(visit).await?;
-    let placed = timeout(SEARCH_TIMEOUT, tombstone::place(admin.cluster(), name, slice::from_ref(record))).await;
+    let search =
+        tombstone::place(admin.cluster(), name, slice::from_ref(record), |bytes| visit.state.pace.count(bytes));
+    let placed = timeout(SEARCH_TIMEOUT, search).await;
     budget::Account::current().failure().map_or(Ok(()), Err).map_err(Problem::from)?;
     Ok(match placed {
         Ok(Ok(placement)) if placement.not_found.is_empty() => Ok(placement.records),
