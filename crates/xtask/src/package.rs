@@ -47,7 +47,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 pub(crate) fn build(program: &str) -> Result<PathBuf> {
     let (name, features) = PROGRAMS.iter().find(|(name, _)| *name == program).context("unknown program")?;
     let arguments = ["build", "--locked", "--profile", "dist", "--package", name, "--features", features];
-    crate::run(cargo().args(arguments)).with_context(|| format!("building {name}"))?;
+    let mut cargo = cargo();
+    if program == "milena-lake" {
+        // Fat LTO uses one thread, which is too slow for a program of this size.
+        cargo.env("CARGO_PROFILE_DIST_LTO", "thin");
+    }
+    crate::run(cargo.args(arguments)).with_context(|| format!("building {name}"))?;
     Ok(target_directory()?.join("dist").join(name))
 }
 
