@@ -55,6 +55,9 @@ pub struct Standing<'a> {
 pub struct Altered {
     /// Names with their new text, or `None` to remove them.
     pub changes: Vec<(String, Option<String>)>,
+    /// Milena's own topic configs that the request sets to their current values. They are written again, because a node
+    /// that ran Apache Kafka or an older release may have dropped them, or missed their removal.
+    pub restated: Vec<(String, Option<String>)>,
 }
 
 /// The longest value the metadata log can hold, in bytes.
@@ -77,7 +80,7 @@ pub fn alter_incrementally(
     no_doubles(request.iter().map(|change| change.name))?;
     no_nulls(request.iter().filter(|c| c.operation != DELETE && c.value.is_none()).map(|c| c.name))?;
     validate::resource_name(resource, resource_name)?;
-    let mut changes = Vec::with_capacity(request.len());
+    let (mut changes, mut restated) = (Vec::with_capacity(request.len()), Vec::new());
     for change in request {
         let current = existing.get(change.name).map(String::as_str);
         let given = change.value.unwrap_or_default();
@@ -101,9 +104,18 @@ pub fn alter_incrementally(
         // A broker's configs are written even when they do not change: Kafka's brokers then reload their files.
         if resource == ResourceType::Broker || new.as_deref() != current {
             changes.push((change.name.to_owned(), new));
+        } else if is_own_topic_config(resource, change.name) {
+            restated.push((change.name.to_owned(), new));
         }
     }
-    validate::changes(resource, resource_name, existing, changes, standing)
+    Ok(Altered { restated, ..validate::changes(resource, resource_name, existing, changes, standing)? })
+}
+
+fn is_own_topic_config(resource: ResourceType, name: &str) -> bool {
+    resource == ResourceType::Topic
+        && name.starts_with("milena.")
+        && !is_managed(resource, name)
+        && super::table::find(resource, name).is_some()
 }
 
 const SET: i8 = 0;

@@ -221,7 +221,7 @@ impl Controller {
                     follows.extend(clear_elr(kind, &resource.name, altered.changes.iter().map(|(name, _)| name)));
                 }
                 follows.extend(self.epochs_for_durability(&resource, &altered.changes));
-                outcome.records.extend(altered.changes.into_iter().map(|(name, value)| {
+                outcome.records.extend(altered.changes.into_iter().chain(altered.restated).map(|(name, value)| {
                     MetadataRecord::from(ConfigRecord {
                         resource_type,
                         resource_name: resource.name.clone().into(),

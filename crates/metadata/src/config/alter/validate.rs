@@ -86,7 +86,7 @@ pub(super) fn changes(
         ResourceType::Group => groups::check(standing.broker, &after)?,
         ResourceType::Broker | ResourceType::ClientMetrics => {}
     }
-    Ok(Altered { changes })
+    Ok(Altered { changes, restated: Vec::new() })
 }
 
 /// A config of a topic, group or subscription.

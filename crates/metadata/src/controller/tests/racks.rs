@@ -78,6 +78,23 @@ fn an_in_sync_broker_that_changes_its_rack_is_eligible_only_if_commits_stop_befo
 }
 
 #[test]
+fn an_unchanged_config_of_milena_is_written_again_for_nodes_that_dropped_it() {
+    let mut world = world(&[2, 3, 4, 5]);
+    let cases = [(MIN_INSYNC_RACKS, "2", 1), ("milena.durability", "power-loss", 1), ("retention.ms", "5000", 0)];
+    for (name, value, records) in cases {
+        for (config_operation, value) in [(0, Some(value)), (1, None)] {
+            let configs = vec![AlterableConfig { name: name.into(), config_operation, value: value.map(Into::into) }];
+            let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs }];
+            let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+            let first = world.controller.incremental_alter_configs(&request);
+            assert_eq!(world.apply(first).responses[0].error_code, ErrorCode::NONE);
+            // Nothing else follows, such as a new leader epoch or the loss of eligible replicas.
+            assert_eq!(world.controller.incremental_alter_configs(&request).records.len(), records, "{name}={value:?}");
+        }
+    }
+}
+
+#[test]
 fn the_minimum_cannot_differ_between_brokers() {
     assert_eq!(set(&mut world(&[2]), 4, "2", "1"), ErrorCode::INVALID_CONFIG);
 }
