@@ -16,6 +16,7 @@ use crate::{
 
 mod alter;
 mod baseline;
+pub(crate) mod min_racks;
 
 pub use alter::{AlterPlan, Altered};
 

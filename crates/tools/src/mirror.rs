@@ -18,7 +18,7 @@ pub mod config_file;
 mod json;
 pub mod recover;
 mod recover_groups;
-mod report;
+pub(crate) mod report;
 pub mod settings;
 pub mod start;
 pub mod stop;

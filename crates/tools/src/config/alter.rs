@@ -11,7 +11,7 @@ use protocol::ErrorCode;
 use security::secret;
 use serde_json::{Value, json};
 
-use super::{baseline::Baseline, explained, is_of_all_brokers, is_secret, label};
+use super::{baseline::Baseline, explained, is_of_all_brokers, is_secret, label, min_racks};
 use crate::{
     Error, ToJson,
     error::{Operation, Usage},
@@ -226,6 +226,8 @@ async fn alter(
             return Err(Refusal { code: ErrorCode::INVALID_CONFIG, message }.into());
         }
     }
+    let set = changes.iter().filter_map(|change| Some((change.name.as_str(), change.value.as_deref()?)));
+    Box::pin(min_racks::check_support(admin, set)).await?;
     admin.alter_configs(resource, changes, dry_run).await
 }
 

@@ -272,7 +272,7 @@ pub(super) async fn stored(admin: &Admin) -> Result<Vec<Mirror>, Error> {
 }
 
 /// What each live broker reports; `None` if it does not respond, and `Some(None)` if it has no mirror support.
-pub(super) async fn statuses(
+pub(crate) async fn statuses(
     admin: &Admin,
     brokers: impl Iterator<Item = BrokerId>,
 ) -> Vec<(BrokerId, Option<Option<Vec<MirrorStatus>>>)> {

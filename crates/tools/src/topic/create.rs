@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     Error, List, ToJson,
+    config::min_racks,
     error::{Activity, Batch, BatchError, Operation, RequiredAcl, Resource},
     human,
     plan::{self, Change, Plan, Progress},
@@ -71,7 +72,7 @@ impl CreatePlan {
                 let activity = Activity::CreateTopic { replication_factor: new.replication_factor.map(i64::from) };
                 Error::from(error).during(activity).requires([RequiredAcl::topic(Operation::Create, &new.name)])
             };
-            let outcome = match admin.create_topic(&new, dry_run).await {
+            let outcome = match create(admin, &new, dry_run).await {
                 Ok(mut topic) => {
                     // Old brokers do not repeat the numbers.
                     topic.partitions = topic.partitions.or(new.partitions);
@@ -104,6 +105,12 @@ impl CreatePlan {
         }
         Batch { results, error: BatchError::refused(refused) }
     }
+}
+
+async fn create(admin: &Admin, new: &NewTopic, dry_run: bool) -> Result<CreatedTopic, AdminError> {
+    let configs = new.configs.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    Box::pin(min_racks::check_support(admin, configs)).await?;
+    admin.create_topic(new, dry_run).await
 }
 
 /// What was created, as lines of text.
