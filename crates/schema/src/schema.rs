@@ -140,10 +140,20 @@ impl Schema {
     /// # Errors
     /// An Avro name or default is invalid, or Protobuf enum values or reserved numbers conflict.
     pub fn validate(&self) -> Result<(), Invalid> {
-        match &self.0 {
-            Parsed::Avro(schema) => schema.validate(),
-            Parsed::Json(_) => Ok(()),
-            Parsed::Protobuf(schema) => schema.validate(),
+        self.validate_after(None)
+    }
+
+    /// Like [`Self::validate`], but tolerates the Avro faults that the previous version also has. Renaming a type or
+    /// a field would be an incompatible change, so such a subject could otherwise never get another version.
+    ///
+    /// # Errors
+    /// The schema has any other fault.
+    pub fn validate_after(&self, previous: Option<&Self>) -> Result<(), Invalid> {
+        match (&self.0, previous.map(|previous| &previous.0)) {
+            (Parsed::Avro(schema), Some(Parsed::Avro(previous))) => schema.validate(Some(previous)),
+            (Parsed::Avro(schema), _) => schema.validate(None),
+            (Parsed::Json(_), _) => Ok(()),
+            (Parsed::Protobuf(schema), _) => schema.validate(),
         }
     }
 

@@ -295,8 +295,12 @@ impl State {
         if self.config(subject).get(VALIDATE).is_some_and(|value| *value == false) {
             return Ok(());
         }
+        if new.schema.validate().is_ok() {
+            return Ok(());
+        }
+        let latest = self.versions_of(subject, false).next_back().and_then(|version| self.parsed(version).ok());
         new.schema
-            .validate()
+            .validate_after(latest.as_ref())
             .map_err(|why| invalid(format!("{why}. To skip this check, set the config {VALIDATE}=false")))
     }
 

@@ -434,6 +434,29 @@ fn only_new_versions_are_validated() {
 }
 
 #[test]
+fn a_new_version_may_keep_the_faults_of_the_latest_one_but_not_add_any() {
+    let order = |namespace: &str, fields: &[&Value]| {
+        let schema = json!({ "type": "record", "name": "Order", "namespace": namespace, "fields": fields });
+        json!({ "schema": schema.to_string() })
+    };
+    let item = json!({ "type": "record", "name": "Item", "fields": [] });
+    let valid = json!({ "name": "item", "type": ["null", item], "default": null });
+    let invalid = json!({ "name": "count", "type": "int", "default": "0" });
+    for (namespace, field) in [
+        ("my-app.events", json!({ "name": "x", "type": "int" })),
+        ("shop", json!({ "name": "unit-price", "type": "int" })),
+        ("shop", json!({ "name": "x", "type": "string", "default": null })),
+    ] {
+        let mut bench = Bench::default();
+        let stored = with(order(namespace, &[&field]), json!({ "subject": "a", "version": 1, "id": 7 }));
+        bench.write(r#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#, Some(stored));
+        assert_eq!(bench.add("a", order(namespace, &[&field, &invalid])), 42201, "{field}");
+        assert_eq!(bench.add("b", order(namespace, &[&field, &valid])), 42201, "{field}");
+        assert_eq!(bench.add("a", order(namespace, &[&field, &valid])), 8, "{field}");
+    }
+}
+
+#[test]
 fn validation_follows_the_inherited_config() {
     let (mut bench, body) = (Bench::default(), with_field("y", json!("string"), Value::Null));
     assert_eq!(bench.send("PUT /config", json!({ "validateNewSchemas": "no" })), 400);

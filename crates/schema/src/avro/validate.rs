@@ -1,5 +1,7 @@
 //! The rules for new schemas, which Java's parser applies with strict names and validated defaults.
 
+use std::collections::BTreeSet;
+
 use super::{
     Schema,
     types::{Kind, Ty, split},
@@ -12,25 +14,53 @@ use crate::{
 
 /// A union tries each of its branches, so nested unions can take exponential time.
 const STEPS_MAX: usize = 10_000_000;
+/// Bounds the memory for the faults of a previous version.
+const INHERITED_MAX: usize = 2000;
 
 impl Schema {
-    /// Checks what this text defines. Its references are already registered.
-    pub(crate) fn validate(&self) -> Result<(), Invalid> {
+    /// Checks what this text defines, except for the faults that `previous` also has. Its references are already
+    /// registered.
+    pub(crate) fn validate(&self, previous: Option<&Self>) -> Result<(), Invalid> {
+        let mut inherited = None;
+        self.visit_faults(|fault| {
+            let inherited = inherited.get_or_insert_with(|| previous.map(Self::faults).unwrap_or_default());
+            if inherited.contains(&fault.why) { Ok(()) } else { Err(fault) }
+        })
+    }
+
+    /// Up to [`INHERITED_MAX`] of them.
+    fn faults(&self) -> BTreeSet<String> {
+        let mut faults = BTreeSet::new();
+        let _: Result<(), ()> = self.visit_faults(|fault| {
+            faults.insert(fault.why);
+            if faults.len() < INHERITED_MAX { Ok(()) } else { Err(()) }
+        });
+        faults
+    }
+
+    fn visit_faults<E>(&self, mut visit: impl FnMut(Invalid) -> Result<(), E>) -> Result<(), E> {
         let mut defaults = Defaults { steps_left: STEPS_MAX };
         for ty in &self.types {
             let Some(named) = &ty.named else { continue };
             let owner = excerpt(&named.name);
             let aliases = named.aliases.iter().map(|alias| split(alias).1);
-            named.name.split('.').chain(aliases).try_for_each(|part| check_name(part, &owner))?;
+            let (namespace, name) = named.name.rsplit_once('.').map_or((None, &*named.name), |it| (Some(it.0), it.1));
+            // The fault of a namespace does not name the type, so new types can join an existing namespace.
+            if let Some(namespace) = namespace {
+                namespace.split('.').try_for_each(|part| check_name(part, &excerpt(namespace)).or_else(&mut visit))?;
+            }
+            aliases.chain([name]).try_for_each(|name| check_name(name, &owner).or_else(&mut visit))?;
             match &ty.kind {
-                Kind::Enum(enumeration) => enumeration.symbols.iter().try_for_each(|name| check_name(name, &owner))?,
+                Kind::Enum(enumeration) => {
+                    enumeration.symbols.iter().try_for_each(|name| check_name(name, &owner).or_else(&mut visit))?;
+                }
                 Kind::Record(record) => {
                     for (name, field) in &record.fields {
-                        check_name(name, &owner)?;
-                        if let Some(default) = &field.default {
-                            defaults.check(self.get(field.ty), default).map_err(|why| {
-                                Invalid::new(format!("the default of the field {owner}.{} {why}", excerpt(name)))
-                            })?;
+                        check_name(name, &owner).or_else(&mut visit)?;
+                        if let Some(default) = &field.default
+                            && let Err(why) = defaults.check(self.get(field.ty), default)
+                        {
+                            visit(Invalid::new(format!("the default of the field {owner}.{} {why}", excerpt(name))))?;
                         }
                     }
                 }

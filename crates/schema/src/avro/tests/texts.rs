@@ -85,7 +85,7 @@ fn invalid_names_parse_but_fail_validation() {
         (record("R", &["1st 'int'"]), "'1st' in R"),
         (record("R", &["größe 'int'"]), "'größe' in R"),
         (record("a.my-type", &[]), "'my-type' in a.my-type"),
-        (record("my-db.R", &[]), "'my-db' in my-db.R"),
+        (record("my-db.R", &[]), "'my-db' in my-db"),
         ("{'type':'fixed','name':'F','size':1,'aliases':['a b']}".to_owned(), "'a b' in F"),
         ("{'type':'enum','name':'E','symbols':['A','']}".to_owned(), "'' in E"),
     ] {
