@@ -3,6 +3,8 @@
 //! A tombstone affects only its own partition. Clients use different partitioners, and adding partitions moves keys, so
 //! only reading the whole topic reveals where a key is.
 
+use std::time::Duration;
+
 use client::{
     Cluster, Consumer,
     admin::OffsetSpec,
@@ -13,11 +15,15 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::TopicPartition,
 };
+use tokio::time::timeout;
 
-use crate::{Error, consume::POLL, offsets::PartitionOffsets, writer::Placed};
+use crate::{Error, consume::POLL, error::Guard, human, offsets::PartitionOffsets, writer::Placed};
 
 /// Keeps the search within the memory budget of an HTTP request.
 const FETCH_BYTES: i32 = 4 << 20;
+
+/// How long to wait for leader elections before skipping the partitions that have no leader.
+const LEADER_WAIT: Duration = Duration::from_secs(2);
 
 /// Ends the warning about a tombstone whose partition the search did not determine.
 pub const FALLBACK: &str = "the default partitioner chooses the tombstone's partition; if a client with another \
@@ -25,19 +31,43 @@ pub const FALLBACK: &str = "the default partitioner chooses the tombstone's part
 
 #[derive(Debug, Default)]
 pub struct Placement {
-    /// A copy of each tombstone for every partition in which its key has a value, or one without a
-    /// partition if there is none.
+    /// A copy of each tombstone for every searched partition in which its key has a value. If the search is complete
+    /// and there is no such partition, one copy without a partition.
     pub records: Vec<Placed>,
-    /// The indexes of the tombstones whose key has no value in any partition.
+    /// The indexes of the tombstones whose key has no value in any partition. Empty if the search is incomplete.
     pub not_found: Vec<usize>,
+    /// The caller must report this as a failure, even after writing `records`.
+    pub incomplete: Option<IncompleteSearch>,
 }
+
+/// The partitions that could not be searched, grouped by reason.
+#[derive(Debug, thiserror::Error)]
+#[error("the key may still have a value in partitions that could not be searched: {}", with_reasons(.0))]
+pub struct IncompleteSearch(Vec<(Vec<i32>, String)>);
+
+impl Guard for IncompleteSearch {
+    fn hint(&self) -> Option<String> {
+        Some(
+            "Delete the key again once all partitions are readable. `milena cluster describe` shows their state."
+                .into(),
+        )
+    }
+}
+
+fn with_reasons(groups: &[(Vec<i32>, String)]) -> String {
+    let groups = groups.iter().map(|(partitions, reason)| format!("{} ({reason})", human::ranges(partitions)));
+    groups.collect::<Vec<_>>().join("; ")
+}
+
+/// The partitions in which each key has a value.
+type Holders<'a> = SortedMap<&'a [u8], SortedSet<i32>>;
 
 /// Reads the topic up to its current end, and writes nothing. Dropping the future cancels the search.
 ///
 /// After each fetch, it calls `throttle` with the size of the records and waits for the result.
 ///
 /// # Errors
-/// A partition cannot be read, so the result would be incomplete.
+/// The topic's metadata is unavailable, the topic does not exist, or the user may not read it.
 pub async fn place<F: Future<Output = ()>>(
     cluster: &Cluster,
     topic: &str,
@@ -45,13 +75,14 @@ pub async fn place<F: Future<Output = ()>>(
     throttle: impl Fn(usize) -> F,
 ) -> Result<Placement, Error> {
     let keys = tombstones.iter().filter_map(|record| record.key.as_deref());
-    let mut holders = keys.map(|key| (key, SortedSet::new())).collect();
+    let mut holders: Holders<'_> = keys.map(|key| (key, SortedSet::new())).collect();
     // A waiting fetch would block the caller's other requests on a shared connection.
-    search(&cluster.apart(), topic, &mut holders, throttle).await?;
-    let mut placement = Placement::default();
+    let incomplete = search_topic(&cluster.apart(), topic, &mut holders, throttle).await?;
+    let mut placement = Placement { incomplete, ..Placement::default() };
     for (index, record) in tombstones.iter().enumerate() {
         match record.key.as_deref().and_then(|key| holders.get(key)).filter(|found| !found.is_empty()) {
             Some(found) => placement.records.extend(found.iter().map(|partition| (Some(*partition), record.clone()))),
+            None if placement.incomplete.is_some() => {}
             None => {
                 placement.records.push((None, record.clone()));
                 placement.not_found.push(index);
@@ -61,14 +92,55 @@ pub async fn place<F: Future<Output = ()>>(
     Ok(placement)
 }
 
+/// Searches one leader at a time, so that a failed broker does not hide the keys on the others.
+async fn search_topic<F: Future<Output = ()>>(
+    cluster: &Cluster,
+    topic: &str,
+    holders: &mut Holders<'_>,
+    throttle: impl Fn(usize) -> F,
+) -> Result<Option<IncompleteSearch>, Error> {
+    let found = match timeout(LEADER_WAIT, cluster.topic(topic, false)).await {
+        Ok(found) => found?,
+        Err(_) => {
+            cache_topic(cluster, topic).await;
+            cluster.topic(topic, false).await?
+        }
+    };
+    let mut by_leader = SortedMap::<_, Vec<i32>>::new();
+    for partition in &found.partitions {
+        by_leader.entry(partition.leader).or_default().push(partition.index);
+    }
+    let mut skipped = Vec::from_iter(by_leader.remove(&None).map(|partitions| (partitions, "no leader".to_owned())));
+    for partitions in by_leader.into_values() {
+        let searched = search(cluster, topic, &partitions, holders, &throttle).await;
+        let Err(error) = searched.map_err(Error::from) else { continue };
+        if error.is_denied() || error.is_not_found() {
+            return Err(error);
+        }
+        // A write to these partitions would probably fail too, and prevent the other tombstones.
+        for held in holders.values_mut() {
+            held.retain(|index| !partitions.contains(index));
+        }
+        skipped.push((partitions, error.reason().to_owned()));
+        cache_topic(cluster, topic).await;
+    }
+    Ok((!skipped.is_empty()).then_some(IncompleteSearch(skipped)))
+}
+
+/// Keeps later requests from waiting until every partition has a leader, which they do only for an uncached topic.
+pub async fn cache_topic(cluster: &Cluster, topic: &str) {
+    // The next request reports any failure.
+    _ = cluster.metadata(Some(&[topic]), false).await;
+}
+
 async fn search<F: Future<Output = ()>>(
     cluster: &Cluster,
     topic: &str,
-    holders: &mut SortedMap<&[u8], SortedSet<i32>>,
+    partitions: &[i32],
+    holders: &mut Holders<'_>,
     throttle: impl Fn(usize) -> F,
 ) -> Result<(), ConsumeError> {
-    let partitions = cluster.topic(topic, false).await?.partitions;
-    let all_at = |spec| partitions.iter().map(|one| (TopicPartition::new(topic, one.index), spec)).collect();
+    let all_at = |spec| partitions.iter().map(|index| (TopicPartition::new(topic, *index), spec)).collect();
     let [committed, uncommitted] = [Isolation::ReadCommitted, Isolation::ReadUncommitted].map(|isolation| {
         let options = ConsumerOptions {
             isolation,

@@ -28,7 +28,7 @@ use tokio::{
 use tools::{
     produce::{Import, ImportError, Input, Key, Layout, LineSet, Separator},
     schemas::{Encoder, Part},
-    tombstone,
+    tombstone::{self, IncompleteSearch},
     writer::Placed,
 };
 
@@ -101,7 +101,8 @@ pub(crate) struct Produce {
     /// Write a tombstone for this key, which deletes it from a compacted topic, and read no input; may be repeated
     ///
     /// The command reads the whole topic, and writes to each partition in which the key has a value. If there is none,
-    /// or the topic cannot be read, it warns and uses the default partitioner. --partition skips the search.
+    /// or you may not read the topic, it warns and uses the default partitioner. If a partition cannot be searched, the
+    /// command fails after writing to the others. --partition skips the search.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["file", "key", "key_separator", "tombstone"])]
     #[arg(conflicts_with_all = ["input", "keep_partitions", "skip", "as_is", "value_type"])]
     #[arg(allow_negative_numbers = true)]
@@ -286,10 +287,14 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     let (is_idempotent, skip) = (options.idempotent, command.skip.clone().unwrap_or_default());
     let (admin, program) = (Admin::new(cluster.clone()), context.out.program.clone());
     let expiry = expired::confirm(&admin, command, &program).await?;
-    let mut missing_keys = None;
+    let mut search = KeySearch::Skipped;
     let input = match lines {
         Some(lines) => Source::Lines(lines),
-        None => Source::Tombstones(tombstones(&cluster, command, &layout, &mut missing_keys).await?),
+        None => {
+            let records = tombstones(&cluster, command, &layout, &mut search).await?;
+            tombstone::cache_topic(&cluster, &command.topic).await;
+            Source::Tombstones(records)
+        }
     };
     let import = Import::new(cluster, options, command.topic.clone(), layout, skip).await;
     let mut import = import.inspect_err(|_| context.epilogue.push(report::NOTHING_WRITTEN.to_owned()))?;
@@ -336,7 +341,21 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     if let Some((expiry, count)) = expiry.zip(expired) {
         expired::report(&admin, command, &expiry, count).await;
     }
-    if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written, missing_keys) }
+    let (missing_keys, result) = match search {
+        KeySearch::Skipped => (None, Ok(())),
+        KeySearch::Complete { missing_keys } => (Some(missing_keys), Ok(())),
+        KeySearch::Incomplete(incomplete) => (None, Err(Error::from(tools::Error::from(incomplete)))),
+    };
+    let reported =
+        if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written, missing_keys) };
+    result.and(reported)
+}
+
+/// The outcome of the search for the keys of `--delete`.
+enum KeySearch {
+    Skipped,
+    Complete { missing_keys: Vec<String> },
+    Incomplete(IncompleteSearch),
 }
 
 /// What to write.
@@ -345,12 +364,12 @@ enum Source {
     Tombstones(Vec<Placed>),
 }
 
-/// The records for `--delete`. If the search completes, sets `missing` to the keys that have no value.
+/// The records for `--delete`. Sets `search` to the outcome of the search, if there is one.
 async fn tombstones(
     cluster: &Cluster,
     command: &Produce,
     layout: &Layout,
-    missing: &mut Option<Vec<String>>,
+    search: &mut KeySearch,
 ) -> Result<Vec<Placed>> {
     let records = command.delete.iter().map(|key| layout.tombstone(key)).collect::<Result<Vec<_>, _>>()?;
     if command.partition.is_some() {
@@ -363,17 +382,25 @@ async fn tombstones(
     let placed = tombstone::place(cluster, topic, &records, |_| async {}).await;
     let placement = match placed {
         Ok(placement) => placement,
-        Err(error) if error.is_not_found() => return Err(error.into()),
+        Err(error) if !error.is_denied() => return Err(error.into()),
         Err(error) => {
             note!("warning: cannot search {topic} for the key ({}), so {}", error.reason(), tombstone::FALLBACK);
             return Ok(records.into_iter().map(|record| (None, record)).collect());
         }
     };
+    if let Some(incomplete) = placement.incomplete {
+        // A transaction writes all tombstones or none.
+        if command.transactional_id.is_some() {
+            return Err(tools::Error::from(incomplete).prefixed("no tombstones were written").into());
+        }
+        *search = KeySearch::Incomplete(incomplete);
+        return Ok(placement.records);
+    }
     let keys = placement.not_found.iter().map(|index| command.delete[*index].clone()).collect::<Vec<_>>();
     for key in &keys {
         note!("warning: no partition of {topic} has a value for key '{key}', so {}", tombstone::FALLBACK);
     }
-    *missing = Some(keys);
+    *search = KeySearch::Complete { missing_keys: keys };
     Ok(placement.records)
 }
 

@@ -1,6 +1,10 @@
 //! Forms apply what they showed, to the target that they named, while others change the cluster too.
 
-use std::time::{Duration, Instant};
+use std::{
+    io::{Read as _, Write as _},
+    net::TcpStream,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
 
@@ -251,6 +255,63 @@ fn a_tombstone_goes_to_every_partition_that_holds_its_key() {
     places.sort_unstable();
     assert!(places.remove(2).starts_with("absent"), "a key without a value also gets a tombstone");
     assert_eq!(places, ["a0", "a2", "b2", "c1"]);
+}
+
+/// Submits the form that produces to `t`, and returns the page that it redirects to.
+fn page_after_producing(console: &Console, fields: &str) -> String {
+    let (mut stream, mut response) = (TcpStream::connect(&console.address).unwrap(), String::new());
+    let head = "POST /console/topic/write?name=t HTTP/1.0\r\nHost: localhost\r\nOrigin: http://localhost";
+    write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{fields}", fields.len()).unwrap();
+    stream.read_to_string(&mut response).unwrap();
+    console.answered(response.lines().find_map(|line| line.strip_prefix("location: ")).expect(&response))
+}
+
+#[test]
+fn a_tombstone_whose_key_was_not_found_is_not_shown_as_a_success() {
+    let it = Fixture::start();
+    let write_only = Console::with(&["-b", &it.node.address, "--anonymous", "pages,changes"]);
+    it.node.ok_with(&["produce", "t", "--key", "a"], "v\n");
+    for (console, text, is_success) in [
+        (&it.console, "Produced a tombstone", true),
+        (&it.console, "No partition has a value", false),
+        (&write_only, "not permitted to search", false),
+    ] {
+        let page = page_after_producing(console, "key=a&tombstone=1");
+        assert!(page.contains(text) && page.contains("class=\"done\"") == is_success, "{text}: {page}");
+    }
+}
+
+#[test]
+fn with_an_offline_partition_a_key_is_deleted_from_the_others_and_the_deletion_fails() {
+    const SKIPPED: &str = "could not be searched: 0 (no leader)";
+    let mut site = Site::of(&[1], &[2]);
+    site.create("keys", "--replica-assignment 2,1,1");
+    // Whatever the partitioner, it cannot choose both partitions.
+    for partition in [1, 2] {
+        site.produce(&format!("keys -k : -p {partition}"), "a:1\nb:1\n");
+    }
+    site.stop(2);
+    let stderr = |line: &str| String::from_utf8(site.run(line, "").stderr).unwrap();
+    site.until(|| stderr("topic trim keys --all --dry-run").find("no leader for partition 0"));
+
+    let output = site.run("produce keys --delete a --delete absent", "");
+    let message = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(1) && message.contains(SKIPPED), "{message}");
+    let message = stderr("produce keys --delete b --transactional-id all-or-none");
+    assert!(message.contains("no tombstones were written") && message.contains(SKIPPED), "{message}");
+
+    let console = Console::with(&["-b", &site.address(1), "--anonymous", "pages,records,changes"]);
+    console.answered("/console/topic/write?name=keys");
+    let rejection = |form: &str, fields: &[u8]| {
+        let (status, page) = console.send(&format!("POST /console/{form}"), &["Origin: http://localhost"], fields);
+        assert_eq!(status, 422, "{page}");
+        page
+    };
+    let page = rejection("topic/write?name=keys", b"key=b&tombstone=1");
+    assert!(page.contains("only to partitions 1-2") && page.contains(SKIPPED), "{page}");
+    for partition in [1, 2] {
+        assert_eq!(site.ok(&format!("consume keys -p {partition} --format %k%V,")), "a1,b1,a-1,b-1,");
+    }
 }
 
 #[test]

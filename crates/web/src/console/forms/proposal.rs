@@ -41,11 +41,13 @@ pub(super) struct Done {
     pub(super) status: String,
     pub(super) details: Vec<String>,
     pub(super) then: Option<String>,
+    /// Whether the change was made, but may not have had the intended effect.
+    pub(super) is_warning: bool,
 }
 
 impl Done {
     pub(super) fn new(status: impl Into<String>) -> Self {
-        Self { status: status.into(), details: Vec::new(), then: None }
+        Self { status: status.into(), details: Vec::new(), then: None, is_warning: false }
     }
 
     pub(super) fn details(self, details: Vec<String>) -> Self {

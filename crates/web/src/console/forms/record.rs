@@ -6,7 +6,10 @@ use client::{consumer::ConsumedRecord, escape, producer::NewRecord, search::With
 use http::Status;
 use registry::codec::{Encoder, Framed, Known, Part};
 use tokio::time::timeout;
-use tools::{human, tombstone, writer::Placed};
+use tools::{
+    human,
+    tombstone::{self, Placement},
+};
 
 use super::{
     Done, Failure, Form, FormError, Preview, Proposal, Rejection, connect,
@@ -178,33 +181,39 @@ pub(super) async fn write<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
     }))
 }
 
-/// A copy of the tombstone for each partition that holds its key, or the reason why none is known.
-async fn place(visit: &Visit, name: &str, record: &NewRecord) -> Result<Result<Vec<Placed>, String>, FormError> {
+/// Searches for the tombstone's key. Returns `None` if the user may not search.
+async fn place(visit: &Visit, name: &str, record: &NewRecord) -> Result<Option<Placement>, FormError> {
     if !visit.open.records {
-        return Ok(Err("this console does not allow searching for the key".to_owned()));
+        return Ok(None);
     }
     let Some(_permit) = visit.site.searches.try_acquire(&visit.identity.owner()) else {
-        return Ok(Err("too many searches are running to search for the key".to_owned()));
+        return super::wrong("no tombstone was produced, because too many searches are running; try again in a moment");
     };
     let admin = connect(visit).await?;
     let search =
         tombstone::place(admin.cluster(), name, slice::from_ref(record), |bytes| visit.state.pace.count(bytes));
     let placed = timeout(SEARCH_TIMEOUT, search).await;
     budget::Account::current().failure().map_or(Ok(()), Err).map_err(Problem::from)?;
-    Ok(match placed {
-        Ok(Ok(placement)) if placement.not_found.is_empty() => Ok(placement.records),
-        Ok(Ok(_)) => Err(format!("no partition of {name} has a value for this key")),
-        Ok(Err(error)) => Err(format!("the search for the key failed ({})", error.reason())),
-        Err(_) => Err("the search for the key timed out".to_owned()),
-    })
+    match placed {
+        Ok(Ok(placement)) => Ok(Some(placement)),
+        Ok(Err(error)) if error.is_denied() => Ok(None),
+        Ok(Err(error)) => {
+            Err(error.prefixed("no tombstone was produced, because the search for the key failed").into())
+        }
+        Err(_) => super::wrong(
+            "no tombstone was produced, because the search for the key timed out; specify the partition, or use \
+             `milena produce TOPIC --delete KEY`",
+        ),
+    }
 }
 
 /// Writes a tombstone to each partition that holds its key, or else to the default partitioner's partition.
 async fn delete_key<'a>(visit: &'a Visit, name: &'a str, record: NewRecord) -> Result<Proposal<'a>, FormError> {
-    let placed = place(visit, name, &record).await?;
-    let (records, warning) = match placed {
-        Ok(records) => (records, String::new()),
-        Err(why) => (vec![(None, record)], format!(" Warning: {why}, so {}.", tombstone::FALLBACK)),
+    let (records, incomplete, fallback) = match place(visit, name, &record).await? {
+        Some(Placement { records, not_found, incomplete }) => {
+            (records, incomplete, (!not_found.is_empty()).then_some("No partition has a value for this key"))
+        }
+        None => (vec![(None, record)], None, Some("You are not permitted to search for the key")),
     };
     Ok(Proposal::custom(Preview::default(), async move {
         let mut written = Vec::new();
@@ -219,7 +228,16 @@ async fn delete_key<'a>(visit: &'a Visit, name: &'a str, record: NewRecord) -> R
                 }
             }
         }
+        if let Some(incomplete) = incomplete {
+            let outcome = match written.is_empty() {
+                true => "no tombstone was produced".to_owned(),
+                false => format!("a tombstone was produced only to {}", partitions(&written)),
+            };
+            return Err(tools::Error::from(incomplete).prefixed(outcome).into());
+        }
+        let warning = fallback.map(|why| format!("{why}, so {}. ", tombstone::FALLBACK)).unwrap_or_default();
+        let status = format!("{warning}Produced a tombstone to {name}, {}.", partitions(&written));
         let then = visit.open.records.then(|| link("/console/records", &[("topics", name)]));
-        Ok(Done { then, ..Done::new(format!("Produced a tombstone to {name}, {}.{warning}", partitions(&written))) })
+        Ok(Done { then, is_warning: fallback.is_some(), ..Done::new(status) })
     }))
 }

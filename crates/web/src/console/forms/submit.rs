@@ -17,7 +17,7 @@ use super::{
     refusal,
 };
 use crate::{
-    console::alert,
+    console::{alert, state_of},
     html,
     html::{Html, Lines},
     site::Visit,
@@ -138,12 +138,16 @@ async fn apply(visit: &Visit, form: &Form, work: Apply<'_>) -> Result<Reply, For
     let result = work.await;
     // A failed change may have been applied in part.
     visit.state.outdate_snapshot();
-    let Done { status, details, then } = result?;
+    let Done { status, details, then, is_warning } = result?;
     let mut details = details.join("\n");
     if details.len() > STATUS_BYTES_MAX {
         details = format!("…{}", &details[details.ceil_char_boundary(details.len() - STATUS_BYTES_MAX)..]);
     }
-    let done = visit.site.auth.seal.close(&purpose(visit, "status"), json!([status, details]), now().0 + STATUS_MS);
+    let done = visit.site.auth.seal.close(
+        &purpose(visit, "status"),
+        json!([status, details, is_warning]),
+        now().0 + STATUS_MS,
+    );
     let to = then.as_ref().unwrap_or(&form.back);
     Ok(Reply::Redirect(format!("{to}{}done={done}", if to.contains('?') { '&' } else { '?' })))
 }
@@ -155,5 +159,9 @@ pub(crate) fn status(visit: &Visit) -> Html {
     };
     let [sentence, output] = [0, 1].map(|at| done.value[at].as_str().unwrap_or_default());
     let output = if output.is_empty() { Html::default() } else { html!("<pre>{}</pre>", Lines(output)) };
+    if done.value[2] == true {
+        let sign = state_of("risk", "▲");
+        return html!("<div class=\"problem risk\" role=\"alert\"><p>{} {}</p>{}</div>", sign, sentence, output);
+    }
     html!("<div class=\"done\" role=\"status\"><p><span class=\"state well\">●</span> {}</p>{}</div>", sentence, output)
 }
