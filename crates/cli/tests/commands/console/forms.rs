@@ -315,6 +315,29 @@ fn with_an_offline_partition_a_key_is_deleted_from_the_others_and_the_deletion_f
 }
 
 #[test]
+fn typed_keys_and_values_are_written_and_deleted() {
+    const WRITE: &str = "topic/write?name=t";
+    let it = Fixture::start();
+    assert_eq!(it.open(WRITE).matches("<option value=\"long\">").count(), 2);
+    it.submit(WRITE, "", "key=42&key_type=long&value=1.5&value_type=double", 303);
+    assert!(page_after_producing(&it.console, "key=42&key_type=long&tombstone=1").contains("class=\"done\""));
+    it.submit(WRITE, "", "key=42&value=7", 303);
+    // The texts are those of the old record, and only the types differ.
+    it.submit(&format!("{WRITE}&partition=0&offset=2"), "", "key=42&key_type=short&value=7&value_type=int", 303);
+    for (fields, why) in [
+        ("key=x&key_type=long", "Invalid key: expected a 64-bit integer"),
+        ("value=abc&value_type=hex", "Invalid value"),
+        ("key=1&key_type=bigint", "Invalid key type"),
+        ("key_type=int", "requires a key"),
+        ("key=1&value_type=int&tombstone=1", "requires a value"),
+    ] {
+        assert!(it.submit(WRITE, "", fields, 422).contains(why), "{fields}");
+    }
+    let keys = it.run("consume t --key-type hex --format %k=%V,");
+    assert_eq!(keys, "000000000000002a=8,000000000000002a=-1,3432=1,002a=4,");
+}
+
+#[test]
 fn the_search_for_a_tombstones_key_obeys_the_read_rate() {
     let (mut site, address) = (Site::new(&[1]), format!("127.0.0.1:{}", free_port()));
     let configs = "milena.web.anonymous=pages,records,changes\nmilena.web.read.rate=1000";

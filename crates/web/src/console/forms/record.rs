@@ -7,6 +7,7 @@ use http::Status;
 use registry::codec::{Encoder, Framed, Known, Part};
 use tokio::time::timeout;
 use tools::{
+    data_type::DataType,
     human,
     tombstone::{self, Placement},
 };
@@ -75,6 +76,28 @@ fn text_of(bytes: &[u8], kept: &[char]) -> String {
     text.unwrap_or(KEPT).to_owned()
 }
 
+/// The names of the fields for the types of the key and the value.
+const TYPE_FIELDS: [&str; 2] = ["key_type", "value_type"];
+
+fn type_field(part: Part, label: &'static str) -> Field {
+    let types = DataType::ALL.map(|it| (it.to_string(), it.to_string()));
+    let choices = [(String::new(), "text, or JSON for a schema".to_owned())].into_iter().chain(types).collect();
+    Field::new(TYPE_FIELDS[part as usize], label, Control::Choice(choices))
+}
+
+fn chosen_type(input: &Input, part: Part) -> Result<Option<DataType>, String> {
+    let name = Some(input.get(TYPE_FIELDS[part as usize])).filter(|name| !name.is_empty());
+    name.map(str::parse::<DataType>).transpose().map_err(|problem| format!("invalid {} type: {problem}", part.name()))
+}
+
+/// Replaces the text of the key or the value with the bytes that Kafka's serializer for the type writes.
+fn encode_as(data_type: DataType, part: Part, record: &mut NewRecord) -> Result<(), String> {
+    let (name, field) = (part.name(), if part == Part::Key { &mut record.key } else { &mut record.value });
+    let bytes = field.as_mut().ok_or_else(|| format!("a {name} type requires a {name}"))?;
+    *bytes = data_type.encode(bytes).map_err(|error| format!("invalid {name}: {error}"))?;
+    Ok(())
+}
+
 pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
     let (name, old) = (visit.request.get("name"), old_record(visit).await?);
     let topic = topics::target(visit).await?;
@@ -109,7 +132,10 @@ pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
     let partition = old.as_ref().map(|old| old.partition.to_string()).unwrap_or_default();
     let fields = vec![
         Field::new("key", "Key", Control::Text).with(key).hint(hint(Part::Key, "Leave empty for no key.").await),
+        type_field(Part::Key, "Key type")
+            .hint("Numbers use the binary format of Kafka's serializers; hex is any bytes."),
         Field::new("value", "Value", Control::Lines).with(value).hint(hint(Part::Value, "").await),
+        type_field(Part::Value, "Value type"),
         Field::new("headers", "Headers", Control::Lines).with(headers).hint("One name=value per line."),
         Field::new("partition", "Partition", Control::Number)
             .with(partition)
@@ -129,6 +155,11 @@ pub(super) async fn write<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
     let (name, old) = (visit.request.get("name"), old_record(visit).await.map_err(gone)?);
     // What nobody has edited keeps its bytes.
     let unchanged = |name| old.as_ref().filter(|_| input.raw(name) == form.current(name));
+    let types = [chosen_type(input, Part::Key)?, chosen_type(input, Part::Value)?];
+    // Choosing a type is an edit too, unless the field only has the placeholder for the old bytes.
+    let kept = |part: Part| {
+        unchanged(part.name()).filter(|_| types[part as usize].is_none() || input.raw(part.name()) == KEPT)
+    };
     let lines = input.raw("headers").lines().filter(|line| !line.trim().is_empty());
     let is_null = input.is_checked("tombstone");
     if unchanged("headers").is_none() && lines.clone().any(|line| line == KEPT) {
@@ -146,12 +177,16 @@ pub(super) async fn write<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
         timestamp: None,
     };
     for part in Part::BOTH {
-        match (part, unchanged(part.name())) {
+        match (part, kept(part)) {
             (Part::Key, Some(old)) => record.key.clone_from(&old.key),
             (Part::Value, Some(old)) if is_null == old.value.is_none() => record.value.clone_from(&old.value),
             _ => {
                 let is_decoded = |it: &WithSchema| it.decoded.is_ok();
                 let encoder = match &old {
+                    _ if let Some(data_type) = types[part as usize] => {
+                        encode_as(data_type, part, &mut record)?;
+                        None
+                    }
                     Some(old) if single::decoded(visit, old).await[part as usize].as_ref().is_some_and(is_decoded) => {
                         let unreadable = || "the schema of the original record cannot be read".to_owned();
                         Some(encoder_like(visit, old, part).await.ok_or_else(unreadable)?)
@@ -165,7 +200,7 @@ pub(super) async fn write<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
         }
     }
     // Another key belongs in its own partition.
-    let is_inherited = unchanged("partition").is_some() && unchanged("key").is_none();
+    let is_inherited = unchanged("partition").is_some() && kept(Part::Key).is_none();
     let partition = rest::number("partition", input.get("partition"))?.filter(|_| !is_inherited);
     // A schema that could not be loaded for lack of memory may have led to the wrong encoder.
     budget::Account::current().failure().map_or(Ok(()), Err).map_err(Problem::from)?;
