@@ -7,8 +7,9 @@ use std::convert::Infallible;
 
 use client::{
     Admin,
-    admin::{AdminError, OffsetSpec},
+    admin::{AdminError, OffsetSpec, list_offsets},
     cluster::Topic,
+    consumer::Isolation,
 };
 use metadata::topic_name::has_state_of_brokers;
 use protocol::{
@@ -27,6 +28,7 @@ use crate::{
     Error, ToJson,
     cluster::ANSWER_TIMEOUT,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
+    human,
     plan::{self, Change, Fingerprint, Plan, Progress},
 };
 
@@ -49,6 +51,8 @@ pub struct Cut {
     pub start: Offset,
     pub new_start: Offset,
     pub end: Offset,
+    /// The last stable offset, where the oldest open transaction begins.
+    pub stable: Offset,
     /// `None` if a request has got no clear answer.
     pub is_deleted: Option<bool>,
 }
@@ -110,6 +114,8 @@ impl TrimPlan {
         let starts = offsets(admin, &names, OffsetSpec::Earliest).await?;
         // The ends come before the times: if no record is late enough, all before this end are older.
         let ends = offsets(admin, &names, OffsetSpec::Latest).await?;
+        // These come after the ends, so that new records cannot look like an open transaction.
+        let stable = isolated_offsets(admin, &names, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
         let wanted = match before {
             Before::Offset(offset) => vec![offset; names.len()],
             Before::Time(time) => offsets(admin, &names, OffsetSpec::Timestamp(time)).await?,
@@ -132,7 +138,7 @@ impl TrimPlan {
                 Offset::NONE => end.max(start),
                 wanted => wanted.min(end).max(start),
             };
-            cuts.push(Cut { partition, start, new_start, end, is_deleted: Some(false) });
+            cuts.push(Cut { partition, start, new_start, end, stable: stable[i], is_deleted: Some(false) });
         }
         let is_any = cuts.iter().any(|cut| cut.records() > 0);
         let Readers { groups, mut unknown } =
@@ -186,6 +192,26 @@ impl TrimPlan {
     #[must_use]
     pub fn records(&self) -> i64 {
         self.cuts.iter().map(Cut::records).sum()
+    }
+
+    /// The partitions whose new start offset is past the beginning of an open transaction.
+    fn partitions_with_open_transactions(&self) -> Vec<i32> {
+        let cuts = self.cuts.iter().filter(|cut| cut.records() > 0 && cut.new_start > cut.stable);
+        cuts.map(|cut| cut.partition.partition).collect()
+    }
+
+    /// The warning about deleting records of open transactions, if the plan does so.
+    #[must_use]
+    pub fn transaction_warning(&self) -> Option<String> {
+        let partitions = self.partitions_with_open_transactions();
+        let s = if partitions.len() == 1 { "" } else { "s" };
+        (!partitions.is_empty()).then(|| {
+            format!(
+                "The new start offset is past the last stable offset in partition{s} {}, so this deletes records of an \
+                 open transaction. If it commits, read_committed consumers get only the rest of it.",
+                human::ranges(&partitions)
+            )
+        })
     }
 
     async fn delete_records(&mut self, admin: &Admin, progress: &dyn Progress<PartitionsLeft>) -> Result<(), Error> {
@@ -282,7 +308,17 @@ fn unread(cuts: &[Cut], offsets: &SortedMap<TopicPartition, Offset>) -> i64 {
 
 /// The offset of each partition at a position, in the same order.
 async fn offsets(admin: &Admin, names: &[TopicPartition], spec: OffsetSpec) -> Result<Vec<Offset>, Error> {
-    let listed = admin.list_offsets(&names.iter().map(|name| (name.clone(), spec)).collect()).await?;
+    isolated_offsets(admin, names, spec, Isolation::ReadUncommitted).await
+}
+
+async fn isolated_offsets(
+    admin: &Admin,
+    names: &[TopicPartition],
+    spec: OffsetSpec,
+    isolation: Isolation,
+) -> Result<Vec<Offset>, Error> {
+    let places = names.iter().map(|name| (name.clone(), spec)).collect();
+    let listed = list_offsets(admin.cluster(), &places, isolation).await?;
     let offset = |name: &TopicPartition| match listed.get(name).copied().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))
     {
         Ok(found) => Ok(found.offset),
@@ -326,6 +362,7 @@ impl ToJson for TrimPlan {
             "partitions": partitions.collect::<Value>(),
             "groups": groups.collect::<Value>(),
             "groups_may_be_incomplete": !self.unknown.is_empty(),
+            "partitions_with_open_transactions": self.partitions_with_open_transactions(),
             "brokers_not_in_sync": self.absent.to_json(),
         })
     }

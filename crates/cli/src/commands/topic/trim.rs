@@ -138,6 +138,9 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
         out.line("A remote segment is kept until all of its records are deleted. Its deleted records")?;
         out.line("reappear after a restore, or if a partition loses all of its disks.")?;
     }
+    if let Some(warning) = plan.transaction_warning() {
+        out.line(warning)?;
+    }
     print_absent(out, plan, &[])?;
     for (group, records) in &plan.unread {
         out.line(format!("Group {group} has not consumed {} of them.", text::count(*records)))?;

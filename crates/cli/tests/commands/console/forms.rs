@@ -220,6 +220,25 @@ fn emptying_a_topic_keeps_the_records_that_arrive_after_the_preview() {
 }
 
 #[test]
+fn a_trim_past_the_last_stable_offset_warns_of_the_open_transaction() {
+    const WARNING: &str = "past the last stable offset in partition 0";
+    let it = Fixture::start();
+    it.run("topic create orders --partitions 1");
+    it.node.ok_with(&["produce", "orders"], "stable\n");
+    let preview = || it.submit("topic/empty?name=orders", "", "", 200);
+    assert!(!preview().contains(WARNING));
+    let mut producer = crate::transactions::begin(&it.node, "open", "pending");
+    assert!(preview().contains(WARNING));
+    for (which, is_cut) in [("--all", true), ("--before-offset 2", true), ("--before-offset 1", false)] {
+        assert_eq!(it.run(&format!("topic trim orders {which} --dry-run")).contains(WARNING), is_cut, "{which}");
+    }
+    let plan = it.node.json(&["topic", "trim", "orders", "--all", "--dry-run"]);
+    assert_eq!(plan["partitions_with_open_transactions"][0], 0);
+    producer.kill().unwrap();
+    producer.wait().unwrap();
+}
+
+#[test]
 fn a_group_that_commits_after_the_preview_is_not_deleted() {
     const DELETE: &str = "group/delete?id=g";
     let it = Fixture::start();

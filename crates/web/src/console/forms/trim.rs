@@ -70,6 +70,7 @@ fn warnings(plan: &TrimPlan) -> Vec<String> {
     }
     let unknown = plan.unknown.iter().take(GROUPS_MAX);
     all.extend(unknown.map(|why| format!("Other groups may not have consumed them: {why}.")));
+    all.extend(plan.transaction_warning());
     all.extend(out_of_sync(plan));
     all.extend(plan.is_compacted.then(|| "The topic is compacted, so every key loses its last value.".to_owned()));
     all
