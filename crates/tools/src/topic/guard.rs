@@ -21,7 +21,11 @@ pub enum TopicGuard {
          Trimming can also delete a key's latest value"
     )]
     TrimsCompactedTopic,
-    #[error("there is no leader for partition {}; specify the others with --partition", human::ranges(.0))]
+    #[error(
+        "there is no leader for partition {}; to trim only the other partitions, run `milena topic trim` with \
+         --partition",
+        human::ranges(.0)
+    )]
     Leaderless(Vec<i32>),
     #[error(
         "the leader of partition {0} found no records at or after that time, but some may exist; use --before-offset \

@@ -328,6 +328,8 @@ fn with_an_offline_partition_a_key_is_deleted_from_the_others_and_the_deletion_f
     };
     let page = rejection("topic/write?name=keys", b"key=b&tombstone=1");
     assert!(page.contains("only to partitions 1-2") && page.contains(SKIPPED), "{page}");
+    // The form has no field for partitions, so the advice must name the command.
+    assert!(rejection("topic/empty?name=keys", b"").contains("topic trim"));
     for partition in [1, 2] {
         assert_eq!(site.ok(&format!("consume keys -p {partition} --format %k%V,")), "a1,b1,a-1,b-1,");
     }
