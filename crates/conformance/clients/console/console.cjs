@@ -121,6 +121,48 @@ async function sortAndExport (browser, url) {
   await page.close()
 }
 
+/**
+ * However a refresh fails, nothing looks healthy until one succeeds.
+ * @param {import('playwright-core').Browser} browser
+ * @param {string} url
+ */
+async function failedRefresh (browser, url) {
+  const page = await newPage(browser)
+  const refresh = () => page.evaluate(() => { window.renew() })
+  const [alert, healthy] = [page.locator('#late'), page.locator('.state.well', { hasText: '●' })]
+  /** @type {[string, (route: import('playwright-core').Route) => unknown][]} */
+  const failures = [
+    ['', (route) => route.abort()],
+    ['/brokers', (route) => route.fulfill({ status: 502, body: 'Bad Gateway' })],
+    ['/topics', () => page.evaluate(() => window.expire())]
+  ]
+  // Lets a request time out without the wait.
+  await page.addInitScript(() => {
+    AbortSignal.timeout = () => {
+      const controller = new AbortController()
+      window.expire = () => controller.abort()
+      return controller.signal
+    }
+  })
+  for (const [path, fail] of failures) {
+    await page.goto(`${url}/console${path}`)
+    await healthy.first().waitFor()
+    // A selection pauses updates, but must not hide a failure.
+    await page.locator('h1').selectText()
+    await page.route('**', fail)
+    await refresh()
+    await alert.getByText(/unreachable.* stale since \d{4}-/).waitFor()
+    assert.equal(await healthy.count(), 0)
+    assert.doesNotMatch(await page.title() + await page.locator('main').innerText(), /healthy|responded/)
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+    await page.evaluate(() => document.getSelection().removeAllRanges())
+    await refresh()
+    await page.locator('body:not(.stale) #late:empty').waitFor({ state: 'attached' })
+    await healthy.first().waitFor()
+  }
+  await page.close()
+}
+
 /** @param {import('playwright-core').Browser} browser */
 async function main (browser) {
   const [, server] = await start(['dev', '--nodes', '3', '--ephemeral', '--port', '0'], /--bootstrap-server (\S+)/)
@@ -160,6 +202,7 @@ async function main (browser) {
 
   await check('time zones', () => timeZones(browser, server, url))
   await check('sorting and export', () => sortAndExport(browser, url))
+  await check('a failed refresh', () => failedRefresh(browser, url))
 
   await check('a broker that dies', async () => {
     const page = await newPage(browser)

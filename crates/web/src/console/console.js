@@ -129,28 +129,58 @@ document.addEventListener('formdata', ({ target, formData }) => {
 
 function isBusy () {
   const isTyping = document.activeElement?.matches('#main :is(input, select, button, textarea)')
-  return document.hidden || isTyping || String(document.getSelection()) !== ''
+  return isTyping || String(document.getSelection()) !== ''
 }
 
-async function renew () {
-  if (!document.body || !('live' in document.body.dataset) || isBusy()) return
+/**
+ * Unknown must never look healthy. The next update replaces everything that this changes in the content.
+ * @param {string} reason
+ */
+function markStale (reason) {
   const late = document.getElementById('late')
+  const text = `${reason} This page has been stale since ${wallClock(readAt).slice(0, -4)} ${label(offsetAt(readAt))}.`
+  // Screen readers announce every assignment.
+  if (late.textContent !== text) late.textContent = text
+  if (document.body.classList.contains('stale')) return
+  document.body.classList.add('stale')
+  const verdict = document.querySelector('.verdict h1')
+  if (verdict) {
+    verdict.textContent = 'Cluster health is unknown'
+    document.querySelector('.verdict + p:has(.well)')?.remove()
+  }
+  document.title = `Stale: ${verdict?.textContent ?? document.title}`
+  for (const state of document.querySelectorAll('#main .state.well')) state.textContent = '? unknown'
+}
+
+let isRenewing = false
+async function renew () {
+  if (!document.body || !('live' in document.body.dataset) || document.hidden || isRenewing) return
+  isRenewing = true
   try {
     const response = await fetch(location.href, { headers: { accept: 'text/html' }, signal: AbortSignal.timeout(15000) })
     // The session has ended.
-    if (response.redirected) return location.assign(response.url)
+    if (response.redirected && !isBusy()) return location.assign(response.url)
     const page = new DOMParser().parseFromString(await response.text(), 'text/html')
     const [now, next] = [document.getElementById('main'), page.getElementById('main')]
-    if (next && !isBusy()) {
+    if (!next) {
+      // Such as the error page of a proxy.
+      markStale(`The console is unreachable (HTTP ${response.status}).`)
+    } else if (!isBusy()) {
       const focused = now.contains(document.activeElement) ? document.activeElement.getAttribute('href') : null
       now.innerHTML = next.innerHTML
       document.title = page.title
       if (focused) now.querySelector(`a[href="${CSS.escape(focused)}"]`)?.focus()
+      readAt = Date.now()
+      document.body.classList.remove('stale')
+      document.getElementById('late').textContent = ''
+    } else if (page.title !== document.title) {
+      // The verdict has changed, the page now fails, or it is already marked as stale.
+      markStale('Updates are paused while you use a field or select text.')
     }
-    readAt = Date.now()
-    late.textContent = ''
   } catch {
-    late.textContent = `Not updated for ${Math.round((Date.now() - readAt) / 1000)} s. Is the console still running?`
+    markStale('The console is unreachable.')
+  } finally {
+    isRenewing = false
   }
   localize()
 }
@@ -176,3 +206,4 @@ document.addEventListener('DOMContentLoaded', localize)
 localize()
 setInterval(localize, 1000)
 setInterval(renew, NEW_EVERY)
+document.addEventListener('visibilitychange', renew)

@@ -109,7 +109,7 @@ pub(super) fn frame(Around { cluster, user, status, .. }: &Around, path: &str, t
          <script src=\"/console/console.js\" async></script></head>\n<body{}>\
          <a class=\"skip\" href=\"#main\">Skip to content</a>\
          <header><a class=\"cluster\" href=\"/console\" title=\"{}\">{}<span>{}</span></a>{}</header>{}\n\
-         <main>{}{}<div id=\"main\">",
+         <main><p id=\"late\" aria-live=\"assertive\"></p>{}{}<div id=\"main\">",
         title,
         cluster,
         if is_live { html!(" data-live") } else { Html::default() },
@@ -121,6 +121,6 @@ pub(super) fn frame(Around { cluster, user, status, .. }: &Around, path: &str, t
         status,
         parent.unwrap_or_default(),
     );
-    let after = "</div></main>\n<p id=\"late\" aria-live=\"polite\"></p></body></html>\n".to_owned();
+    let after = "</div></main>\n</body></html>\n".to_owned();
     Frame { before: before.into_text(), after }
 }

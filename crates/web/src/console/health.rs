@@ -36,7 +36,8 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
         (1, _) => "1 problem".to_owned(),
         (count, _) => format!("{count} problems"),
     };
-    let mut main = html!("<div class=\"heading\"><h1>{}</h1>{}</div>", title, taken(&cached));
+    // The script withdraws the verdict if it cannot refresh the page.
+    let mut main = html!("<div class=\"heading verdict\"><h1>{}</h1>{}</div>", title, taken(&cached));
     if count == 0 && missing.is_empty() && !is_catching_up && !is_checking {
         main.push(html!("<p><span class=\"state well\">● healthy</span> All brokers responded.</p>"));
     }
