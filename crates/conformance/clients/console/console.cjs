@@ -202,6 +202,21 @@ async function main (browser) {
 
   await check('time zones', () => timeZones(browser, server, url))
   await check('sorting and export', () => sortAndExport(browser, url))
+  await check('tight layouts', async () => {
+    const page = await newPage(browser)
+    await page.goto(`${url}/console/topic?name=orders`)
+    const height = await page.getByRole('link', { name: 'billing' }).evaluate((link) => {
+      link.textContent = 'x'.repeat(300)
+      return link.closest('tr').querySelector('.state').offsetHeight
+    })
+    assert.ok(height < 30, 'a long name wraps the state')
+    await page.setViewportSize({ width: 375, height: 667 })
+    await page.goto(`${url}/console/transactions`)
+    assert.ok((await page.locator('main').boundingBox()).y < 180, 'the header and the menu are too tall')
+    const current = await page.locator('.menu [aria-current]').boundingBox()
+    assert.ok(current.x + current.width <= 375, 'the menu hides the current page')
+    await page.close()
+  })
   await check('a failed refresh', () => failedRefresh(browser, url))
 
   await check('a broker that dies', async () => {

@@ -18,12 +18,13 @@ use crate::{
 const WAIT_TIMEOUT: Duration = Duration::from_secs(1500);
 
 /// What is asked, in the order of the answers.
-const QUESTIONS: [&str; 8] = [
+const QUESTIONS: [&str; 9] = [
     "every page",
     "every page on a phone",
     "a record by its text",
     "time zones",
     "sorting and export",
+    "tight layouts",
     "a failed refresh",
     "a broker that dies",
     "a picture",

@@ -202,6 +202,14 @@ if (address.searchParams.has('done')) {
   history.replaceState(null, '', address)
 }
 
+// On a phone, the menu is one row that scrolls.
+function revealCurrentPage () {
+  const link = document.querySelector('.menu [aria-current]')
+  link?.parentElement.scrollTo(link.offsetLeft + (link.offsetWidth - innerWidth) / 2, 0)
+}
+
+document.addEventListener('DOMContentLoaded', revealCurrentPage)
+revealCurrentPage()
 document.addEventListener('DOMContentLoaded', localize)
 localize()
 setInterval(localize, 1000)
