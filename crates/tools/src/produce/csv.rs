@@ -13,6 +13,9 @@ const HEADER_BYTES_MAX: usize = 1 << 20;
 const ROW_BYTES_MAX: usize = 100 << 20;
 const COLUMNS_MAX: usize = 1 << 14;
 
+/// The delimiters that are detected in the header.
+const DELIMITERS: &[u8] = b",;\t";
+
 /// The characters for the bytes 0x80 to 0x9f, where Windows-1252 differs from Latin-1.
 const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
 
@@ -35,11 +38,35 @@ enum Encoding {
     Windows1252,
 }
 
+/// The position within a field. The parser accepts any quoting, so a stray quote would silently merge rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Quoting {
+    Start,
+    Unquoted,
+    Open,
+    /// After a closing quote, or the first of two quotes that stand for one.
+    Closed,
+    TextAfterQuote,
+}
+
+impl Quoting {
+    fn after(self, byte: u8, delimiters: &[u8]) -> Self {
+        match (self, byte) {
+            (Self::Open, b'"') => Self::Closed,
+            (Self::Open, _) | (Self::Start | Self::Closed, b'"') => Self::Open,
+            _ if matches!(byte, b'\r' | b'\n') || delimiters.contains(&byte) => Self::Start,
+            (Self::Closed, _) => Self::TextAfterQuote,
+            _ => Self::Unquoted,
+        }
+    }
+}
+
 /// The rows of an input without a byte-order mark. Invalid input is an error of kind `InvalidData`.
 #[derive(Debug)]
 pub struct CsvRows<R> {
     input: BufReader<Chain<Cursor<Vec<u8>>, R>>,
     parser: Reader,
+    delimiter: u8,
     options: CsvOptions,
     encoding: Encoding,
     columns: Option<Vec<String>>,
@@ -77,7 +104,8 @@ impl<R: BufRead> CsvRows<R> {
         };
         let parser = ReaderBuilder::new().delimiter(delimiter).build();
         let input = BufReader::with_capacity(64 << 10, Cursor::new(header).chain(input));
-        Ok(Self { input, parser, options, encoding: Encoding::Undecided, columns: None, number: 0, is_after_cr })
+        let encoding = Encoding::Undecided;
+        Ok(Self { input, parser, delimiter, options, encoding, columns: None, number: 0, is_after_cr })
     }
 
     /// Whether the input has turned out not to be UTF-8.
@@ -158,12 +186,24 @@ impl<R: BufRead> CsvRows<R> {
             }
         }
         let (mut cells, mut cell, mut size, mut output) = (Vec::new(), Vec::new(), 0, [0; 1024]);
+        let (mut quoting, mut is_blank) = (Quoting::Start, true);
         loop {
             let buffer = self.input.fill_buf()?;
             let is_end = buffer.is_empty();
             // The parser would accept an unclosed quote at the end. A final newline reveals it by becoming cell text.
             let (result, read, written) = self.parser.read_field(if is_end { b"\n" } else { buffer }, &mut output);
             if !is_end {
+                for byte in &buffer[..read] {
+                    quoting = quoting.after(*byte, &[self.delimiter]);
+                    is_blank &= byte.is_ascii_whitespace() || *byte == self.delimiter;
+                    if quoting == Quoting::TextAfterQuote {
+                        let column = cells.len() + 1;
+                        return Err(self.error(&format!(
+                            "text follows the closing quote in column {column}; check for an unclosed quote, and \
+                             double any quote inside a quoted field"
+                        )));
+                    }
+                }
                 self.is_after_cr = buffer[..read].ends_with(b"\r");
                 self.input.consume(read);
             }
@@ -173,7 +213,7 @@ impl<R: BufRead> CsvRows<R> {
                 ReadFieldResult::Field { record_end } => {
                     cells.push(std::mem::take(&mut cell));
                     if record_end {
-                        return Ok(Some(cells));
+                        return Ok(Some(if is_blank { Vec::new() } else { cells }));
                     }
                 }
                 _ if is_end && written > 0 => return Err(self.error("a quote is never closed")),
@@ -206,22 +246,22 @@ fn from_windows_1252(byte: u8) -> char {
     byte.checked_sub(0x80).and_then(|index| WINDOWS_1252.chars().nth(index.into())).unwrap_or(byte.into())
 }
 
-/// Reads through the first non-empty line, and returns the input so far and the possible delimiters outside quotes.
+/// Reads through the first non-blank line, and returns the input so far and the possible delimiters outside quotes.
 fn sniff(input: &mut impl BufRead) -> io::Result<(Vec<u8>, Vec<u8>)> {
     let (mut text, mut candidates) = (Vec::new(), Vec::new());
-    let (mut is_quoted, mut has_begun) = (false, false);
+    let (mut quoting, mut has_begun) = (Quoting::Start, false);
     for byte in input.bytes().take(HEADER_BYTES_MAX) {
         let byte = byte?;
         text.push(byte);
+        quoting = quoting.after(byte, DELIMITERS);
         match byte {
-            b'"' => is_quoted = !is_quoted,
-            _ if is_quoted => {}
+            _ if quoting == Quoting::Open => {}
             b'\r' | b'\n' if has_begun => break,
-            b'\r' | b'\n' => continue,
-            b',' | b';' | b'\t' if !candidates.contains(&byte) => candidates.push(byte),
+            b'\r' | b'\n' => candidates.clear(),
+            _ if DELIMITERS.contains(&byte) && !candidates.contains(&byte) => candidates.push(byte),
             _ => {}
         }
-        has_begun = true;
+        has_begun |= !byte.is_ascii_whitespace();
     }
     Ok((text, candidates))
 }
@@ -257,6 +297,18 @@ mod tests {
     }
 
     #[test]
+    fn a_quote_inside_an_unquoted_field_is_text() {
+        let read = values(b"5\";b\n5\" disk;a\"\"b\"\n", CsvOptions::default());
+        assert_eq!(read.unwrap(), [r#"{"5\"":"5\" disk","b":"a\"\"b\""}"#]);
+    }
+
+    #[test]
+    fn a_row_of_unquoted_whitespace_is_blank() {
+        let read = values(b" \t\na;b\n   \r\n ; \n\" \";\n 1;\n  ", CsvOptions::default());
+        assert_eq!(read.unwrap(), [r#"{"a":" ","b":""}"#, r#"{"a":" 1","b":""}"#]);
+    }
+
+    #[test]
     fn an_ambiguous_header_requires_a_delimiter() {
         let input = b"Name, Vorname;Preis (netto, EUR)\nMeier, Ute;1,50\n";
         assert!(values(input, CsvOptions::default()).unwrap_err().contains("--delimiter"));
@@ -270,6 +322,10 @@ mod tests {
         for (input, problem) in [
             (&b"a,b\n1,\"2\n3,4\n"[..], "row 2: a quote is never closed"),
             (b"a,b\n1,\"", "row 2: a quote is never closed"),
+            (b"a,b\n1,\"5 disk\n2,y\n3,\"z\"\n4,w\n", "row 2: text follows the closing quote in column 2"),
+            (b"a,b\r\n  \r\n\"a\"b,c\r\n", "row 3: text follows the closing quote in column 1"),
+            (b"a;b\n\"1\",2", "row 2: text follows the closing quote"),
+            (b"a,\"\"b\n", "row 1: text follows the closing quote"),
             (b"a,b\n1,2\n1,2,3\n", "row 3: column 3 has no name"),
             (b"a,b\n\n\n1,2,3\n", "row 4: column 3 has no name"),
             (b"\r\na,b\r\n\r\n1,\"\r\n\r\n\"\r\n1,2,3\r\n", "row 5: column 3 has no name"),
