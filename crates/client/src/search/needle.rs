@@ -17,8 +17,9 @@ pub struct Needle {
 }
 
 /// Approximates Unicode's full case folding. The round trip through upper case equates `ß` with `ss`, and `ς` with `σ`.
+/// `İ` lowercases to `i` and a combining dot, which is dropped so that it matches a plain `i`.
 fn fold(c: char) -> impl Iterator<Item = char> {
-    c.to_lowercase().flat_map(char::to_uppercase).flat_map(char::to_lowercase)
+    c.to_lowercase().flat_map(char::to_uppercase).flat_map(char::to_lowercase).filter(|c| *c != '\u{307}')
 }
 
 /// Texts that differ only in case have the same result.
@@ -136,6 +137,11 @@ mod tests {
             ("STRASSE", "Hauptstraße 1", Some("straße")),
             ("strasse", r"Stra\u00dfe", Some(r"Stra\u00dfe")),
             ("ΟΔΟΣ", "η οδος", Some("οδος")),
+            ("istanbul", "in İstanbul.", Some("İstanbul")),
+            ("istanbul", r"in \u0130stanbul.", Some(r"\u0130stanbul")),
+            ("İSTANBUL", "in Istanbul.", Some("Istanbul")),
+            ("İstanbul", "in i\u{307}stanbul.", Some("i\u{307}stanbul")),
+            ("DIYARBAKIR", "in Diyarbakır.", Some("Diyarbakır")),
             ("s", "aßb", Some("ß")),
             (r"c:\new", r"ä C:\NEW", Some(r"C:\NEW")),
             ("muller", "Müller", None),
