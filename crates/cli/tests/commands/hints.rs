@@ -267,8 +267,10 @@ fn hints_about_groups_lead_to_success() {
 
     super::share_groups::share_heartbeat(&node, 0);
     let said = shell.fails("consume orders --group billing");
-    assert!(shell.follow(&said, "group list").contains("share") && said.contains("another --group"), "{said}");
+    assert!(shell.follow(&said, "group list").contains("share") && said.contains("another group name"), "{said}");
     assert_eq!(shell.ok("consume orders --group another"), "x\n");
+    let said = shell.fails("consume orders --share-group another");
+    assert!(said.contains("another type of group") && !said.contains("exist") && !said.contains("--group"), "{said}");
 
     assert!(shell.fails("produce __consumer_offsets").contains("Only brokers write to internal topics."));
     shell.ok("produce orders --transactional-id import");

@@ -58,6 +58,10 @@ impl fmt::Display for GroupError {
         match self {
             Self::Cluster(error) => error.fmt(f),
             Self::Consume(error) => error.fmt(f),
+            // Joining creates a missing group, so this code means that the name belongs to another type of group.
+            Self::Refused { group, what: GroupRequest::Join, code } if *code == ErrorCode::GROUP_ID_NOT_FOUND => {
+                write!(f, "cannot join group '{group}': it is another type of group ({code})")
+            }
             Self::Refused { group, what, code } => {
                 write!(f, "cannot {what} group '{group}': {} ({code})", code.message())
             }

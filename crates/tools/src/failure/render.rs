@@ -74,9 +74,7 @@ pub(super) fn hint(hint: &Hint<'_>, caller: Caller<'_>) -> Option<String> {
             "The replica on that broker may be corrupt. Milena repairs a replica once it detects the corruption, and \
              `milena cluster describe` shows the progress. Use a later --offset to skip this batch."
         }
-        Hint::ChooseAnotherGroup => {
-            "The group may be of another type (see `milena group list`). Choose another --group."
-        }
+        Hint::ChooseAnotherGroup => "`milena group list` shows the type of each group. Choose another group name.",
         Hint::StopMembers { group } => {
             &format!("Stop the members of the group first; `milena group describe {}` shows them.", operands(&[group]))
         }
