@@ -35,6 +35,7 @@ use crate::{
     text, units,
 };
 
+mod pipe;
 mod share;
 
 /// The exit code if `--max-time` ends it early.
@@ -130,7 +131,8 @@ pub(crate) struct Consume {
     /// Consume as a member of this share group, and acknowledge each printed record; implies --follow
     ///
     /// The group's configs determine the isolation level and the start, which is the log end offset by default. Filters
-    /// are not supported, because the group would eventually drop the records that they hide.
+    /// are not supported, because the group would eventually drop the records that they hide. With a pipe, a
+    /// record is acknowledged once the next program has read it, even if that program then fails or discards it.
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "group_protocol", "filters", "partitions"])]
     #[arg(conflicts_with_all = ["offset", "until", "isolation"])]
     share_group: Option<String>,

@@ -1,6 +1,9 @@
 //! Typed records, CSV, deleting keys, and consuming as a share group.
 
-use std::process::{Command, Stdio};
+use std::{
+    io::Read as _,
+    process::{Command, Stdio},
+};
 
 use serde_json::{Value, json};
 
@@ -83,6 +86,28 @@ fn a_spreadsheet_is_imported_searched_and_exported() {
     let escaped = "{\"name\":\"M\\u00fcller\"}\n";
     node.ok_with(&words("produce escaped"), escaped);
     assert_eq!(node.ok(&words("consume escaped --value-contains Müller")), escaped, "a pipe gets the original");
+}
+
+#[test]
+fn a_share_consumer_loses_no_record_when_its_reader_exits() {
+    let node = Node::start();
+    node.ok_with(&words("produce jobs"), "1\n2\n3\n4\n5\n6\n7\n8\n");
+    // With this limit, a record is dropped if it is released twice.
+    node.ok(&words("config alter group w --set share.auto.offset.reset=earliest --set share.delivery.count.limit=2"));
+    let consume = words("consume jobs --share-group w --max-time 120");
+    for expected in [&["1\n"][..], &["2\n", "3\n", "4\n"], &["5\n"]] {
+        let mut command = Command::new(MILENA);
+        let mut child = command.args(&consume).args(["-b", &node.address]).stdout(Stdio::piped()).spawn().unwrap();
+        let (mut pipe, mut buffer) = (child.stdout.take().unwrap(), [0; 4096]);
+        // Like `head`, this reads whatever is available.
+        for line in expected {
+            let len = pipe.read(&mut buffer).unwrap();
+            assert_eq!(&buffer[..len], line.as_bytes());
+        }
+        drop(pipe);
+        assert!(child.wait().unwrap().success());
+    }
+    assert_eq!(node.ok(&[&consume[..], &["-n", "3"]].concat()), "6\n7\n8\n");
 }
 
 #[test]

@@ -1,13 +1,20 @@
 //! `milena consume --share-group`: acknowledges the records that it has printed, and releases all others.
+//!
+//! A reader such as `head` discards whatever else it finds in a pipe. So a pipe holds one record at a time, which
+//! counts as printed once it has been read.
+
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use client::consumer::ShareConsumer;
+use client::consumer::{ConsumedRecord, ShareConsumer};
 
-use super::{Ending, Run, Stop};
+use super::{Ending, Run, Stop, pipe};
 use crate::{terminal::note, text};
 
 /// The default of `max.poll.records` in Kafka's share consumer.
 const POLL_RECORDS_MAX: u64 = 500;
+/// A reader that takes longer for one poll starts over with single records, so that their locks do not expire.
+const SLOW_READER: Duration = Duration::from_secs(1);
 
 impl Run<'_> {
     pub(super) async fn in_share_group(&mut self, group: &str, mut stop: Stop<'_>) -> Result<Ending> {
@@ -23,20 +30,58 @@ impl Run<'_> {
     }
 
     async fn read_shared(&mut self, member: &mut ShareConsumer, mut stop: Stop<'_>) -> Result<Ending> {
+        let is_pipe = pipe::is_stdout();
+        // Released records use up a delivery attempt, so a poll acquires no more than the reader has already read.
+        let mut read_quickly = 0_u64;
         while !self.printer.is_done() {
-            let wanted = self.command.max_records.map_or(u64::MAX, |max| max - self.printer.printed());
-            // Only the poll is interrupted, so that every printed record is also acknowledged.
+            let mut wanted = self.command.max_records.map_or(u64::MAX, |max| max - self.printer.printed());
+            if is_pipe {
+                pipe::check_reader()?;
+                wanted = wanted.min(read_quickly.max(1));
+            }
+            // Acknowledging is never interrupted, so that every printed record is also acknowledged.
             let records = tokio::select! {
                 biased;
                 ending = &mut stop => return Ok(ending?),
                 records = member.poll(wanted.min(POLL_RECORDS_MAX) as i32) => records?,
             };
             self.is_reading = member.is_reading();
-            let printed = self.print(&records).await?.len();
+            let (started, mut printed) = (Instant::now(), 0);
+            let ending = if is_pipe {
+                self.print_to_pipe(&records, &mut printed, &mut stop).await
+            } else {
+                printed = self.print(&records).await?.len();
+                Ok(None)
+            };
+            read_quickly = if started.elapsed() < SLOW_READER { read_quickly + printed as u64 } else { 0 };
             if let Err(error) = member.acknowledge(printed).await {
                 note!("warning: {} may be delivered again: {error}", text::counted(printed as i64, "printed record"));
             }
+            if let Some(ending) = ending? {
+                return Ok(ending);
+            }
         }
         Ok(Ending::Asked)
+    }
+
+    /// Counts the records that the reader has read in `read`, which is also valid after an error.
+    async fn print_to_pipe(
+        &mut self,
+        records: &[ConsumedRecord],
+        read: &mut usize,
+        stop: &mut Stop<'_>,
+    ) -> Result<Option<Ending>> {
+        for record in records {
+            if self.print(std::slice::from_ref(record)).await?.is_empty() {
+                break;
+            }
+            tokio::select! {
+                biased;
+                drained = pipe::drained() => drained?,
+                ending = stop.as_mut() => return Ok(Some(ending?)),
+            }
+            *read += 1;
+        }
+        Ok(None)
     }
 }

@@ -1,0 +1,48 @@
+//! Observes the reader of standard output, if that is a pipe.
+
+use std::{
+    io,
+    time::{Duration, Instant},
+};
+
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    fs::{FileType, fstat},
+    io::{ioctl_fionread, retry_on_intr},
+};
+
+/// No event signals an empty pipe, and a waiting reader drains it much sooner than the shortest timer fires.
+const SPIN: Duration = Duration::from_micros(500);
+const PAUSE_MAX: Duration = Duration::from_millis(20);
+
+pub(super) fn is_stdout() -> bool {
+    fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
+}
+
+/// Fails with `BrokenPipe` if the reader has closed the pipe.
+pub(super) fn check_reader() -> io::Result<()> {
+    let stdout = io::stdout();
+    // Errors and hangups are reported without being requested.
+    let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
+    let is_closed = retry_on_intr(|| poll(&mut watched, Some(&Timespec::default())))? > 0;
+    if is_closed { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+}
+
+/// Waits until the reader has read everything. Fails with `BrokenPipe` if it closes the pipe before that.
+pub(super) async fn drained() -> io::Result<()> {
+    let started = Instant::now();
+    loop {
+        // In this order, a reader that reads the rest and exits in between still counts as having read it.
+        let reader = check_reader();
+        if ioctl_fionread(io::stdout())? == 0 {
+            return Ok(());
+        }
+        reader?;
+        let waited = started.elapsed();
+        if waited < SPIN {
+            std::thread::yield_now();
+        } else {
+            tokio::time::sleep(waited.min(PAUSE_MAX)).await;
+        }
+    }
+}
