@@ -113,7 +113,8 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
         let flushed = context.out.flush();
         let Err(error) = result else { return flushed.err().map(|error| Diagnosis::from(tools::Error::from(error))) };
         let error = failure::classify(error).after(&context.options.connect.last_change);
-        let error = if target.is_implied() && context.is_about_cluster { error.prefixed(&target) } else { error };
+        let is_about_cluster = context.is_about_cluster && !error.is_local_io();
+        let error = if target.is_implied() && is_about_cluster { error.prefixed(&target) } else { error };
         Some(Diagnosis::new(error, context.connected.take().as_ref()).await)
     });
     drop(runtime);

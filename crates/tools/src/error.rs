@@ -246,6 +246,12 @@ impl Error {
         matches!(self.0.source, Source::Io(io::ErrorKind::BrokenPipe))
     }
 
+    /// Whether a local file or stream has failed, rather than a connection to the cluster.
+    #[must_use]
+    pub fn is_local_io(&self) -> bool {
+        matches!(self.0.source, Source::Io(_))
+    }
+
     /// The error code that a broker returned.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {

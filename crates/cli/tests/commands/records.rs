@@ -89,6 +89,21 @@ fn a_spreadsheet_is_imported_searched_and_exported() {
 }
 
 #[test]
+fn an_error_in_the_input_does_not_name_the_cluster() {
+    let node = Node::start();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (text, problem) in [("id\n\"1\"2\n", "row 2: text follows"), ("id\nx\n", "line 2: invalid key")] {
+        std::fs::write(&file, text).unwrap();
+        let mut command = Command::new(MILENA);
+        command.args(words("produce users --input csv --key-column id --key-type long")).arg(file.path());
+        let output = command.env("MILENA_BOOTSTRAP_SERVER", &node.address).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        let error = said.lines().find(|line| line.starts_with("error: ")).unwrap();
+        assert!(error.contains(problem) && !error.contains(&node.address), "{said}");
+    }
+}
+
+#[test]
 fn a_share_consumer_loses_no_record_when_its_reader_exits() {
     let node = Node::start();
     node.ok_with(&words("produce jobs"), "1\n2\n3\n4\n5\n6\n7\n8\n");
