@@ -318,7 +318,10 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
         let mut result = tokio::select! {
             biased;
             result = &mut interrupted => result,
-            result = write(command, input, &mut import, &program) => result.map_err(Error::from),
+            result = write(command, input, &mut import, &program) => {
+                context.is_about_cluster = !result.as_ref().is_err_and(WriteError::is_invalid_line);
+                result.map_err(Error::from)
+            }
         };
         if result.is_ok() {
             result = tokio::select! {
@@ -536,6 +539,12 @@ enum WriteError {
     Input(io::Error),
     SignalHandler(io::Error),
     Interrupted { exit_code: u8 },
+}
+
+impl WriteError {
+    fn is_invalid_line(&self) -> bool {
+        matches!(self, Self::Line(ImportError::Line { .. }))
+    }
 }
 
 impl From<ProduceError> for WriteError {

@@ -95,8 +95,7 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
         WriteError::Line(ImportError::Line { number, .. } | ImportError::TooLarge { number, .. }) => Some(*number),
         _ => None,
     };
-    // An invalid line is a problem of the input.
-    context.is_about_cluster = !matches!(error, WriteError::Line(ImportError::Line { .. }));
+    context.is_about_cluster = !error.is_invalid_line();
     if import.lines() == 0 && bad_line.is_none() {
         return;
     }
