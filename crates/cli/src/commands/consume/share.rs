@@ -3,7 +3,11 @@
 //! A reader such as `head` discards whatever else it finds in a pipe. So a pipe holds one record at a time, which
 //! counts as printed once it has been read.
 
-use std::time::{Duration, Instant};
+use std::{
+    io,
+    sync::Once,
+    time::{Duration, Instant},
+};
 
 use anyhow::Result;
 use client::consumer::{ConsumedRecord, ShareConsumer};
@@ -15,6 +19,10 @@ use crate::{terminal::note, text};
 const POLL_RECORDS_MAX: u64 = 500;
 /// A reader that takes longer for one poll starts over with single records, so that their locks do not expire.
 const SLOW_READER: Duration = Duration::from_secs(1);
+/// After this time, the rest of a poll is released. It is well below the shortest lock that brokers allow by default.
+const POLL_TIME_MAX: Duration = Duration::from_secs(5);
+/// A parent process that reads only after the command has exited would otherwise wait without an explanation.
+const NOTE_AFTER: Duration = Duration::from_secs(10);
 
 impl Run<'_> {
     pub(super) async fn in_share_group(&mut self, group: &str, mut stop: Stop<'_>) -> Result<Ending> {
@@ -71,17 +79,27 @@ impl Run<'_> {
         read: &mut usize,
         stop: &mut Stop<'_>,
     ) -> Result<Option<Ending>> {
+        let started = Instant::now();
         for record in records {
-            if self.print(std::slice::from_ref(record)).await?.is_empty() {
+            if started.elapsed() > POLL_TIME_MAX || self.print(std::slice::from_ref(record)).await?.is_empty() {
                 break;
             }
             tokio::select! {
                 biased;
-                drained = pipe::drained() => drained?,
+                drained = wait_for_reader() => drained?,
                 ending = stop.as_mut() => return Ok(Some(ending?)),
             }
             *read += 1;
         }
         Ok(None)
     }
+}
+
+async fn wait_for_reader() -> io::Result<()> {
+    static NOTE: Once = Once::new();
+    if let Ok(drained) = tokio::time::timeout(NOTE_AFTER, pipe::drained()).await {
+        return drained;
+    }
+    NOTE.call_once(|| note!("note: waiting for the next program to read a record before acknowledging it"));
+    pipe::drained().await
 }
