@@ -133,7 +133,7 @@ pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
     let fields = vec![
         Field::new("key", "Key", Control::Text).with(key).hint(hint(Part::Key, "Leave empty for no key.").await),
         type_field(Part::Key, "Key type")
-            .hint("Numbers use the binary format of Kafka's serializers; hex is any bytes."),
+            .hint("Converts the text above. Numbers use the binary format of Kafka's serializers; hex is any bytes."),
         Field::new("value", "Value", Control::Lines).with(value).hint(hint(Part::Value, "").await),
         type_field(Part::Value, "Value type"),
         Field::new("headers", "Headers", Control::Lines).with(headers).hint("One name=value per line."),
