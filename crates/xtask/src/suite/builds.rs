@@ -25,6 +25,15 @@ pub(super) const WORKSPACE: [&str; 3] = ["--workspace", "--exclude=milena-lake",
 /// The feature that the packages ship.
 pub(super) const FULL: &str = "--features=milena/full";
 
+/// At the dev profile's level 1, these crates call the unoptimized copies of generic functions in their dependencies.
+/// Level 2 compiles too slowly for editing, but pays off when all simulations run.
+pub(super) const SIMULATED: [&str; 4] = [
+    "--config=profile.dev.package.milena-broker.opt-level=2",
+    "--config=profile.dev.package.milena-protocol.opt-level=2",
+    "--config=profile.dev.package.milena-sim.opt-level=2",
+    "--config=profile.dev.package.milena-storage.opt-level=2",
+];
+
 /// `--quick` builds no simulator, object stores or test tools, and so gains little from optimization.
 const QUICK: &[&str] = &[
     "--config=profile.dev.package.milena-broker.opt-level=0",
@@ -79,7 +88,7 @@ pub(super) fn default_features(cx: &mut Context) -> Result<()> {
 pub(super) fn tests(cx: &mut Context) -> Result<()> {
     let args = match cx.options.quick {
         true => [&["test", "--no-run"][..], &WORKSPACE, QUICK].concat(),
-        false => [&["build", "--tests", "--bin=fault-disk", FULL][..], &WORKSPACE].concat(),
+        false => [&["build", "--tests", "--bin=fault-disk", FULL][..], &WORKSPACE, &SIMULATED].concat(),
     };
     let artifacts = debug_build(cx, &args)?;
     // CI does not run `--quick`, so this is where a renamed target shows.

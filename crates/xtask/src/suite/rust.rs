@@ -11,7 +11,7 @@ use conformance::checks::Context;
 use conformance::process::there_is;
 use conformance::report::{Outcome, Skip};
 
-use super::builds::{self, FULL, TestBinary, WORKSPACE};
+use super::builds::{self, FULL, SIMULATED, TestBinary, WORKSPACE};
 
 /// The command tests of `--quick`, besides those at the top level. They need one node and wait for no timer.
 const QUICK_COMMANDS: &[&str] = &[
@@ -73,7 +73,7 @@ pub(super) fn lake(cx: &mut Context) -> Result<()> {
 }
 
 pub(super) fn doctests(cx: &mut Context) -> Result<()> {
-    run_commands(cx, [cargo_test(&[&["--doc", FULL][..], &WORKSPACE].concat())])
+    run_commands(cx, [cargo_test(&[&["--doc", FULL][..], &WORKSPACE, &SIMULATED].concat())])
 }
 
 fn cargo_test(args: &[&str]) -> Command {
