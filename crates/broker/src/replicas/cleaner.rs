@@ -100,7 +100,7 @@ struct LastClean {
 /// When to try again to clean a log whose new segments did not fit.
 #[derive(Clone, Copy, Debug)]
 struct TooLarge {
-    /// As soon as more than this many bytes are free.
+    /// As soon as more than this many bytes are [usable](usable_bytes).
     free: u64,
     /// At this time in any case.
     until: Monotonic,
@@ -219,6 +219,11 @@ impl Cleaner {
             failure: state.failure.clone(),
         }
     }
+}
+
+/// A cleaning can only use space that the last periodic check has seen, and that is still free.
+fn usable_bytes(dir: &DataDir) -> u64 {
+    dir.space.status().free.min(dir.disk_bytes().0.try_into().unwrap_or(0))
 }
 
 fn dir_name(partition: &Partition) -> String {
@@ -386,7 +391,6 @@ fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig
         replicas.cleaner.state.lock().running.remove(&key(&partition));
         return None;
     };
-    // The cleaning can only use space that the node has noticed, and that is still there.
-    let free = partition.dir().map_or(0, |dir| dir.space.status().free.min(dir.disk_bytes().0.try_into().unwrap_or(0)));
+    let free = partition.dir().map_or(0, |dir| usable_bytes(&dir));
     Some(Running { partition, job, policy, is_prepared: false, began: now.mono, free })
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use protocol::types::{Now, Timestamp};
 use storage::{Cleanable, SpaceLevel};
 
-use super::{Cleaner, Key, TooLarge};
+use super::{Cleaner, Key, TooLarge, usable_bytes};
 use crate::{
     replicas::{Replicas, changes::Task, partition::Partition, ranking::Ranking},
     stall::LockTimeout,
@@ -106,14 +106,12 @@ fn assess(replicas: &Replicas, partition: &Partition, now: Now) -> Option<(Clean
     if !config.topic.cleanup_compact || partition.is_offline() || state.lock().uncleanable.contains_key(&key) {
         return None;
     }
-    let space = partition.dir()?.space.status();
-    let may_fit = |again: &TooLarge| space.free > again.free || now.mono >= again.until;
-    let is_blocked = {
-        let state = state.lock();
-        // Compaction needs space before it frees any.
-        let has_space = space.level != SpaceLevel::ReadOnly && state.too_large.get(&key).is_none_or(may_fit);
-        !has_space || state.running.contains(&key)
-    };
+    let dir = partition.dir()?;
+    let too_large = state.lock().too_large.get(&key).copied();
+    let may_fit = |again: TooLarge| now.mono >= again.until || usable_bytes(&dir) > again.free;
+    // Compaction needs space before it frees any.
+    let has_space = dir.space.status().level != SpaceLevel::ReadOnly && too_large.is_none_or(may_fit);
+    let is_blocked = !has_space || state.lock().running.contains(&key);
     if is_blocked || partition.is_stalled(LockTimeout::Long) {
         partition.schedule(Task::Compaction);
         return None;
