@@ -17,7 +17,7 @@
 //! | the target disk has so little space that producers would be slowed down | the move waits |
 //! | the target directory fails | the move ends, and the partition stays where it was |
 //! | the current directory fails | the partition is offline; the next start goes on |
-//! | a part of the log is damaged | the move ends, and the node's log says why |
+//! | a part of the log is damaged | the move waits for the repair, unless that part is already copied |
 //!
 //! Each worker takes the move that has waited longest and does one step of it ([`step`]). The simulator can thus let
 //! anything happen between two steps.

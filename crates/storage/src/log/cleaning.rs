@@ -29,6 +29,8 @@ pub(super) struct CleaningState {
     pub(super) swap: Option<Swap>,
     /// The first dirty offset when it was last looked up. Fetches need it, and must not wait for the directory's lock.
     pub(super) first_dirty: Offset,
+    /// Repairs hold weak references, so they are canceled when another log takes the place of this one.
+    pub(super) alive: Arc<()>,
 }
 
 /// The result of installing a group of segments.
@@ -264,10 +266,12 @@ impl Log {
         job.cleaned
     }
 
-    /// Ends a cleaning during which the disk failed. Unless only a descriptor was missing, the log directory is offline
-    /// until the node restarts.
+    /// Ends a cleaning or a repair after a disk error. The log directory goes offline, unless the error is temporary or
+    /// concerns a path that the log has moved away from.
     pub fn clean_failed(&mut self, error: &DiskError) -> AppendError {
-        self.shared.refusal(error)
+        let is_current =
+            error.path.starts_with(&self.dir) || error.path.ancestors().take(2).any(|path| path == self.shared.root);
+        if is_current { self.shared.refusal(error) } else { AppendError::Shortage(error.to_string().into()) }
     }
 
     /// Ends the current cleaning because the log will be truncated. Segments that it has installed get their final

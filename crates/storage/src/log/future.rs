@@ -275,6 +275,11 @@ impl Log {
         }
     }
 
+    /// Whether jobs may use the paths of its files without the lock. Until a move has ended, they are about to change.
+    pub(super) fn has_final_name(&self) -> bool {
+        self.future.is_none()
+    }
+
     pub(super) fn note_dir_made(&self) -> Result<(), DiskError> {
         match self.future {
             Some(unique) => {

@@ -111,6 +111,9 @@ impl Log {
     /// [`AppendError::Offline`], or a reason to try again later.
     pub fn reindex_job(&mut self) -> Result<Option<Reindex>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
+        if !self.has_final_name() {
+            return Ok(None);
+        }
         self.next_reindex().map_err(|error| self.shared.refusal(&error))
     }
 

@@ -16,7 +16,7 @@ use std::{
     ops::Range,
     path::PathBuf,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -81,6 +81,7 @@ pub struct Repair {
     /// The aborted transactions of the segment, if they are known.
     aborted: Option<Vec<AbortedTxn>>,
     cancelled: Arc<AtomicBool>,
+    log: Weak<()>,
 }
 
 /// Offsets that need no more repair, and where their batches are in the spool.
@@ -91,6 +92,12 @@ struct Piece {
 }
 
 impl Repair {
+    /// Whether its log has been replaced, as by a move to another log directory. It must be dropped then.
+    #[must_use]
+    pub fn is_obsolete(&self) -> bool {
+        self.log.strong_count() == 0
+    }
+
     /// The offsets of the segments.
     #[must_use]
     pub fn offsets(&self) -> OffsetRange {
@@ -286,7 +293,7 @@ impl Log {
             self.roll(self.end, now)?;
         }
         let segment = &self.segments[at];
-        if !segment.is_stored() {
+        if !segment.is_stored() || !self.has_final_name() {
             return Ok(NextRepair::AfterSync);
         }
         let mut repair = self.repair_of(at..at + 1, segment.holes());
@@ -308,7 +315,7 @@ impl Log {
         let (first, next) = (self.segments.first()?, self.segments.get(count)?);
         let hole = Hole { positions: 0..0, offsets: first.base..next.base, flaw: Flaw::Replaced };
         let is_synced = count > 0 && self.segments[..count].iter().all(|segment| segment.is_stored());
-        is_synced.then(|| self.repair_of(0..count, vec![hole]))
+        (is_synced && self.has_final_name()).then(|| self.repair_of(0..count, vec![hole]))
     }
 
     fn repair_of(&self, segments: Range<usize>, holes: Vec<Hole>) -> Repair {
@@ -339,13 +346,13 @@ impl Log {
             purged: Offset::ZERO,
             aborted: None,
             cancelled: Arc::default(),
+            log: Arc::downgrade(&self.cleaning.alive),
         }
     }
 
     /// The index of the first segment of `repair`, if the log has not changed under it.
     fn segment_under(&self, repair: &Repair) -> Option<usize> {
-        let is_same =
-            Arc::ptr_eq(&repair.target.shared, &self.shared) && repair.target.generation == self.sync.generation;
+        let is_same = !repair.is_obsolete() && repair.target.generation == self.sync.generation;
         let at = self.segments.binary_search_by_key(&repair.sources[0].base, |segment| segment.base).ok()?;
         (is_same && self.is_usable()).then_some(at)
     }

@@ -189,6 +189,10 @@ impl Task {
     /// Does one piece of work, and returns whether the round is over.
     fn advance(&self, round: &mut Round, cx: &mut Context<'_>) -> Result<bool, Pause> {
         let partition = &self.partition;
+        if round.attempt.as_ref().is_some_and(|attempt| attempt.repair.is_obsolete()) {
+            // The log has moved, and its new files have other holes or none.
+            *round = Round { discards: std::mem::take(&mut round.discards), ..Round::default() };
+        }
         if round.attempt.is_some() {
             if self.search(round, cx)? {
                 self.conclude(round, cx)?;
