@@ -58,6 +58,7 @@ mod mirror_partitions;
 mod mirror_rounds;
 mod mounts;
 mod moves;
+mod moves_and_repairs;
 mod offsets;
 mod open_files;
 mod peers;

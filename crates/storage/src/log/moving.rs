@@ -80,7 +80,7 @@ pub struct CopyStep {
 pub(super) enum What {
     /// The copy is complete.
     Nothing,
-    /// A compaction has to end first.
+    /// A compaction or a repair has to end first.
     Wait,
     /// The content of the copy is useless.
     Restart {
@@ -254,6 +254,12 @@ impl Log {
         let ours = self.header_before(future.end())?;
         if last.is_none() || last != ours {
             return Ok(Some(self.restart_copy()));
+        }
+        // A discard, or the repair of a compacted log, may have removed records that the copy still has.
+        let size = |log: &Self| log.bytes_between(self.local_start(), future.end());
+        if self.may_have_gaps() && size(self)? != size(&future.log)? {
+            // While the log has holes, the copy may have the only intact records.
+            return Ok(Some(if self.needs_repair() { What::Wait } else { self.restart_copy() }));
         }
         future.is_known = true;
         Ok(None)

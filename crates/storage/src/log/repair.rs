@@ -401,6 +401,7 @@ impl Log {
             if repair.local.is_none() {
                 self.moving.cut(offsets.start);
             }
+            repair.given_up.iter().for_each(|offsets| self.moving.cut(offsets.start));
             if let Err(error) = self.rebuild_stale() {
                 self.shared.refusal(&error);
             }

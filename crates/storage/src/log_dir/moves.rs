@@ -18,7 +18,7 @@ use crate::{
     disk::{DiskError, wait_in_shortage, write_file},
     log::{DeletedDir, FutureLog, Log, OpenError, OpenWarning},
     manifest::Change,
-    names::{can_be_moved, deleted_dir_name, future_dir_name},
+    names::{can_be_moved, deleted_dir_name, future_dir_name, stray_dir_name},
 };
 
 /// A move that an earlier run of the node did not complete.
@@ -114,7 +114,11 @@ fn settle(
     let is_missed = dirs.iter().any(|dir| dir.shared.books.lock().promised.contains_key(partition));
     let is_nowhere = are_all && !is_missed;
     if is_decided || is_nowhere && assigned.directory_id == to.directory_id() {
-        return to.promote(partition, unique);
+        if is_decided || stored.is_some() {
+            return to.promote(partition, unique);
+        }
+        // Its records may belong to a deleted topic with the same name.
+        return to.set_future_aside(partition, unique);
     }
     // A log without records has no directory, and is where the metadata places it.
     if let Some(from) = dirs.iter().find(|dir| is_nowhere && dir.directory_id() == assigned.directory_id) {
@@ -223,6 +227,13 @@ impl LogDir {
         let dir = root.join(deleted_dir_name(partition, unique));
         let copy = root.join(future_dir_name(partition, unique));
         DeletedDir::of(&self.shared, &copy, dir)
+    }
+
+    fn set_future_aside(&self, partition: &TopicPartition, unique: Uuid) -> Result<(), DiskError> {
+        let (disk, root) = (&*self.shared.disk, &self.shared.root);
+        disk.rename(&root.join(future_dir_name(partition, unique)), &root.join(stray_dir_name(partition, unique)))?;
+        self.shared.books.lock().futures.remove(partition);
+        disk.sync_dir(root)
     }
 
     /// Turns a copy into the log of its partition.
