@@ -31,7 +31,7 @@ use crate::{Config, ControlState, ElectionState, LogEnd};
 #[cfg(test)]
 mod tests;
 
-/// The content of a file. If the disk cannot read a file at all, the driver does not start.
+/// The content of a file. Bad sectors count as corruption. After any other read error, the driver does not start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stored<T> {
     /// There is no such file.
@@ -74,6 +74,8 @@ pub struct DurableState {
     pub recovery_point: Option<Offset>,
     /// Whether invalid bytes follow the intact part of the log.
     pub has_invalid_tail: bool,
+    /// Whether some of them are bad sectors, which may hide any number of intact batches.
+    pub has_unreadable_tail: bool,
     /// The end of the intact batches after these.
     pub salvage_end: Option<LogEnd>,
     /// The start of the log, if no intact snapshot has the records before it.
@@ -131,6 +133,8 @@ pub enum StartError {
     CorruptElection,
     /// The latest snapshot is corrupt, the older files lack some of its records, and there is no other voter to ask.
     CorruptSnapshot,
+    /// The only voter cannot read the end of its log, and nothing shows how much of it was committed.
+    UnreadableLog,
     /// The log reached `until`, and there is no other voter to ask.
     LostRecords { until: Offset },
     /// The only voter has had metadata, but its log is empty.
@@ -206,6 +210,7 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
             disk.corrupt_snapshot.filter(|snapshot| *snapshot > end).map(|_| StartError::CorruptSnapshot),
             (disk.election == Stored::Corrupt).then_some(StartError::CorruptElection),
             lost.filter(|_| disk.has_invalid_tail),
+            (disk.has_unreadable_tail && doubts_mark && !accepts_loss).then_some(StartError::UnreadableLog),
             (is_empty && disk.had_metadata).then_some(StartError::LostLog),
             lost,
         ];

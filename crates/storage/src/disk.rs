@@ -27,6 +27,7 @@ mod fault;
 mod inspect;
 mod mounted;
 mod os;
+mod salvage;
 mod shrink;
 #[cfg(test)]
 mod tests;
@@ -40,6 +41,8 @@ pub use fault::{FaultDisk, FaultRule, FileView};
 pub use inspect::{FileId, Inspector, Permission};
 pub use mounted::MountedDisk;
 pub use os::OsDisk;
+pub(crate) use salvage::salvage_exact;
+pub use salvage::salvage_file;
 pub(crate) use tolerant::TolerantFile;
 
 /// An operation on the disk failed.

@@ -19,7 +19,7 @@ use raft::{
 };
 use storage::{
     DiskError,
-    disk::{FileRange, Open, read_file, wait_in_shortage},
+    disk::{FileRange, Open, salvage_file, wait_in_shortage},
 };
 
 use super::{
@@ -363,7 +363,7 @@ impl Quorum {
     fn install(&self, exchange: &mut Exchange, id: SnapshotId, now: Now) -> Result<Vec<Effect>, AppendFailed> {
         let (part, path) = (self.dir.join(id.part_name()), self.dir.join(id.file_name()));
         let written = self.disk.open(&part, Open::Existing).and_then(|file| file.sync());
-        let bytes = written.and_then(|()| read_file(&*self.disk, &part, SNAPSHOT_BYTES_MAX));
+        let bytes = written.and_then(|()| salvage_file(&*self.disk, &part, SNAPSHOT_BYTES_MAX));
         let bytes = bytes.map_err(|error| AppendFailed::broken(&error))?;
         // Check it before it gets its final name: with a damaged snapshot, this node could never start again.
         let snapshot = match Snapshot::read(&bytes) {

@@ -99,6 +99,7 @@ impl Inspection {
         let reattached = salvage.continuing(control.end(), usize::MAX);
         load_batches(&mut control, &reattached)?;
         state.has_invalid_tail = len < tail.bytes.len();
+        state.has_unreadable_tail = tail.read_error.is_some();
         state.snapshot_end = from.1;
         state.salvage_end = salvage.end();
         state.detached_start = Some(tail.offset).filter(|start| *start > from.1);
@@ -155,6 +156,7 @@ impl Inspection {
                     None => LoadError::Short { dir, end, mark, committed: until },
                 }
             }
+            StartError::UnreadableLog => LoadError::Disk(self.tail.read_error.expect("the log has bad sectors")),
             StartError::LostLog => LoadError::Gone { dir, trace: self.trace.expect("the node has had metadata") },
             StartError::ClusterExists => LoadError::ClusterExists,
             StartError::NoVoters => LoadError::NoVoters { dir: root },

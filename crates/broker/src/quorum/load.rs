@@ -28,7 +28,7 @@ use raft::{
 };
 use storage::{
     Checkpoint, DiskError, Log, LogConfig, LogDir,
-    disk::{Disk, read_file, replace_file},
+    disk::{Disk, replace_file, salvage_file},
     files,
 };
 
@@ -362,7 +362,7 @@ pub(super) fn read_snapshot(
     each: impl FnOnce(&Snapshot<'_>) -> Result<(), String>,
 ) -> Result<(Mark, Image), LoadError> {
     let path = dir.join(id.file_name());
-    let bytes = read_file(disk, &path, SNAPSHOT_BYTES_MAX)?;
+    let bytes = salvage_file(disk, &path, SNAPSHOT_BYTES_MAX)?;
     let wrong = |reason: String| LoadError::Content { path: path.clone(), reason };
     let damaged = |reason| LoadError::DamagedSnapshot { path: path.clone(), reason };
     let snapshot = Snapshot::read(&bytes).map_err(|error| damaged(error.to_string()))?;

@@ -24,7 +24,7 @@ use raft::{
 };
 use storage::{
     DiskError,
-    disk::{Disk, DiskFile, Open, read_file, replace_file, wait_in_shortage},
+    disk::{Disk, DiskFile, Open, replace_file, salvage_file, wait_in_shortage},
     files,
 };
 
@@ -62,8 +62,9 @@ fn optional<T>(result: Result<T, DiskError>) -> Result<Option<T>, DiskError> {
     }
 }
 
+/// Reads a file whose content the caller validates. Bad sectors thus count like any other corruption.
 pub(super) fn read_optional(disk: &dyn Disk, path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, DiskError> {
-    optional(read_file(disk, path, bytes_max))
+    optional(salvage_file(disk, path, bytes_max))
 }
 
 pub(super) fn exists(disk: &dyn Disk, dir: &Path, name: &str) -> Result<bool, DiskError> {
@@ -83,8 +84,10 @@ pub(super) fn read_mark<T>(
 ) -> Result<Stored<T>, DiskError> {
     let Some(file) = optional(disk.open(path, Open::ReadOnly))? else { return Ok(Stored::Absent) };
     let mut bytes = [0; MARK_BYTES_MAX];
-    let len = file.read_at(0, &mut bytes)?;
-    Ok(parse(&bytes[..len]).map_or(Stored::Corrupt, Stored::Valid))
+    match file.read_at(0, &mut bytes) {
+        Err(error) if error.is_bad_sector() => Ok(Stored::Corrupt),
+        len => Ok(parse(&bytes[..len?]).map_or(Stored::Corrupt, Stored::Valid)),
+    }
 }
 
 /// Whether the last start had to recover, and did not complete that. Also tells `log` if it may be only partly read.

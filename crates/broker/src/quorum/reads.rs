@@ -20,7 +20,7 @@ use super::{Quorum, Replica};
 pub(super) enum Corruption {
     #[error("the batch at offset {0} is corrupt")]
     Batch(Offset),
-    #[error("a segment is missing or truncated")]
+    #[error("a segment is missing, truncated or unreadable")]
     Segment,
     #[error("the snapshot {} is corrupt or missing", .0.file_name())]
     Snapshot(SnapshotId),
@@ -79,6 +79,16 @@ impl Quorum {
         if size < replica.log.size() { Err(Corruption::Segment.into()) } else { Ok(()) }
     }
 
+    /// Whether a truncation would meet bad sectors. It cannot stop halfway, so it has to wait for the rewrite.
+    pub(super) fn has_bad_sectors(&self) -> bool {
+        let replica = &mut *self.replica.lock();
+        let is_bad = replica.log.check_sectors(replica.high_watermark..=replica.log.end()).is_err();
+        if is_bad {
+            self.note_failure(replica, &Corruption::Segment.into());
+        }
+        is_bad
+    }
+
     /// Reads a part of a snapshot, and verifies every batch that overlaps it. Also returns the size of the whole.
     pub(super) fn read_snapshot_part(
         &self,
@@ -124,7 +134,7 @@ fn read_batches(replica: &Replica, offsets: Range<Offset>, bytes_max: u32) -> Re
     let corrupt = Corruption::Batch(offsets.start);
     let found = match replica.log.read(offsets.start, bytes_max, offsets.end, true) {
         Ok(found) => found.filter(|found| found.base <= offsets.start).ok_or(corrupt)?,
-        Err(ReadError::Damaged(_) | ReadError::Corrupt { .. }) => return Err(corrupt.into()),
+        Err(ReadError::Damaged(_) | ReadError::Corrupt { .. } | ReadError::Unreadable(_)) => return Err(corrupt.into()),
         Err(error) => return Err(ReadFailure::Log(error)),
     };
     let mut bytes = found.range.read().map_err(|error| ReadFailure::of(error, corrupt))?;

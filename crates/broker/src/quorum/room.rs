@@ -67,7 +67,7 @@ impl Quorum {
         )
     }
 
-    /// Drops the data of a response if there is no room for it.
+    /// Drops the data of a response if the log cannot take it now. Raft then repeats the request.
     pub(super) fn with_room(&self, mut response: Response, now: Now) -> Response {
         let (has_room, high_watermark) = match &response.answer {
             Answer::Records { bytes, high_watermark, .. } if !bytes.is_empty() => {
@@ -75,6 +75,9 @@ impl Quorum {
                 (!matches!(room, Err(storage::AppendError::DiskFull)), *high_watermark)
             }
             Answer::Part { bytes, .. } => (self.replica.lock().log.has_room_to_cut(bytes.len() as u64), None),
+            Answer::Diverging { .. } if self.has_bad_sectors() => {
+                return Response { answer: Answer::NoRoom { high_watermark: None }, ..response };
+            }
             Answer::Diverging { .. } => (self.replica.lock().log.has_room_to_cut(0), None),
             _ => return response,
         };

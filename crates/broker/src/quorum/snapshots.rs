@@ -12,7 +12,7 @@ use protocol::{
     types::{Now, Offset},
 };
 use raft::{Input, Snapshot, SnapshotId, SnapshotWriter, snapshot::SnapshotFile};
-use storage::disk::{DiskError, read_file, wait_in_shortage, write_file};
+use storage::disk::{DiskError, salvage_file, wait_in_shortage, write_file};
 
 use super::{AppendFailed, Quorum, reads::Corruption};
 use crate::{
@@ -97,7 +97,7 @@ impl Quorum {
             let mut snapshots = Vec::new();
             for entry in self.disk.list(&self.dir)? {
                 let Some(id) = SnapshotId::from_file_name(&entry.name) else { continue };
-                let bytes = read_file(&*self.disk, &self.dir.join(&entry.name), u64::MAX)?;
+                let bytes = salvage_file(&*self.disk, &self.dir.join(&entry.name), u64::MAX)?;
                 let Ok(snapshot) = Snapshot::read(&bytes) else {
                     // The rewrite removes all old files.
                     self.note_failure(&mut self.replica.lock(), &Corruption::Snapshot(id).into());

@@ -5,7 +5,7 @@ use std::{io::IoSlice, os::fd::BorrowedFd, path::Path, sync::Arc};
 use super::{DiskFile, Result};
 
 /// The unit in which disks and the page cache fail.
-const BLOCK: u64 = 4096;
+pub(super) const BLOCK: u64 = 4096;
 
 /// A file whose unreadable blocks and missing end read as zeros. No batch with such bytes passes verification, and the
 /// batches around them stay available.

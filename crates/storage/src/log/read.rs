@@ -12,6 +12,7 @@ use super::{Damage, DiskError, FileRange, Log};
 use crate::{
     cache::Reader,
     disk::{is_waiting, read_exact},
+    log_dir::is_metadata,
     scan::{Flaw, chain::Hole},
     segment::{Place, Segment},
 };
@@ -353,7 +354,10 @@ impl Log {
     pub(super) fn on_disk<T>(&self, result: Result<T, DiskError>) -> Result<T, ReadError> {
         result.map_err(|error| match () {
             () if error.is_shortage() => ReadError::Shortage(error.to_string().into()),
-            () if self.shared.is_repairable(&error) => ReadError::Unreadable(error.to_string().into()),
+            // The quorum rewrites the metadata log from memory.
+            () if self.shared.is_repairable(&error) || error.is_bad_sector() && is_metadata(&self.partition) => {
+                ReadError::Unreadable(error.to_string().into())
+            }
             () => ReadError::Offline(self.shared.fail(&error)),
         })
     }

@@ -8,6 +8,7 @@
 
 use std::{
     fmt,
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -327,7 +328,7 @@ impl Log {
         }
         if to < self.end {
             let _waiting = self.begin_cut()?;
-            self.check_sectors(to).map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))?;
+            self.check_sectors(to..=to).map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))?;
             let cut = self.batch_start(to).and_then(|to| self.cut(to));
             return cut.map_err(|error| TruncateError::Offline(self.shared.fail(&error)));
         }
@@ -372,10 +373,13 @@ impl Log {
         begun.map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))
     }
 
-    /// Fails if a truncation to `to` would meet bad sectors that are not known holes, because it cannot stop halfway.
-    fn check_sectors(&self, to: Offset) -> Result<(), DiskError> {
-        let segments = [to.plus(-1), to].into_iter().filter_map(|offset| self.segment_of(offset));
-        for segment in segments.map(|at| &self.segments[at]).filter(|_| !is_metadata(&self.partition)) {
+    /// Checks that the log can be truncated to any of these offsets, because a truncation cannot stop halfway.
+    ///
+    /// # Errors
+    /// It would meet bad sectors that are not known holes.
+    pub fn check_sectors(&self, to: RangeInclusive<Offset>) -> Result<(), DiskError> {
+        let first = self.segment_of(to.start().plus(-1)).unwrap_or(0);
+        for segment in self.segments[first..].iter().take_while(|segment| segment.base <= *to.end()) {
             if let Err(error) = segment.read_headers(&self.shared, &self.dir)
                 && error.is_bad_sector()
             {

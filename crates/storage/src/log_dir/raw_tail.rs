@@ -10,7 +10,7 @@ use super::LogDir;
 use crate::{
     active_index,
     checkpoint::Checkpoint,
-    disk::{DiskError, Open, pass_missing, read_exact},
+    disk::{DiskError, Open, pass_missing, salvage_exact},
     epochs,
     names::{FileName, Kind, parse_file_name},
     scan::{Step, Walk},
@@ -26,6 +26,8 @@ pub struct RawTail {
     pub bytes: Vec<u8>,
     /// Whether the segment with the first of these bytes follows a gap.
     pub follows_gap: bool,
+    /// The first bad sector. `bytes` has invalid batches in its place.
+    pub read_error: Option<DiskError>,
     parts: Vec<Part>,
 }
 
@@ -44,6 +46,13 @@ impl RawTail {
     pub fn locate(&self, index: usize) -> Option<(PathBuf, u64)> {
         let part = self.parts.iter().rfind(|part| part.index <= index).filter(|_| index < self.bytes.len())?;
         Some((part.path.clone(), part.position + (index - part.index) as u64))
+    }
+}
+
+fn if_readable<T>(read: Result<T, DiskError>) -> Result<Option<T>, DiskError> {
+    match read {
+        Err(error) if error.is_bad_sector() => Ok(None),
+        read => read.map(Some),
     }
 }
 
@@ -68,7 +77,7 @@ impl LogDir {
         let recovery_point = self.checkpoint(Checkpoint::RecoveryPoint, partition).unwrap_or(Offset::ZERO);
         let bases = &bases[bases.partition_point(|base| *base < recovery_point.min(from)).saturating_sub(1)..];
         let offset = bases.first().copied().unwrap_or(from);
-        let mut tail = RawTail { offset, bytes: Vec::new(), follows_gap: false, parts: Vec::new() };
+        let mut tail = RawTail { offset, bytes: Vec::new(), follows_gap: false, read_error: None, parts: Vec::new() };
         let mut previous = None;
         for &base in bases {
             let path = Kind::Log.path(&dir, base);
@@ -78,20 +87,21 @@ impl LogDir {
             let mut walk = Walk::contents(&*file, 0, size);
             while index == 0
                 && !tail.follows_gap
-                && let Step::Batch(found) = walk.step()?
+                && let Some(Step::Batch(found)) = if_readable(walk.step())?
                 && found.header.base_offset == tail.offset
                 && found.header.next_offset() <= from
                 // The CRC leaves out the epoch, which only rises, and only at a control batch.
                 && let epoch = found.header.partition_leader_epoch
                 && (previous.unwrap_or(LeaderEpoch(0))..=last_epoch).contains(&epoch)
                 && (found.header.attributes.is_control() || previous.is_none_or(|previous| previous == epoch))
-                && walk.crc_is_valid(&found)?
+                && if_readable(walk.crc_is_valid(&found))? == Some(true)
             {
                 previous = Some(epoch);
                 (tail.offset, position) = (found.header.next_offset(), found.end());
             }
             tail.bytes.resize(index + (size - position) as usize, 0);
-            read_exact(&*file, position, &mut tail.bytes[index..])?;
+            let read_error = salvage_exact(&*file, position, &mut tail.bytes[index..])?;
+            tail.read_error = tail.read_error.or(read_error);
             tail.parts.push(Part { path, position, index });
         }
         Ok(tail)

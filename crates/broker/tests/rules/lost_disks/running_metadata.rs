@@ -95,7 +95,8 @@ fn fetch_snapshot(node: &TestNode) -> Result<Vec<u8>, ErrorCode> {
 
 #[test]
 fn the_only_voter_repairs_every_fault_of_every_file() {
-    let faults: [fn(&FaultDisk, &Path); 4] = [
+    let faults: [fn(&FaultDisk, &Path); 5] = [
+        |disk, path| disk.add_bad_sectors(path, 0..8),
         |disk, path| disk.flip_bit(path, disk.size(path).unwrap() as usize / 2, 0),
         |disk, path| _ = write_file(disk, path, &vec![0; disk.size(path).unwrap() as usize]).unwrap(),
         truncate,
@@ -289,4 +290,24 @@ fn interrupt_repair(corrupt: &str) {
     assert!(was_complete);
     cluster
         .until("all agree", |cluster| is_whole(cluster) && cluster.node(at).image().topics.by_name("late").is_some());
+}
+
+#[test]
+fn a_voter_rewrites_a_log_with_bad_sectors_before_it_truncates_it() {
+    let mut cluster = cluster_with_topics(Cluster::new(3, &[]), 1);
+    let at = cluster.controller().unwrap();
+    let others = [(at + 1) % 3, (at + 2) % 3];
+    // The periodic check must not find the bad sectors first.
+    cluster.blocked = Some((cluster.members[at].id, "snapshots"));
+    others.into_iter().for_each(|other| cluster.cut(at, other, true));
+    let topic = CreatableTopic { name: "lost".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    cluster.begin(at, 7, &CreateTopicsRequest { topics: vec![topic], ..Default::default() });
+    cluster.until("another leader", |cluster| others.iter().any(|at| cluster.node(*at).quorum.status().is_active));
+    let disk = &cluster.members[at].disk;
+    disk.add_bad_sectors(&last(disk, ".log"), 0..8);
+    others.into_iter().for_each(|other| cluster.cut(at, other, false));
+    cluster.until("it finds them", |cluster| cluster.node(at).quorum.is_corrupt());
+    cluster.pass(3000);
+    cluster.blocked = None;
+    cluster.until("it follows", |cluster| is_whole(cluster) && !cluster.node(at).quorum.is_corrupt());
 }
