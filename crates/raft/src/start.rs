@@ -23,13 +23,17 @@
 
 use protocol::{
     bugs,
-    types::{Offset, Uuid},
+    types::{LeaderEpoch, Offset, Uuid},
 };
 
 use crate::{Config, ControlState, ElectionState, LogEnd};
 
 #[cfg(test)]
 mod tests;
+
+/// How many epochs the only voter skips if it has forgotten its own. It may have led epochs whose records a power
+/// failure took from its log, but which observers have fetched. Each of those took a restart, so there are few.
+const SKIPPED_EPOCHS: i32 = 1000;
 
 /// The content of a file. Bad sectors count as corruption. After any other read error, the driver does not start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -106,6 +110,8 @@ pub enum StaticVoters {
 /// How a replica starts. The driver makes this durable before it changes the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartMode {
+    /// The content of `quorum-state`, or what replaces it.
+    pub election: Option<ElectionState>,
     /// Why the replica is recovering, if it is.
     pub recovery: Option<RecoveryReason>,
     /// Where the log ended, if it is under repair.
@@ -129,7 +135,7 @@ pub enum RecoveryReason {
 /// Why a replica must not start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartError {
-    /// The only voter has a corrupt `quorum-state`.
+    /// The only voter has a corrupt `quorum-state`, which may have listed other static voters.
     CorruptElection,
     /// The latest snapshot is corrupt, the older files lack some of its records, and there is no other voter to ask.
     CorruptSnapshot,
@@ -206,9 +212,10 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
 
     if is_controller && is_alone {
         let lost = repair_until.map(|(_, until)| StartError::LostRecords { until });
+        let was_alone = log.kraft_version() > 0 || disk.synced.valid().is_some_and(|mark| !mark.has_other_voters);
         let errors = [
             disk.corrupt_snapshot.filter(|snapshot| *snapshot > end).map(|_| StartError::CorruptSnapshot),
-            (disk.election == Stored::Corrupt).then_some(StartError::CorruptElection),
+            (disk.election == Stored::Corrupt && !was_alone).then_some(StartError::CorruptElection),
             lost.filter(|_| disk.has_invalid_tail),
             (disk.has_unreadable_tail && doubts_mark && !accepts_loss).then_some(StartError::UnreadableLog),
             (is_empty && disk.had_metadata).then_some(StartError::LostLog),
@@ -239,7 +246,14 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
         (disk.was_recovering, RecoveryReason::Unfinished),
     ];
     let reason = reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason));
+    // The only voter has voted for nobody else, so it only has to avoid the epochs that it has used.
+    let replacement = (is_controller && is_alone && !is_empty && disk.election == Stored::Corrupt).then(|| {
+        let (LeaderEpoch(last), _) = former_end.unwrap_or(end);
+        let epoch = LeaderEpoch(last.saturating_add(SKIPPED_EPOCHS).min(i32::MAX - 1));
+        ElectionState { epoch, leader: None, voted: None }
+    });
     Ok(StartMode {
+        election: disk.election.valid().or(replacement),
         recovery: reason.filter(|_| is_controller && !is_alone && !bugs::on("forgetful-voter-counts")),
         repair_until,
         discards: accepts_loss || (has_unknown_loss || has_gap) && repair_until.is_none(),

@@ -115,7 +115,15 @@ impl Inspection {
         state.was_recovering = marks::was_recovering(disk, &dir, &mut control)?;
         let configured = (control.kraft_version() == 0).then(|| Configured::read(disk, &dir, config)).transpose()?;
         state.static_voters = configured.as_ref().map_or(StaticVoters::Unchanged, Configured::status);
-        let bootstrap = read_bootstrap(log_dir)?;
+        // Only the first leader of a cluster uses these records.
+        let may_found_cluster = config.roles.controller && control.next_offset() == Offset::ZERO;
+        let bootstrap = match read_bootstrap(log_dir) {
+            Err(error @ LoadError::Content { .. }) if !may_found_cluster => {
+                tracing::warn!(%error, "ignoring a corrupt file that only a new cluster needs");
+                Vec::new()
+            }
+            read => read?,
+        };
         let is_restored = bootstrap.iter().any(|record| matches!(record, MetadataRecord::Topic(_)));
         let trace = if control.next_offset() == Offset::ZERO { trace(is_restored) } else { None };
         state.had_metadata = trace.is_some();
@@ -142,7 +150,8 @@ impl Inspection {
         let (dir, root) = (self.dir, log_dir.path().to_owned());
         match error {
             StartError::CorruptElection => {
-                let reason = self.election_error.expect("the file is corrupt").to_string();
+                let error = self.election_error.expect("the file is corrupt");
+                let reason = format!("{error}. If this node was already the only voter, delete the file");
                 LoadError::Content { path: dir.join(QUORUM_STATE_FILE), reason }
             }
             StartError::CorruptSnapshot => {

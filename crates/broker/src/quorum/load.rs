@@ -128,7 +128,7 @@ pub fn load(
     let election_file = marks::read_optional(&*disk, &path.join(QUORUM_STATE_FILE), QUORUM_STATE_BYTES_MAX)?;
     let election_file = election_file.filter(|_| election.is_some());
     let mut effects = Vec::new();
-    let raft = Raft::start(raft_config, control, election, now, &mut effects);
+    let raft = Raft::start(raft_config, control, mode.election, now, &mut effects);
     remove_leftovers(&*disk, &path)?;
     let retention = Retention { bytes: config.quorum.max_retention_bytes, ms: config.quorum.max_retention_ms };
     let here =
@@ -224,6 +224,10 @@ fn log_start(found: &Inspection, mode: StartMode) {
     } else if mode.discards && !found.salvage.bytes().is_empty() {
         let file = found.dir.join(files::DISCARDED);
         tracing::warn!(%end, saved_in = %file.display(), "discarding the end of the metadata log, which may have been committed");
+    }
+    if found.state.election == Stored::Corrupt && mode.recovery.is_none() {
+        let file = found.dir.join(QUORUM_STATE_FILE);
+        tracing::error!(file = %file.display(), "replacing a corrupt file. Check this disk");
     }
     if mode.cannot_accept_loss {
         tracing::error!(

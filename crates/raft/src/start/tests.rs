@@ -74,7 +74,7 @@ fn start(disk: &DurableState, (log, config): &(ControlState, Config)) -> Option<
     let mode = decide_start(disk, log, config).ok()?;
     let loss = mode.repair_until.map(|until| Loss { until, committed: None, salvage: Salvage::default() });
     let config = Config { is_recovering: mode.recovery.is_some(), loss, ..config.clone() };
-    Some(Raft::start(config, log.clone(), disk.election.valid(), NOW, &mut Vec::new()))
+    Some(Raft::start(config, log.clone(), mode.election, NOW, &mut Vec::new()))
 }
 
 fn votes_for(mut raft: Raft, (last_epoch, log_end): LogEnd) -> bool {

@@ -12,6 +12,7 @@ use super::{SNAPSHOTS, create, metadata_dir};
 use crate::{
     cluster::{Cluster, is_agreed},
     node::TestNode,
+    requests::{config, format_dirs},
 };
 
 const TOPICS: [&str; 3] = ["topic-a", "topic-b", "topic-c"];
@@ -321,4 +322,69 @@ fn a_torn_write_above_the_sync_mark_keeps_no_voter_from_voting() {
     write_file(disk, &segment(), &[&log[..], &log[..70]].concat()).unwrap();
     (1..3).for_each(|at| cluster.start(at));
     cluster.until("a cluster without node 1", is_whole);
+}
+
+#[test]
+fn a_voter_starts_with_bad_sectors_in_any_metadata_file() {
+    let mut cluster = with_topics(Cluster::new(3, &[("metadata.log.max.record.bytes.between.snapshots", "200")]), 1);
+    let endings =
+        [".log", ".checkpoint", "quorum-state", files::SYNCED, files::COMMITTED, "epoch-checkpoint", ".index"];
+    for ending in endings {
+        cluster.stop(1);
+        let disk = &cluster.members[1].disk;
+        let names = disk.list(&metadata_dir()).unwrap().into_iter().map(|entry| entry.name);
+        let name = names.filter(|name| name.ends_with(ending)).max().unwrap();
+        disk.add_bad_sectors(&metadata_dir().join(name), 0..8);
+        cluster.start(1);
+        cluster.until(ending, is_whole);
+    }
+}
+
+#[test]
+fn the_only_voter_never_takes_bad_sectors_for_a_torn_write() {
+    for missing in [&[][..], &[files::SYNCED, files::COMMITTED]] {
+        let node = TestNode::new();
+        node.topic(TOPICS[0], 100, &[]);
+        let (disk, settings, now) = node.die();
+        missing.iter().for_each(|name| delete(&disk, name));
+        let size = disk.size(&segment()).unwrap();
+        disk.add_bad_sectors(&segment(), size as usize - 1..size as usize);
+        let error = TestNode::open(disk.clone(), settings, now).err().expect("an error").to_string();
+        assert!(error.contains(segment().to_str().unwrap()), "{error}");
+        assert_eq!(disk.size(&segment()).unwrap(), size);
+    }
+}
+
+#[test]
+fn the_only_voter_replaces_a_corrupt_quorum_state_and_reuses_no_epoch() {
+    let node = TestNode::new();
+    node.topic(TOPICS[0], 1, &[]);
+    let epoch = node.node.quorum.status().epoch;
+    node.disk.flip_bit(&metadata_dir().join("quorum-state"), 5, 0);
+    let node = node.kill().kill();
+    assert!(node.node.image().topics.by_name(TOPICS[0]).is_some());
+    assert!(node.node.quorum.status().epoch.0 > epoch.0 + 100);
+}
+
+#[test]
+fn a_corrupt_quorum_state_does_not_hide_that_the_other_static_voters_were_removed() {
+    let mut cluster = with_topics(Cluster::new(3, &[]), 1);
+    cluster.kill(0);
+    cluster.members[0].config.quorum_voters.truncate(1);
+    cluster.members[0].disk.flip_bit(&metadata_dir().join("quorum-state"), 5, 0);
+    assert!(cluster.try_to_start(0).unwrap_err().to_string().contains("quorum-state"));
+}
+
+#[test]
+fn a_corrupt_bootstrap_checkpoint_only_prevents_the_first_start() {
+    let path = metadata_dir().with_file_name("bootstrap.checkpoint");
+    let node = TestNode::new();
+    node.disk.flip_bit(&path, 70, 0);
+    let (_, settings, now) = node.kill().die();
+
+    let disk = FaultDisk::new(1);
+    format_dirs(&disk, &config(&settings));
+    disk.flip_bit(&path, 70, 0);
+    let error = TestNode::open(disk, settings, now).err().expect("an error").to_string();
+    assert!(error.contains("bootstrap.checkpoint"), "{error}");
 }
