@@ -20,7 +20,7 @@ use crate::{
     replicas::{
         checks::{DirectoryChecker, FollowerChecker, LogChecker},
         cleaner, fetcher, mirror, mover,
-        remote::{copier, expirer, reader},
+        remote::{copier, expirer, reader, scrubber::RemoteScrubber},
         repair::Repairer,
     },
     shares::persister::Reach,
@@ -302,6 +302,13 @@ pub const LIST: &[Work] = &[
     },
     // Reads the logs slowly, and verifies every checksum.
     Work { name: "scrubber", workers: |_| 1, new: |_| Box::new(Plain(scrub)), notify: |node, _| &node.stopping },
+    // Does the same for the segments that only the remote store has.
+    Work {
+        name: "remote-scrubber",
+        workers: |node| node.replicas.remote.is_on().into(),
+        new: |_| Box::<RemoteScrubber>::default(),
+        notify: |node, _| &node.stopping,
+    },
     // Opens the logs after a start. The first worker logs the progress.
     Work { name: "opener", workers: opener::workers, new: opener::worker, notify: |node, _| &node.stopping },
     // Finds log directories that were deleted or are inaccessible, and restores a deleted `meta.properties`.
@@ -354,6 +361,12 @@ fn tick(node: &Node, now: Now) -> Step {
 fn shares(node: &Node, now: Now) -> Step {
     let reach = Reach { here: &node.share_states, outbox: &node.outbox, new_topics: &node.broker.new_topics };
     node.shares.step(reach, now).map_or(Step::Wait, Step::Rest)
+}
+
+impl Worker for RemoteScrubber {
+    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+        self.scrub(&node.replicas, now)
+    }
 }
 
 fn load(node: &Node, now: Now) -> Step {

@@ -11,6 +11,8 @@ pub(crate) const RECOVERY_POINTS: &str = "milena.recovery-points";
 
 /// The scrubber's progress.
 pub const SCRUB: &str = "milena.scrub";
+/// The same for remote segments.
+pub const REMOTE_SCRUB: &str = "milena.remote-scrub";
 
 /// How far the metadata log is committed.
 pub const COMMITTED: &str = "milena.committed";
@@ -52,6 +54,7 @@ pub const IN_LOG_DIR: &[(&str, Access)] = &[
     (RECOVERY_POINTS, Access::Read),
     (shared::LOST_WRITES, Access::None),
     (SCRUB, Access::None),
+    (REMOTE_SCRUB, Access::None),
 ];
 
 /// The files in the directory of a partition or of the metadata log.

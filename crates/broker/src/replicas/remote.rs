@@ -15,6 +15,7 @@
 //! - [`reader`]: finds records in copies, which [`index_cache`] keeps open.
 //! - [`repair_source`]: reads them for the repair of a local log.
 //! - [`corruption`]: gets corrupt copies replaced. [`rebuild`] makes up for their small files.
+//! - [`scrubber`]: looks for corruption in the copies that nobody reads.
 //! - [`tier_state`]: lets followers begin behind what only the store has.
 //! - [`store`]: the remote store, a folder or an object store.
 //! - [`turns`]: keeps slow partitions from occupying all workers.
@@ -64,6 +65,7 @@ mod quota;
 pub(crate) mod reader;
 mod rebuild;
 mod repair_source;
+pub(crate) mod scrubber;
 pub mod store;
 mod tier_state;
 mod turns;

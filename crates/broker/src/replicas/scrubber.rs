@@ -12,7 +12,7 @@ use protocol::{
     status::ScrubStatus,
     types::{Monotonic, Now, Offset},
 };
-use storage::{LogDir, ScrubCursor};
+use storage::{LogDir, ScrubCursor, files};
 
 use crate::{
     metrics::Counter,
@@ -22,8 +22,8 @@ use crate::{
 };
 
 mod pass;
-mod progress;
-mod schedule;
+pub(super) mod progress;
+pub(super) mod schedule;
 
 use pass::Pass;
 use progress::Progress;
@@ -104,7 +104,7 @@ impl State {
     fn save(&self, replicas: &Replicas) {
         let dir = replicas.dirs.metadata();
         if !dir.is_offline()
-            && let Err(error) = self.progress.save(&dir.log_dir)
+            && let Err(error) = self.progress.save(&dir.log_dir, files::SCRUB)
         {
             tracing::debug!(%error, "cannot save the scrubber's position");
         }
@@ -114,7 +114,7 @@ impl State {
 impl Scrubber {
     /// Continues with the progress that is saved in `dir`.
     pub(super) fn new(quorum: Arc<Quorum>, dir: &LogDir) -> Self {
-        let progress = Progress::load(dir);
+        let progress = Progress::load(dir, files::SCRUB);
         Self {
             quorum,
             state: Mutex::new(State { progress, ..State::default() }),

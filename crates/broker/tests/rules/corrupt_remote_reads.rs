@@ -18,7 +18,7 @@ use crate::{
     far_store::FarStore,
     following::{TOPIC, create, leader, replica},
     node::TestNode,
-    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched},
+    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched, set_configs},
     restores::{CUT, Leader, node_with},
     tiered_clusters::{self, is_in_sync, local_start, reassign, replicas, send, write},
     tiers::{SETTINGS, TIERED, changed_configs, copy_at, numbers, read, settle},
@@ -79,6 +79,59 @@ fn only_the_corrupt_batch_fails_until_the_file_is_restored() {
         node.disk.flip_bit(&path, position, 0);
         settle(&node);
         assert_eq!((node.node.replicas.remote.activity.failure(), read(&node, 0, 1)), (None, numbers(10..31)));
+    }
+}
+
+/// Lets the remote scrubber begin after a start, and run for a while.
+fn scrub(node: &TestNode) {
+    node.pass_ms(600_000);
+    settle(node);
+}
+
+#[test]
+fn the_scrubber_reports_lost_records_that_no_consumer_reads() {
+    type Fault = fn(&FaultDisk, &Path);
+    let faults: [(Fault, _); 4] = [
+        (|disk, path| disk.flip_bit(path, 4 * batch_size() + 68, 0), (14, 15)),
+        (|disk, path| disk.flip_bit(path, 4 * batch_size() + 7, 0), (14, 15)),
+        (|disk, path| disk.cut_off(path, 7 * batch_size()), (17, 20)),
+        (FaultDisk::delete, (10, 20)),
+    ];
+    for (number, (fault, lost)) in faults.into_iter().enumerate() {
+        let node = moved(number == 0);
+        let path = copy_at(&node, 10);
+        let intact = read_file(&node.disk, &path, u64::MAX).expect("a file");
+        fault(&node.disk, &path);
+        scrub(&node);
+        assert_eq!(unreadable(&node), [lost]);
+        let remote = &node.node.replicas.remote;
+        assert!(remote.unreadable(1)[0].1.is_discardable() && remote.activity.failure().is_some());
+        write_file(&node.disk, &path, &intact).expect("a file");
+        settle(&node);
+        assert_eq!((remote.activity.failure(), read(&node, 0, 1)), (None, numbers(10..31)));
+    }
+}
+
+#[test]
+fn the_scrubber_keeps_its_rate_and_remembers_its_position_and_findings_after_a_restart() {
+    let set_rate = |node: &TestNode, rate| {
+        let response = node.ask(1, &set_configs(4, "", &[("milena.remote.scrub.bytes.per.second", rate)]));
+        assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
+    };
+    let node = moved(false);
+    node.disk.flip_bit(&copy_at(&node, 10), 68, 0);
+    // Nothing is read at the first rate, and one segment at the second.
+    for rate in ["0", "1"] {
+        set_rate(&node, rate);
+        scrub(&node);
+        assert_eq!(unreadable(&node), []);
+    }
+    let mut node = node;
+    for _ in 0..2 {
+        node = node.restart();
+        node.node.replicas.open_logs();
+        scrub(&node);
+        assert_eq!(unreadable(&node), [(10, 11)]);
     }
 }
 

@@ -59,6 +59,11 @@ impl Copies {
         self.corruption.values().any(|corruption| !corruption.corrupt.is_empty())
     }
 
+    /// The offsets that are known to be corrupt in some copy, and have not been discarded.
+    pub fn corrupt(&self) -> impl Iterator<Item = &OffsetRange> {
+        self.corruption.values().flat_map(|it| it.corrupt.iter().filter(|offsets| !covers(&it.discarded, offsets)))
+    }
+
     pub(super) fn corrupt_in(&self, copy: &Copy) -> &[OffsetRange] {
         self.corruption.get(&copy.id).map_or(&[], |corruption| &corruption.corrupt)
     }

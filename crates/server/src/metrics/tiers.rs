@@ -30,6 +30,8 @@ pub(super) fn write(node: &Node, partitions: &[Arc<Partition>], out: &mut Writer
     ] {
         out.counter(&format!("kafka_server_brokertopicmetrics_{name}"), help, counter.get());
     }
+    let help = "Bytes of remote segments that the scrubber read";
+    out.counter("milena_remote_scrubber_bytes", help, done.scrubbed_bytes.get());
     let tiered = partitions.iter().filter(|partition| partition.config().remote.is_some() && partition.is_led());
     let values = tiered.map(|partition| {
         let ((behind, bytes_behind), (copies, bytes)) = (partition.copy_lag(), remote.size(partition.key()));

@@ -62,7 +62,27 @@ impl Reference<'_> {
     }
 }
 
+impl VerifyCursor {
+    /// How many bytes have been verified.
+    #[must_use]
+    pub fn position(&self) -> u64 {
+        self.position
+    }
+}
+
 impl RemoteSegment {
+    /// Like [`verify`](Self::verify), for a segment whose records are no longer in the local log.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub fn scrub(&self, cursor: &mut VerifyCursor, budget: u64) -> Result<Verification, DiskError> {
+        if self.size < self.listing.size {
+            return Ok(Verification::Corrupt(Corruption::Batch(self.size)));
+        }
+        let nothing = Reference { log_start: self.base(), shared: OffsetRange::default(), epochs: &[], aborted: &[] };
+        self.verify(&nothing, cursor, budget)
+    }
+
     /// Downloads and checks about `budget` more bytes.
     ///
     /// # Errors

@@ -52,6 +52,8 @@ pub struct Activity {
     pub copied_bytes: Counter,
     /// Copies that failed.
     pub copy_errors: Counter,
+    /// Bytes that the scrubber has read.
+    pub scrubbed_bytes: Counter,
     /// Reads that returned records from a copy.
     pub reads: Counter,
     /// The bytes of those records.

@@ -154,7 +154,13 @@ impl RemoteLogManager {
     ///
     /// # Errors
     /// They have not been discarded.
-    fn pass_lost(&self, copy: &CopyName, view: &LogView, at: Offset, lost: OffsetRange) -> Result<Offset, ReadError> {
+    pub(super) fn pass_lost(
+        &self,
+        copy: &CopyName,
+        view: &LogView,
+        at: Offset,
+        lost: OffsetRange,
+    ) -> Result<Offset, ReadError> {
         let end = self.lost_until(copy.key, at, lost.end.min(view.on_disk.start));
         if let Some(next) = self.skip_discarded(copy.key, view, &(at..end)).filter(|next| *next > at) {
             return Ok(next);
@@ -483,7 +489,7 @@ impl RemoteLogManager {
         Step::Again
     }
 
-    fn get(&self, store: &RemoteStore, wanted: &Wanted, now: Now) -> Result<Arc<RemoteSegment>, StoreError> {
+    pub(super) fn get(&self, store: &RemoteStore, wanted: &Wanted, now: Now) -> Result<Arc<RemoteSegment>, StoreError> {
         let Wanted { copy, need } = wanted;
         if let Need::Bytes(segment, bytes) = need {
             segment.bring_in(bytes)?;

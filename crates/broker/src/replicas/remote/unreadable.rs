@@ -1,4 +1,4 @@
-//! The records that consumers have failed to read.
+//! The records that consumers or the scrubber have failed to read.
 //!
 //! A store may say that it has a copy and still not give its bytes: the object is archived, its key is disabled, or it
 //! is damaged. Only a read shows that. So a failed read counts until the same read works, or no client can ask for
@@ -11,7 +11,7 @@ use protocol::{
     types::{Offset, OffsetRange, Timestamp, Uuid},
 };
 use replication::remote_log::{Copies, PartitionKey};
-use storage::{RemoteSegment, RemoteSegmentError};
+use storage::{RemoteSegment, RemoteSegmentError, VerifyCursor};
 
 use super::{
     RemoteLogManager,
@@ -36,6 +36,8 @@ pub(super) enum Attempt {
     Lost(OffsetRange),
     /// Its aborted transactions.
     Aborted,
+    /// The batch at which the scrubber failed.
+    Scrub(VerifyCursor),
 }
 
 /// Records that cannot be read.
@@ -155,6 +157,7 @@ fn repeat(store: &RemoteStore, copy: &CopyName, attempt: &Attempt) -> Result<(),
     let read = |segment: &RemoteSegment| match attempt {
         Attempt::Open => Ok(segment.bring_in(&(0..1))?),
         Attempt::Bytes(bytes) => Ok(segment.bring_in(bytes)?),
+        &Attempt::Scrub(mut cursor) => Ok(segment.scrub(&mut cursor, 1).map(drop)?),
         Attempt::Aborted => segment.aborted().map(drop).ok_or(RemoteSegmentError::Damaged),
         Attempt::Records(offsets) | Attempt::Lost(offsets) => segment.read(offsets.start, offsets.end, 1).map(drop),
         Attempt::Time(timestamp, from) => segment.offset_for_timestamp(*timestamp, *from).map(drop),

@@ -1,4 +1,5 @@
-//! `milena.scrub`, which lets the scrubber continue after a restart. A node has one, beside its metadata log.
+//! The file that lets a scrubber continue after a restart: `milena.scrub` or `milena.remote-scrub`, beside the metadata
+//! log.
 //!
 //! It is one checksummed line of constant length that is overwritten in place and never synced. So it needs no free
 //! space once it exists, and never delays other writes. If it is lost or corrupt, a new pass begins.
@@ -11,7 +12,6 @@ use storage::{
     DiskError, LogDir,
     checksummed::{verified_lines, with_checksum},
     disk::{Open, read_file},
-    files,
 };
 
 const VERSION: &str = "1";
@@ -20,38 +20,38 @@ const FILE_BYTES_MAX: u64 = 4096;
 
 /// What the scrubber remembers across restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// When the current or last pass began.
-    pub(super) started: Option<Timestamp>,
+    pub(crate) started: Option<Timestamp>,
     /// When the last complete pass ended.
-    pub(super) completed: Option<Timestamp>,
-    pub(super) is_running: bool,
+    pub(crate) completed: Option<Timestamp>,
+    pub(crate) is_running: bool,
     /// The partition that is being scrubbed; `None` during the metadata, which comes first.
-    pub(super) partition: Option<PartitionKey>,
+    pub(crate) partition: Option<PartitionKey>,
     /// The base offset of the segment in that partition.
-    pub(super) offset: Offset,
+    pub(crate) offset: Offset,
     /// The bytes that this pass has read of earlier partitions, and of that one.
-    pub(super) bytes_before: u64,
-    pub(super) bytes_here: u64,
+    pub(crate) bytes_before: u64,
+    pub(crate) bytes_here: u64,
 }
 
 impl Progress {
     /// The start of a new pass.
-    pub(super) fn begin(&self, now: Timestamp) -> Self {
+    pub(crate) fn begin(&self, now: Timestamp) -> Self {
         Self { started: Some(now), completed: self.completed, is_running: true, ..Self::default() }
     }
 
     /// The end of this pass.
-    pub(super) fn complete(&self, now: Timestamp) -> Self {
+    pub(crate) fn complete(&self, now: Timestamp) -> Self {
         Self { started: self.started, completed: Some(now), ..Self::default() }
     }
 
-    pub(super) fn load(dir: &LogDir) -> Self {
-        let bytes = read_file(&**dir.disk(), &dir.path().join(files::SCRUB), FILE_BYTES_MAX).unwrap_or_default();
+    pub(crate) fn load(dir: &LogDir, name: &str) -> Self {
+        let bytes = read_file(&**dir.disk(), &dir.path().join(name), FILE_BYTES_MAX).unwrap_or_default();
         verified_lines(&bytes).next().flatten().and_then(Self::parse).unwrap_or_default()
     }
 
-    pub(super) fn save(&self, dir: &LogDir) -> Result<(), DiskError> {
+    pub(crate) fn save(&self, dir: &LogDir, name: &str) -> Result<(), DiskError> {
         let time = |time: Option<Timestamp>| time.unwrap_or(Timestamp::NONE).0;
         let (topic_id, index) = self.partition.unwrap_or((<_>::default(), -1));
         let Self { is_running, offset, bytes_before, bytes_here, .. } = self;
@@ -59,7 +59,7 @@ impl Progress {
         let line = format!(
             "{VERSION} {started} {completed} {is_running} {topic_id} {index} {offset} {bytes_before} {bytes_here}"
         );
-        let file = dir.disk().open(&dir.path().join(files::SCRUB), Open::OrCreate)?;
+        let file = dir.disk().open(&dir.path().join(name), Open::OrCreate)?;
         file.write_at(0, &mut [IoSlice::new(with_checksum(&format!("{line:LINE_CHARS$}")).as_bytes())])
     }
 

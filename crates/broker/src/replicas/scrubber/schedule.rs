@@ -1,9 +1,12 @@
 //! When a pass begins, and how fast it reads.
 
-use metadata::config::BrokerLayers;
+use metadata::config::{BrokerLayers, server::remote_storage};
 use protocol::types::Timestamp;
 
 const RATE_CONFIG: &str = "milena.scrub.bytes.per.second";
+
+/// The default rate for remote segments in a directory.
+const REMOTE_RATE: u64 = 1 << 20;
 
 /// A pass that is late, for example after a long downtime, reads at most this many times as fast as an even pass.
 const CATCH_UP_FACTOR: f64 = 4.0;
@@ -13,11 +16,11 @@ const TARGET_SHARE: f64 = 0.9;
 
 /// The scrubber's configs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Schedule {
-    bytes_per_second: u64,
+pub(crate) struct Schedule {
+    pub(crate) bytes_per_second: u64,
     /// Whether an operator has set the rate.
     is_capped: bool,
-    interval_ms: u64,
+    pub(crate) interval_ms: u64,
 }
 
 impl Schedule {
@@ -30,12 +33,22 @@ impl Schedule {
         }
     }
 
-    pub(super) fn is_enabled(self) -> bool {
+    /// The schedule for remote segments. Its rate never rises, because the store may be far larger than the disks.
+    pub(crate) fn remote(layers: &BrokerLayers<'_>) -> Self {
+        let local = Self::of(layers);
+        let is_directory = remote_storage(*layers).is_some_and(|store| !store.contains("://"));
+        // Object stores charge for reads.
+        let default = if is_directory { REMOTE_RATE.min(local.bytes_per_second) } else { 0 };
+        let bytes_per_second = u64::try_from(layers.long("milena.remote.scrub.bytes.per.second")).unwrap_or(default);
+        Self { bytes_per_second, is_capped: true, ..local }
+    }
+
+    pub(crate) fn is_enabled(self) -> bool {
         self.bytes_per_second > 0
     }
 
     /// Whether the next pass should begin. A start in the future comes from a wrong clock, and must not delay it.
-    pub(super) fn is_due(self, last_start: Option<Timestamp>, now: Timestamp) -> bool {
+    pub(crate) fn is_due(self, last_start: Option<Timestamp>, now: Timestamp) -> bool {
         last_start.and_then(|start| elapsed_ms(start, now)).is_none_or(|elapsed| elapsed >= self.interval_ms)
     }
 

@@ -33,6 +33,10 @@ configs! { pub(super) static BROKER, Milena:
     "milena.remote.cache.bytes", Long, "268435456", AtLeast(67_108_864), ReadOnly, Works,
         "Cache size for reads from an object store or file server, capped at a quarter of total memory. Each \
          concurrently read partition requires 2 MiB, or at least 4 MiB for prefetching.";
+    "milena.remote.scrub.bytes.per.second", Long, "-1", AtLeast(-1), ClusterWide, Works,
+        "Rate at which a leader reads remote-only segments in the background to verify checksums; 0 disables it. \
+         With -1, object stores are not read, and a directory is read at 1 MiB/s or a lower \
+         `milena.scrub.bytes.per.second`.";
     "milena.remote.storage", String, "", Any, ReadOnly, Works,
         "Remote storage location for topics with `remote.storage.enable=true`: a directory, or a URL such as \
          `s3://bucket/prefix`; empty for none. Must be the same on every node.";
