@@ -109,6 +109,8 @@ pub struct LogDir {
     has_marker: Mutex<bool>,
     /// Whether this start has begun, but has not written its manifest and checkpoints yet.
     is_unfinished: Mutex<bool>,
+    /// The incarnation whose journal has yet to be replayed.
+    unreplayed: Mutex<Option<Uuid>>,
     leftovers: Vec<DeletedDirName>,
     /// Logs whose lost end was accepted. They need recovery even after a clean stop.
     shortened: Mutex<SortedSet<TopicPartition>>,
@@ -119,7 +121,8 @@ pub struct LogDir {
     warnings: Vec<OpenWarning>,
     /// Opened before anything is written, so that it knows of each write that is lost.
     file_system: Box<dyn FileSystem>,
-    _lock: Box<dyn DiskLock>,
+    /// `None` as long as there is no space to create the file.
+    lock: Mutex<Option<Box<dyn DiskLock>>>,
 }
 
 type DeletedDirName = String;
@@ -234,10 +237,13 @@ impl LogDir {
             return Err(LogDirError::NotFormatted { path: path.to_owned() });
         };
         meta.check(path, node_id, cluster_id)?;
-        let lock = disk.lock(&path.join(LOCK)).map_err(|error| match error {
-            LockError::Held { by } => LogDirError::InUse { path: path.to_owned(), by },
-            LockError::Disk(error) => LogDirError::Disk(error),
-        })?;
+        let lock = match disk.lock(&path.join(LOCK)) {
+            Ok(lock) => Some(lock),
+            // The file does not exist, so no other process holds the lock.
+            Err(LockError::Disk(error)) if error.is_full() => None,
+            Err(LockError::Disk(error)) => return Err(error.into()),
+            Err(LockError::Held { by }) => return Err(LogDirError::InUse { path: path.to_owned(), by }),
+        };
         let file_system = disk.file_system(path)?;
         let shared = Arc::new(Shared::new(disk, path.to_owned(), limits));
         shared.make_room(START_BYTES);
@@ -247,18 +253,36 @@ impl LogDir {
             clean: None,
             has_marker: Mutex::new(false),
             is_unfinished: Mutex::new(false),
+            unreplayed: Mutex::default(),
             leftovers: Vec::new(),
             shortened: Mutex::default(),
             corrupt_tails: Mutex::default(),
             removed: SortedSet::new(),
             warnings: Vec::new(),
             file_system,
-            _lock: lock,
+            lock: Mutex::new(lock),
         };
         dir.load_checkpoints()?;
         dir.list_partitions()?;
         dir.read_clean_shutdown()?;
         Ok(dir)
+    }
+
+    /// Takes `.lock`, if [`open`](Self::open) had no space for it. Call this before using the metadata log; other logs
+    /// do it when they are opened.
+    ///
+    /// # Errors
+    /// The disk is still full or has failed, or another process was faster.
+    pub fn ensure_locked(&self) -> Result<(), DiskError> {
+        let (mut lock, path) = (self.lock.lock(), self.shared.root.join(LOCK));
+        if lock.is_none() {
+            let to_disk_error = |error| match error {
+                LockError::Disk(error) => error,
+                LockError::Held { .. } => DiskError::new("lock", &path, std::io::ErrorKind::ResourceBusy),
+            };
+            *lock = Some(self.with_reserve(|| self.shared.disk.lock(&path).map_err(to_disk_error))?);
+        }
+        Ok(())
     }
 
     fn load_checkpoints(&mut self) -> Result<(), DiskError> {

@@ -244,6 +244,7 @@ impl LogDirs {
         }
         let unusable = unusable.into_iter().map(|(path, reason)| Unusable { name: absolute(Path::new(path)), reason });
         let metadata = Arc::clone(&opened[config.metadata_log_dir.as_str()]);
+        metadata.log_dir.ensure_locked()?;
         Ok((
             Self { data, unusable: unusable.collect(), metadata, has_newcomer: AtomicBool::new(false), limits },
             leftovers,

@@ -43,6 +43,7 @@ impl LogDir {
         if let Some(reason) = self.shared.offline() {
             return Err(DiskError::new("close", root, std::io::Error::other(&*reason)));
         }
+        self.replay_journal()?;
         let many = stopped.iter().map(|log| log.unsynced.len()).sum::<usize>() > SINGLE_SYNCS_MAX;
         if !(many && self.file_system.sync()?) {
             for log in stopped {

@@ -44,8 +44,8 @@ impl LogDir {
     /// Does the same in another directory of the node, after that of the metadata log. This directory may have been
     /// offline for some starts; that of the metadata log knows whether another program has run in between.
     ///
-    /// If the disk has no room for the manifest, the old one stays. No log opens here until there is room, so it stays
-    /// true.
+    /// If the disk has no room for `.lock`, the journal's records or the manifest, the old manifest stays. No log opens
+    /// here until there is room, so it stays true.
     ///
     /// # Errors
     /// The disk failed.
@@ -69,15 +69,27 @@ impl LogDir {
         lineage != incarnation && !registered.iter().skip(1).any(|aborted| aborted == lineage)
     }
 
-    /// Writes the manifest of this incarnation and the checkpoints, if that is still to do. No log may change before.
+    /// Replays the journal, and writes the new manifest and the checkpoints, once. No log may change before.
     pub(super) fn finish_beginning(&self) -> Result<(), DiskError> {
         let mut is_unfinished = self.is_unfinished.lock();
         if *is_unfinished {
             let _waiting = wait_in_shortage();
-            let written = self.shared.with_reserve(|| self.write_manifest());
+            let written = self.replay_journal().and_then(|()| self.shared.with_reserve(|| self.write_manifest()));
             written.inspect_err(|error| _ = self.shared.refusal(error))?;
             Checkpoint::ALL.into_iter().try_for_each(|kind| self.shared.save(kind))?;
             *is_unfinished = false;
+        }
+        Ok(())
+    }
+
+    /// Replays the journal of the last run, unless that is done. Only the old manifest identifies it.
+    pub(super) fn replay_journal(&self) -> Result<(), DiskError> {
+        self.ensure_locked()?;
+        let mut unreplayed = self.unreplayed.lock();
+        if let Some(incarnation) = *unreplayed {
+            let replay = || journal::replay(&*self.shared.disk, &self.shared.root, incarnation);
+            self.shared.with_reserve(replay).inspect_err(|_| self.shared.note_lost_writes())?;
+            *unreplayed = None;
         }
         Ok(())
     }
@@ -109,10 +121,7 @@ impl LogDir {
         };
         let (disk, root) = (&*self.shared.disk, &self.shared.root);
         match &found {
-            Some(found) => self
-                .shared
-                .with_reserve(|| journal::replay(disk, root, found.incarnation))
-                .inspect_err(|_| self.shared.note_lost_writes())?,
+            Some(found) => *self.unreplayed.lock() = Some(found.incarnation),
             None => journal::remove(disk, root)?,
         }
         let mut books = self.shared.books.lock();

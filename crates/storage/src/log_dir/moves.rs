@@ -239,6 +239,8 @@ impl LogDir {
     /// Turns a copy into the log of its partition.
     fn promote(&self, partition: &TopicPartition, unique: Uuid) -> Result<(), DiskError> {
         let (disk, root) = (&*self.shared.disk, &self.shared.root);
+        // The journal may have records of an earlier log with this name.
+        self.replay_journal()?;
         disk.rename(&root.join(future_dir_name(partition, unique)), &root.join(partition.to_string()))?;
         // Do this before the files of the old log are deleted.
         disk.sync_dir(root)?;
