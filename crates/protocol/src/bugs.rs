@@ -38,6 +38,7 @@
 //! | `keys-by-batch` | Compaction keeps both records if a key occurs twice in a batch | Redpanda |
 //! | `removes-reused-name` | A delayed deletion removes a file whose name belongs to a new one | Redpanda |
 //! | `reads-are-not-verified` | A consumer gets a batch that was corrupted on disk | Apache Kafka |
+//! | `offsets-are-not-anchored` | A batch is served at the offset in its corrupt header | Apache Kafka |
 //! | `segment-list-is-ignored` | A deleted or truncated segment goes unnoticed | Apache Kafka |
 //! | `repair-ignores-epochs` | A hole is filled from a replica that has other records at these offsets | |
 //! | `outdated-follower-continues` | A follower that missed tombstones keeps the deleted values | Apache Kafka |

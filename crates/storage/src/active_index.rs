@@ -6,13 +6,15 @@
 //!
 //! ```text
 //! a part:  CRC-32C u32 of what follows │ lineage 16 bytes │ base of the segment i64 │ entries so far u32, u32
-//!                                      │ new entries u32, u32 │ those of `.index` │ those of `.timeindex`
+//!                                      │ new entries u32, u32 │ layout u8 │ resumable u8
+//!                                      │ those of `.index` │ those of `.timeindex`
 //! ```
 //!
-//! - A part is written after its batches are synced, but is not synced itself. After a power cut, an incomplete part
-//!   and everything after it are ignored.
+//! - A part is written after its batches are synced, and is only synced itself if it has the
+//!   [anchors](crate::scan::anchors) of a gap. An incomplete part and everything after it are ignored.
 //! - Truncating the log or sealing the segment removes the file first. So its content is always correct.
-//! - It has no information about aborted transactions, so it ends before the first of them.
+//! - Earlier releases have shorter headers. Their parts fail the checksum here, as ours do there, which only slows
+//!   down one recovery.
 //!
 //! [`crate::index`] describes the entries.
 
@@ -20,15 +22,30 @@ use std::path::Path;
 
 use protocol::types::{Offset, Uuid};
 
-use crate::index::{
-    OFFSET_ENTRY_SIZE, PageSource, PagedIndex, SegmentIndex, TIME_ENTRY_SIZE, read_offset_index, read_time_index,
+use crate::{
+    index::{
+        OFFSET_ENTRY_SIZE, PageSource, PagedIndex, SegmentIndex, TIME_ENTRY_SIZE, read_offset_index, read_time_index,
+    },
+    scan::anchors::Layout,
 };
 
 /// The file's name in a partition's directory.
 pub(crate) const FILE_NAME: &str = "milena.active-index";
 
 /// The size of the header before a part's entries.
-const HEADER_SIZE: usize = 4 + 16 + 8 + 4 * 4;
+const HEADER_SIZE: usize = 4 + 16 + 8 + 4 * 4 + 2;
+
+/// In the order of their numbers in the file.
+const LAYOUTS: [Layout; 3] = [Layout::Unknown, Layout::Contiguous, Layout::Indexed];
+
+/// The content of the file.
+#[derive(Debug, Default)]
+pub(crate) struct Saved {
+    pub(crate) index: SegmentIndex,
+    pub(crate) layout: Layout,
+    /// See [`Segment::is_resumable`](crate::segment::Segment::is_resumable).
+    pub(crate) is_resumable: bool,
+}
 
 /// How much of an index is in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +55,13 @@ pub(crate) struct Written {
     times: usize,
     /// The file's size.
     bytes: u64,
+}
+
+impl Written {
+    /// How many entries of the offset index of the segment at `base` are in the file.
+    pub(crate) fn entries_of(self, base: Offset) -> usize {
+        if self.base == base { self.offsets } else { 0 }
+    }
 }
 
 /// Bytes to append to the file.
@@ -62,6 +86,7 @@ pub(crate) fn next_part(
     dir: &Path,
     base: Offset,
     index: &PagedIndex,
+    is_resumable: bool,
     written: Option<Written>,
 ) -> Result<Option<Part>, LostPage> {
     let before = written.filter(|written| written.base == base);
@@ -83,6 +108,8 @@ pub(crate) fn next_part(
     for count in [offsets, times, new.offsets.len(), new.times.len()] {
         bytes.extend_from_slice(&(count as u32).to_be_bytes());
     }
+    let layout = LAYOUTS.iter().position(|layout| *layout == index.layout).expect("all are listed");
+    bytes.extend([layout as u8, is_resumable.into()]);
     bytes.extend(new.offset_bytes());
     bytes.extend(new.time_bytes());
     let crc = crc32c::crc32c(&bytes[4..]);
@@ -92,20 +119,18 @@ pub(crate) fn next_part(
     Ok(Some(Part { position, bytes, written }))
 }
 
-/// The saved index of the segment at `base`, up to the last batch that ends below `until`.
-pub(crate) fn parse(mut bytes: &[u8], lineage: Uuid, base: Offset, until: Offset) -> SegmentIndex {
-    let mut index = SegmentIndex::default();
-    while let Some(rest) = parse_part(bytes, lineage, base, &mut index) {
+/// The saved index of the segment at `base`.
+pub(crate) fn parse(mut bytes: &[u8], lineage: Uuid, base: Offset) -> Saved {
+    let mut saved = Saved::default();
+    while let Some(rest) = parse_part(bytes, lineage, base, &mut saved) {
         bytes = rest;
     }
-    index.offsets.retain(|entry| base.plus(i64::from(entry.relative_offset)) < until);
-    let last = index.offsets.last().map(|last| last.relative_offset);
-    index.times.retain(|entry| last.is_some_and(|last| entry.relative_offset <= last));
-    index
+    saved
 }
 
 /// Adds the entries of the first part, if they follow the previous ones, and returns the remaining bytes.
-fn parse_part<'a>(bytes: &'a [u8], lineage: Uuid, base: Offset, index: &mut SegmentIndex) -> Option<&'a [u8]> {
+fn parse_part<'a>(bytes: &'a [u8], lineage: Uuid, base: Offset, saved: &mut Saved) -> Option<&'a [u8]> {
+    let index = &mut saved.index;
     let header = bytes.get(..HEADER_SIZE)?;
     let count = |at: usize| u32::from_be_bytes(header[at..at + 4].try_into().expect("4 bytes")) as usize;
     let [offsets_before, times_before, offsets, times] = [28, 32, 36, 40].map(count);
@@ -119,6 +144,7 @@ fn parse_part<'a>(bytes: &'a [u8], lineage: Uuid, base: Offset, index: &mut Segm
     if !is_next {
         return None;
     }
+    (saved.layout, saved.is_resumable) = (*LAYOUTS.get(usize::from(header[44]))?, header[45] == 1);
     index.offsets.extend(read_offset_index(&part[HEADER_SIZE..times_at])?);
     index.times.extend(read_time_index(&part[times_at..])?);
     Some(&bytes[end..])
@@ -142,7 +168,14 @@ mod tests {
     }
 
     fn part_of(base: Offset, len: u32, written: Option<Written>) -> Option<Part> {
-        next_part(LINEAGE, Path::new("/"), base, &index(len).into(), written).unwrap()
+        next_part(LINEAGE, Path::new("/"), base, &PagedIndex::new(index(len), Layout::Contiguous), true, written)
+            .unwrap()
+    }
+
+    fn parse(bytes: &[u8], lineage: Uuid, base: Offset, until: Offset) -> SegmentIndex {
+        let mut index = super::parse(bytes, lineage, base).index;
+        index.truncate(base, until);
+        index
     }
 
     /// A file that was written in parts, which end at these numbers of entries.

@@ -31,6 +31,24 @@ impl<T> Slot<T> {
         Arc::new(Self { value: Mutex::new(None), used: AtomicBool::new(false) })
     }
 
+    /// A slot that no cache empties.
+    pub(crate) fn pinned(value: T) -> Arc<Self> {
+        Arc::new(Self { value: Mutex::new(Some(value)), used: AtomicBool::new(false) })
+    }
+
+    /// Like [`peek`](Self::peek), but counts as a use.
+    pub(crate) fn get(&self) -> Option<T>
+    where
+        T: Clone,
+    {
+        self.used.store(true, Ordering::Relaxed);
+        self.peek()
+    }
+
+    pub(crate) fn clear(&self) {
+        *self.value.lock() = None;
+    }
+
     pub(crate) fn peek(&self) -> Option<T>
     where
         T: Clone,

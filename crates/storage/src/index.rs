@@ -1,8 +1,8 @@
 //! The two indexes of a segment: the position of an offset, and the offset of a timestamp.
 //!
 //! Both are sparse. There is one entry per `index.interval.bytes` of log. It is added when a batch is appended after
-//! enough bytes, so the first batch of a segment never has one. Indexes only speed up a search, which ends by reading
-//! batch headers. So if an index file is missing or damaged, it is rebuilt from the log.
+//! enough bytes. A search ends by reading batch headers, and a missing or corrupt file is rebuilt from the log. The
+//! offset index also has an entry on both sides of each offset gap, to [verify](crate::scan::anchors) base offsets.
 //!
 //! ```text
 //! .index       relative offset u32 │ position u32      of a batch's LAST offset, and where the batch begins
@@ -126,6 +126,13 @@ impl SegmentIndex {
         after.checked_sub(1).map_or(0, |last| self.times[last].relative_offset)
     }
 
+    /// Keeps the entries up to the last indexed batch that ends below `end`.
+    pub(crate) fn truncate(&mut self, base: Offset, end: Offset) {
+        self.offsets.retain(|entry| base.plus(i64::from(entry.relative_offset)) < end);
+        let last = self.offsets.last().map(|last| last.relative_offset);
+        self.times.retain(|entry| last.is_some_and(|last| entry.relative_offset <= last));
+    }
+
     /// The bytes of the `.index` file.
     #[must_use]
     pub fn offset_bytes(&self) -> Vec<u8> {
@@ -155,9 +162,7 @@ impl SegmentIndex {
         let in_range = |relative_offset: u32| relative_offset <= i32::MAX as u32;
         let offsets_in_range = index.offsets.last().is_none_or(|last| in_range(last.relative_offset))
             && index.times.last().is_none_or(|last| in_range(last.relative_offset));
-        // The first batch of a segment has no entry.
-        let fits = index.offsets.first().is_none_or(|first| first.position > 0)
-            && index.offsets.last().is_none_or(|last| u64::from(last.position) < size);
+        let fits = index.offsets.last().is_none_or(|last| u64::from(last.position) < size);
         (fits && offsets_in_range && rises(&index.offsets) && times_rise(&index.times)).then_some(index)
     }
 }

@@ -22,6 +22,7 @@ use protocol::{
 
 use crate::disk::{self, DiskError, DiskFile};
 
+pub(crate) mod anchors;
 pub(crate) mod chain;
 #[cfg(test)]
 mod tests;
@@ -47,7 +48,7 @@ pub enum Flaw {
     Unreadable,
     /// The batch has another leader epoch than the log has recorded for it.
     Epoch(LeaderEpoch),
-    /// The batches are valid, but are not those that this compacted segment had.
+    /// The batches may be valid, but cannot be verified to be those that the segment had.
     Replaced,
 }
 

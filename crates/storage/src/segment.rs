@@ -25,11 +25,12 @@ use crate::{
     cache::Slot,
     compaction::Source,
     disk::{DiskError, DiskFile, Open, TolerantFile, pass_missing},
-    index::{OffsetEntry, PagedIndex, SegmentIndex, relative},
+    index::{OFFSET_ENTRY_SIZE, OffsetEntry, PagedIndex, SegmentIndex, TIME_ENTRY_SIZE, relative},
     names::Kind,
     scan::{
         Flaw, Found,
-        chain::{Chain, Expected, Hole, Link},
+        anchors::Layout,
+        chain::{Cursor, Expected, Hole, Link},
     },
     shared::Shared,
     txn_index::AbortedTxn,
@@ -39,10 +40,12 @@ mod index_files;
 mod lookup;
 mod seal;
 mod stored_index;
+mod view;
 
 pub(crate) use index_files::{IndexSnapshot, IndexSummary};
-pub(crate) use seal::{Checksums, Digest, PartialDigests, Seal};
+pub(crate) use seal::{Checksums, Digest, Seal};
 pub(crate) use stored_index::{last_indexed, load_index};
+pub(crate) use view::SegmentView;
 
 /// How many of the last batches in the active segment can be found without reading.
 const RECENT_MAX: usize = 64;
@@ -77,6 +80,8 @@ pub(crate) struct Segment {
     bytes_since_entry: u64,
     /// From this position on, each batch has an entry in the index, and begins where the one before it ends.
     dense_from: u64,
+    /// How many entries the offset index had after the last offset gap.
+    pub(crate) entries_to_last_gap: usize,
     /// The transactions that were aborted by markers in this segment.
     pub(crate) aborted: Aborted,
     /// Whether there are transaction markers.
@@ -99,13 +104,22 @@ pub(crate) struct Segment {
 #[derive(Debug, Default)]
 pub(crate) struct Flags {
     pub(crate) has_holes: AtomicBool,
-    /// Set once the digest of the whole segment has been verified. Reads then only need to verify their part.
-    pub(crate) partial_digests: Mutex<Option<Arc<PartialDigests>>>,
+    /// Whether the segment may have gaps, and has neither an intact index nor the listed digest.
+    is_unverifiable: AtomicBool,
     /// Whether an index file is corrupt or missing, or has no checksum yet.
     pub(crate) needs_reindex: AtomicBool,
     /// Whether a page of the index was unreadable while the segment was active. Only the index of a sealed segment can
     /// be rebuilt, so the next append rolls it.
     pub(crate) has_lost_page: AtomicBool,
+}
+
+impl Flags {
+    /// Asks for new index files.
+    pub(crate) fn want_reindex(&self, shared: &Shared, dir: &Path) {
+        if shared.suspect(dir, None) {
+            self.needs_reindex.store(true, Ordering::Relaxed);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -157,10 +171,6 @@ impl Examined {
     fn new(next: Offset, has_checked_end: bool) -> Self {
         let (holes, oldest_open) = Default::default();
         Self { whole: 0..0, next, holes, has_checked_end, has_transactions: false, oldest_open }
-    }
-
-    fn ranges(&self) -> Vec<Range<u64>> {
-        self.holes.iter().map(|hole| hole.positions.clone()).collect()
     }
 
     /// Adds a damaged part, and returns whether any of it was new. It is merged with parts that it overlaps, because a
@@ -215,6 +225,12 @@ impl From<Found> for Place {
     }
 }
 
+impl From<Place> for Cursor {
+    fn from(place: Place) -> Self {
+        Self { position: place.position, next: place.base }
+    }
+}
+
 impl Segment {
     /// Creates an empty segment and its file.
     pub(crate) fn create(
@@ -250,10 +266,11 @@ impl Segment {
             allocated: 0,
             file: Slot::empty(),
             pinned: None,
-            index: Index::Held { index: SegmentIndex::default().into(), largest: None },
+            index: Index::Held { index: PagedIndex::new(SegmentIndex::default(), Layout::Contiguous), largest: None },
             recent: VecDeque::new(),
             bytes_since_entry: 0,
             dense_from: 0,
+            entries_to_last_gap: 0,
             aborted: Aborted::Unknown,
             has_markers: false,
             ends_with_reset: false,
@@ -287,6 +304,13 @@ impl Segment {
         self.checksums.filter(|_| self.is_stored())
     }
 
+    pub(crate) fn layout(&self) -> Layout {
+        match &self.index {
+            Index::Held { index, .. } => index.layout,
+            Index::Stored { .. } => self.checksums.map_or(Layout::Unknown, |checksums| checksums.layout),
+        }
+    }
+
     pub(crate) fn listed(&self) -> Seal {
         Seal { next: self.next, size: self.size, checksums: self.checksums }
     }
@@ -306,9 +330,7 @@ impl Segment {
 
     /// Asks for new index files.
     pub(crate) fn want_reindex(&self, shared: &Shared, dir: &Path) {
-        if shared.suspect(dir, None) {
-            self.flags.needs_reindex.store(true, Ordering::Relaxed);
-        }
+        self.flags.want_reindex(shared, dir);
     }
 
     pub(crate) fn needs_reindex(&self) -> bool {
@@ -319,9 +341,10 @@ impl Segment {
         self.flags.has_lost_page.load(Ordering::Relaxed)
     }
 
-    /// Loads a saved index into the segment, to continue with [`note`](Self::note): the batch of the last entry ends
-    /// before the next one.
-    pub(crate) fn resume(&mut self, index: PagedIndex, position: u64) {
+    /// Loads a saved index into the segment, to continue with [`note`](Self::note) at the batch of its last entry.
+    pub(crate) fn resume(&mut self, index: PagedIndex, Cursor { position, next }: Cursor) {
+        self.next = next;
+        self.entries_to_last_gap = if index.layout == Layout::Indexed { index.offsets.len() } else { 0 };
         let largest = index.times.last().map(|last| (last.timestamp, self.base.plus(i64::from(last.relative_offset))));
         self.index = Index::Held { index, largest };
         (self.size, self.dense_from) = (position, position);
@@ -331,22 +354,28 @@ impl Segment {
         self.examined.get_mut().whole = position..position;
     }
 
-    /// The cache slot of the index, if it is on disk and not in memory.
-    pub(crate) fn cold_index(&self) -> Option<Arc<Slot<Arc<PagedIndex>>>> {
+    /// Continues the digest of a [resumed](Self::resume) segment, once all batches that it covers are added.
+    pub(crate) fn resume_digest(&mut self, digest: Option<u64>) {
+        self.digest = digest.map(Digest);
+    }
+
+    /// Whether the index is on disk and not in memory.
+    pub(crate) fn has_cold_index(&self) -> bool {
+        matches!(&self.index, Index::Stored { slot, .. } if slot.is_empty())
+    }
+
+    /// The index so far; `None` if it is on disk, or has lost a page.
+    pub(crate) fn index_so_far(&self) -> Option<&PagedIndex> {
         match &self.index {
-            Index::Stored { slot, .. } => slot.is_empty().then(|| Arc::clone(slot)),
-            Index::Held { .. } => None,
+            Index::Held { index, .. } if !self.has_lost_page() => Some(index),
+            _ => None,
         }
     }
 
-    /// The index so far; `None` if it is on disk, if it has lost a page, or if there are aborted transactions, which a
-    /// saved index does not contain.
-    pub(crate) fn index_so_far(&self) -> Option<&PagedIndex> {
-        let nothing_aborted = matches!(&self.aborted, Aborted::Held(aborted) if aborted.is_empty());
-        match &self.index {
-            Index::Held { index, .. } if nothing_aborted && !self.has_lost_page() => Some(index),
-            _ => None,
-        }
+    /// Whether recovery can skip the batches that the index covers. It has to read them to find aborted transactions,
+    /// and the timestamps between the entries at gaps.
+    pub(crate) fn is_resumable(&self) -> bool {
+        self.entries_to_last_gap == 0 && matches!(&self.aborted, Aborted::Held(aborted) if aborted.is_empty())
     }
 
     /// Keeps the file open, whatever the cache does.
@@ -386,8 +415,8 @@ impl Segment {
 
     /// What compaction needs to read the segment, which ends before `next`.
     pub(crate) fn source(&self, next: Offset) -> Source {
-        let digest = self.checksums().and_then(|checksums| checksums.digest);
-        Source { base: self.base, next, size: self.size, touched: self.touched, file: self.slot(), digest }
+        let view = self.view(Expected::HEADERS_ONLY);
+        Source { base: self.base, next, size: self.size, touched: self.touched, file: self.slot(), view }
     }
 
     /// The file, if it is open.
@@ -407,7 +436,13 @@ impl Segment {
     /// Adds a batch at the end of the file.
     pub(crate) fn note(&mut self, header: &BatchHeader, index_interval: u32) {
         let (last, position, size) = (header.last_offset(), self.size, header.size() as u64);
-        let relative_last = relative(self.base, last).expect("a segment is closed before its offsets are too far");
+        let batch = Recent { base: header.base_offset, last, position, size };
+        // A hole may hide a gap.
+        let follows_hole =
+            self.gaps && self.is_damaged() && self.recent.back().is_none_or(|it| it.last.plus(1) < self.next);
+        if header.base_offset != self.next || follows_hole {
+            self.note_gap(Some(batch));
+        }
         let Index::Held { index, largest } = &mut self.index else { unreachable!("only the active segment grows") };
         if largest.is_none_or(|(timestamp, _)| header.max_timestamp > timestamp) && header.max_timestamp.0 >= 0 {
             *largest = Some((header.max_timestamp, last));
@@ -417,8 +452,7 @@ impl Segment {
             self.dense_from = position + size;
         }
         if has_entry {
-            let position = u32::try_from(position).expect("a segment is closed before it has 4 GiB");
-            index.offsets.push(OffsetEntry { relative_offset: relative_last, position });
+            note_entry(index, batch, self.base);
             note_largest(index, *largest, self.base);
             self.bytes_since_entry = 0;
         }
@@ -432,7 +466,7 @@ impl Segment {
         if self.recent.len() == RECENT_MAX {
             self.recent.pop_front();
         }
-        self.recent.push_back(Recent { base: header.base_offset, last, position, size });
+        self.recent.push_back(batch);
         self.size += size;
         self.next = header.next_offset();
         let examined = self.examined.get_mut();
@@ -440,6 +474,16 @@ impl Segment {
         if examined.whole.end == position {
             (examined.whole.end, examined.next) = (self.size, self.next);
         }
+    }
+
+    /// [Anchors](crate::scan::anchors) the last batch, and the one that follows it after an offset gap.
+    fn note_gap(&mut self, following: Option<Recent>) {
+        let Index::Held { index, .. } = &mut self.index else { return };
+        self.recent.back().copied().into_iter().chain(following).for_each(|batch| note_entry(index, batch, self.base));
+        if index.layout == Layout::Contiguous {
+            index.layout = Layout::Indexed;
+        }
+        self.entries_to_last_gap = index.offsets.len();
     }
 
     /// Limits the memory of the index after batches were [added](Self::note).
@@ -459,8 +503,8 @@ impl Segment {
         if examined.whole.end == hole.positions.start {
             (examined.whole.end, examined.next) = (self.size, self.next);
         }
+        self.digest = self.digest.filter(|_| hole.positions.is_empty());
         examined.add(hole);
-        self.digest = None;
         self.flags.has_holes.store(true, Ordering::Relaxed);
     }
 
@@ -509,37 +553,22 @@ impl Segment {
         is_new
     }
 
-    /// What is known about the batches: all of them were written, and either sealed or added here.
-    pub(crate) fn expected(&self, checked_from: Offset) -> Expected {
-        Expected {
-            base: self.base,
-            limit: self.next,
-            mark: self.next,
-            checked_from,
-            gaps: self.gaps,
-            contiguous: false,
-            reaches_mark: false,
-        }
-    }
-
     /// Checks that the batches from `from` on form a valid chain as far as `to`, using their headers.
     ///
     /// # Returns
     /// Where the valid chain ends, at most `to`.
     pub(crate) fn examine(&self, shared: &Shared, dir: &Path, from: Place, to: u64) -> Result<u64, DiskError> {
-        let mut examined = self.examined.lock();
-        let mut found = Vec::new();
-        let known = examined.whole.contains(&from.position);
-        if !(known && to <= examined.whole.end) {
-            let begin = if known {
-                (examined.whole.end, examined.next)
-            } else {
+        let whole = self.examined.lock().whole.clone();
+        let is_examined = whole.contains(&from.position) && to <= whole.end;
+        let view = (!is_examined).then(|| self.view(Expected::HEADERS_ONLY));
+        let (mut examined, mut found) = (self.examined.lock(), Vec::new());
+        if let Some(view) = view {
+            if !examined.whole.contains(&from.position) {
                 (examined.whole, examined.next) = (from.position..from.position, from.base);
-                (from.position, from.base)
-            };
+            }
             let file = self.file(shared, dir)?;
-            let expected = self.expected(Offset(i64::MAX));
-            let mut chain = Chain::new(&*file, begin.0..self.size, begin.1, expected, examined.ranges());
+            let mut chain =
+                view.chain(shared, dir, &*file, Cursor { position: examined.whole.end, next: examined.next })?;
             loop {
                 match chain.step()? {
                     Link::Batch(batch) => {
@@ -568,6 +597,9 @@ impl Segment {
 
     /// Notes where the next segment begins, after all batches were [added](Self::note).
     pub(crate) fn end_at(&mut self, next: Offset) {
+        if self.gaps && next > self.next {
+            self.note_gap(None);
+        }
         self.examined.get_mut().has_checked_end = next <= self.next;
         self.next = next;
     }
@@ -614,12 +646,13 @@ impl Segment {
         }
     }
 
-    /// The number of entries in the offset index and in the time index.
-    pub(crate) fn index_entries(&self) -> (usize, usize) {
-        match &self.index {
-            Index::Held { index, .. } => (index.offsets.len(), index.times.len()),
-            Index::Stored { .. } => (0, 0),
-        }
+    /// Whether the indexes might exceed `bytes_max` with another batch, after `pending` ones that are not added yet.
+    pub(crate) fn is_index_full(&self, pending: usize, bytes_max: u32) -> bool {
+        let Index::Held { index, .. } = &self.index else { return false };
+        let entries_max = |size: usize| (bytes_max as usize / size).max(1);
+        // A gap also adds an entry for the batch before it, and sealing adds one for the largest timestamp.
+        index.offsets.len() + pending + usize::from(self.gaps) >= entries_max(OFFSET_ENTRY_SIZE)
+            || index.times.len() + pending + 1 >= entries_max(TIME_ENTRY_SIZE)
     }
 
     /// Whether the segment is sealed and completely on disk.
@@ -636,6 +669,14 @@ impl Segment {
             }
             self.recent = VecDeque::new();
         }
+    }
+}
+
+fn note_entry(index: &mut PagedIndex, batch: Recent, base: Offset) {
+    let relative_offset = relative(base, batch.last).expect("a segment is closed before its offsets are too far");
+    let position = u32::try_from(batch.position).expect("a segment is closed before it has 4 GiB");
+    if index.offsets.last().is_none_or(|last| last.position < position) {
+        index.offsets.push(OffsetEntry { relative_offset, position });
     }
 }
 

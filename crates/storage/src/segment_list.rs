@@ -36,7 +36,7 @@ use protocol::{
 use crate::{
     disk::{Disk, DiskError, pass_missing, read_file, replace_file, temporary_path},
     epochs::{self, EpochTrust, LeaderEpochs},
-    scan::{Flaw, chain::Hole},
+    scan::{Flaw, anchors::Layout, chain::Hole},
     segment::{Checksums, Seal},
     shared::Shared,
 };
@@ -104,10 +104,12 @@ impl Listed {
         let sealed = self.segments.iter().map(|(base, seal)| ("segment", base, seal));
         for (kind, base, seal) in sealed.chain(self.active.iter().map(|(base, seal)| ("active", base, seal))) {
             _ = write!(text, "\n{kind} {base} {} {}", seal.next, seal.size);
-            if let Some(Checksums { indexes: [offsets, times, aborted], digest, largest }) = seal.checksums {
+            if let Some(Checksums { indexes: [offsets, times, aborted], digest, largest, layout }) = seal.checksums {
                 let digest = digest.map_or_else(|| "-".to_owned(), |digest| format!("{digest:x}"));
                 let largest = largest.map_or_else(|| "-".to_owned(), |(time, offset)| format!("{}:{offset}", time.0));
-                _ = write!(text, " {offsets:x} {times:x} {aborted:x} {digest} {largest}");
+                let [indexed, contiguous] =
+                    [Layout::Indexed, Layout::Contiguous].map(|it| if it == layout { "+" } else { "" });
+                _ = write!(text, " {indexed}{offsets:x} {contiguous}{times:x} {aborted:x} {digest} {largest}");
             }
         }
         for (base, Hole { positions, offsets, flaw }) in &self.holes {
@@ -164,6 +166,8 @@ fn offset(word: &str) -> Option<Offset> {
     word.parse().ok().filter(|offset| *offset >= 0).map(Offset)
 }
 
+/// A plus sign before an index checksum records the [`Layout`]. The previous release accepts the sign and drops it, so
+/// the claim never outlives an index that it has rewritten.
 fn parse_seal(words: &[&str]) -> Option<Seal> {
     let [next, size, rest @ ..] = words else { return None };
     let checksums = match *rest {
@@ -176,6 +180,11 @@ fn parse_seal(words: &[&str]) -> Option<Seal> {
                 largest: match largest.split_once(':') {
                     Some((time, at)) => Some((Timestamp(time.parse().ok()?), offset(at)?)),
                     None => None,
+                },
+                layout: match (offsets.starts_with('+'), times.starts_with('+')) {
+                    (true, _) => Layout::Indexed,
+                    (_, true) => Layout::Contiguous,
+                    _ => Layout::Unknown,
                 },
             })
         }
@@ -358,13 +367,20 @@ mod tests {
     use super::*;
 
     fn listed() -> Listed {
-        let checksums =
-            Checksums { indexes: [1, 0xffff_ffff, 0], digest: Some(7), largest: Some((Timestamp(5), Offset(9))) };
+        let checksums = Checksums {
+            indexes: [1, 0xffff_ffff, 0],
+            digest: Some(7),
+            largest: Some((Timestamp(5), Offset(9))),
+            layout: Layout::Indexed,
+        };
         let seal = |next, checksums| Seal { next: Offset(next), size: 100, checksums };
         let hole = |flaw| Hole { positions: 10..20, offsets: Offset(11)..Offset(13), flaw };
         let mut listed = Listed {
             purged: Offset(15),
-            active: Some((Offset(30), seal(33, Some(Checksums { digest: None, largest: None, ..checksums })))),
+            active: Some((
+                Offset(30),
+                seal(33, Some(Checksums { digest: None, largest: None, layout: Layout::Contiguous, ..checksums })),
+            )),
             holes: vec![(Offset(10), hole(Flaw::Missing)), (Offset(10), hole(Flaw::Replaced))],
             stale: Some(Offset(11)..Offset(i64::MAX)),
             ..Listed::default()

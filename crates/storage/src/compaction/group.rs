@@ -21,7 +21,7 @@ use super::{
 use crate::{
     checkpoint::Checkpoint,
     disk::{DiskFile, Open, write_file},
-    index::{OFFSET_ENTRY_SIZE, TIME_ENTRY_SIZE, relative},
+    index::relative,
     names::Kind,
     scan::{Flaw, chain::Hole},
     segment::{Aborted, Segment},
@@ -195,15 +195,12 @@ impl GroupWriter {
     fn must_begin(&self, header: &BatchHeader) -> bool {
         let Some(last) = self.made.last() else { return true };
         let segment = &last.segment;
-        let (offsets, times) = segment.index_entries();
-        let entries_max = self.config.index_bytes_max as usize;
         segment.is_damaged()
             || segment.size > 0
                 && (segment.size + header.size() as u64 > u64::from(self.config.segment_bytes)
                     && !bugs::on("cleaned-segment-unbounded")
                     || relative(segment.base, header.last_offset()).is_none()
-                    || offsets >= (entries_max / OFFSET_ENTRY_SIZE).max(1)
-                    || times + 1 >= (entries_max / TIME_ENTRY_SIZE).max(1))
+                    || segment.is_index_full(0, self.config.index_bytes_max))
     }
 
     fn begin(&mut self, base: Offset) -> Result<(), CleanError> {
@@ -241,7 +238,7 @@ impl GroupWriter {
         for at in 0..self.made.len() {
             let next = self.made.get(at + 1).map(|next| next.segment.base).or(end);
             let made = &mut self.made[at];
-            made.segment.next = next.unwrap_or(made.segment.next);
+            made.segment.end_at(next.unwrap_or(made.segment.next));
             made.file.sync()?;
             let Some(files) = made.segment.index_files(&self.shared, &self.dir)? else { continue };
             let kinds = [Kind::Index, Kind::TimeIndex, Kind::TxnIndex];

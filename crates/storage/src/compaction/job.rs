@@ -32,8 +32,8 @@ use crate::{
     index::relative,
     names::Kind,
     producer_state::{Marker, ProducerStates},
-    scan::{Step, Walk},
-    segment::Digest,
+    scan::{Step, Walk, chain::Link},
+    segment::{Digest, SegmentView},
     shared::Shared,
 };
 
@@ -46,7 +46,7 @@ pub(crate) struct Source {
     pub(crate) size: u64,
     pub(crate) touched: Timestamp,
     pub(crate) file: Arc<Slot<Arc<dyn DiskFile>>>,
-    pub(crate) digest: Option<u64>,
+    pub(crate) view: SegmentView,
 }
 
 /// What a cleaning needs to know about the log.
@@ -101,6 +101,8 @@ pub struct CleanJob {
     groups: VecDeque<Range<usize>>,
     /// See [`keep_tombstones_from`](Self::keep_tombstones_from).
     tombstones_from: Offset,
+    /// Of the segments whose headers the first pass has verified, by base offset.
+    digests: SortedMap<Offset, u64>,
     pub(crate) cleaned: Cleaned,
 }
 
@@ -109,7 +111,16 @@ impl CleanJob {
         let cleaned = Cleaned { from: input.what.first_dirty, to: input.what.first_dirty, ..Cleaned::default() };
         let map = OffsetMap::new(0, limits.load_factor, 0, limits.secret);
         let (transactions, groups) = (CleanedTransactions::default(), VecDeque::new());
-        Self { input, limits, map, transactions, groups, tombstones_from: Offset(i64::MAX), cleaned }
+        Self {
+            input,
+            limits,
+            map,
+            transactions,
+            groups,
+            tombstones_from: Offset(i64::MAX),
+            digests: SortedMap::new(),
+            cleaned,
+        }
     }
 
     /// Lets all tombstones and transaction markers stay, because another replica may still need them.
@@ -158,7 +169,7 @@ impl CleanJob {
 
     /// The aborted transactions that may have records in the cleaned part, and the number of records that are not
     /// clean.
-    fn scan_headers(&self, pace: Pace<'_>) -> Result<(Vec<crate::txn_index::AbortedTxn>, u64), CleanError> {
+    fn scan_headers(&mut self, pace: Pace<'_>) -> Result<(Vec<crate::txn_index::AbortedTxn>, u64), CleanError> {
         let Cleanable { first_dirty, bound, .. } = self.input.what;
         let (mut producers, mut aborted, mut records) = (ProducerStates::default(), Vec::new(), 0);
         for source in &self.input.sources {
@@ -168,16 +179,21 @@ impl CleanJob {
                 break;
             }
             let file = self.open(source)?;
-            let mut walk = Walk::headers(&*file, 0, source.size);
+            // The new segments get new checksums, which would make a wrong offset or leader epoch permanent.
+            let JobInput { shared, dir, epochs, .. } = &self.input;
+            let mut chain = source.view.chain(shared, dir, &*file, source.view.start())?.with_epochs(epochs);
             let (mut end, mut digest) = (source.base, Digest::default());
-            while let Some(found) = next(source, &mut walk)? {
+            if let Some(hole) = source.view.holes.first() {
+                return Err(damaged(hole.offsets.start, &hole.flaw));
+            }
+            loop {
+                let found = match chain.step()? {
+                    Link::Batch(found) => found,
+                    Link::Hole(hole) => return Err(damaged(hole.offsets.start, &hole.flaw)),
+                    Link::Torn { flaw } => return Err(damaged(source.base, &flaw)),
+                    Link::End => break,
+                };
                 let header = &found.header;
-                // The new segments get new checksums, which would make such corruption permanent.
-                let has_epoch =
-                    found.is_legacy || self.input.epochs.allows(header.base_offset, header.partition_leader_epoch);
-                if header.base_offset < end || !has_epoch {
-                    return Err(damaged(end, &"its base offset or leader epoch is wrong"));
-                }
                 digest.add(header);
                 let offsets = header.next_offset().0 - end.0;
                 end = header.next_offset();
@@ -186,7 +202,7 @@ impl CleanJob {
                 }
                 let is_control = header.attributes.is_control();
                 let marker = if is_control && header.record_count > 0 && !header.resets_producers() {
-                    let marker = match walk.batch(&found)? {
+                    let marker = match chain.batch(&found)? {
                         Some(StoredBatch::Current(batch)) => Marker::of(&batch),
                         _ => None,
                     };
@@ -201,7 +217,8 @@ impl CleanJob {
                     records += u64::try_from(count).unwrap_or(0);
                 }
             }
-            verify_digest(source, digest)?;
+            verify_digest(source, source.view.digest(), digest)?;
+            self.digests.insert(source.base, digest.0);
         }
         Ok((aborted, records))
     }
@@ -339,7 +356,7 @@ impl CleanJob {
                 self.go_on(pace, found.header.size() as u64 + written)?;
             }
             // These bytes may have been read from the disk again since the first pass.
-            verify_digest(source, digest)?;
+            verify_digest(source, self.digests.get(&source.base).copied(), digest)?;
         }
         Ok(is_changed)
     }
@@ -367,8 +384,8 @@ fn damaged(base: Offset, reason: &dyn std::fmt::Display) -> CleanError {
     Unreadable { base, reason: reason.to_string() }.into()
 }
 
-fn verify_digest(source: &Source, found: Digest) -> Result<(), CleanError> {
-    let is_intact = source.digest.is_none_or(|expected| expected == found.0);
+fn verify_digest(source: &Source, expected: Option<u64>, found: Digest) -> Result<(), CleanError> {
+    let is_intact = expected.is_none_or(|expected| expected == found.0);
     if is_intact { Ok(()) } else { Err(damaged(source.base, &"the segment was modified")) }
 }
 

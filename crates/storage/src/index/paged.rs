@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     disk::{DiskError, Open},
+    scan::anchors::Layout,
     shared::Shared,
 };
 
@@ -44,6 +45,10 @@ pub(crate) struct PageSource<'a> {
 impl<'a> PageSource<'a> {
     pub(crate) fn new(dir: &'a Path, base: Offset) -> Self {
         Self { dir, base, is_corrupt: Cell::new(false), shortage: OnceCell::new() }
+    }
+
+    pub(crate) fn base(&self) -> Offset {
+        self.base
     }
 
     /// Whether a page was corrupt or missing.
@@ -70,26 +75,27 @@ impl<'a> PageSource<'a> {
 pub(crate) struct PagedIndex {
     pub(crate) offsets: Paged<OffsetEntry>,
     pub(crate) times: Paged<TimeEntry>,
-}
-
-impl From<SegmentIndex> for PagedIndex {
-    fn from(index: SegmentIndex) -> Self {
-        Self { offsets: Paged { pages: None, tail: index.offsets }, times: Paged { pages: None, tail: index.times } }
-    }
+    pub(crate) layout: Layout,
 }
 
 impl PagedIndex {
+    /// An index that is entirely in memory.
+    pub(crate) fn new(SegmentIndex { offsets, times }: SegmentIndex, layout: Layout) -> Self {
+        Self { offsets: Paged { pages: None, tail: offsets }, times: Paged { pages: None, tail: times }, layout }
+    }
+
     /// The index of a sealed segment, given the content of its files.
-    pub(crate) fn stored(store: &Arc<PageStore>, index: SegmentIndex) -> Self {
+    pub(crate) fn stored(store: &Arc<PageStore>, index: SegmentIndex, layout: Layout) -> Self {
         Self {
             offsets: Paged::stored(store, index.offsets, Paged::<OffsetEntry>::PAGE_LEN),
             times: Paged::stored(store, index.times, STORED_TIME_PAGE_LEN),
+            layout,
         }
     }
 
     /// The index of an active segment, given the content of the files that a clean shutdown wrote.
-    pub(crate) fn resumed(store: &Arc<PageStore>, index: SegmentIndex) -> Self {
-        Self { offsets: Paged::resumed(store, index.offsets), times: Paged::resumed(store, index.times) }
+    pub(crate) fn resumed(store: &Arc<PageStore>, index: SegmentIndex, layout: Layout) -> Self {
+        Self { offsets: Paged::resumed(store, index.offsets), times: Paged::resumed(store, index.times), layout }
     }
 
     /// Moves full pages from memory to the spill file. Without free disk space or a file descriptor, they stay in
@@ -256,6 +262,17 @@ impl<E: Entry> Paged<E> {
             *(if is_before(&entry(middle)) { &mut low } else { &mut high }) = middle;
         }
         (Some(entry(low)), if high < len { Some(entry(high)) } else { after })
+    }
+
+    /// Up to a page of the entries that follow the point of a [search](Self::search); none only at the end.
+    pub(crate) fn next_entries(&self, source: &PageSource<'_>, is_before: impl Fn(&E) -> bool) -> Vec<E> {
+        let Some(pages) = self.pages.as_ref().filter(|pages| pages.last.is_some_and(|last| !is_before(&last))) else {
+            return self.tail[self.tail.partition_point(is_before)..].iter().take(Self::PAGE_LEN).copied().collect();
+        };
+        let number = pages.firsts.partition_point(&is_before).saturating_sub(1);
+        let page = pages.page(source, number).unwrap_or_default();
+        let entries = page.chunks_exact(E::SIZE).map(E::read).skip_while(is_before);
+        entries.chain(pages.firsts.get(number + 1).copied().or(pages.last)).collect()
     }
 
     /// The entries from number `from` on. The last one is included even if its page is lost, because a time index must

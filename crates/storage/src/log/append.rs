@@ -17,7 +17,7 @@ use crate::{
     checkpoint::Checkpoint,
     disk::{DiskError, wait_in_shortage, write_file},
     epochs,
-    index::{OFFSET_ENTRY_SIZE, TIME_ENTRY_SIZE, relative},
+    index::relative,
     producer_state::{AppendOrigin, Marker, SequenceError, Staged},
     segment::Segment,
 };
@@ -440,8 +440,6 @@ impl Log {
             return true;
         }
         let config = &self.config;
-        let (offsets, times) = active.index_entries();
-        let entries_max = config.index_bytes_max as usize;
         let first = active.first_timestamp.or_else(|| group.batches.first().map(|first| first.header.max_timestamp));
         let is_old = match first {
             Some(first) if first.0 >= 0 => self.is_old(first, header.max_timestamp),
@@ -452,8 +450,7 @@ impl Log {
         let is_promised = size <= active.allocated;
         size > u64::from(config.segment_bytes)
             || (is_old || active.has_lost_page()) && !is_promised
-            || offsets + group.batches.len() >= (entries_max / OFFSET_ENTRY_SIZE).max(1)
-            || times + group.batches.len() + 1 >= (entries_max / TIME_ENTRY_SIZE).max(1)
+            || active.is_index_full(group.batches.len(), config.index_bytes_max)
     }
 
     /// Whether a segment that began at `first` is too old for a batch of the time `next`.
@@ -496,6 +493,8 @@ impl Log {
         let mut segment = segment.map_err(|error| self.shared.refusal(&error))?;
         segment.gaps = self.may_have_gaps();
         if let Some(active) = self.segments.last_mut() {
+            active.gaps |= segment.gaps;
+            active.end_at(base);
             active.seal();
             let producers = Some(self.producers.to_snapshot());
             self.sync.sealed.push(Sealed { base: active.base, next: base, producers });

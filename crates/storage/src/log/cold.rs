@@ -10,11 +10,11 @@ use protocol::types::Offset;
 
 use super::{DiskError, Log};
 use crate::{
-    cache::{Reader, Slot},
+    cache::Reader,
     disk::DiskFile,
-    index::{PagedIndex, relative},
-    scan::{Step, Walk},
-    segment::{Checksums, load_index},
+    index::{PageSource, relative},
+    scan::{Step, Walk, chain::Expected},
+    segment::SegmentView,
     shared::Shared,
 };
 
@@ -24,10 +24,7 @@ use crate::{
 pub struct ColdLookup {
     shared: Arc<Shared>,
     dir: PathBuf,
-    base: Offset,
-    size: u64,
-    checksums: Option<Checksums>,
-    index: Arc<Slot<Arc<PagedIndex>>>,
+    view: SegmentView,
     file: Arc<dyn DiskFile>,
     /// Relative to the base offset.
     offset: u32,
@@ -41,12 +38,10 @@ impl ColdLookup {
     }
 
     fn try_bring_in(&self) -> Result<(), DiskError> {
-        let Some(index) = load_index(&self.shared, &self.dir, self.base, self.size, self.checksums)? else {
-            return Ok(());
-        };
-        let begin = index.entry_below(self.offset).map_or(0, |entry| u64::from(entry.position));
-        self.shared.indexes.put(&self.index, Arc::new(PagedIndex::stored(&self.shared.index_pages, index)));
-        let mut walk = Walk::headers(&*self.file, begin, self.size);
+        let index = self.view.index(&self.shared, &self.dir, || Ok(&*self.file))?;
+        let (entry, _) = index.around(&PageSource::new(&self.dir, self.view.known.base), self.offset);
+        let begin = entry.map_or(0, |entry| u64::from(entry.position));
+        let mut walk = Walk::headers(&*self.file, begin, self.view.size);
         while walk.position() < begin.saturating_add(self.bytes) && matches!(walk.step()?, Step::Batch(_)) {}
         Ok(())
     }
@@ -56,8 +51,7 @@ impl Log {
     /// What a read of `bytes` at `offset` would have to wait for under the log's lock; `None` if the index is in
     /// memory, or if readers keep too many files open.
     pub fn cold_lookup(&self, offset: Offset, bytes: u64) -> Option<ColdLookup> {
-        let segment = &self.segments[self.segment_of(offset)?];
-        let index = segment.cold_index()?;
+        let segment = Some(&self.segments[self.segment_of(offset)?]).filter(|segment| segment.has_cold_index())?;
         // The read would take the open file without asking.
         if !segment.is_open() && !self.shared.files.make_room(Reader::Other) {
             return None;
@@ -65,10 +59,7 @@ impl Log {
         Some(ColdLookup {
             shared: Arc::clone(&self.shared),
             dir: self.dir.clone(),
-            base: segment.base,
-            size: segment.size,
-            checksums: segment.checksums(),
-            index,
+            view: segment.view(Expected::HEADERS_ONLY),
             file: segment.file(&self.shared, &self.dir).ok()?,
             offset: relative(segment.base, offset)?,
             bytes,

@@ -23,7 +23,10 @@ use crate::{
     epochs::{EpochTrust, LeaderEpochs},
     log_dir::is_metadata,
     names::{Kind, START_PREFIX},
-    scan::{Flaw, chain::Hole},
+    scan::{
+        Flaw,
+        chain::{Cursor, Hole},
+    },
     segment::{Seal, Segment},
     segment_list::{self, Found, Listed, SegmentList},
     shared::Shared,
@@ -236,8 +239,8 @@ impl Log {
             self.add_replaced(segment);
             return Ok(());
         }
-        let mut scrub = self.scrub_of(segment, (0, segment.base))?;
-        scrub.known.gaps &= segment.size > seal.size;
+        let mut scrub = self.scrub_of(segment, Cursor { position: 0, next: segment.base })?;
+        scrub.view.known.is_truncated = segment.size < seal.size;
         scrub.verify_batches(u64::MAX);
         self.scrubbed(&scrub);
         if segment.gaps && !segment.is_damaged() {
@@ -265,7 +268,7 @@ impl Log {
                 segment.add_hole(&self.shared, &self.dir, Hole { positions, ..hole.clone() });
             }
             Some(place) if place.position < hole.positions.end => {
-                let scrub = self.scrub_of(segment, (place.position, place.base))?;
+                let scrub = self.scrub_of(segment, place.into())?;
                 self.scrubbed(&scrub.verified_to(hole.positions.end));
             }
             _ => {}

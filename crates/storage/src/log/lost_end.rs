@@ -55,7 +55,7 @@ impl Log {
         self.epoch_trust.exact_from = self.end;
         let segments = std::mem::take(&mut self.segments);
         let mut later = segments.iter().filter(|segment| segment.next > known.start);
-        let result = later.try_for_each(|segment| self.note_epochs(segment));
+        let result = later.try_for_each(|segment| self.note_epochs(segment, segment.next));
         self.segments = segments;
         result
     }

@@ -200,7 +200,7 @@ impl Log {
     /// the next segment.
     fn check_damage(&self, segment: &Segment, offset: Offset, place: Option<Place>) -> Result<(), ReadError> {
         let from = offset.max(segment.base);
-        let until = place.map_or(segment.next, |place| place.base).max(from.plus(1));
+        let until = place.map_or(segment.next, |place| place.base.plus(1)).max(from.plus(1));
         match segment.hole_in(&(from..until)) {
             Some(hole) => Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole)))),
             None => Ok(()),
@@ -308,7 +308,7 @@ impl Log {
         let first = self.on_disk(segment.locate(&self.shared, &self.dir, from))?.filter(|first| Some(*first) != place);
         if let Some(first) = first {
             let until = place.map_or(segment.size, |place| place.position + place.size);
-            let scrub = self.on_disk(self.scrub_of(segment, (first.position, first.base)))?;
+            let scrub = self.on_disk(self.scrub_of(segment, first.into()))?;
             self.scrubbed(&scrub.verified_to(until));
         }
         match segment.hole_in(&passed) {

@@ -50,13 +50,14 @@ use crate::{
     compaction::swap,
     disk::{DiskFile, TolerantFile, pass_missing, read_exact, read_file, write_file},
     epochs::{self, EpochCheck, EpochTrust, LeaderEpochs},
-    index::{PagedIndex, relative},
+    index::PagedIndex,
     log_dir::is_metadata,
     names::{FileName, Kind, future_dir_name, parse_file_name},
     producer_state::{ProducerStates, Refused, Verifications},
     scan::{
         Flaw, Step, Walk,
-        chain::{Chain, Expected, Hole, Link},
+        anchors::{Anchors, Layout},
+        chain::{Chain, Cursor, Expected, Hole, Link, Unsynced},
     },
     segment::{Aborted, Segment, load_index},
     segment_list::{Listed, SegmentList},
@@ -108,6 +109,17 @@ struct Scanned {
     next: Offset,
     /// A torn tail, if the file did not end with an intact batch.
     flaw: Option<Flaw>,
+    /// See [`SavedIndex::stale_files`](index::SavedIndex::stale_files).
+    stale_files: Vec<PathBuf>,
+}
+
+/// What is left to do after the segments are loaded.
+#[derive(Default)]
+struct Loaded {
+    /// Whether the log keeps another program's gap above the recovery point.
+    keeps_gap: bool,
+    /// They are kept while the log may still fail to open, because the next attempt needs their anchors.
+    stale_files: Vec<PathBuf>,
 }
 
 /// The content of a partition's directory.
@@ -213,12 +225,19 @@ impl Log {
             return Ok(self.remove_legacy_files(&listing)?);
         };
         let stored_epochs = self.epochs.clone();
-        let keeps_gap = self.load_segments(input, &listing.bases, &expected.listed, warnings)?;
+        let loaded = self.load_segments(input, &listing.bases, &expected.listed, warnings)?;
         if !is_metadata(&self.partition) {
             self.complete_epochs(stored_epochs, input)?;
         }
+        if !input.clean {
+            self.restore_earlier_epochs()?;
+        }
         if let Some(lost) = self.find_lost_end(input).filter(|_| input.is_replicated) {
             return Err(OpenError::LostEnd(lost));
+        }
+        for path in &loaded.stale_files {
+            pass_missing(self.shared.disk.unlink(path))?;
+            (self.sync.names_changed, self.sync.list_changed) = (true, true);
         }
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
@@ -293,7 +312,7 @@ impl Log {
                 written => drop(written?),
             }
         }
-        if keeps_gap && self.future.is_none() {
+        if loaded.keeps_gap && self.future.is_none() {
             // The next start trusts the directory, and would end the log at that gap.
             self.sync_at_once()?;
         }
@@ -384,23 +403,15 @@ impl Log {
         Ok(LeaderEpochs::default())
     }
 
-    /// Returns whether it keeps a gap of another program above the recovery point.
     fn load_segments(
         &mut self,
         input: &OpenInput,
         bases: &[Offset],
         listed: &Listed,
         warnings: &mut Vec<OpenWarning>,
-    ) -> Result<bool, OpenError> {
+    ) -> Result<Loaded, OpenError> {
         let disk = self.shared.disk.clone();
-        let (recovery_point, mut keeps_gap) = (input.recovery_point, false);
-        // If the start of the log was not saved, it moves back, but the epochs were already truncated.
-        let first = self.epochs.entries().first().map(|first| first.start);
-        let is_moved = first.is_some_and(|first| !input.clean && first > bases[0].max(self.start));
-        if is_moved && self.first_batch(bases[0])? < first {
-            self.epochs = LeaderEpochs::default();
-            self.sync.epochs_changed = true;
-        }
+        let (recovery_point, mut loaded) = (input.recovery_point, Loaded::default());
         let all_epochs = self.epochs.entries().is_empty();
         if all_epochs {
             self.epoch_trust.exact_from = Offset(i64::MAX);
@@ -408,8 +419,12 @@ impl Log {
         let scan_from = if input.clean {
             bases.len() - 1
         } else {
-            // If a segment was sealed exactly at the recovery point, its indexes may be missing.
-            bases.partition_point(|base| *base < recovery_point).saturating_sub(1)
+            // A segment that was sealed exactly at the recovery point may lack its indexes, unless it is listed.
+            let last = bases.partition_point(|base| *base < recovery_point).saturating_sub(1);
+            let seal = listed.segments.get(&bases[last]).filter(|seal| seal.checksums.is_some());
+            let is_stored =
+                seal.is_some_and(|seal| seal.next == recovery_point && bases.get(last + 1) == Some(&seal.next));
+            last + usize::from(is_stored)
         };
         for (&base, &next) in bases[..scan_from].iter().zip(&bases[1..]) {
             let size = disk.size(&Kind::Log.path(&self.dir, base))?;
@@ -418,7 +433,7 @@ impl Log {
             let seal = listed.segments.get(&base).filter(|seal| seal.next == next);
             seal.and_then(|seal| seal.checksums).into_iter().for_each(|checksums| segment.set_checksums(checksums));
             if all_epochs {
-                self.note_epochs(&segment)?;
+                self.note_epochs(&segment, next)?;
             }
             self.segments.push(segment);
         }
@@ -430,14 +445,15 @@ impl Log {
             let is_gap_a_loss = || input.lineage.is_some() || is_metadata(&self.partition) || self.is_gap_ours(bases);
             let is_gap = base > self.end && at > scan_from && self.end >= recovery_point;
             let hole = is_gap && is_gap_a_loss();
-            keeps_gap |= is_gap && !hole;
+            loaded.keeps_gap |= is_gap && !hole;
             let misplaced = base < self.end || hole;
             let scanned = if misplaced {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
-                Scanned { segment: Segment::found(base, input.now), next: self.end, flaw }
+                Scanned { segment: Segment::found(base, input.now), next: self.end, flaw, stale_files: Vec::new() }
             } else {
                 self.scan(base, size, bases.get(at + 1).copied(), all_epochs, input, listed)?
             };
+            loaded.stale_files.extend(scanned.stale_files);
             let (next, position) = (scanned.next, scanned.segment.size);
             if let Some(flaw) = scanned.flaw {
                 let kept = (!misplaced).then_some(scanned.segment);
@@ -461,7 +477,7 @@ impl Log {
             let (base, next) = (self.segments[pair].base, self.segments[pair + 1].base);
             self.sync.sealed.push(Sealed { base, next, producers: None });
         }
-        Ok(keeps_gap)
+        Ok(loaded)
     }
 
     /// Whether a gap at the end is from a power cut under Milena, although the directory is not trusted. The snapshot
@@ -486,8 +502,6 @@ impl Log {
             self.segments.push(Segment::found(base, Timestamp::NONE));
             self.remove_active()?;
         }
-        // If the recovery point was outdated, this file may describe the removed part.
-        pass_missing(disk.unlink(&self.dir.join(active_index::FILE_NAME)))?;
         if let Some(segment) = kept {
             let file = segment.file(&self.shared, &self.dir)?;
             bytes += file.size()? - segment.size;
@@ -501,15 +515,25 @@ impl Log {
         Ok(bytes)
     }
 
-    /// Where the first batch of a segment begins. Compaction may have removed what was before, here or at a leader.
-    fn first_batch(&self, base: Offset) -> Result<Option<Offset>, DiskError> {
-        let path = Kind::Log.path(&self.dir, base);
-        let size = self.shared.disk.size(&path)?;
-        let file = self.shared.open_segment(&path)?;
-        Ok(match Walk::headers(&*file, 0, size).step()? {
-            Step::Batch(found) => Some(found.header.base_offset),
-            Step::End | Step::Flaw(_) => None,
-        })
+    /// Reads the epochs below the first known one from the batches. If a crash has lost a new log start offset, the start
+    /// moves back, but the epochs may already have been truncated.
+    fn restore_earlier_epochs(&mut self) -> Result<(), OpenError> {
+        let start = self.segments[0].base.max(self.start);
+        let Some(first) = self.epochs.entries().first().copied().filter(|first| first.start > start) else {
+            return Ok(());
+        };
+        let later = std::mem::take(&mut self.epochs);
+        let (segments, was_changed) = (std::mem::take(&mut self.segments), self.sync.epochs_changed);
+        let noted = segments.iter().try_for_each(|segment| self.note_epochs(segment, first.start));
+        self.segments = segments;
+        for entry in later.entries() {
+            self.epochs.assign(entry.epoch, entry.start);
+        }
+        self.sync.epochs_changed = was_changed || self.epochs != later;
+        if self.epochs != later {
+            self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(first.start);
+        }
+        noted
     }
 
     /// Reads a segment and rebuilds its index. Unless the epochs of `all` its batches are needed, it begins at the last
@@ -544,9 +568,11 @@ impl Log {
             // Another program may have left gaps.
             contiguous: input.lineage.is_some() && !self.may_have_gaps(),
             reaches_mark: input.lineage.is_some(),
+            is_truncated: false,
         };
-        let (position, next) =
-            if input.clean || all { (0, base) } else { self.take_up_index(&mut segment, size, input)? };
+        let saved = self.saved_index(base, input, listed)?;
+        let skipped = if input.clean || all { None } else { self.skip_indexed(&mut segment, size, &saved)? };
+        let from @ Cursor { position, next } = skipped.unwrap_or(Cursor { position: 0, next: base });
         if self.shared.has_lost_writes.load(Ordering::Acquire)
             && following.is_none_or(|next| next > input.recovery_point)
         {
@@ -558,9 +584,11 @@ impl Log {
             true => EpochCheck::default(),
             false => self.epoch_check(&(base..Offset(i64::MAX))),
         };
-        let mut chain = Chain::new(&*file, position..size, next, known, Vec::new())
-            .with_epochs(&epochs)
-            .finding_unsynced_holes(input.is_replicated && input.lineage.is_some());
+        let (shared, dir) = (Arc::clone(&self.shared), self.dir.clone());
+        let unsynced =
+            if input.is_replicated && input.lineage.is_some() { Unsynced::LostSectors } else { Unsynced::Torn };
+        let chain = Chain::new(&*file, from, size, known, saved.anchors(&shared, &dir, size));
+        let mut chain = chain.with_epochs(&epochs).with_unsynced(unsynced);
         let flaw = loop {
             match chain.step()? {
                 Link::Batch(found) if input.has_corrupt_tail && found.header.next_offset() > input.recovery_point => {
@@ -570,7 +598,13 @@ impl Log {
                     let header = &found.header;
                     let (epoch, base) = (header.partition_leader_epoch, header.base_offset);
                     let is_known = |offset| self.epochs.epoch_of(offset) == Some(epoch);
-                    if epoch >= LeaderEpoch(0) && !(is_known(base) && is_known(header.last_offset())) {
+                    let is_trimmed = base < input.recovery_point
+                        && self
+                            .epochs
+                            .entries()
+                            .first()
+                            .is_some_and(|first| base < first.start && epoch <= first.epoch);
+                    if epoch >= LeaderEpoch(0) && !is_trimmed && !(is_known(base) && is_known(header.last_offset())) {
                         // The file has an epoch without batches, or lacks this one. Epochs without batches begin at or
                         // after the end of the previous batch, which may be below `base`.
                         self.sync.epochs_changed |= self.epochs.truncate_end(end);
@@ -595,7 +629,7 @@ impl Log {
         };
         self.shared.recovered.add(size - looked_at);
         segment.spill_index(&self.shared);
-        Ok(Scanned { next: segment.next, segment, flaw })
+        Ok(Scanned { next: segment.next, stale_files: saved.stale_files(segment.size), segment, flaw })
     }
 
     /// Records everything between the end of the log and its recovery point as damage.
@@ -619,64 +653,72 @@ impl Log {
         input: &OpenInput,
         listed: &Listed,
     ) -> Result<Option<Scanned>, OpenError> {
-        if let Some((_, seal)) = listed.active.filter(|(active, seal)| (*active, seal.size) == (base, size))
-            && let Some(checksums) = seal.checksums
+        let seal = listed.active.filter(|(active, seal)| (*active, seal.size) == (base, size));
+        let checksums = seal.and_then(|(_, seal)| seal.checksums);
+        if let Some(checksums) = checksums
             && !checksums.match_files(&*self.shared.disk, &self.dir, base)?
         {
             return Ok(None);
         }
         let Some(index) = load_index(&self.shared, &self.dir, base, size, None)? else { return Ok(None) };
-        let last = index.offsets.last().copied();
         let mut segment = Segment::found(base, input.now);
+        segment.gaps = self.may_have_gaps();
         let file = segment.file(&self.shared, &self.dir)?;
-        let from = last.map_or(0, |last| u64::from(last.position));
         if let Step::Batch(first) = Walk::headers(&*file, 0, size).step()? {
-            if first.header.base_offset < base {
-                return Ok(None);
-            }
             segment.first_timestamp = Some(first.header.max_timestamp);
         }
-        segment.resume(PagedIndex::resumed(&self.shared.index_pages, index), from);
-        let mut walk = Walk::contents(&*file, from, size);
-        let mut next = base;
-        // Nothing was written after the recovery point, except by Apache Kafka, which may not have saved it.
-        let ends_well = |next: Offset| match input.lineage {
-            Some(_) if input.recovery_point > Offset::ZERO => next == input.recovery_point,
-            _ => next >= input.recovery_point,
-        };
-        loop {
-            let found = match walk.step()? {
-                Step::Batch(found) => found,
-                Step::End if ends_well(next) => return Ok(Some(Scanned { segment, next, flaw: None })),
-                // Whatever is wrong, reading the whole segment shows it better.
-                Step::End | Step::Flaw(_) => return Ok(None),
-            };
-            let header = &found.header;
-            let expected =
-                last.filter(|_| found.position == from).map(|last| base.plus(i64::from(last.relative_offset)));
-            if header.base_offset < next
-                || header.last_offset_delta < 0
-                || relative(base, header.last_offset()).is_none()
-                || expected.is_some_and(|expected| header.last_offset() != expected)
-                || !is_metadata(&self.partition)
-                    && header.partition_leader_epoch >= LeaderEpoch(0)
-                    && Some(header.partition_leader_epoch) > self.epochs.latest()
-                || !walk.crc_is_valid(&found)?
-            {
-                return Ok(None);
+        let mut from = Cursor { position: 0, next: base };
+        if let Some(last) = index.offsets.last() {
+            match Walk::headers(&*file, last.position.into(), size).step()? {
+                Step::Batch(found) if found.header.last_offset() == base.plus(last.relative_offset.into()) => {
+                    from = found.into();
+                }
+                _ => return Ok(None),
             }
-            segment.note(header, self.config.index_interval_bytes);
-            next = header.next_offset();
         }
-    }
-
-    /// Takes the epochs from the batches of a segment below the recovery point.
-    pub(super) fn note_epochs(&mut self, segment: &Segment) -> Result<(), OpenError> {
-        let file = segment.file(&self.shared, &self.dir)?;
-        let expected = segment.expected(Offset(i64::MAX));
-        let mut chain = Chain::new(&*file, 0..segment.size, segment.base, expected, Vec::new());
+        let layout = checksums.map_or(Layout::Unknown, |checksums| checksums.layout);
+        // The last entry is at or after the last gap.
+        let known = Expected {
+            mark: Offset::ZERO,
+            contiguous: layout != Layout::Unknown,
+            ..Expected::sealed(base..Offset(i64::MAX), segment.gaps)
+        };
+        let layout = if index.offsets.is_empty() { Layout::Contiguous } else { layout };
+        segment.resume(PagedIndex::resumed(&self.shared.index_pages, index, layout), from);
+        let mut chain = Chain::new(&*file, from, size, known, Anchors::none(Layout::Unknown));
+        let has_known_epoch =
+            |epoch| is_metadata(&self.partition) || epoch < LeaderEpoch(0) || Some(epoch) <= self.epochs.latest();
         loop {
             match chain.step()? {
+                Link::Batch(found) if has_known_epoch(found.header.partition_leader_epoch) => {
+                    segment.note(&found.header, self.config.index_interval_bytes);
+                }
+                Link::End => break,
+                // Whatever is wrong, reading the whole segment shows it better.
+                _ => return Ok(None),
+            }
+        }
+        segment.resume_digest(checksums.and_then(|checksums| checksums.digest));
+        // Nothing was written after the recovery point, except by Apache Kafka, which may not have saved it.
+        let has_expected_end = match input.lineage {
+            Some(_) if input.recovery_point > Offset::ZERO => segment.next == input.recovery_point,
+            _ => segment.next >= input.recovery_point,
+        };
+        let stale_files = Vec::from_iter(input.is_shortened.then(|| self.dir.join(active_index::FILE_NAME)));
+        Ok(has_expected_end.then_some(Scanned { next: segment.next, segment, flaw: None, stale_files }))
+    }
+
+    /// Takes the epochs from the batches of a segment, up to the offset `end`.
+    pub(super) fn note_epochs(&mut self, segment: &Segment, end: Offset) -> Result<(), OpenError> {
+        if segment.base >= end {
+            return Ok(());
+        }
+        let (shared, dir) = (Arc::clone(&self.shared), self.dir.clone());
+        let (file, view) = (segment.file(&shared, &dir)?, segment.view(Expected::HEADERS_ONLY));
+        let mut chain = view.chain(&shared, &dir, &*file, view.start())?;
+        loop {
+            match chain.step()? {
+                Link::Batch(found) if found.header.base_offset >= end => return Ok(()),
                 Link::Batch(found) => {
                     if found.header.partition_leader_epoch > self.epochs.latest().unwrap_or(LeaderEpoch::NONE) {
                         self.assign_epoch(found.header.partition_leader_epoch, found.header.base_offset);
@@ -702,11 +744,11 @@ impl Log {
         self.end = old.base;
         // Known holes are carried over, because headers do not show a wrong checksum.
         for hole in old.holes().into_iter().filter(|hole| hole.offsets.start < end) {
-            self.reload_until(&mut segment, &*file, hole.positions.start.min(size), hole.offsets.start)?;
+            self.reload_until(&mut segment, &old, &*file, hole.positions.start.min(size), hole.offsets.start)?;
             let positions = segment.size..hole.positions.end.clamp(segment.size, size);
             segment.note_hole(Hole { positions, offsets: hole.offsets.start..hole.offsets.end.min(end), ..hole });
         }
-        self.reload_until(&mut segment, &*file, size, end)?;
+        self.reload_until(&mut segment, &old, &*file, size, end)?;
         segment.spill_index(&self.shared);
         aborted.retain(|entry| entry.last_offset < segment.next);
         segment.aborted = Aborted::Held(aborted);
@@ -726,16 +768,23 @@ impl Log {
         self.load_producers(&snapshots, None, &mut Vec::new())
     }
 
-    /// Extends `segment` to `size` bytes, with offsets below `limit`. The log then ends after the last intact batch.
+    /// Extends `segment` to `size` bytes of `old`, with offsets below `limit`. The log then ends after the last batch.
     fn reload_until(
         &mut self,
         segment: &mut Segment,
+        old: &Segment,
         file: &dyn DiskFile,
         size: u64,
         limit: Offset,
     ) -> Result<(), DiskError> {
-        let known = Expected { limit, mark: limit, gaps: self.may_have_gaps(), ..segment.expected(Offset(i64::MAX)) };
-        let mut chain = Chain::new(file, segment.size..size, segment.next, known, Vec::new());
+        let mut view = old.view(Expected::HEADERS_ONLY);
+        (view.size, view.known.limit, view.known.mark) = (size, limit, limit);
+        view.holes.clear();
+        if segment.size >= size {
+            return Ok(());
+        }
+        let mut chain =
+            view.chain(&self.shared, &self.dir, file, Cursor { position: segment.size, next: segment.next })?;
         loop {
             match chain.step()? {
                 Link::Batch(found) => {

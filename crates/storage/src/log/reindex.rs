@@ -1,6 +1,7 @@
 //! Rebuilds the index files of a sealed segment from its batches, without the log's lock.
 //!
-//! This repairs corrupt and missing files. It also gives checksums to a segment that another program wrote.
+//! This repairs corrupt and missing files. It also gives checksums and [anchors](crate::scan::anchors) to a segment
+//! that Apache Kafka or an earlier release wrote.
 
 use std::{
     path::PathBuf,
@@ -14,8 +15,8 @@ use crate::{
     disk::{DiskFile, pass_missing, read_file, temporary_path, write_file},
     epochs::EpochCheck,
     producer_state::{Marker, ProducerStates},
-    scan::chain::{Chain, Expected, Link},
-    segment::{Aborted, Checksums, Flags, Segment},
+    scan::chain::Link,
+    segment::{Aborted, Checksums, Segment, SegmentView},
     shared::Shared,
     txn_index::AbortedTxn,
 };
@@ -27,12 +28,9 @@ pub struct Reindex {
     shared: Arc<Shared>,
     dir: PathBuf,
     file: Arc<dyn DiskFile>,
-    size: u64,
-    known: Expected,
+    view: SegmentView,
     epochs: EpochCheck,
     index_interval: u32,
-    /// Identifies the segment.
-    flags: Arc<Flags>,
     /// The producers at the start of a segment whose transaction index has no checksum, to find what that lacks.
     producers: Option<ProducerStates>,
     aborted: SortedMap<Offset, AbortedTxn>,
@@ -49,8 +47,9 @@ impl Reindex {
     /// # Errors
     /// Pass them to [`Log::reindexed`].
     pub fn run(&mut self) -> Result<(), DiskError> {
-        let base = self.known.base;
-        let mut chain = Chain::new(&*self.file, 0..self.size, base, self.known, Vec::new()).with_epochs(&self.epochs);
+        let base = self.view.known.base;
+        let mut chain =
+            self.view.chain(&self.shared, &self.dir, &*self.file, self.view.start())?.with_epochs(&self.epochs);
         loop {
             match chain.step()? {
                 Link::Batch(found) => {
@@ -70,7 +69,8 @@ impl Reindex {
                 Link::Hole(_) | Link::Torn { .. } => return Ok(()),
             }
         }
-        self.rebuilt.next = self.known.limit;
+        self.rebuilt.gaps = self.view.known.gaps;
+        self.rebuilt.end_at(self.view.known.limit);
         self.rebuilt.aborted = Aborted::Held(self.aborted.values().copied().collect());
         let files = self.rebuilt.index_files(&self.shared, &self.dir)?.expect("a rebuilt index is held");
         let disk = &*self.shared.disk;
@@ -142,11 +142,9 @@ impl Log {
                 shared: Arc::clone(&self.shared),
                 dir: self.dir.clone(),
                 file: segment.file(&self.shared, &self.dir)?,
-                size: segment.size,
-                known: segment.expected(Offset::ZERO),
+                view: segment.view(Offset::ZERO),
                 epochs: self.epoch_check(&offsets),
                 index_interval: self.config.index_interval_bytes,
-                flags: Arc::clone(&segment.flags),
                 producers,
                 aborted,
                 rebuilt: Segment::found(segment.base, segment.touched),
@@ -164,7 +162,8 @@ impl Log {
     /// [`AppendError::Offline`], or a reason to try again later.
     pub fn reindexed(&mut self, mut job: Reindex, result: Result<(), DiskError>) -> Result<usize, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
-        let Some(segment) = self.segments.iter_mut().find(|segment| Arc::ptr_eq(&segment.flags, &job.flags)) else {
+        let Some(segment) = self.segments.iter_mut().find(|segment| Arc::ptr_eq(&segment.flags, &job.view.flags))
+        else {
             return Ok(0);
         };
         let (shared, before) = (&self.shared, segment.checksums());
@@ -187,6 +186,6 @@ impl Log {
         }
         segment.reindexed(checksums);
         self.sync.names_changed |= !changes.is_empty();
-        Ok(if before.is_some() { changes.len() } else { 0 })
+        Ok(if before.is_some() && !job.view.lacks_anchors() { changes.len() } else { 0 })
     }
 }

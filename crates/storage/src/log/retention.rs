@@ -527,7 +527,8 @@ impl Log {
             return self.restart(to);
         }
         let mut is_behind_gap = false;
-        if let Some(active) = self.segments.last() {
+        if let Some(active) = self.segments.last_mut() {
+            active.pin_index(&self.shared, &self.dir)?;
             let cut = active.locate_cut(&self.shared, &self.dir, to)?;
             let size = cut.map_or(active.size, |place| place.position);
             let file = active.file(&self.shared, &self.dir)?;
@@ -549,7 +550,8 @@ impl Log {
         }
         self.sync.epochs_changed |= self.epochs.truncate_end(self.end);
         self.start = self.start.min(self.end);
-        if is_behind_gap {
+        // The anchors of the remaining gaps must be on disk before the recovery point passes them again.
+        if is_behind_gap || self.segments.last().is_some_and(|active| active.entries_to_last_gap > 0) {
             return self.sync_at_once();
         }
         self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));

@@ -14,7 +14,8 @@ use crate::{
     producer_state::{Marker, ProducerStates},
     scan::{
         Flaw,
-        chain::{Chain, Expected, Hole, Link},
+        anchors::{Anchors, Layout},
+        chain::{Chain, Cursor, Expected, Hole, Link},
     },
     shared::Shared,
     txn_index::AbortedTxn,
@@ -87,16 +88,9 @@ pub(super) fn rebuild(shared: &Shared, dir: &Path, base: Offset) -> Result<Vec<u
     }
     for &[base, next] in offsets(Kind::Log).array_windows().filter(|[_, next]| *next > from) {
         let file = disk.open(&Kind::Log.path(dir, base), Open::Existing)?;
-        let known = Expected {
-            base,
-            limit: next,
-            mark: next,
-            checked_from: Offset(i64::MAX),
-            gaps: true,
-            contiguous: false,
-            reaches_mark: false,
-        };
-        replay(Chain::new(&*file, 0..file.size()?, base, known, Vec::new()), from, &mut producers, drop)?;
+        let known = Expected { checked_from: Expected::HEADERS_ONLY, ..Expected::sealed(base..next, true) };
+        let (start, anchors) = (Cursor { position: 0, next: base }, Anchors::none(Layout::Unknown));
+        replay(Chain::new(&*file, start, file.size()?, known, anchors), from, &mut producers, drop)?;
     }
     Ok(producers.to_snapshot())
 }

@@ -171,6 +171,9 @@ struct ActiveIndex {
     lineage: Uuid,
     base: Offset,
     index: PagedIndex,
+    is_resumable: bool,
+    /// Whether the new entries must be durable, because recovery verifies the batches around a gap with them.
+    has_anchors: bool,
     flags: Arc<Flags>,
     before: Option<active_index::Written>,
     /// Set once the job has written new entries.
@@ -180,17 +183,25 @@ struct ActiveIndex {
 impl ActiveIndex {
     fn save(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
         *self.after.lock() = None;
-        match active_index::next_part(self.lineage, dir, self.base, &self.index, self.before) {
+        match active_index::next_part(self.lineage, dir, self.base, &self.index, self.is_resumable, self.before) {
             Ok(Some(part)) => {
-                let open = if part.position == 0 { Open::Empty } else { Open::OrCreate };
-                let file = disk.open(&dir.join(active_index::FILE_NAME), open)?;
-                file.write_at(part.position, &mut [IoSlice::new(&part.bytes)])?;
+                self.write(disk, dir, &part)?;
                 *self.after.lock() = Some(part.written);
             }
             Ok(None) => {}
             Err(active_index::LostPage) => self.flags.has_lost_page.store(true, Ordering::Relaxed),
         }
         Ok(())
+    }
+
+    fn write(&self, disk: &dyn Disk, dir: &Path, part: &active_index::Part) -> Result<(), DiskError> {
+        let path = dir.join(active_index::FILE_NAME);
+        if self.has_anchors && part.position == 0 {
+            return replace_file(disk, &path, &part.bytes);
+        }
+        let file = disk.open(&path, if part.position == 0 { Open::Empty } else { Open::OrCreate })?;
+        file.write_at(part.position, &mut [IoSlice::new(&part.bytes)])?;
+        if self.has_anchors { file.sync().and_then(|()| disk.sync_dir(dir)) } else { Ok(()) }
     }
 }
 
@@ -462,19 +473,7 @@ impl Log {
         // deleted, even if it was already synced at the start.
         let grown = scope == SyncScope::Checkpoint && self.sync.durable < self.end;
         let lineage = self.shared.lineage().filter(|_| grown || !sealed.is_empty());
-        let index = match self.segments.last() {
-            Some(active) if grown => lineage.and_then(|lineage| {
-                Some(ActiveIndex {
-                    lineage,
-                    base: active.base,
-                    index: active.index_so_far()?.clone(),
-                    flags: Arc::clone(&active.flags),
-                    before: self.sync.indexed.filter(|_| sealed.is_empty()),
-                    after: Mutex::default(),
-                })
-            }),
-            _ => None,
-        };
+        let index = self.active_index(grown, self.sync.indexed.filter(|_| sealed.is_empty()));
         let producers = lineage
             .filter(|_| !sealed.is_empty() || self.is_producer_checkpoint_due())
             .map(|lineage| OwnFile::to_bytes(lineage, self.end, &self.producers));
@@ -493,6 +492,23 @@ impl Log {
             names_changed: mem::take(&mut self.sync.names_changed),
             dir_made: mem::take(&mut self.sync.dir_made),
             ..self.begin_job()
+        })
+    }
+
+    /// What a job has to save of the active segment's index, if the file has `before`.
+    fn active_index(&self, is_checkpoint: bool, before: Option<active_index::Written>) -> Option<ActiveIndex> {
+        let active = self.segments.last()?;
+        let has_anchors = active.entries_to_last_gap > before.map_or(0, |before| before.entries_of(active.base));
+        let is_resumable = active.is_resumable();
+        Some(ActiveIndex {
+            index: active.index_so_far().filter(|_| has_anchors || is_checkpoint && is_resumable)?.clone(),
+            lineage: self.shared.lineage()?,
+            base: active.base,
+            is_resumable,
+            has_anchors,
+            flags: Arc::clone(&active.flags),
+            before,
+            after: Mutex::default(),
         })
     }
 

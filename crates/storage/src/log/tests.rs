@@ -14,6 +14,7 @@ use crate::{
     producer_state::{SequenceError, VerificationGuard},
 };
 
+mod anchors;
 mod compaction;
 mod files;
 mod indexes;

@@ -24,6 +24,7 @@ use crate::{
     names::Kind,
     producer_state::{Producer, ProducerStates},
     scan::{Found, Step, Walk},
+    segment::Digest,
     shared::Shared,
 };
 
@@ -49,6 +50,7 @@ pub struct SealedSegment {
     /// Where to [scrub](Log::scrub) to find damage in it.
     pub cursor: ScrubCursor,
     epoch_check: EpochCheck,
+    digest: Option<u64>,
     /// What `.txnindex` should have.
     txn_index: Vec<u8>,
 }
@@ -112,7 +114,7 @@ impl SealedSegment {
     /// One of the disks failed.
     pub fn copy_to(&self, to: &dyn DiskFile) -> Result<bool, DiskError> {
         let mut walk = Walk::copying(&*self.file, self.info.size, to);
-        let mut next = self.info.offsets.start;
+        let (mut next, mut digest) = (self.info.offsets.start, Digest::default());
         loop {
             let step = match walk.step() {
                 Err(error) if error.is_unreadable() && error.path == self.file.path() => return Ok(false),
@@ -121,9 +123,10 @@ impl SealedSegment {
             match step {
                 Step::Batch(found) if self.fits(&found, next) && walk.crc_is_valid(&found)? => {
                     next = found.header.next_offset();
+                    digest.add(&found.header);
                 }
                 Step::Batch(_) | Step::Flaw(_) => return Ok(false),
-                Step::End => return Ok(true),
+                Step::End => return Ok(self.digest.is_none_or(|expected| expected == digest.0)),
             }
         }
     }
@@ -386,6 +389,7 @@ impl Log {
         let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
         let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
         let epoch_check = self.epoch_check(&info.offsets);
-        Ok(Some(SealedSegment { shared, dir, epoch_check, info, epochs, file, cursor, txn_index }))
+        let digest = segment.checksums().and_then(|checksums| checksums.digest);
+        Ok(Some(SealedSegment { shared, dir, epoch_check, digest, info, epochs, file, cursor, txn_index }))
     }
 }

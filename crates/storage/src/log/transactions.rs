@@ -17,7 +17,6 @@ use crate::{
     disk::{pass_missing, read_file},
     names::{FileName, Kind, parse_file_name},
     producer_state::{OWN_FILE_NAME, ProducerStates, SequenceError, VerificationGuard},
-    scan::chain::Chain,
     segment::{Aborted, Segment},
     txn_index::{self, AbortedTxn},
 };
@@ -339,8 +338,8 @@ impl Log {
         let mut followed = Vec::new();
         for (at, segment) in self.segments.iter().enumerate().take(end).skip(begin) {
             let file = segment.file(&self.shared, &self.dir)?;
-            let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
-            let chain = Chain::new(&*file, 0..segment.size, segment.base, segment.expected(from), holes);
+            let view = segment.view(from);
+            let chain = view.chain(&self.shared, &self.dir, &*file, view.start())?;
             let aborted =
                 replay(chain, from, &mut producers, |hole| _ = segment.add_hole(&self.shared, &self.dir, hole))?;
             if let Some(hole) = segment.hole_in(&(from.max(self.start)..segment.next)) {

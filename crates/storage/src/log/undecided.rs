@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::{Damage, DiskError, Log};
-use crate::scan::chain::{Chain, Link};
+use crate::scan::chain::{Expected, Link};
 
 impl Log {
     /// Where the records begin whose commit is unknown because of the first damage in `offsets`, and that damage.
@@ -48,9 +48,8 @@ impl Log {
         for segment in self.segments[..=last].iter().filter(|segment| segment.next > from) {
             let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
             let file = segment.file(&self.shared, &self.dir)?;
-            let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
-            let known = segment.expected(Offset(i64::MAX));
-            let mut chain = Chain::new(&*file, place.position..segment.size, place.base, known, holes);
+            let view = segment.view(Expected::HEADERS_ONLY);
+            let mut chain = view.chain(&self.shared, &self.dir, &*file, place.into())?;
             loop {
                 match chain.step()? {
                     Link::Batch(found) if found.header.base_offset >= offset => break,

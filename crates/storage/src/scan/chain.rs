@@ -1,57 +1,40 @@
-//! Finds damage: which batches of a segment are intact, and whether the rest is a torn tail or was damaged later.
+//! Decides which batches of a segment are verified, and whether the rest is a hole or a torn tail.
 //!
-//! A checksum covers a batch from its attributes on. The fields before that (base offset, length, leader epoch) can
-//! only be checked against its neighbours: each batch begins where the previous one ended, or later if compaction left
-//! a gap, and none extends beyond the next segment. So a batch is returned once the next one has been read and fits.
-//!
-//! If something does not fit:
+//! A CRC covers a batch from its attributes on, but not its base offset, so a valid CRC does not show where a batch
+//! belongs. **A batch is verified if contiguous batches connect it to an [anchor](super::anchors), in either
+//! direction.** Everything else belongs to a hole, even if it looks intact.
 //!
 //! ```text
 //!                   mark
 //!                    │
-//!  ═════╳═══════════╪═══════════════════   rot: it was intact once. A hole: its bytes and offsets are fenced off,
-//!                    │                      and the chain continues with the next intact batch
-//!  ═════════════════╪══════════╳─ ─ ─ ─    a torn tail: the chain and everything after it end here
+//!  ═════╳════════════╪═══════════════════   a hole: the chain continues with the next verified batch
+//!                    │
+//!  ══════════════════╪══════════╳─ ─ ─ ─    a torn tail: the chain ends here
 //! ```
 //!
-//! - *mark*: everything below it was once known to be intact on disk. For a segment that was sealed and synced, this is
-//!   its end.
-//! - If two batches overlap, both are checked. If both checksums are right, one of the two base offsets is wrong, and
-//!   the batch that fits its neighbours is used. If neither fits, both count as damaged.
-//! - The next intact batch is first searched at the end of the damaged one, and then byte by byte. It must have a valid
-//!   checksum and a possible offset.
-//!
-//! By itself, a chain cannot detect a wrong leader epoch, a base offset that was moved into a gap left by compaction,
-//! or that a compacted segment has lost its last batches. The [segment list](crate::segment_list) covers these.
-//!
-//! Below the recovery point, corruption becomes a hole. Recovery truncates there only to repair the metadata log, or
-//! once a replica may accept that the end of its log is lost.
+//! Everything below the *mark* was once intact on disk. For a sealed segment, that is its end, and in recovery, the
+//! recovery point. Nothing records the gaps above the mark, or those of a segment that another program wrote. Such
+//! batches are accepted by their CRCs and the order of their offsets.
 
 use std::ops::Range;
 
 use protocol::{
     bugs,
-    records::{
-        BatchHeader, HEADER_SIZE, RecordBatch,
-        batch::{MAGIC, MAGIC_AT},
-        legacy::SIZE_MIN,
-        next_stored,
-    },
+    records::{BatchHeader, StoredBatch},
     types::{Offset, OffsetRange},
 };
 
-use super::{Flaw, Found, Step, Walk};
+use super::{
+    Flaw, Found, Step, Walk,
+    anchors::{Anchor, Anchors, Layout},
+};
 use crate::{
     disk::{self, DiskError, DiskFile},
     epochs::EpochCheck,
     index::relative,
 };
 
-/// The most that a batch of an old format may decompress to, to find its first offset.
-const DECOMPRESSED_MAX: usize = 256 << 20;
-
-/// A search for the next intact batch may check this many times the number of bytes that it searches.
-const SEARCH_FACTOR: u64 = 8;
+mod search;
 
 /// A damaged part of a segment, and its offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,6 +72,52 @@ pub(crate) struct Expected {
     pub(crate) contiguous: bool,
     /// Whether a batch ends at the mark even if there are gaps, as in every log that Milena has written.
     pub(crate) reaches_mark: bool,
+    /// Whether the file is shorter than it was, so that its end is no anchor.
+    pub(crate) is_truncated: bool,
+}
+
+impl Expected {
+    /// For [`checked_from`](Self::checked_from): a CRC is only checked if the next header does not fit.
+    pub(crate) const HEADERS_ONLY: Offset = Offset(i64::MAX);
+
+    /// For a segment whose batches were all written completely.
+    pub(crate) fn sealed(offsets: OffsetRange, gaps: bool) -> Self {
+        Self {
+            base: offsets.start,
+            limit: offsets.end,
+            mark: offsets.end,
+            checked_from: Offset::ZERO,
+            gaps,
+            contiguous: false,
+            reaches_mark: false,
+            is_truncated: false,
+        }
+    }
+}
+
+/// A verified point between two batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Cursor {
+    pub(crate) position: u64,
+    /// The base offset of the next batch, unless a gap comes first.
+    pub(crate) next: Offset,
+}
+
+impl From<Found> for Cursor {
+    fn from(found: Found) -> Self {
+        Self { position: found.position, next: found.header.base_offset }
+    }
+}
+
+/// What can have happened to the writes above the mark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unsynced {
+    /// Any flaw counts as a torn write, because no other replica could fill a hole.
+    Torn,
+    /// A power failure may have lost whole sectors.
+    LostSectors,
+    /// The machine kept running, so only the last write can be incomplete.
+    Kept,
 }
 
 /// The result of a step.
@@ -104,58 +133,70 @@ pub(crate) enum Link {
     },
 }
 
-/// A batch that is only returned once the next one fits.
+/// A batch that is only returned once the next header fits, which confirms its length and its number of offsets.
 #[derive(Clone, Copy, Debug)]
 struct Held {
     found: Found,
-    /// The lowest valid base offset.
-    expected: Offset,
-    /// Whether it begins later than that, although neither compaction nor a known hole explains the gap.
-    is_unconfirmed: bool,
+    from: Cursor,
 }
 
-/// Reads batches and finds damage. See the [module](self).
+/// Reads verified batches and finds holes. See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Chain<'a> {
     file: &'a dyn DiskFile,
     walk: Walk<'a>,
     end: u64,
     known: Expected,
-    /// The lowest valid base offset of the next batch.
+    anchors: Anchors<'a>,
+    /// The known holes that are still ahead.
+    holes: &'a [Hole],
+    /// The offset after the last batch or hole.
     next: Offset,
     held: Option<Held>,
+    /// The last stretch that was read ahead because it has a gap without an anchor.
+    ordered: Option<search::Run>,
+    /// Replaces all batches.
+    rejected: Option<Hole>,
     epochs: Option<&'a EpochCheck>,
-    /// If set, batches that end beyond this position are only checked against their neighbors.
+    /// If set, the CRCs of batches that end beyond this position are not checked.
     verified_to: Option<u64>,
-    finds_unsynced_holes: bool,
+    unsynced: Unsynced,
 }
 
 impl<'a> Chain<'a> {
-    /// Reads from `position`, where a batch with `next` or a later offset should begin, to `end`, and skips known
-    /// damage.
-    pub(crate) fn new(
-        file: &'a dyn DiskFile,
-        positions: Range<u64>,
-        next: Offset,
-        known: Expected,
-        holes: Vec<Range<u64>>,
-    ) -> Self {
-        let walk = Walk::headers(file, positions.start, positions.end).around(holes);
-        let mut chain = Self {
+    /// Reads up to the position `end`.
+    pub(crate) fn new(file: &'a dyn DiskFile, from: Cursor, end: u64, known: Expected, anchors: Anchors<'a>) -> Self {
+        let mut walk = Walk::headers(file, from.position, end);
+        if known.checked_from <= from.next {
+            walk.look_at_contents();
+        }
+        Self {
             file,
             walk,
-            end: positions.end,
+            end,
             known,
-            next,
+            anchors,
+            holes: &[],
+            next: from.next,
             held: None,
+            ordered: None,
+            rejected: None,
             epochs: None,
             verified_to: None,
-            finds_unsynced_holes: false,
-        };
-        if known.checked_from <= next {
-            chain.walk.look_at_contents();
+            unsynced: Unsynced::Torn,
         }
-        chain
+    }
+
+    /// Skips these known holes.
+    pub(crate) fn around(self, holes: &'a [Hole]) -> Self {
+        Self { holes, ..self }
+    }
+
+    /// Returns no batch, but only `hole`, unless that is known.
+    pub(crate) fn rejecting(mut self, hole: Hole) -> Self {
+        self.walk.jump(self.end);
+        let is_new = !self.holes.iter().any(|known| known.covers(&hole));
+        Self { next: self.known.limit, rejected: is_new.then_some(hole), ..self }
     }
 
     /// Also verifies the leader epochs of the batches below the mark.
@@ -163,9 +204,8 @@ impl<'a> Chain<'a> {
         Self { epochs: Some(epochs), ..self }
     }
 
-    /// Also tells corruption from a torn write above the mark, where that is possible. For a log that can be repaired.
-    pub(crate) fn finding_unsynced_holes(self, finds_unsynced_holes: bool) -> Self {
-        Self { finds_unsynced_holes, ..self }
+    pub(crate) fn with_unsynced(self, unsynced: Unsynced) -> Self {
+        Self { unsynced, ..self }
     }
 
     /// Reads no more than necessary to verify the batches that end at or before `position`.
@@ -174,18 +214,26 @@ impl<'a> Chain<'a> {
         Self { verified_to: Some(position), ..self }
     }
 
+    /// Reads in large parts, for a caller that needs every [batch](Self::batch).
+    pub(crate) fn reading_contents(mut self) -> Self {
+        self.walk.look_at_contents();
+        self
+    }
+
     /// Whether the next batch lies beyond what [`verifying_to`](Self::verifying_to) asked for.
     pub(crate) fn is_verified(&self) -> bool {
         let next_end = self.held.map_or(self.walk.position() + 1, |held| held.found.end());
         self.verified_to.is_some_and(|to| next_end > to)
     }
 
-    /// The position and offset at which another chain can continue: after the last batch that was returned.
-    pub(crate) fn resume(&self) -> (u64, Offset) {
-        match &self.held {
-            Some(held) => (held.found.position, held.expected),
-            None => (self.walk.position(), self.next),
-        }
+    /// Whether some batches were only checked for their order, because an index page was unreadable.
+    pub(crate) fn has_missed_anchors(&self) -> bool {
+        self.anchors.is_incomplete()
+    }
+
+    /// Where another chain can continue: after the last link that was returned.
+    pub(crate) fn cursor(&self) -> Cursor {
+        self.held.map_or(Cursor { position: self.walk.position(), next: self.next }, |held| held.from)
     }
 
     /// The bytes of a batch.
@@ -193,30 +241,56 @@ impl<'a> Chain<'a> {
         self.walk.read(found)
     }
 
-    /// The next intact batch, or the damage in its place.
+    /// The batch `found`, if its CRC matches.
+    pub(crate) fn batch(&mut self, found: &Found) -> Result<Option<StoredBatch<'_>>, DiskError> {
+        self.walk.batch(found)
+    }
+
+    /// The next verified batch, or the hole in its place.
     pub(crate) fn step(&mut self) -> Result<Link, DiskError> {
+        if let Some(hole) = self.rejected.take() {
+            return Ok(Link::Hole(hole));
+        }
         loop {
-            let position = self.position();
+            self.skip_known_holes();
+            let from = Cursor { position: self.walk.position(), next: self.next };
             let mut found = match self.walk.step()? {
                 Step::Batch(found) => found,
-                Step::End => {
-                    let last = self.held.take().map(|held| Link::Batch(held.found));
-                    return Ok(last.or_else(|| self.missing().map(Link::Hole)).unwrap_or(Link::End));
-                }
-                Step::Flaw(flaw) => return self.broken(position, None, flaw),
+                Step::End if self.is_end_missing() => return self.broken(from, Flaw::Missing),
+                Step::End if self.is_short_by_corruption()? => return self.broken(from, Flaw::Crc),
+                Step::End => return Ok(self.held.take().map_or(Link::End, |held| Link::Batch(held.found))),
+                Step::Flaw(flaw) => return self.broken(from, flaw),
             };
             if found.reaches_back() {
                 self.reach_back(&mut found.header);
             }
             if let Some(flaw) = self.flaw_of(&found)? {
-                return self.broken(found.position, Some(found), flaw);
+                return self.broken(from, flaw);
             }
-            let is_unconfirmed = !self.known.gaps && found.position == position && found.header.base_offset > self.next;
-            let held = Held { found, expected: self.next, is_unconfirmed };
             self.next = found.header.next_offset();
-            if let Some(before) = self.held.replace(held) {
+            if let Some(before) = self.held.replace(Held { found, from }) {
                 return Ok(Link::Batch(before.found));
             }
+        }
+    }
+
+    fn skip_known_holes(&mut self) {
+        while let [hole, later @ ..] = self.holes
+            && hole.positions.start <= self.walk.position()
+        {
+            if hole.positions.end >= self.walk.position() {
+                self.walk.jump(hole.positions.end.min(self.end));
+                self.next = self.next.max(hole.offsets.end);
+            }
+            self.holes = later;
+        }
+    }
+
+    /// Where the next known hole begins, or else the segment ends.
+    fn bound(&self) -> Cursor {
+        match self.holes.first().filter(|hole| hole.positions.start <= self.end) {
+            Some(hole) => Cursor { position: hole.positions.start, next: hole.offsets.start.min(self.known.limit) },
+            None => Cursor { position: self.end, next: self.known.limit },
         }
     }
 
@@ -228,40 +302,51 @@ impl<'a> Chain<'a> {
         }
     }
 
-    fn position(&self) -> u64 {
-        self.walk.position()
+    /// Whether more batches should follow the end of the file.
+    fn is_end_missing(&self) -> bool {
+        let Expected { limit, mark, gaps, is_truncated, .. } = self.known;
+        (!gaps || is_truncated) && limit <= mark && self.next < limit
     }
 
-    /// What is missing at the end of the file. If it was cut between two batches, it looks like a complete file.
-    fn missing(&mut self) -> Option<Hole> {
-        let Expected { limit, mark, gaps, .. } = self.known;
-        let offsets = std::mem::replace(&mut self.next, limit)..limit;
-        let is_known = !gaps && limit <= mark;
-        (is_known && !offsets.is_empty()).then_some(Hole {
-            positions: self.end..self.end,
-            offsets,
-            flaw: Flaw::Missing,
+    /// Whether the file ends below the mark with a corrupt batch, whose header must not decide where the log ends.
+    fn is_short_by_corruption(&mut self) -> Result<bool, DiskError> {
+        let last = self.held.filter(|_| self.next < self.known.mark && self.known.mark < self.known.limit);
+        last.map_or(Ok(false), |last| Ok(!self.walk.crc_is_valid(&last.found)?))
+    }
+
+    /// The first anchor from `position` on, if the index is known to have one at every gap.
+    fn exact_anchor(&mut self, position: u64) -> Result<Option<Anchor>, DiskError> {
+        if self.anchors.layout_at(position) == Layout::Indexed { self.anchors.first_from(position) } else { Ok(None) }
+    }
+
+    /// `None` if the batch has no [exact anchor](Self::exact_anchor).
+    fn matches_anchor(&mut self, found: &Found) -> Result<Option<bool>, DiskError> {
+        let anchor = self.exact_anchor(found.position)?.filter(|anchor| anchor.position < found.end());
+        Ok(anchor.map(|anchor| anchor.position == found.position && anchor.next == found.header.next_offset()))
+    }
+
+    /// Verifies the offsets of the batch that follows the last link.
+    fn is_placed(&mut self, found: &Found) -> Result<bool, DiskError> {
+        let (header, Expected { mark, gaps, contiguous, reaches_mark, .. }) = (&found.header, self.known);
+        // The mark is the end of a batch, and the next batch got the offset after it.
+        let is_across = header.base_offset < mark && header.next_offset() > mark;
+        let is_beyond = self.next < mark && header.base_offset > mark && (reaches_mark || !gaps);
+        if !self.can_be(header, self.next) || found.end() > self.bound().position || is_across || is_beyond {
+            return Ok(false);
+        }
+        Ok(match self.matches_anchor(found)? {
+            _ if bugs::on("offsets-are-not-anchored") => true,
+            Some(matches) => matches,
+            None if header.base_offset == self.next => true,
+            None if self.next >= mark => !contiguous,
+            None => self.anchors.layout_at(found.position) == Layout::Unknown && self.is_ordered_from(found)?,
         })
     }
 
     fn flaw_of(&mut self, found: &Found) -> Result<Option<Flaw>, DiskError> {
-        let header = &found.header;
-        let Expected { base, limit, mark, checked_from, gaps, contiguous, reaches_mark } = self.known;
-        let offsets = Flaw::Offsets { base: header.base_offset, expected: self.next };
-        if header.base_offset < self.next
-            || header.last_offset_delta < 0
-            || relative(base, header.last_offset()).is_none()
-            || header.next_offset() > limit
-        {
-            return Ok(Some(offsets));
-        }
-        // The mark is the end of a batch, and the next batch got the offset after it.
-        let across = header.base_offset < mark && header.next_offset() > mark;
-        let beyond = self.next < mark && header.base_offset > mark && (reaches_mark || !gaps);
-        // Otherwise a last batch with a wrong base offset would move the end of the log.
-        let ahead = contiguous && self.next >= mark && header.base_offset > self.next;
-        if across || beyond || ahead {
-            return Ok(Some(offsets));
+        let (header, Expected { mark, checked_from, .. }) = (&found.header, self.known);
+        if !self.is_placed(found)? {
+            return Ok(Some(Flaw::Offsets { base: header.base_offset, expected: self.next }));
         }
         // A read includes its first batch, unless the length of that is corrupt.
         let is_read = self.held.is_none() || self.verified_to.is_none_or(|to| found.end() <= to);
@@ -278,199 +363,51 @@ impl<'a> Chain<'a> {
         Ok((header.base_offset < mark && self.epochs.is_some_and(is_wrong)).then_some(Flaw::Epoch(epoch)))
     }
 
-    /// Handles an invalid batch at `position`. First returns the previous batch, if that is not the wrong one.
-    fn broken(&mut self, position: u64, found: Option<Found>, flaw: Flaw) -> Result<Link, DiskError> {
-        let overlaps = matches!(flaw, Flaw::Offsets { .. });
+    /// Handles a flaw at `from`. The held batch comes first, if it is verified without its successor.
+    fn broken(&mut self, mut from: Cursor, mut flaw: Flaw) -> Result<Link, DiskError> {
+        let mark = self.known.mark;
         if let Some(held) = self.held.take() {
-            let blame = match &found {
-                _ if held.is_unconfirmed && held.found.header.next_offset() <= self.known.mark => Blame::First,
-                Some(found) if overlaps && held.found.header.next_offset() > found.header.base_offset => {
-                    self.blame(&held, found)?
-                }
-                // If the length is wrong, nothing valid begins at the resulting position.
-                _ if held.found.header.base_offset < self.known.checked_from
-                    && !self.walk.crc_is_valid(&held.found)? =>
-                {
-                    Blame::First
-                }
-                _ => Blame::Second,
-            };
-            match blame {
-                Blame::Second => {
-                    self.walk.jump(position);
-                    return Ok(Link::Batch(held.found));
-                }
-                Blame::First | Blame::Both if held.expected >= self.known.mark => {
-                    return Ok(Link::Torn { flaw });
-                }
-                Blame::First => return self.hole(held.found.position, held.expected, Some(position), flaw),
-                Blame::Both => {
-                    return self.hole(held.found.position, held.expected, found.map(|found| found.end()), flaw);
-                }
+            let is_accepted_by_order = held.from.next >= mark && held.found.header.base_offset > held.from.next;
+            let is_overlapped = matches!(flaw, Flaw::Offsets { base, .. } if base > held.from.next && base < from.next);
+            let is_before_hole = held.found.end() < from.position;
+            if !is_before_hole && !self.walk.crc_is_valid(&held.found)? {
+                flaw = Flaw::Crc;
+            } else if !(is_accepted_by_order && is_overlapped) {
+                self.walk.jump(from.position);
+                return Ok(Link::Batch(held.found));
             }
+            from = held.from;
         }
-        if self.next >= self.known.mark && !self.is_corrupt(found)? || bugs::on("rot-is-torn-tail") {
+        let is_synced = from.next < mark;
+        if !is_synced && self.unsynced == Unsynced::Torn || bugs::on("rot-is-torn-tail") {
             return Ok(Link::Torn { flaw });
         }
-        self.hole(position, self.next, found.map(|found| found.end()), flaw)
+        let to = match self.find_verified(from)? {
+            Some(found) if is_synced || !self.may_be_torn(from, found.position)? => found.into(),
+            None if is_synced => Cursor { next: self.bound().next.min(mark).max(from.next), ..self.bound() },
+            _ => return Ok(Link::Torn { flaw }),
+        };
+        self.walk.jump(to.position);
+        self.next = to.next;
+        Ok(Link::Hole(Hole { positions: from.position..to.position, offsets: from.next..to.next, flaw }))
     }
 
-    /// Whether an invalid batch above the mark cannot be a torn write: an intact batch follows it, and none of its
-    /// sectors was lost. What a power cut loses in the middle of a file reads as zeros up to the end of a sector.
-    fn is_corrupt(&self, found: Option<Found>) -> Result<bool, DiskError> {
+    /// Whether a crash can explain the invalid bytes between `from` and the intact batch at `to`. What a power failure
+    /// loses in the middle of a file reads as zeros up to the end of a sector.
+    fn may_be_torn(&self, from: Cursor, to: u64) -> Result<bool, DiskError> {
         const SECTOR: u64 = 512;
-        let Some(found) = found.filter(|found| self.finds_unsynced_holes && found.end() < self.end) else {
-            return Ok(false);
-        };
-        let later = self.next.plus(1)..self.known.limit;
-        if whole_at(self.file, found.end(), self.end, self.known.base, &later)?.is_none() {
+        if self.unsynced == Unsynced::Kept {
             return Ok(false);
         }
-        let mut bytes = vec![0; (found.end().next_multiple_of(SECTOR).min(self.end) - found.position) as usize];
-        disk::read_exact(self.file, found.position, &mut bytes)?;
-        let (first, rest) = bytes.split_at(bytes.len().min((SECTOR - found.position % SECTOR) as usize));
-        let is_lost = |sector: &[u8]| sector.iter().all(|byte| *byte == 0);
-        // The first bytes of a base offset are zeros anyway.
-        let first = Some(first).filter(|first| !self.next.0.to_be_bytes().starts_with(first));
-        Ok(!first.into_iter().chain(rest.chunks(SECTOR as usize)).any(is_lost))
-    }
-
-    /// Decides which of two overlapping batches is damaged.
-    fn blame(&mut self, held: &Held, found: &Found) -> Result<Blame, DiskError> {
-        if !self.walk.crc_is_valid(&held.found)? {
-            return Ok(Blame::First);
-        }
-        if !self.walk.crc_is_valid(found)? {
-            return Ok(Blame::Second);
-        }
-        let header = &held.found.header;
-        if header.base_offset == held.expected {
-            return Ok(Blame::Second);
-        }
-        let count = header.next_offset().0 - header.base_offset.0;
-        Ok(if held.expected.plus(count) == found.header.base_offset { Blame::First } else { Blame::Both })
-    }
-
-    /// Records the damage at `position`, and continues with the next intact batch.
-    fn hole(&mut self, position: u64, expected: Offset, likely: Option<u64>, flaw: Flaw) -> Result<Link, DiskError> {
-        let Expected { limit, mark, .. } = self.known;
-        let wanted = expected..limit;
-        let whole = match likely {
-            Some(at) if at < self.end => whole_at(self.file, at, self.end, self.known.base, &wanted)?,
-            _ => None,
-        };
-        let mut whole = match whole {
-            Some(found) => Some(found),
-            // It was the last batch. Do not search inside it, because a value might contain a valid batch.
-            None if likely == Some(self.end) => None,
-            None => next_whole(self.file, position + 1, self.end, self.known.base, &wanted)?,
-        };
-        while let Some(found) = whole
-            && !self.may_resume_at(&found, &wanted)?
-        {
-            whole = next_whole(self.file, found.end(), self.end, self.known.base, &wanted)?;
-        }
-        let (end, next) = match whole {
-            Some(found) => (found.position, found.header.base_offset),
-            None => (self.end, limit.min(mark.max(expected))),
-        };
-        self.walk.jump(end);
-        (self.held, self.next) = (None, next);
-        Ok(Link::Hole(Hole { positions: position..end, offsets: expected..next, flaw }))
-    }
-
-    /// Whether the base offset of the first intact batch after a hole is plausible. No earlier batch confirms it.
-    fn may_resume_at(&self, found: &Found, wanted: &OffsetRange) -> Result<bool, DiskError> {
-        let Expected { base, mark, gaps, reaches_mark, .. } = self.known;
-        // Beyond the mark, only the batch that follows directly is possible.
-        if wanted.start < mark && found.header.base_offset > mark && (reaches_mark || !gaps) {
-            return Ok(false);
-        }
-        if gaps || found.end() >= self.end || found.header.next_offset() >= mark {
+        if !matches!(Walk::headers(self.file, from.position, to).step()?, Step::Batch(found) if found.end() == to) {
             return Ok(true);
         }
-        let following = whole_at(self.file, found.end(), self.end, base, wanted)?;
-        Ok(following.is_none_or(|next| next.is_legacy || next.header.base_offset == found.header.next_offset()))
+        let mut bytes = vec![0; (to.next_multiple_of(SECTOR).min(self.end) - from.position) as usize];
+        disk::read_exact(self.file, from.position, &mut bytes)?;
+        let (first, rest) = bytes.split_at(bytes.len().min((SECTOR - from.position % SECTOR) as usize));
+        let is_lost = |sector: &[u8]| sector.iter().all(|byte| *byte == 0);
+        // The first bytes of a base offset are zeros anyway.
+        let first = Some(first).filter(|first| !from.next.0.to_be_bytes().starts_with(first));
+        Ok(first.into_iter().chain(rest.chunks(SECTOR as usize)).any(is_lost))
     }
-}
-
-enum Blame {
-    First,
-    Second,
-    Both,
-}
-
-/// The batch at `position`, if it is intact (including its checksum) and has possible offsets.
-fn whole_at(
-    file: &dyn DiskFile,
-    position: u64,
-    end: u64,
-    base: Offset,
-    offsets: &OffsetRange,
-) -> Result<Option<Found>, DiskError> {
-    let mut walk = Walk::headers(file, position, end);
-    let Step::Batch(mut found) = walk.step()? else { return Ok(None) };
-    if !can_be(&found.header, base, offsets) || !walk.crc_is_valid(&found)? {
-        return Ok(None);
-    }
-    if found.reaches_back() {
-        // The batches before it are unknown, so its first offset has to be read from its records.
-        let bytes = walk.read(&found)?;
-        let current = next_stored(&bytes).ok().flatten().and_then(|(batch, _)| batch.to_current(DECOMPRESSED_MAX).ok());
-        if let Some(batch) =
-            current.as_deref().and_then(RecordBatch::new).filter(|batch| batch.base_offset >= offsets.start)
-        {
-            (found.header.base_offset, found.header.last_offset_delta) = (batch.base_offset, batch.last_offset_delta);
-        }
-    }
-    Ok(Some(found))
-}
-
-fn can_be(header: &BatchHeader, base: Offset, offsets: &OffsetRange) -> bool {
-    header.base_offset >= offsets.start
-        && header.last_offset_delta >= 0
-        && header
-            .base_offset
-            .0
-            .checked_add(i64::from(header.last_offset_delta))
-            .is_some_and(|last| last < offsets.end.0 && relative(base, Offset(last)).is_some())
-}
-
-/// The first intact batch at `from` or later.
-fn next_whole(
-    file: &dyn DiskFile,
-    from: u64,
-    end: u64,
-    base: Offset,
-    offsets: &OffsetRange,
-) -> Result<Option<Found>, DiskError> {
-    const WINDOW: usize = 256 << 10;
-    let mut budget = (end - from.min(end)).saturating_mul(SEARCH_FACTOR);
-    let mut at = from;
-    let mut window = Vec::new();
-    while at + SIZE_MIN as u64 <= end {
-        window.resize(usize::try_from(end - at).unwrap_or(usize::MAX).min(WINDOW), 0);
-        disk::read_exact(file, at, &mut window)?;
-        // A header that may extend beyond the window belongs to the next window, unless this is the last one.
-        let header_size = if at + window.len() as u64 == end { SIZE_MIN } else { HEADER_SIZE };
-        let starts = window.len() - header_size + 1;
-        for i in 0..starts {
-            if window[i + MAGIC_AT] > MAGIC as u8 {
-                continue;
-            }
-            let Ok(Found { header, .. }) = Found::read(at + i as u64, &window[i..]) else { continue };
-            let size = header.size() as u64;
-            if !can_be(&header, base, offsets) || size > end - at - i as u64 {
-                continue;
-            }
-            // A producer may have put headers into values to make the search extremely slow.
-            let Some(left) = budget.checked_sub(size) else { return Ok(None) };
-            budget = left;
-            if let Some(found) = whole_at(file, at + i as u64, end, base, offsets)? {
-                return Ok(Some(found));
-            }
-        }
-        at += starts as u64;
-    }
-    Ok(None)
 }

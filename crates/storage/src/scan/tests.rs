@@ -7,7 +7,8 @@ use protocol::{
 };
 
 use super::{
-    chain::{Chain, Expected, Hole, Link},
+    anchors::{Anchors, Layout},
+    chain::{Chain, Cursor, Expected, Hole, Link},
     *,
 };
 use crate::disk::{Disk, FaultDisk, Open};
@@ -45,7 +46,13 @@ fn file(bytes: &[u8]) -> std::sync::Arc<dyn DiskFile> {
 /// What a chain over all the bytes returns, and how it ends.
 fn chain(bytes: &[u8], known: Expected) -> (Vec<(u64, OffsetRange)>, Vec<Hole>, bool) {
     let file = file(bytes);
-    let mut chain = Chain::new(&*file, 0..bytes.len() as u64, BASE, known, Vec::new());
+    let mut chain = Chain::new(
+        &*file,
+        Cursor { position: 0, next: BASE },
+        bytes.len() as u64,
+        known,
+        Anchors::none(Layout::Unknown),
+    );
     let (mut batches, mut holes) = (Vec::new(), Vec::new());
     loop {
         match chain.step().unwrap() {
@@ -59,15 +66,7 @@ fn chain(bytes: &[u8], known: Expected) -> (Vec<(u64, OffsetRange)>, Vec<Hole>, 
 
 fn whole(places: &[(u64, OffsetRange)]) -> Expected {
     let end = places.last().map_or(BASE, |(_, offsets)| offsets.end);
-    Expected {
-        base: BASE,
-        limit: end,
-        mark: end,
-        checked_from: Offset::ZERO,
-        gaps: false,
-        contiguous: false,
-        reaches_mark: false,
-    }
+    Expected::sealed(BASE..end, false)
 }
 
 const COUNTS: [(i64, i64); 6] = [(3, 0), (1, 0), (7, 0), (2, 0), (5, 0), (4, 0)];
@@ -149,15 +148,7 @@ fn a_batch_inside_of_a_value_is_not_taken_for_one() {
     bytes.extend(last);
     for end in [BASE.plus(11), BASE.plus(10)] {
         bytes[40] ^= 1;
-        let known = Expected {
-            base: BASE,
-            limit: end,
-            mark: end,
-            checked_from: Offset::ZERO,
-            gaps: false,
-            contiguous: false,
-            reaches_mark: false,
-        };
+        let known = Expected::sealed(BASE..end, false);
         let (batches, holes, _) = chain(&bytes, known);
         let rest = if end == BASE.plus(11) { vec![(size, BASE.plus(10)..end)] } else { vec![] };
         assert_eq!((batches, holes[0].offsets.clone()), (rest, BASE..BASE.plus(10)));
@@ -195,7 +186,7 @@ proptest! {
     #[test]
     fn no_bytes_make_a_chain_panic_or_run_for_ever(bytes in prop::collection::vec(any::<u8>(), 0..400), mark in 0..300i64) {
         let known = Expected {
-            base: BASE, limit: Offset(i64::MAX), mark: Offset(mark), checked_from: Offset(mark), gaps: false, contiguous: false, reaches_mark: false,
+            mark: Offset(mark), checked_from: Offset(mark), ..Expected::sealed(BASE..Offset(i64::MAX), false)
         };
         chain(&bytes, known);
     }

@@ -13,6 +13,7 @@ use crate::{
     disk::DiskError,
     index::{PageSource, PagedIndex},
     names::Kind,
+    scan::anchors::Layout,
     shared::Shared,
     txn_index,
 };
@@ -69,7 +70,11 @@ impl IndexSnapshot {
         let is_sparse = !source.finish()?;
         let (offsets, times, aborted) = (entries.offset_bytes(), entries.time_bytes(), self.aborted.clone());
         let indexes = [&offsets, &times, &aborted].map(|bytes| crc32c::crc32c(bytes));
-        let checksums = Some(Checksums { indexes, digest: self.digest, largest: self.largest });
+        let layout = match self.index.layout {
+            Layout::Indexed if is_sparse => Layout::Unknown,
+            layout => layout,
+        };
+        let checksums = Some(Checksums { indexes, digest: self.digest, largest: self.largest, layout });
         let seal = Seal { next: self.next, size: self.size, checksums };
         let summary = IndexSummary { seal, is_sparse, flags: Arc::clone(&self.flags) };
         Ok(IndexFiles { offsets, times, aborted, summary })

@@ -1,6 +1,6 @@
 //! Finds the batch of an offset or a time in a segment.
 
-use std::{path::Path, sync::Arc};
+use std::path::Path;
 
 use protocol::{
     records::BatchHeader,
@@ -9,11 +9,11 @@ use protocol::{
 
 use super::{Index, Place, Segment};
 use crate::{
-    disk::DiskError,
+    disk::{DiskError, DiskFile},
     index::{OffsetEntry, PageSource, relative},
     scan::{
         Flaw, Step, Walk,
-        chain::{Chain, Link},
+        chain::{Cursor, Expected, Link},
     },
     shared::Shared,
 };
@@ -137,8 +137,35 @@ impl Segment {
         self.first_batch(shared, dir, entry, wanted)
     }
 
-    /// The first batch from `entry` on that is `wanted`. An entry that does not lead to a batch is ignored, because
-    /// index files have no checksum, and the index is rebuilt.
+    /// The nearest point at or before `entry` where the index and a header agree.
+    fn anchor_before(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        file: &dyn DiskFile,
+        mut entry: Option<OffsetEntry>,
+    ) -> Result<Cursor, DiskError> {
+        let holes = self.holes();
+        while let Some(OffsetEntry { relative_offset, position }) = entry {
+            let (position, last) = (u64::from(position).min(self.size), self.base.plus(relative_offset.into()));
+            if let Some(hole) = holes.iter().find(|hole| hole.offsets.contains(&last)) {
+                return Ok(Cursor { position: hole.positions.start, next: hole.offsets.start });
+            }
+            match Walk::headers(file, position, self.size).step()? {
+                Step::Batch(found) if found.header.last_offset() == last => return Ok(found.into()),
+                _ => {}
+            }
+            if let (Index::Stored { slot, .. }, None) = (&self.index, self.checksums) {
+                // Without a checksum, it may be the entry that is wrong.
+                shared.indexes.put(slot, self.view(Expected::HEADERS_ONLY).rebuild_index(shared, dir, file)?);
+            }
+            let Some(before) = relative_offset.checked_sub(1) else { break };
+            entry = self.with_index(shared, dir, |index, source| index.around(source, before).0)?;
+        }
+        Ok(Cursor { position: 0, next: self.base })
+    }
+
+    /// The first verified batch from `entry` on that is `wanted`.
     pub(super) fn first_batch(
         &self,
         shared: &Shared,
@@ -146,30 +173,8 @@ impl Segment {
         entry: Option<OffsetEntry>,
         wanted: impl Fn(&BatchHeader) -> bool,
     ) -> Result<Option<Place>, DiskError> {
-        let file = self.file(shared, dir)?;
-        let mut begin = (0, self.base);
-        if let Some(entry) = entry {
-            let position = u64::from(entry.position).min(self.size);
-            let last = self.base.plus(i64::from(entry.relative_offset));
-            match Walk::headers(&*file, position, self.size).step()? {
-                Step::Batch(found) if found.header.last_offset() == last => {
-                    if wanted(&found.header) {
-                        return Ok(Some(found.into()));
-                    }
-                    // Its length may be corrupt, which only the chain can tell.
-                    begin = (found.position, found.header.base_offset);
-                }
-                _ if self.examined.lock().holes.iter().any(|hole| hole.positions.contains(&position)) => {}
-                _ => {
-                    if let Index::Stored { slot, .. } = &self.index {
-                        shared.indexes.put(slot, Arc::new(self.rebuild_index(shared, dir)?));
-                    }
-                }
-            }
-        }
-        let known = self.examined.lock().ranges();
-        let expected = self.expected(Offset(i64::MAX));
-        let mut chain = Chain::new(&*file, begin.0..self.size, begin.1, expected, known);
+        let (file, view) = (self.file(shared, dir)?, self.view(Expected::HEADERS_ONLY));
+        let mut chain = view.chain(shared, dir, &*file, self.anchor_before(shared, dir, &*file, entry)?)?;
         loop {
             match chain.step()? {
                 Link::Batch(found) if wanted(&found.header) => return Ok(Some(found.into())),

@@ -1,6 +1,6 @@
 //! What the [segment list](crate::segment_list) records about a segment, so that changes to its files can be detected.
 
-use std::{ops::Range, path::Path};
+use std::path::Path;
 
 use protocol::{records::BatchHeader, types::Offset};
 
@@ -8,13 +8,13 @@ use super::Largest;
 use crate::{
     disk::{Disk, DiskError, DiskFile, read_file},
     names::Kind,
-    scan::{Step, Walk},
+    scan::{Step, Walk, anchors::Layout},
 };
 
 /// The files that [`Checksums::indexes`] covers, in order.
 const INDEX_KINDS: [Kind; 3] = [Kind::Index, Kind::TimeIndex, Kind::TxnIndex];
 
-const INDEX_BYTES_MAX: u64 = 1 << 30;
+pub(super) const INDEX_BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Seal {
@@ -32,6 +32,7 @@ pub(crate) struct Checksums {
     /// `None` if a part of the segment was never read.
     pub(crate) digest: Option<u64>,
     pub(crate) largest: Largest,
+    pub(crate) layout: Layout,
 }
 
 impl Checksums {
@@ -65,46 +66,15 @@ impl Digest {
             self.0 = self.0.wrapping_add(field.cast_unsigned()).wrapping_mul(MULTIPLIER);
         }
     }
-}
 
-/// The digest of a segment's batches up to each of several positions, from the start of the segment to its end.
-#[derive(Debug)]
-pub(crate) struct PartialDigests(Vec<(u64, Digest)>);
-
-impl PartialDigests {
-    /// The bytes between two positions. A read verifies the headers in up to twice as many bytes as this in addition.
-    const STRIDE: u64 = 128 << 10;
-
-    /// Reads the headers of a segment. `None` if they cannot all be read.
-    pub(crate) fn of(file: &dyn DiskFile, size: u64) -> Option<Self> {
-        Self::walk(file, (0, Digest::default()), size).map(Self)
-    }
-
-    pub(crate) fn whole(&self) -> Option<u64> {
-        self.0.last().map(|(_, digest)| digest.0)
-    }
-
-    /// Whether the batches at `positions` still have the same offsets and leader epochs.
-    pub(crate) fn still_match(&self, file: &dyn DiskFile, positions: Range<u64>) -> bool {
-        let from = self.0[self.0.partition_point(|(position, _)| *position <= positions.start) - 1];
-        self.0
-            .iter()
-            .find(|(position, _)| *position >= positions.end)
-            .is_some_and(|to| Self::walk(file, from, to.0).is_some_and(|found| found.last() == Some(to)))
-    }
-
-    fn walk(file: &dyn DiskFile, from: (u64, Digest), end: u64) -> Option<Vec<(u64, Digest)>> {
-        let (mut walk, mut digest, mut all) = (Walk::headers(file, from.0, end), from.1, vec![from]);
+    /// The digest of a segment file; `None` if a header is invalid.
+    pub(crate) fn of(file: &dyn DiskFile, size: u64) -> Result<Option<u64>, DiskError> {
+        let (mut walk, mut digest) = (Walk::headers(file, 0, size), Self::default());
         loop {
-            match walk.step().ok()? {
-                Step::Batch(found) => {
-                    digest.add(&found.header);
-                    if found.end() == end || found.end() - all.last()?.0 >= Self::STRIDE {
-                        all.push((found.end(), digest));
-                    }
-                }
-                Step::End => return Some(all),
-                Step::Flaw(_) => return None,
+            match walk.step()? {
+                Step::Batch(found) => digest.add(&found.header),
+                Step::End => return Ok(Some(digest.0)),
+                Step::Flaw(_) => return Ok(None),
             }
         }
     }

@@ -7,18 +7,16 @@ use std::{
 
 use protocol::{records::legacy, types::Offset};
 
-use super::{Checksums, Index, Largest, Segment, note_largest};
+use super::{Checksums, Index, Largest, Segment, seal::INDEX_BYTES_MAX};
 use crate::{
+    cache::Slot,
     disk::{Disk, DiskError, DiskFile, Open, read_exact, read_file},
     index::{
         OFFSET_ENTRY_SIZE, PageSource, PagedIndex, SegmentIndex, TIME_ENTRY_SIZE, TimeEntry, read_offset_index,
         read_time_index, relative,
     },
     names::Kind,
-    scan::{
-        Found, Step, Walk,
-        chain::{Chain, Link},
-    },
+    scan::{Found, Step, Walk, chain::Expected},
     shared::Shared,
 };
 
@@ -40,13 +38,7 @@ impl Segment {
                 Ok(found)
             }
             Index::Stored { slot, .. } => {
-                let load = || -> Result<_, DiskError> {
-                    Ok(Arc::new(match load_index(shared, dir, self.base, self.size, self.checksums)? {
-                        Some(index) => PagedIndex::stored(&shared.index_pages, index),
-                        None => self.rebuild_index(shared, dir)?,
-                    }))
-                };
-                let found = search(&*shared.indexes.get(slot, load)?, &source);
+                let found = search(&*slot.get().map_or_else(|| self.load_index(shared, dir), Ok)?, &source);
                 if source.is_corrupt() {
                     self.want_reindex(shared, dir);
                 }
@@ -55,26 +47,17 @@ impl Segment {
         }
     }
 
-    pub(super) fn rebuild_index(&self, shared: &Shared, dir: &Path) -> Result<PagedIndex, DiskError> {
-        self.want_reindex(shared, dir);
-        let file = self.file(shared, dir)?;
-        let mut rebuilt = Self::found(self.base, self.touched);
-        let known = self.examined.lock().ranges();
-        let mut chain = Chain::new(&*file, 0..self.size, self.base, self.expected(Offset(i64::MAX)), known);
-        loop {
-            match chain.step()? {
-                Link::Batch(found) => {
-                    rebuilt.size = found.position;
-                    rebuilt.note(&found.header, crate::LogConfig::default().index_interval_bytes);
-                }
-                Link::Hole(hole) => _ = self.add_hole(shared, dir, hole),
-                Link::End | Link::Torn { .. } => break,
-            }
+    fn load_index(&self, shared: &Shared, dir: &Path) -> Result<Arc<PagedIndex>, DiskError> {
+        self.view(Expected::HEADERS_ONLY).index(shared, dir, || self.file(shared, dir))
+    }
+
+    /// Keeps the index in memory before the file is truncated. The digest could not verify a rebuilt one afterward.
+    pub(crate) fn pin_index(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        let index = self.load_index(shared, dir)?;
+        if let Index::Stored { slot, .. } = &mut self.index {
+            *slot = Slot::pinned(index);
         }
-        let Index::Held { mut index, largest } = rebuilt.index else { unreachable!("a rebuilt index is held") };
-        note_largest(&mut index, largest, self.base);
-        index.spill(shared);
-        Ok(index)
+        Ok(())
     }
 
     /// The largest timestamp, if there are any.
@@ -154,7 +137,7 @@ pub(crate) fn load_index(
     checksums: Option<Checksums>,
 ) -> Result<Option<SegmentIndex>, DiskError> {
     // An index has at most one entry per batch, so a larger file cannot be ours.
-    let size_max = size / legacy::SIZE_MIN as u64 * 12 + 12;
+    let size_max = if checksums.is_some() { INDEX_BYTES_MAX } else { size / legacy::SIZE_MIN as u64 * 12 + 12 };
     let read = |kind: Kind| match read_file(&*shared.disk, &kind.path(dir, base), size_max) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if error.is_unreadable() => Ok(None),
@@ -163,7 +146,8 @@ pub(crate) fn load_index(
     let (Some(offsets), Some(times)) = (read(Kind::Index)?, read(Kind::TimeIndex)?) else { return Ok(None) };
     if let Some(Checksums { indexes: [of_offsets, of_times, _], .. }) = checksums {
         let is_intact = crc32c::crc32c(&offsets) == of_offsets && crc32c::crc32c(&times) == of_times;
-        return Ok(SegmentIndex::from_bytes(&offsets, &times, size).filter(|_| is_intact));
+        // The index also verifies what is left of a truncated file.
+        return Ok(SegmentIndex::from_bytes(&offsets, &times, u64::MAX).filter(|_| is_intact));
     }
     // The largest timestamp is always written, so a restore was interrupted, or no batch has one.
     Ok(SegmentIndex::from_bytes(&offsets, &times, size).filter(|index| size == 0 || !index.times.is_empty()))

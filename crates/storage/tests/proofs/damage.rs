@@ -4,8 +4,7 @@
 //! The directories come from random workloads, after a kill or a clean stop; one of them already has known damage.
 //! After the damage we scrub the log, as the node does in the background, and read it from end to end.
 //!
-//! Some damage to records that are not synced, or not in a sealed segment, cannot be noticed: a changed leader epoch,
-//! and in a compacted log a base offset that was moved into a gap.
+//! Nothing reveals a changed leader epoch in records that are not synced, or a base offset there that moved into a gap.
 
 use std::{fmt, ops::Range, path::PathBuf};
 
@@ -226,7 +225,7 @@ fn compare(before: &Content, after: &Content, is_log: bool) -> Result<(), String
         let is_same = after.batches.get(base).is_some_and(|(_, found)| found == bytes);
         let is_told = after.damaged.iter().any(|range| range.start < *next && *base < range.end);
         let is_cut = is_cut && *base >= before.durable;
-        if !(is_same || is_told || is_cut || moved.contains(bytes)) {
+        if !(is_same || is_told || is_cut || *base >= before.durable && moved.contains(bytes)) {
             let tell = |content: &Content| {
                 let batches: Vec<_> = content.batches.iter().map(|(base, (next, _))| (*base, *next)).collect();
                 format!("{}..{}, damaged {:?}, batches {batches:?}", content.start, content.end, content.damaged)
@@ -277,7 +276,6 @@ fn harm(left: &Left, chance: &mut Chance, times: u64, tally: &mut Tally) -> Resu
             let (count, refused) = tally.files.entry(kind.clone()).or_default();
             *count += 1;
             match harmed.content() {
-                Ok(_) if left.config.compact && kind == "*.log" && matches!(harm, Harm::Cut(_)) => {}
                 Ok(after) => compare(&before, &after, kind == "*.log").map_err(told)?,
                 Err(error) if kind == MAY_REFUSE && error.contains(ROOTS[0]) => *refused += 1,
                 Err(error) => return Err(told(error)),

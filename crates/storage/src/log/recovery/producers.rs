@@ -6,7 +6,7 @@ use crate::{
     log::snapshots::replay,
     names::Kind,
     producer_state::{OWN_FILE_NAME, OwnFile, ProducerStates},
-    scan::chain::Chain,
+    scan::chain::Expected,
     segment::Segment,
 };
 use protocol::{
@@ -92,7 +92,7 @@ impl Log {
     fn replay_producers(&mut self, from: Offset, boundary: Offset) -> Result<ProducerStates, DiskError> {
         let begin = self.segment_of(from).unwrap_or(0);
         // After another program, this can be the whole active segment of every log, and the start would take too long.
-        let checked_from = if self.shared.books.lock().trusted { from } else { Offset(i64::MAX) };
+        let checked_from = if self.shared.books.lock().trusted { from } else { Expected::HEADERS_ONLY };
         let Self { shared, dir, segments, producers, sync, stale, start, .. } = self;
         let (mut at_boundary, mut replayed) = (ProducerStates::default(), 0);
         // Once the segment is deleted, the snapshot at its end may be all that is left of some producers.
@@ -105,9 +105,8 @@ impl Log {
             }
             if let Some(place) = segment.locate(shared, dir, from)? {
                 let file = segment.file(shared, dir)?;
-                let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
-                let known = segment.expected(checked_from);
-                let chain = Chain::new(&*file, place.position..segment.size, place.base, known, holes);
+                let view = segment.view(checked_from);
+                let chain = view.chain(shared, dir, &*file, place.into())?;
                 replay(chain, from, producers, |hole| _ = segment.add_hole(shared, dir, hole))?;
                 replayed += segment.size - place.position;
             }

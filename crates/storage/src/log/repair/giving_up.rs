@@ -21,7 +21,8 @@ use crate::{
     producer_state::Marker,
     scan::{
         Flaw, Step, Walk,
-        chain::{Chain, Link},
+        anchors::{Anchors, Layout},
+        chain::{Chain, Cursor, Expected, Link},
     },
 };
 
@@ -50,8 +51,9 @@ impl Log {
         let segment = &self.segments[at];
         let (file, mut next) = (segment.file(&self.shared, &self.dir)?, offsets.start);
         let epochs = repair.epochs.clone();
-        let known = segment.expected(Offset::ZERO);
-        let mut chain = Chain::new(&*file, 0..segment.size, segment.base, known, Vec::new()).with_epochs(&epochs);
+        let known = Expected::sealed(segment.base..segment.next, segment.gaps);
+        let (start, anchors) = (Cursor { position: 0, next: segment.base }, Anchors::none(Layout::Unknown));
+        let mut chain = Chain::new(&*file, start, segment.size, known, anchors).with_epochs(&epochs);
         loop {
             match chain.step()? {
                 Link::Batch(found) if found.header.base_offset >= next && found.header.next_offset() <= offsets.end => {

@@ -1,8 +1,8 @@
-//! Writes the new segment of a repair: the intact batches of the old one, and those that were added.
+//! Writes the new segment of a repair: the verified batches of the old one, and those that were added.
 
 use std::sync::{Arc, atomic::Ordering};
 
-use protocol::{records::StoredBatch, types::Offset};
+use protocol::{records::BatchHeader, types::Offset};
 
 use super::{CORRUPT_PREFIX, Repair};
 use crate::{
@@ -10,7 +10,10 @@ use crate::{
     disk::{DiskFile, Open, TolerantFile},
     log::preserve::copy_out,
     names::Kind,
-    scan::{Step, Walk, chain::Hole},
+    scan::{
+        Step, Walk,
+        chain::{Hole, Link},
+    },
 };
 
 const BUFFER_BYTES: usize = 1 << 20;
@@ -51,31 +54,30 @@ impl Repair {
 
 impl Merge<'_> {
     fn run(&mut self) -> Result<(), CleanError> {
-        if self.repair.local.is_none() {
+        let Repair { local, target, sources, epochs, holes, .. } = self.repair;
+        let mut holes = holes.iter().peekable();
+        let Some(file) = local else {
             self.keep_replaced_segments()?;
-        }
-        let mut position = 0;
-        for hole in &self.repair.holes {
-            self.copy_local(position, hole.positions.start, hole.offsets.start)?;
-            self.fill(hole)?;
-            position = hole.positions.end;
-        }
-        self.copy_local(position, self.repair.sources[0].size, self.repair.offsets().end)
-    }
-
-    fn copy_local(&mut self, from: u64, to: u64, limit: Offset) -> Result<(), CleanError> {
-        let Repair { local: Some(file), target, sources, epochs, .. } = self.repair else { return Ok(()) };
-        let mut walk = Walk::in_chunks(&**file, to, BUFFER_BYTES);
-        walk.jump(from);
-        let is_valid = |batch: &StoredBatch<'_>| {
-            let header = batch.header();
-            matches!(batch, StoredBatch::Legacy(_)) || epochs.allows(header.base_offset, header.partition_leader_epoch)
+            return holes.try_for_each(|hole| self.fill(hole));
         };
-        if self.copy(walk, limit, is_valid)? {
-            return Ok(());
+        let view = &sources[0].view;
+        let abort = || {
+            target.shared.suspect(&target.dir, Some(view.known.base));
+            CleanError::Aborted
+        };
+        let chain = view.chain(&target.shared, &target.dir, &**file, view.start())?;
+        let mut chain = chain.with_epochs(epochs).reading_contents();
+        loop {
+            let found = match chain.step()? {
+                Link::Batch(found) => found,
+                Link::End if !chain.has_missed_anchors() => return holes.try_for_each(|hole| self.fill(hole)),
+                Link::End | Link::Hole(_) | Link::Torn { .. } => return Err(abort()),
+            };
+            while let Some(hole) = holes.next_if(|hole| hole.positions.start <= found.position) {
+                self.fill(hole)?;
+            }
+            self.append(&found.header, chain.batch(&found)?.ok_or_else(abort)?.bytes())?;
         }
-        target.shared.suspect(&target.dir, Some(sources[0].base));
-        Err(CleanError::Aborted)
     }
 
     fn fill(&mut self, hole: &Hole) -> Result<(), CleanError> {
@@ -92,9 +94,7 @@ impl Merge<'_> {
             let Some((spool, _)) = &repair.spool else { continue };
             let mut walk = Walk::in_chunks(&**spool, piece.positions.end, BUFFER_BYTES);
             walk.jump(piece.positions.start);
-            if !self.copy(walk, piece.end, |_| true)? {
-                return Err(CleanError::Aborted);
-            }
+            self.copy_spooled(walk, piece.end)?;
         }
         self.next = self.next.max(hole.offsets.end);
         unfilled.try_for_each(|offsets| self.writer.skip(offsets, repair.largest))
@@ -123,34 +123,30 @@ impl Merge<'_> {
         Ok(())
     }
 
-    /// Copies batches with offsets below `limit`. Returns `false` at the first invalid one.
-    fn copy(
-        &mut self,
-        mut walk: Walk<'_>,
-        limit: Offset,
-        is_valid: impl Fn(&StoredBatch<'_>) -> bool,
-    ) -> Result<bool, CleanError> {
+    /// Copies added batches, whose offsets are below `limit`.
+    fn copy_spooled(&mut self, mut walk: Walk<'_>, limit: Offset) -> Result<(), CleanError> {
         loop {
             let found = match walk.step()? {
                 Step::Batch(found) => found,
-                Step::End => return Ok(true),
-                Step::Flaw(_) => return Ok(false),
+                Step::End => return Ok(()),
+                Step::Flaw(_) => return Err(CleanError::Aborted),
             };
             let header = &found.header;
-            let is_placed =
-                header.base_offset >= self.next && header.base_offset < limit && header.next_offset() <= limit;
-            let Some(batch) = walk.batch(&found)?.filter(|batch| is_placed && is_valid(batch)) else {
-                return Ok(false);
-            };
-            self.writer.append(header, batch.bytes())?;
-            self.next = header.next_offset();
-            self.unsynced += header.size() as u64;
-            if self.unsynced >= SYNC_BYTES {
-                self.writer.sync()?;
-                if !(self.pace)(std::mem::take(&mut self.unsynced)) || self.repair.cancelled.load(Ordering::Acquire) {
-                    return Err(CleanError::Aborted);
-                }
+            let is_placed = (self.next..limit).contains(&header.base_offset) && header.next_offset() <= limit;
+            self.append(header, walk.batch(&found)?.filter(|_| is_placed).ok_or(CleanError::Aborted)?.bytes())?;
+        }
+    }
+
+    fn append(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), CleanError> {
+        self.writer.append(header, bytes)?;
+        self.next = header.next_offset();
+        self.unsynced += bytes.len() as u64;
+        if self.unsynced >= SYNC_BYTES {
+            self.writer.sync()?;
+            if !(self.pace)(std::mem::take(&mut self.unsynced)) || self.repair.cancelled.load(Ordering::Acquire) {
+                return Err(CleanError::Aborted);
             }
         }
+        Ok(())
     }
 }

@@ -6,12 +6,12 @@ use super::{transactions::marker, *};
 use crate::CleanLimits;
 
 /// Each batch with its offsets.
-type Batches = Vec<(OffsetRange, Vec<u8>)>;
+pub(super) type Batches = Vec<(OffsetRange, Vec<u8>)>;
 
 /// What consumers can get.
 #[derive(Clone, Default, PartialEq)]
-struct Content {
-    batches: Batches,
+pub(super) struct Content {
+    pub(super) batches: Batches,
     /// Producer, first offset and marker of the aborted transactions.
     aborted: Vec<(i64, i64, i64)>,
     holes: Vec<OffsetRange>,
@@ -80,7 +80,7 @@ fn examine(node: &Node, log: &mut Log) {
 }
 
 /// Reads as a consumer does, and skips the holes.
-fn content(node: &Node, log: &mut Log) -> Content {
+pub(super) fn content(node: &Node, log: &mut Log) -> Content {
     let (mut content, mut offset) = (Content::default(), log.start());
     for _ in 0..1000 {
         let read = match log.read(offset, 700, log.end(), true) {
@@ -125,7 +125,7 @@ fn content(node: &Node, log: &mut Log) -> Content {
 }
 
 /// Fills all holes from `copy`, except for the offsets `lost`. Those are given up if `gives_up` is set.
-fn repair(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool) {
+pub(super) fn repair(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool) {
     let mut from = Offset::ZERO;
     loop {
         let mut repair = match log.next_repair(from, NOW).unwrap() {
@@ -160,7 +160,7 @@ fn repair(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool) {
     reindex(log);
 }
 
-const NOTHING: OffsetRange = Offset(0)..Offset(0);
+pub(super) const NOTHING: OffsetRange = Offset(0)..Offset(0);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
@@ -212,7 +212,7 @@ fn inject(node: &Node, disk: &FaultDisk, base: Offset, fault: Fault) {
 }
 
 /// Every batch is either intact or inside a hole.
-fn assert_no_silent_change(before: &Content, after: &Content, case: &str) {
+pub(super) fn assert_no_silent_change(before: &Content, after: &Content, case: &str) {
     let is_reported = |offsets: &OffsetRange| after.holes.iter().any(|hole| hole.contains(&offsets.start));
     let expected: Batches = before.batches.iter().filter(|(offsets, _)| !is_reported(offsets)).cloned().collect();
     let bases = |batches: &Batches| batches.iter().map(|(offsets, _)| offsets.start.0).collect::<Vec<_>>();

@@ -1,0 +1,118 @@
+//! Moves base offsets, which no CRC covers. No batch may be served at another offset, or be skipped silently.
+
+use protocol::{bugs, records::batch::patch_placement};
+
+use super::{
+    repair::{Batches, NOTHING, assert_no_silent_change, content, repair},
+    *,
+};
+
+const FILE: &str = "00000000000000000000.log";
+const CONTIGUOUS: [i64; 7] = [0, 1, 2, 3, 4, 5, 6];
+const COMPACTED: [i64; 7] = [1, 3, 4, 5, 8, 11, 12];
+
+/// Where the segment's anchors come from when it is corrupted.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum State {
+    Running,
+    Stopped,
+    Killed,
+    Sealed,
+    SealedWithoutIndex,
+    /// Sealed, and then active again after a truncation and a kill.
+    Truncated,
+}
+
+const STATES: [State; 6] =
+    [State::Running, State::Stopped, State::Killed, State::Sealed, State::SealedWithoutIndex, State::Truncated];
+
+fn append_at(log: &mut Log, offset: i64) {
+    let mut builder = BatchBuilder::new(Compression::default());
+    builder.append(NOW, Some(&offset.to_be_bytes()), Some(b"value"), &[]);
+    let mut bytes = builder.build();
+    patch_placement(&mut bytes, Offset(offset), LeaderEpoch(0));
+    log.append_placed(&bytes, NOW).unwrap();
+}
+
+/// Flips bits, each given by its batch, byte and bit, and repairs the log. Returns the batches that were served before
+/// the repair.
+fn corrupt_and_repair(offsets: [i64; 7], state: State, flips: &[(usize, usize, u8)]) -> Batches {
+    let case = format!("{offsets:?}, {state:?}, {flips:?}");
+    let (disk, config) = (FaultDisk::new(1), LogConfig { compact: offsets == COMPACTED, ..LogConfig::default() });
+    let mut node = Node::new(&disk);
+    let mut log = node.open(config);
+    offsets.into_iter().for_each(|offset| append_at(&mut log, offset));
+    let end = log.end();
+    if matches!(state, State::Sealed | State::SealedWithoutIndex | State::Truncated) {
+        log.roll(end, NOW).unwrap();
+        append_at(&mut log, end.0);
+    }
+    sync(&mut log, SyncScope::Records);
+    if state == State::Truncated {
+        log.truncate_to(end).unwrap();
+    }
+    node.dir.as_ref().unwrap().save_checkpoint(crate::Checkpoint::RecoveryPoint).unwrap();
+    (0..2).for_each(|_| log.age_tail());
+    let before = content(&node, &mut log);
+
+    let mut running = Some(log);
+    match state {
+        State::Running => {}
+        State::Killed | State::Truncated => running = None,
+        State::Stopped | State::Sealed | State::SealedWithoutIndex => node.stop(running.take().unwrap()),
+    }
+    if state == State::SealedWithoutIndex {
+        unlink(&node, |name| name.ends_with(".index"));
+    }
+    for (batch, byte, bit) in flips {
+        disk.flip_bit(&node.path(FILE), batch * before.batches[0].1.len() + byte, *bit);
+    }
+    let mut log = running.unwrap_or_else(|| node.open(config));
+    let corrupt = content(&node, &mut log);
+    assert_no_silent_change(&before, &corrupt, &case);
+    repair(&mut log, &before.batches, &NOTHING, false);
+    assert_eq!(content(&node, &mut log), before, "{case}");
+    corrupt.batches
+}
+
+fn segments() -> impl Iterator<Item = ([i64; 7], State)> {
+    [CONTIGUOUS, COMPACTED].into_iter().flat_map(|offsets| STATES.map(|state| (offsets, state)))
+}
+
+#[test]
+fn a_wrong_base_offset_costs_only_its_own_batch() {
+    for (offsets, state) in segments() {
+        let all = corrupt_and_repair(offsets, state, &[]).len();
+        for (batch, bit) in (0..7).flat_map(|batch| [0, 1, 2].map(|bit| (batch, bit))) {
+            let served = corrupt_and_repair(offsets, state, &[(batch, 7, bit)]).len();
+            let lost = if (offsets, state) == (COMPACTED, State::SealedWithoutIndex) { 7 } else { 1 };
+            assert_eq!(served, all - lost, "{offsets:?}, {state:?}, batch {batch}, bit {bit}");
+        }
+    }
+}
+
+#[test]
+fn a_batch_never_takes_the_place_of_a_corrupt_neighbor() {
+    for (offsets, state) in segments() {
+        for (moved, corrupt) in (0..6).flat_map(|first| [(first, first + 1), (first + 1, first)]) {
+            // The base offset, the length, the magic byte and the records.
+            for (byte, bit) in [(7, 1), (11, 0), (16, 0), (70, 0)] {
+                corrupt_and_repair(offsets, state, &[(moved, 7, bit), (corrupt, byte, bit)]);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_batches_between_corrupt_payloads_are_served() {
+    for (offsets, state) in segments() {
+        let all = corrupt_and_repair(offsets, state, &[]).len();
+        let served = corrupt_and_repair(offsets, state, &[(1, 70, 0), (3, 70, 0), (5, 70, 0)]).len();
+        assert_eq!(served, all - 3, "{offsets:?}, {state:?}");
+    }
+}
+
+#[test]
+fn known_bugs_are_seen() {
+    bugs::are_noticed(&[("offsets-are-not-anchored", a_wrong_base_offset_costs_only_its_own_batch)]);
+}

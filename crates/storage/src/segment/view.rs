@@ -1,0 +1,178 @@
+//! A snapshot of what is known about a segment, to verify its batches without the log's lock.
+
+use std::{
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+};
+
+use protocol::types::{Offset, Timestamp};
+
+use super::{Checksums, Digest, Flags, Index, Segment, load_index, note_largest};
+use crate::{
+    LogConfig,
+    cache::Slot,
+    disk::{DiskError, DiskFile},
+    index::{PageSource, PagedIndex},
+    scan::{
+        Flaw,
+        anchors::{Anchors, Layout},
+        chain::{Chain, Cursor, Expected, Hole, Link},
+    },
+    shared::Shared,
+};
+
+#[derive(Clone, Debug)]
+pub(crate) struct SegmentView {
+    pub(crate) known: Expected,
+    pub(crate) size: u64,
+    pub(crate) holes: Vec<Hole>,
+    pub(crate) checksums: Option<Checksums>,
+    /// Identifies the segment.
+    pub(crate) flags: Arc<Flags>,
+    layout: Layout,
+    index: Arc<Slot<Arc<PagedIndex>>>,
+    is_stored: bool,
+}
+
+impl Segment {
+    /// A view whose chains verify CRCs from the offset `checked_from` on.
+    pub(crate) fn view(&self, checked_from: Offset) -> SegmentView {
+        let layout = self.layout();
+        let gaps = self.gaps && layout != Layout::Contiguous;
+        SegmentView {
+            known: Expected { checked_from, ..Expected::sealed(self.base..self.next, gaps) },
+            size: self.size,
+            holes: self.holes(),
+            checksums: self.checksums(),
+            flags: Arc::clone(&self.flags),
+            layout,
+            index: match &self.index {
+                Index::Held { index, .. } => Slot::pinned(Arc::new(index.clone())),
+                Index::Stored { slot, .. } => Arc::clone(slot),
+            },
+            is_stored: self.is_stored(),
+        }
+    }
+}
+
+impl SegmentView {
+    /// Where the first batch is.
+    pub(crate) fn start(&self) -> Cursor {
+        Cursor { position: 0, next: self.known.base }
+    }
+
+    pub(crate) fn is_stored(&self) -> bool {
+        self.is_stored
+    }
+
+    pub(crate) fn digest(&self) -> Option<u64> {
+        self.checksums?.digest
+    }
+
+    /// Whether the segment may have gaps that its index files do not record.
+    pub(crate) fn lacks_anchors(&self) -> bool {
+        self.known.gaps && self.layout == Layout::Unknown
+    }
+
+    /// Whether only the digest can verify its offsets, until it is reindexed.
+    fn depends_on_digest(&self) -> bool {
+        self.lacks_anchors() && self.digest().is_some()
+    }
+
+    /// The hole of a segment of which no batch can be verified.
+    pub(crate) fn unverifiable(&self) -> Hole {
+        Hole { positions: 0..self.size, offsets: self.known.base..self.known.limit, flaw: Flaw::Replaced }
+    }
+
+    /// Reads the verified batches from `from` on.
+    pub(crate) fn chain<'a>(
+        &'a self,
+        shared: &'a Shared,
+        dir: &'a Path,
+        file: &'a dyn DiskFile,
+        from: Cursor,
+    ) -> Result<Chain<'a>, DiskError> {
+        let source = PageSource::new(dir, self.known.base);
+        let anchors = if self.layout == Layout::Indexed || self.depends_on_digest() {
+            let index = self.index(shared, dir, || Ok(file))?;
+            Anchors::new(index.layout, source, || Ok(Some(index)))
+        } else {
+            let load = || self.index.peek().map_or_else(|| self.read_index(shared, dir), |index| Ok(Some(index)));
+            Anchors::new(self.layout, source, load)
+        };
+        let chain = Chain::new(file, from, self.size, self.known, anchors).around(&self.holes);
+        Ok(if self.flags.is_unverifiable.load(Ordering::Relaxed) {
+            chain.rejecting(self.unverifiable())
+        } else {
+            chain
+        })
+    }
+
+    /// The index, from the cache or its files. If they cannot verify the segment, it is rebuilt from the batches.
+    pub(crate) fn index<'a, F: std::ops::Deref<Target = dyn DiskFile + 'a>>(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        open: impl FnOnce() -> Result<F, DiskError>,
+    ) -> Result<Arc<PagedIndex>, DiskError> {
+        if let Some(index) = self.index.get() {
+            return Ok(index);
+        }
+        let stored = if self.depends_on_digest() { None } else { self.read_index(shared, dir)? };
+        let index = stored.map_or_else(|| self.rebuild_index(shared, dir, &*open()?), Ok)?;
+        shared.indexes.put(&self.index, Arc::clone(&index));
+        Ok(index)
+    }
+
+    /// Makes the next reader load the index again, because one of its pages was unreadable.
+    pub(crate) fn distrust_index(&self) {
+        if self.is_stored {
+            self.index.clear();
+        } else {
+            self.flags.has_lost_page.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn read_index(&self, shared: &Shared, dir: &Path) -> Result<Option<Arc<PagedIndex>>, DiskError> {
+        let index = load_index(shared, dir, self.known.base, self.size, self.checksums)?;
+        Ok(index.map(|index| Arc::new(PagedIndex::stored(&shared.index_pages, index, self.layout))))
+    }
+
+    /// Builds the index from the batches. Its entries only count as exact if the digest confirms them.
+    pub(super) fn rebuild_index(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        file: &dyn DiskFile,
+    ) -> Result<Arc<PagedIndex>, DiskError> {
+        self.flags.want_reindex(shared, dir);
+        let is_contiguous = self.layout == Layout::Contiguous;
+        let digest = self.digest().filter(|_| self.known.gaps);
+        if digest.is_some() && Digest::of(file, self.size)? != digest {
+            self.flags.is_unverifiable.store(true, Ordering::Relaxed);
+        }
+        let layout = if is_contiguous { Layout::Contiguous } else { Layout::Unknown };
+        let known = Expected { checked_from: Expected::HEADERS_ONLY, ..self.known };
+        let mut chain = Chain::new(file, self.start(), self.size, known, Anchors::none(layout)).around(&self.holes);
+        let mut rebuilt = Segment::found(known.base, Timestamp::NONE);
+        rebuilt.gaps = known.gaps;
+        loop {
+            match chain.step()? {
+                Link::Batch(found) => {
+                    rebuilt.size = found.position;
+                    rebuilt.note(&found.header, LogConfig::default().index_interval_bytes);
+                }
+                Link::Hole(_) => _ = shared.suspect(dir, Some(known.base)),
+                Link::End | Link::Torn { .. } => break,
+            }
+        }
+        rebuilt.end_at(known.limit);
+        let Index::Held { mut index, largest } = rebuilt.index else { unreachable!("a rebuilt index is held") };
+        note_largest(&mut index, largest, known.base);
+        if digest.is_none() {
+            index.layout = layout;
+        }
+        index.spill(shared);
+        Ok(Arc::new(index))
+    }
+}
