@@ -113,6 +113,7 @@
 //! | `remote-segments-are-not-verified` | Local retention deletes a segment whose remote segment is corrupt | |
 //! | `replica-with-lost-end-leads` | A restored replica extends its last epoch over the missing offsets, and leads | |
 //! | `lost-end-is-accepted-at-once` | A restored replica leads without waiting for the others | |
+//! | `recovery-ignores-committed-offsets` | The longest log is elected although it lacks committed records | |
 //! | `corrupt-metadata-counts-as-torn` | A corrupt batch in the synced metadata log is truncated as a torn write | |
 //! | `stale-broker-ends-grace` | A broker with stale metadata enforces a retention that was corrected in time | |
 //! | `old-folders-count` | A remote store that lacks the last copy passes for the current one | |

@@ -73,7 +73,7 @@ pub enum Report {
 pub enum Resolution {
     /// At its real end, to fetch the rest from the leader.
     Follow,
-    /// At its real end, as the leader: no other replica has more, or an operator has accepted the loss.
+    /// At its real end, as the leader: no committed record is known to be lost, or an operator has accepted the loss.
     Lead,
     /// As it is, because there is no other replica to harm or to fetch from.
     Alone,

@@ -25,6 +25,7 @@ mod lost_ends;
 mod open_files;
 mod operators;
 mod store;
+mod unclean_elections;
 
 pub(crate) use balancing::Balancing;
 pub(crate) use losses::{Backup, Outage};

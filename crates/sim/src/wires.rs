@@ -59,6 +59,8 @@ pub(crate) enum End {
     World,
     /// The command that balances the cluster.
     Balancing,
+    /// The command that requests an unclean election.
+    Election,
     /// A client or a broker outside this world, in runs with mirrors.
     Outside,
 }
@@ -97,7 +99,7 @@ impl Connection {
                 let is_controller = !matches!(destination, Destination::Broker { .. });
                 peer(host as u8 + 1, 50_000, is_controller)
             }
-            End::World | End::Balancing | End::Outside => peer(1, 1, false),
+            End::World | End::Balancing | End::Election | End::Outside => peer(1, 1, false),
         };
         Self {
             host,
@@ -275,6 +277,7 @@ impl World {
             End::World => self.voter_left(connection, &frame),
             End::Outside => self.border.responses.push((connection, Some(frame))),
             End::Balancing => self.balancing_answered(connection),
+            End::Election => drop(self.connections.remove(&connection)),
         }
     }
 
@@ -292,6 +295,7 @@ impl World {
             End::World => {}
             End::Outside => self.border.responses.push((connection, None)),
             End::Balancing => self.balancing_answered(connection),
+            End::Election => drop(self.connections.remove(&connection)),
         }
     }
 

@@ -420,6 +420,7 @@ impl World {
         if self.is_cluster() || self.options.mirrors {
             self.post_letters();
             self.operate_on()?;
+            self.accept_lost_ends()?;
             self.end_more()?;
         }
         if let Some(violation) = self.history.violation() {

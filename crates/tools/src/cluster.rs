@@ -28,6 +28,7 @@ pub mod health;
 pub(crate) mod holes;
 pub(crate) mod json;
 pub(crate) mod log_faults;
+pub(crate) mod lost_ends;
 mod missing;
 mod node_status;
 pub mod problems;

@@ -16,7 +16,7 @@ use protocol::{
     ErrorCode,
     messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
     sorted::SortedMap,
-    types::{BrokerId, Monotonic, Now, Timestamp},
+    types::{BrokerId, Monotonic, Now, OffsetRange, Timestamp},
 };
 
 use super::QuorumController;
@@ -159,9 +159,7 @@ fn ends(answer: &RawResponse, partitions: &Named) -> Result<(Ends, Vec<Question>
         for partition in &topic.partitions {
             let Some(&question) = asked.get(&(&*name, partition.partition_index)) else { continue };
             match partition.error_code {
-                ErrorCode::NONE => {
-                    ends.push((question, Some(LogEnd { epoch: partition.leader_epoch, offset: partition.offset })));
-                }
+                ErrorCode::NONE => ends.push((question, Some(partition.into()))),
                 ErrorCode::KAFKA_STORAGE_ERROR => ends.push((question, None)),
                 ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => unknown.push(question),
                 // It cannot open its log yet, or does not know the epoch.
@@ -173,6 +171,15 @@ fn ends(answer: &RawResponse, partitions: &Named) -> Result<(Ends, Vec<Question>
 }
 
 impl QuorumController {
+    /// See [`Controller::blocked_recoveries`]. Empty unless this controller is active.
+    #[must_use]
+    pub fn blocked_recoveries(&self) -> Vec<(PartitionKey, OffsetRange)> {
+        self.lock_active()
+            .as_ref()
+            .map(|active| active.controller.blocked_recoveries(&active.sessions))
+            .unwrap_or_default()
+    }
+
     /// Compares the logs of partitions without a leader, if this node leads the quorum, and elects the replicas with
     /// the longest.
     ///

@@ -206,6 +206,9 @@ impl Search {
             if asked.include_data_end {
                 found.data_end_offset = partition.data_end().unwrap_or(Offset::NONE);
             }
+            if asked.include_purged && partition.config().topic.cleanup_compact {
+                found.purged_offset = partition.compaction().purged;
+            }
             Ok(found)
         });
         let found = match found {
@@ -235,11 +238,12 @@ impl Search {
         let epoch = Some(asked.current_leader_epoch).filter(|epoch| *epoch >= LeaderEpoch(0));
         if partition.has_lost_end() && (epoch.is_some() || !self.replicas.is_withdrawal_ignored(&partition)) {
             let is_current = epoch.is_none_or(|epoch| partition.with_assigned(|term| term.epoch == epoch));
-            let lost = self.replicas.reportable_end(&partition).filter(|_| is_current);
-            let lost = lost.ok_or(ErrorCode::REPLICA_NOT_AVAILABLE)?;
+            let end = self.replicas.reportable_end(&partition).filter(|_| is_current);
+            let end = end.ok_or(ErrorCode::REPLICA_NOT_AVAILABLE)?;
             return Ok(ListOffsetsPartitionResponse {
-                offset: lost.end,
-                leader_epoch: lost.epoch,
+                offset: end.offset,
+                leader_epoch: end.epoch,
+                committed_offset: end.committed.unwrap_or(Offset::NONE),
                 ..Default::default()
             });
         }

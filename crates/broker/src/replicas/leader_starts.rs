@@ -13,7 +13,7 @@ use std::{
 use protocol::{
     messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
     sorted::SortedMap,
-    types::{BrokerId, LeaderEpoch, Now, Timestamp},
+    types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp},
 };
 
 use super::{Replicas, partition::Partition};
@@ -44,13 +44,13 @@ impl LeaderStarts {
             let mut starts = SortedMap::new();
             for topic in response.iter().flat_map(|response| &response.topics) {
                 let found = topic.partitions.iter().filter(|found| found.error_code.is_none());
-                starts.extend(found.map(|found| ((topic.name.as_bytes(), found.partition_index), found.offset)));
+                starts.extend(found.map(|found| ((topic.name.as_bytes(), found.partition_index), found)));
             }
             for (partition, epoch) in followers.iter() {
-                let Some(start) = starts.get(&(partition.topic().as_bytes(), partition.index())) else { continue };
-                replicas.lost_ends.confirm_leader(partition.key(), *epoch);
+                let Some(found) = starts.get(&(partition.topic().as_bytes(), partition.index())) else { continue };
+                replicas.lost_ends.confirm_leader(partition.key(), *epoch, found.purged_offset >= Offset::ZERO);
                 if partition.is_open() && !partition.is_stalled(LockTimeout::Long) {
-                    replicas.follow(partition, partition.take_start(*start, *epoch, now));
+                    replicas.follow(partition, partition.take_start(found.offset, *epoch, now));
                 }
             }
             false
@@ -70,6 +70,7 @@ impl LeaderStarts {
                     partition_index: partition.index(),
                     current_leader_epoch: *epoch,
                     timestamp: EARLIEST,
+                    include_purged: true,
                     ..Default::default()
                 });
                 ListOffsetsTopic { name: of_topic[0].0.topic().to_owned().into(), partitions: partitions.collect() }

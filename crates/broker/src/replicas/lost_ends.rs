@@ -4,7 +4,10 @@
 
 use std::sync::Arc;
 
-use metadata::image::{LeaderRecoveryState, directory};
+use metadata::{
+    controller::unclean_recovery::LogEnd,
+    image::{LeaderRecoveryState, directory},
+};
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::LeaderEpoch};
 use replication::{
@@ -26,6 +29,8 @@ struct Entry {
     withdrawal: Withdrawal,
     /// The last epoch whose leader has responded.
     confirmed: Option<LeaderEpoch>,
+    /// Whether that leader tells its followers how far it has purged tombstones.
+    leader_reports_purged: bool,
 }
 
 impl LostEnds {
@@ -36,7 +41,12 @@ impl LostEnds {
     /// Returns whether the loss is new.
     pub(super) fn insert(&self, key: PartitionKey, lost: LostEnd) -> bool {
         let is_new = !self.contains(key);
-        self.0.lock().entry(key).or_insert(Entry { lost, withdrawal: Withdrawal::Detected, confirmed: None });
+        self.0.lock().entry(key).or_insert(Entry {
+            lost,
+            withdrawal: Withdrawal::Detected,
+            confirmed: None,
+            leader_reports_purged: false,
+        });
         is_new
     }
 
@@ -45,10 +55,14 @@ impl LostEnds {
     }
 
     /// Notes that the leader of `epoch` has served a request, so its log is open.
-    pub(super) fn confirm_leader(&self, key: PartitionKey, epoch: LeaderEpoch) {
+    pub(super) fn confirm_leader(&self, key: PartitionKey, epoch: LeaderEpoch, reports_purged: bool) {
         if let Some(entry) = self.0.lock().get_mut(&key) {
-            entry.confirmed = Some(epoch);
+            (entry.confirmed, entry.leader_reports_purged) = (Some(epoch), reports_purged);
         }
+    }
+
+    pub(super) fn leader_reports_purged(&self, key: PartitionKey) -> bool {
+        self.0.lock().get(&key).is_some_and(|entry| entry.leader_reports_purged)
     }
 
     /// How a log may be opened in the role that it has in `epoch`. An image is published before partitions apply it, so
@@ -97,9 +111,20 @@ impl Entry {
 
 impl Replicas {
     /// Where the closed log of a partition really ends, once unclean recovery may know that.
-    pub(crate) fn reportable_end(&self, partition: &Partition) -> Option<LostEnd> {
-        let entry = *self.lost_ends.0.lock().get(&partition.key())?;
-        entry.withdrawal.is_complete().then_some(entry.lost)
+    pub(crate) fn reportable_end(&self, partition: &Partition) -> Option<LogEnd> {
+        let key @ (topic_id, index) = partition.key();
+        let lost = self.lost_ends.0.lock().get(&key).filter(|entry| entry.withdrawal.is_complete())?.lost;
+        let image = self.published.image();
+        let superseded = &image.topics.by_id(topic_id)?.partitions.get(&index)?.superseded_replicas;
+        let is_superseded = superseded.contains(&self.published.broker_id());
+        let committed = partition.dir()?.log_dir.committed_before(&partition.name(), lost);
+        let committed = (lost.end < committed && !is_superseded).then_some(committed);
+        let local = LogEnd { epoch: lost.epoch, offset: lost.end, committed };
+        let config = partition.config();
+        let Some((remote, committed)) = config.remote.as_ref().zip(committed) else { return Some(local) };
+        // As the leader, this replica would continue after the remote segments, which may have all that it lost.
+        let (epoch, offset) = remote.remote_end(key)?;
+        Some(if epoch >= lost.epoch && offset >= committed { LogEnd { epoch, offset, ..local } } else { local })
     }
 
     /// Whether the controller still relies on a replica that has withdrawn, so that an operator has to step in.

@@ -98,7 +98,7 @@ impl LogOpener {
                     tracing::error!(
                         partition = %id, end = %lost.end, expected = %lost.expected,
                         "cannot open a log that lost its end: the replica stays offline until another replica \
-                         becomes leader, or no other replica turns out to have more records"
+                         becomes leader. If none does, run `milena cluster describe`"
                     );
                 }
                 Err(NotOpened::LostEnd)
@@ -129,7 +129,9 @@ impl LogOpener {
             Err(OpenError::OtherTopic { .. }) => dir.set_aside(id, self.unique),
             Err(OpenError::LostEnd(lost)) => match resolution {
                 Some(Resolution::Follow) => {
-                    let aside = dir.log_dir.accept_lost_end(id, lost, true, self.unique)?;
+                    // Keep the files if possible: they may have the last copy of a hole in the leader's log.
+                    let may_miss_tombstones = !self.lost_ends.leader_reports_purged(self.key());
+                    let aside = dir.log_dir.accept_lost_end(id, lost, may_miss_tombstones, self.unique)?;
                     tracing::warn!(
                         partition = %id, end = %lost.end, expected = %lost.expected,
                         old_files = aside.as_ref().map(|path| tracing::field::display(path.display())),

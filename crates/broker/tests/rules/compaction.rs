@@ -12,6 +12,7 @@ use protocol::{
     status::RepairState,
     types::{Offset, TopicPartition},
 };
+use storage::disk::Disk;
 
 use crate::{
     batches::{parse, sequenced},
@@ -195,8 +196,28 @@ pub(crate) fn a_replica_from_an_old_backup_does_not_bring_deleted_keys_back() {
     cluster.start(2);
     cluster.pass(15_000);
     assert_eq!(values_of_a(&mut cluster, 2), []);
-    let files = storage::disk::Disk::list(&cluster.members[2].disk, "/data/t-0".as_ref()).expect("a directory");
+    let files = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");
     assert!(files.iter().all(|file| !file.name.starts_with("milena.outdated-")), "{files:?}");
+}
+
+fn segment(offset: i64) -> std::path::PathBuf {
+    format!("/data/t-0/{offset:020}.log").into()
+}
+
+#[test]
+fn a_replica_that_lost_its_end_keeps_the_last_copy_of_an_earlier_record() {
+    let mut cluster = replicated("100");
+    for key in ["a", "b", "c", "d"] {
+        write(&mut cluster, 0, key, Some("1"));
+    }
+    (0..3).rev().for_each(|at| _ = cluster.stop(at));
+    (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), 65, 0));
+    (2..4).for_each(|offset| cluster.members[2].disk.unlink(&segment(offset)).expect("a segment"));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.pass(10_000);
+    values_of_a(&mut cluster, 0);
+    cluster.pass(5000);
+    assert_eq!(values_of_a(&mut cluster, 0), [Some("1".to_owned())]);
 }
 
 #[test]

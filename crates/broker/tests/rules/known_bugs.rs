@@ -14,7 +14,10 @@ use crate::{
         news_of_a_partition_do_not_make_its_leader_begin_again,
     },
     group_failover::a_node_that_coordinates_a_group_no_longer_says_so,
-    lost_ends::the_last_leader_waits_for_the_replica_that_has_what_it_lost,
+    lost_ends::{
+        only_an_unclean_election_gives_up_committed_records,
+        the_last_leader_waits_for_the_replica_that_has_what_it_lost,
+    },
     mounts::no_record_is_lost_whenever_the_mount_goes_and_comes_back,
     repair::{
         consumers_get_every_record_although_each_replica_is_corrupt,
@@ -41,11 +44,12 @@ use crate::{
     transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 26] = [
+const BUGS: [(&str, fn()); 27] = [
     ("reads-are-not-verified", consumers_get_every_record_although_each_replica_is_corrupt),
     ("segment-list-is-ignored", the_oldest_segment_comes_back_instead_of_moving_the_log_start),
     ("outdated-follower-continues", a_replica_from_an_old_backup_does_not_bring_deleted_keys_back),
     ("replica-with-lost-end-leads", the_last_leader_waits_for_the_replica_that_has_what_it_lost),
+    ("recovery-ignores-committed-offsets", only_an_unclean_election_gives_up_committed_records),
     ("remote-segments-are-not-verified", a_corrupt_remote_segment_is_replaced_before_the_local_one_is_deleted),
     ("clocks-stop-copies", a_leader_whose_clock_is_hours_ahead_copies_its_segments),
     ("full-disk-ends-no-transaction", whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed),

@@ -1,9 +1,12 @@
 //! A replica that lost the end of its log never makes another one lose committed records.
 
-use std::path::{Path, PathBuf};
+use std::{
+    ops::Range,
+    path::{Path, PathBuf},
+};
 
 use metadata::MetadataVersion;
-use protocol::{ErrorCode, types::Offset};
+use protocol::{ErrorCode, messages::elect_leaders::ElectLeadersRequest, types::Offset};
 use storage::disk::{Disk, FaultDisk, Open, read_file, write_file};
 
 use crate::{
@@ -135,12 +138,60 @@ fn a_restart_during_the_withdrawal_does_not_hide_the_loss() {
     }
 }
 
+/// Asserts that nobody is elected because these offsets are lost, and accepts that.
+fn accept_loss(cluster: &mut Cluster, offsets: Range<i64>) {
+    let blocked =
+        |cluster: &Cluster| cluster.running().find_map(|(_, node)| node.controller.blocked_recoveries().pop());
+    cluster.until("a blocked recovery", |cluster| blocked(cluster).is_some() || has_isr(cluster, 3));
+    cluster.pass(2000);
+    assert_eq!(blocked(cluster).map(|(_, lost)| lost.start.0..lost.end.0), Some(offsets));
+    elect_unclean(cluster);
+}
+
+fn elect_unclean(cluster: &mut Cluster) {
+    assert_eq!(leader(cluster), None);
+    cluster.ask(1, 2, &ElectLeadersRequest { election_type: 1, topic_partitions: None, timeout_ms: 1000 });
+}
+
 #[test]
-fn it_leads_once_no_other_replica_has_more() {
+fn a_loss_on_every_replica_blocks_the_election_across_restarts() {
+    for (loss, release, end) in [(Loss::LastBatchCorrupt, "3.9", 3), (Loss::Deleted, "4.1", 0)] {
+        let level = MetadataVersion::of_release(release).expect("a release");
+        let (mut cluster, backup) = stopped(Cluster::of_level(level, 3, &[]), &[]);
+        (0..3).for_each(|at| apply(loss, &cluster.members[at].disk, &backup));
+        (0..3).for_each(|at| cluster.start(at));
+        cluster.pass(8000);
+        (0..3).for_each(|at| _ = cluster.stop(at));
+        (0..3).for_each(|at| cluster.start(at));
+        accept_loss(&mut cluster, end..4);
+        cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
+        assert_eq!(replica(&cluster, 0).log_end(), Offset(end));
+    }
+}
+
+#[test]
+fn a_loss_that_was_accepted_does_not_block_a_later_recovery() {
+    let (mut cluster, backup) = stopped(Cluster::new(3, &[]), &[]);
+    (0..2).for_each(|at| apply(Loss::Deleted, &cluster.members[at].disk, &backup));
+    (1..3).for_each(|at| cluster.start(at));
+    cluster.until("two nodes", is_agreed);
+    cluster.pass(5000);
+    elect_unclean(&mut cluster);
+    cluster.until("an ISR of two", |cluster| has_isr(cluster, 2));
+    (1..3).for_each(|at| cluster.kill(at));
+    // Node 1 has been down since it saw four committed records.
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
+    assert!(are_equal(&cluster, &VALUES[..2]));
+}
+
+#[test]
+pub(crate) fn only_an_unclean_election_gives_up_committed_records() {
     let (mut cluster, backup) = stopped(Cluster::new(3, &[]), &[]);
     apply(Loss::Deleted, &cluster.members[0].disk, &backup);
     apply(Loss::LastBatchCorrupt, &cluster.members[1].disk, &backup);
     (0..3).for_each(|at| cluster.start(at));
+    accept_loss(&mut cluster, 3..4);
     cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
     assert!(are_equal(&cluster, &VALUES[..3]));
 }
@@ -153,6 +204,7 @@ fn it_continues_after_the_remote_segments_if_only_they_have_more() {
     (0..3).for_each(|at| _ = cluster.stop(at));
     (0..3).for_each(|at| apply(Loss::Restored, &cluster.members[at].disk, &backup));
     (0..3).for_each(|at| cluster.start(at));
+    accept_loss(&mut cluster, 1..4);
     cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
     let partition = replica(&cluster, 1);
     assert_eq!(partition.log_start()..partition.log_end(), Offset(0)..Offset(3));

@@ -2,7 +2,9 @@
 
 use protocol::{
     ErrorCode,
-    messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
+    messages::list_offsets::{
+        ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsTopic,
+    },
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Offset, Timestamp, TopicPartition},
 };
@@ -95,6 +97,19 @@ impl Admin {
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
     ) -> Result<SortedMap<TopicPartition, Offset>, AdminError> {
+        let ends = self.log_end_details(broker, partitions).await?.into_iter();
+        Ok(ends.map(|(partition, end)| (partition, end.offset)).collect())
+    }
+
+    /// Like [`log_ends`](Self::log_ends), with everything else that unclean recovery compares.
+    ///
+    /// # Errors
+    /// There was no response.
+    pub async fn log_end_details(
+        &self,
+        broker: BrokerId,
+        partitions: &SortedSet<TopicPartition>,
+    ) -> Result<SortedMap<TopicPartition, ListOffsetsPartitionResponse>, AdminError> {
         let ends = self.inspect(broker, partitions, Timestamp(-1)).await?.into_iter();
         Ok(ends.filter_map(|(partition, end)| Some((partition, end.ok()?))).collect())
     }
@@ -128,7 +143,7 @@ impl Admin {
         partitions: &SortedSet<TopicPartition>,
     ) -> Result<SortedMap<TopicPartition, Offset>, AdminError> {
         let starts = self.inspect(broker, partitions, Timestamp(-2)).await?.into_iter();
-        Ok(starts.filter_map(|(partition, start)| Some((partition, start.ok()?))).collect())
+        Ok(starts.filter_map(|(partition, start)| Some((partition, start.ok()?.offset))).collect())
     }
 
     async fn inspect(
@@ -136,7 +151,7 @@ impl Admin {
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
         timestamp: Timestamp,
-    ) -> Result<Vec<(TopicPartition, Result<Offset, ErrorCode>)>, AdminError> {
+    ) -> Result<Vec<(TopicPartition, Result<ListOffsetsPartitionResponse, ErrorCode>)>, AdminError> {
         let mut topics = Vec::new();
         partitions.iter().for_each(|partition| add(&mut topics, partition, timestamp));
         let request = ListOffsetsRequest { replica_id: DEBUGGING, isolation_level: 0, topics, timeout_ms: 0 };
@@ -145,7 +160,7 @@ impl Admin {
         let ends = response.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| {
                 let end =
-                    if partition.error_code.is_error() { Err(partition.error_code) } else { Ok(partition.offset) };
+                    if partition.error_code.is_error() { Err(partition.error_code) } else { Ok(partition.clone()) };
                 (TopicPartition::new(topic.name.to_text(), partition.partition_index), end)
             })
         });

@@ -12,6 +12,10 @@
 //!
 //! A log with a later epoch counts as longer: its leader had everything that was committed before.
 //!
+//! A replica that lost the end of its log also reports how much of it was committed and synced. If the longest log ends
+//! below that, nobody is elected until the records are restored, or an unclean election accepts the loss. Crashes and
+//! power failures never cause such a report, because they only lose unsynced records.
+//!
 //! The partition waits for each replica that was in sync ([`PartitionImage::last_known_elr`]), because only that one
 //! may have the last acknowledged records. It does not wait for a replica whose disk was replaced, or whose broker was
 //! unregistered. (One that is unregistered while it is eligible stays so, as in Apache Kafka.) If all that were in sync
@@ -46,8 +50,10 @@
 use std::{cmp::Reverse, ops::Bound, sync::Arc};
 
 use protocol::{
+    bugs,
+    messages::list_offsets::ListOffsetsPartitionResponse,
     sorted::{SortedMap, SortedSet},
-    types::{BrokerId, LeaderEpoch, Monotonic, Offset, Uuid},
+    types::{BrokerId, LeaderEpoch, Monotonic, Offset, OffsetRange, Uuid},
 };
 
 use super::{
@@ -90,6 +96,42 @@ pub struct LogEnd {
     pub epoch: LeaderEpoch,
     /// One past its last record.
     pub offset: Offset,
+    /// One past the last record that the replica knew to be committed, if it has lost that record.
+    pub committed: Option<Offset>,
+}
+
+impl From<&ListOffsetsPartitionResponse> for LogEnd {
+    fn from(response: &ListOffsetsPartitionResponse) -> Self {
+        let committed = Some(response.committed_offset).filter(|offset| *offset != Offset::NONE);
+        Self { epoch: response.leader_epoch, offset: response.offset, committed }
+    }
+}
+
+impl LogEnd {
+    /// The key by which the logs of a partition in `leader_epoch` are compared.
+    ///
+    /// Apache Kafka responds with the partition's epoch, which is above that of any record. And if all records of a log
+    /// have been deleted, their epoch is unknown. Both replicas were most likely in sync with the others, so only the
+    /// offset counts.
+    pub fn length_among(
+        all: &[(BrokerId, Self)],
+        leader_epoch: LeaderEpoch,
+    ) -> impl Fn(&Self) -> (Option<LeaderEpoch>, Offset) + use<> {
+        let is_known = move |epoch: &LeaderEpoch| (LeaderEpoch(0)..leader_epoch).contains(epoch);
+        let latest = all.iter().map(|(_, end)| end.epoch).filter(is_known).max();
+        move |end| match end.offset {
+            Offset::ZERO => (None, end.offset),
+            offset if is_known(&end.epoch) => (Some(end.epoch), offset),
+            offset => (latest.or(Some(LeaderEpoch(0))), offset),
+        }
+    }
+
+    /// The committed offsets that would be lost if this replica became the leader of `all`.
+    #[must_use]
+    pub fn lost_offsets(&self, all: &[(BrokerId, Self)]) -> Option<OffsetRange> {
+        let committed = all.iter().filter_map(|(_, end)| end.committed).max()?;
+        (self.offset < committed).then_some(self.offset..committed)
+    }
 }
 
 /// Where a log ends.
@@ -346,7 +388,9 @@ impl Controller {
             let Some(leaderless) = self.recovery.leaderless.get(key) else { continue };
             let Some(topic) = self.image().topics.by_id(key.0) else { continue };
             let Some(partition) = topic.partitions.get(&key.1) else { continue };
-            if !self.are_comparable(leaderless, partition, sessions) {
+            let is_lossy =
+                || self.lost_offsets(*key, partition).is_some() && !bugs::on("recovery-ignores-committed-offsets");
+            if !self.are_comparable(leaderless, partition, sessions) || is_lossy() {
                 continue;
             }
             let change = PartitionChange {
@@ -367,6 +411,22 @@ impl Controller {
     /// The same, among all partitions.
     pub(super) fn elect_all_longest_logs(&self, sessions: &Sessions) -> Outcome<usize> {
         self.elect_longest_logs(self.recovery.leaderless.keys(), sessions)
+    }
+
+    /// The partitions that have no leader only because the longest log lacks these committed offsets.
+    #[must_use]
+    pub fn blocked_recoveries(&self, sessions: &Sessions) -> Vec<(PartitionKey, OffsetRange)> {
+        let blocked = self.recovery.leaderless.iter().filter_map(|(key, leaderless)| {
+            let partition = self.image().topics.by_id(key.0)?.partitions.get(&key.1)?;
+            let lost = self.lost_offsets(*key, partition)?;
+            self.are_comparable(leaderless, partition, sessions).then_some((*key, lost))
+        });
+        blocked.collect()
+    }
+
+    fn lost_offsets(&self, key: PartitionKey, partition: &PartitionImage) -> Option<OffsetRange> {
+        let ends = self.ranked_ends(key, partition);
+        ends.first()?.1.lost_offsets(&ends)
     }
 
     /// Whether the logs of a leaderless partition have to be compared, and all logs that matter are known.
@@ -416,20 +476,15 @@ impl Controller {
 
     /// The replicas that have answered, the one with the longest log first.
     pub(super) fn longest_logs(&self, key: PartitionKey, partition: &PartitionImage) -> Vec<BrokerId> {
+        self.ranked_ends(key, partition).into_iter().map(|(broker, _)| broker).collect()
+    }
+
+    fn ranked_ends(&self, key: PartitionKey, partition: &PartitionImage) -> Vec<(BrokerId, LogEnd)> {
         let Some(Leaderless { answers, .. }) = self.recovery.leaderless.get(&key) else { return Vec::new() };
         let brokers = partition.replicas.iter().filter_map(|id| self.image().cluster.broker(*id));
         let ends = brokers.filter_map(|broker| Some((broker.id, log_end(answers, broker)?)));
         let mut ends: Vec<(BrokerId, LogEnd)> = ends.collect();
-        // Apache Kafka answers with the partition's epoch, which is above that of any record. And if all records of a
-        // log have been deleted, their epoch is unknown. Both replicas were most likely in sync with the others, so
-        // only the offset counts.
-        let is_known = |end: &LogEnd| (LeaderEpoch(0)..partition.leader_epoch).contains(&end.epoch);
-        let latest = ends.iter().map(|(_, end)| end).filter(|end| is_known(end)).map(|end| end.epoch).max();
-        let length = |end: &LogEnd| match end.offset {
-            Offset::ZERO => (None, end.offset),
-            offset if is_known(end) => (Some(end.epoch), offset),
-            offset => (latest.or(Some(LeaderEpoch(0))), offset),
-        };
+        let length = LogEnd::length_among(&ends, partition.leader_epoch);
         // Without the epochs, a replica that had fallen behind may seem longer, with records of an earlier leader.
         // Without eligible replicas, the ISR may only stand in for a replica whose disk is gone, so it does not count.
         let has_kafka = ends.iter().any(|(_, end)| end.epoch >= partition.leader_epoch);
@@ -442,7 +497,7 @@ impl Controller {
         let was_there = |broker| partition.last_known_elr.contains(&broker) || partition.isr.contains(&broker);
         // The sort is stable, so the order of the replicas decides the rest.
         ends.sort_by_key(|&(id, end)| Reverse((was_in_sync(id, &end), length(&end), can_lead(id), was_there(id))));
-        ends.into_iter().map(|(broker, _)| broker).collect()
+        ends
     }
 }
 

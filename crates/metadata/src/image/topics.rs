@@ -70,6 +70,9 @@ pub struct PartitionImage {
     /// eligible any more, their logs are compared before one of them leads. Empty once a leader has shown that it is
     /// alive.
     pub last_known_elr: Vec<BrokerId>,
+    /// Replicas that have not been in the ISR since the last unclean election, which may have given up records that
+    /// they knew to be committed. Replay derives this list, so only snapshots store it.
+    pub superseded_replicas: Vec<BrokerId>,
     /// The leader; `None` while no replica can lead.
     pub leader: Option<BrokerId>,
     /// Whether the leader was elected from outside the ISR and may lack records.
@@ -90,6 +93,7 @@ impl PartitionImage {
             adding_replicas: record.adding_replicas,
             eligible_leader_replicas: record.eligible_leader_replicas.unwrap_or_default(),
             last_known_elr: record.last_known_elr.unwrap_or_default(),
+            superseded_replicas: record.superseded_replicas,
             leader: (record.leader != NO_LEADER).then_some(record.leader),
             leader_recovery_state: recovery_state(record.leader_recovery_state)?,
             leader_epoch: record.leader_epoch,
@@ -115,6 +119,7 @@ impl PartitionImage {
             directories: if level.has_directories() { self.directories.clone() } else { Vec::new() },
             eligible_leader_replicas: some(&self.eligible_leader_replicas),
             last_known_elr: some(&self.last_known_elr),
+            superseded_replicas: self.superseded_replicas.clone(),
         }
     }
 
@@ -143,6 +148,12 @@ impl PartitionImage {
         if record.leader != NO_LEADER_CHANGE {
             self.leader = (record.leader != NO_LEADER).then_some(record.leader);
             self.leader_epoch.0 = self.leader_epoch.0.wrapping_add(1);
+        }
+        if self.leader.is_some() {
+            if self.leader_recovery_state == LeaderRecoveryState::Recovering {
+                self.superseded_replicas.clone_from(&self.replicas);
+            }
+            self.superseded_replicas.retain(|id| self.replicas.contains(id) && !self.isr.contains(id));
         }
         self.partition_epoch = self.partition_epoch.wrapping_add(1);
         Ok(())

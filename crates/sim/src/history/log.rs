@@ -88,6 +88,10 @@ impl PartitionLog {
         Ok(())
     }
 
+    pub(crate) fn value_at(&self, offset: i64) -> Option<u64> {
+        self.by_offset.get(&offset).map(|known| known.value)
+    }
+
     /// Checks the log after a restart, and forgets records that were lost in an allowed way.
     ///
     /// # Errors

@@ -30,10 +30,17 @@ impl LogDir {
         })
     }
 
+    /// How far a log was committed and synced before it lost its end. After a crash, both checkpoints lag.
+    #[must_use]
+    pub fn committed_before(&self, partition: &TopicPartition, lost: LostEnd) -> Offset {
+        self.checkpoint(Checkpoint::HighWatermark, partition).unwrap_or_default().min(lost.expected)
+    }
+
     /// Lets a log open at its real end.
     ///
-    /// A follower's log starts empty instead if compaction had already passed that end. The leader may have removed
-    /// tombstones and transaction markers since, so appending to the old records could bring deleted keys back.
+    /// With `may_miss_tombstones`, the log starts empty instead if compaction had already passed that end. That is for
+    /// the follower of a leader that does not report which tombstones and transaction markers it has purged: appending
+    /// to the old records could bring deleted keys back.
     ///
     /// # Returns
     /// The new name of the directory, if it was [set aside](Self::set_aside).
@@ -44,12 +51,12 @@ impl LogDir {
         &self,
         partition: &TopicPartition,
         lost: LostEnd,
-        is_follower: bool,
+        may_miss_tombstones: bool,
         unique: Uuid,
     ) -> Result<Option<PathBuf>, DiskError> {
         let end = lost.end.min(lost.expected);
         let is_outdated = self.checkpoint(Checkpoint::Cleaner, partition).is_some_and(|cleaned| cleaned > end);
-        if lost.end == Offset::ZERO || is_outdated && is_follower {
+        if lost.end == Offset::ZERO || is_outdated && may_miss_tombstones {
             return self.start_empty(partition, unique);
         }
         self.shortened.lock().insert(partition.clone());

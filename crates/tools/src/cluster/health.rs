@@ -1,5 +1,7 @@
 //! The state of partitions, and why some of their replicas are missing.
 
+use std::ops::Range;
+
 use client::cluster::{Partition, Topic};
 use protocol::{
     sorted::SortedMap,
@@ -52,6 +54,8 @@ pub enum Why {
     /// It is in a log directory that its broker no longer has, and there is no leader to copy it from.
     LogMissing,
     DiskFull,
+    /// It lost committed records from the end of its log, and no available replica has them.
+    LostEnd,
     /// Its broker can make no new connection to the leader.
     CutOff,
     /// The configs of its topic name it as throttled, and a broker has a limit.
@@ -85,6 +89,7 @@ impl Why {
             Self::LogOffline => "log_offline",
             Self::LogMissing => "log_missing",
             Self::DiskFull => "disk_full",
+            Self::LostEnd => "lost_end",
             Self::CutOff => "cut_off",
             Self::Throttled => "throttled",
             Self::Behind | Self::Stuck => "behind",
@@ -107,6 +112,8 @@ pub struct Health {
     pub lags: SortedMap<BrokerId, Lag>,
     /// Brokers that are down and may have records that the others lack, while the partition has no leader.
     pub awaited: Vec<BrokerId>,
+    /// Committed offsets that no available replica has, while the partition has no leader.
+    pub lost_offsets: Option<Range<i64>>,
 }
 
 impl Health {
@@ -152,7 +159,15 @@ impl Health {
             () if in_sync == least || !racks().tolerate_a_failure(min_isr.racks, &partition.isr) => State::AtMinIsr,
             () => State::UnderReplicated,
         };
-        Self { state, replicas, missing, slow: SortedMap::new(), lags: SortedMap::new(), awaited: Vec::new() }
+        Self {
+            state,
+            replicas,
+            missing,
+            slow: SortedMap::new(),
+            lags: SortedMap::new(),
+            awaited: Vec::new(),
+            lost_offsets: None,
+        }
     }
 
     /// Whether all missing replicas have all records, and nothing is known to keep them out of sync.
@@ -167,7 +182,7 @@ impl Health {
 
     /// Whether a replica that works could lead after an unclean election.
     pub fn has_unclean_candidate(&self) -> bool {
-        self.missing.values().any(|why| *why == Why::Stuck)
+        self.missing.values().any(|why| matches!(why, Why::Stuck | Why::LostEnd))
     }
 }
 
@@ -331,6 +346,7 @@ mod tests {
                     slow: SortedMap::new(),
                     lags,
                     awaited: Vec::new(),
+                    lost_offsets: None,
                 },
             }
         };

@@ -93,6 +93,7 @@ impl ToJson for ClusterReport {
                 "state": one.health.state.key(),
                 "missing_replicas": replicas(&one.health, &one.health.missing),
                 "awaited_brokers": one.health.awaited.to_json(),
+                "lost_offsets": one.health.lost_offsets.clone().map(|lost| offset_ranges(&[lost])),
             })
         });
         json!({

@@ -14,6 +14,7 @@ use super::{
     Brokers, ages_ms,
     health::{Health, Why},
     join_all,
+    lost_ends::{self, LostEnd},
 };
 
 /// For at most this many partitions of a broker, we look up the age of the missing records, because that means reading
@@ -90,13 +91,17 @@ async fn measure(admin: &Admin, brokers: &mut Brokers, queries: &mut [LagQuery<'
     logs.retain(|id, _| brokers.is_reachable(*id));
     let topics = logs.values().flat_map(SortedSet::iter).map(|partition| partition.topic.as_str());
     let topics = topics.collect::<SortedSet<_>>();
-    let (awaited, ends, slowness) = tokio::join!(
-        awaited(admin, brokers, queries, by),
+    let ((awaited, mut lost), ends, slowness) = tokio::join!(
+        why_leaderless(admin, brokers, queries, by),
         log_ends(admin, &logs, queries, by),
         Slowness::find(admin, logs.keys().copied(), &topics, by),
     );
     for query in queries.iter_mut().filter(|query| query.leader.is_none()) {
         query.health.awaited = awaited.get(&query.partition).cloned().unwrap_or_default();
+        if let Some(LostEnd { offsets, brokers }) = lost.remove(&query.partition) {
+            query.health.lost_offsets = Some(offsets.start.0..offsets.end.0);
+            query.health.missing.extend(brokers.into_iter().map(|id| (id, Why::LostEnd)));
+        }
     }
     let is_led = |query: &LagQuery<'_>| query.leader.is_some_and(|leader| brokers.is_reachable(leader));
     let mut queries = queries.iter_mut().filter(|query| can_tell(query) && is_led(query)).collect::<Vec<_>>();
@@ -157,21 +162,25 @@ async fn whole_logs(admin: &Admin, queries: &[&mut LagQuery<'_>], by: Instant) -
     starts.filter(|(_, start)| *start == Offset(0)).map(|(partition, _)| partition).collect()
 }
 
-/// The brokers that have to come back before partitions can have a leader.
-async fn awaited(
+/// The brokers that have to come back before partitions can have a leader, and what the other replicas have lost.
+async fn why_leaderless(
     admin: &Admin,
     brokers: &Brokers,
     queries: &[LagQuery<'_>],
     by: Instant,
-) -> SortedMap<TopicPartition, Vec<BrokerId>> {
+) -> (SortedMap<TopicPartition, Vec<BrokerId>>, SortedMap<TopicPartition, LostEnd>) {
     let leaderless = queries.iter().filter(|query| query.leader.is_none());
     let topics = leaderless.map(|query| query.partition.topic.as_str()).collect::<SortedSet<_>>();
     if topics.is_empty() {
-        return SortedMap::new();
+        return Default::default();
     }
     let topics = topics.iter().copied().collect::<Vec<_>>();
-    let asked = timeout_at(by, admin.awaited(&topics, |id| brokers.is_available(id))).await;
-    asked.ok().and_then(Result::ok).unwrap_or_default()
+    let is_available = |id| brokers.is_available(id);
+    let (awaited, lost) = tokio::join!(
+        timeout_at(by, admin.awaited(&topics, is_available)),
+        timeout_at(by, lost_ends::find(admin, &topics, is_available)),
+    );
+    (awaited.ok().and_then(Result::ok).unwrap_or_default(), lost.unwrap_or_default())
 }
 
 /// The ends of the logs, by broker. Followers are asked first: otherwise records that are written meanwhile could make

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     Error, ToJson,
-    cluster::{Brokers, NewLeaderWarning, log_faults},
+    cluster::{Brokers, NewLeaderWarning, log_faults, lost_ends},
     error::{Operation, RequiredAcl, ResultExt as _},
     group::BeyondEnd,
     hidden::may_hide_topics,
@@ -65,6 +65,8 @@ pub struct Loss {
     /// Whether the remote store may have later records than the candidates, and an empty one would keep them. A broker
     /// of Apache Kafka does not.
     pub is_tiered: bool,
+    /// Where the committed records ended, according to the candidates that have lost some.
+    committed: Option<Offset>,
     /// The same as `groups`, for all that read the partition.
     readers: Vec<(String, Offset)>,
 }
@@ -83,11 +85,12 @@ impl Loss {
         self.is_tiered && self.ends.contains(&Some(Offset::ZERO))
     }
 
-    /// How many offsets are lost at least, if a group shows that any are.
+    /// How many offsets are lost at least, if a group or a candidate shows that any are.
     #[must_use]
     pub fn at_least(&self) -> Option<i64> {
-        let read = self.groups.iter().map(|(_, offset)| offset.0).max().filter(|_| !self.may_keep_copies())?;
-        Some(read - self.end()?.1.0).filter(|lost| *lost > 0)
+        let read = self.groups.iter().map(|(_, offset)| *offset);
+        let committed = read.chain(self.committed).max().filter(|_| !self.may_keep_copies())?;
+        Some(committed.0 - self.end()?.1.0).filter(|lost| *lost > 0)
     }
 }
 
@@ -199,6 +202,7 @@ impl ElectPlan {
         let topics = self.topics();
         let topics = topics.iter().map(String::as_str).collect::<Vec<_>>();
         let awaited = admin.awaited(&topics, |id| up.contains(&id)).await.unwrap_or_default();
+        let lost = lost_ends::find(admin, &topics, |id| up.contains(&id)).await;
         let tiered = tiered_among(admin, &topics).await;
         let (mut ends, mut of_milena) = (SortedMap::new(), Vec::new());
         for id in up.iter() {
@@ -218,7 +222,8 @@ impl ElectPlan {
             let read = readers.groups.iter().filter_map(|(id, offsets)| Some((id.clone(), *offsets.get(name)?)));
             let is_tiered = tiered.contains(&name.topic) && election.candidates.iter().all(|id| of_milena.contains(id));
             let awaited = awaited.get(name).cloned();
-            let mut loss = Loss { ends, awaited, is_tiered, groups: Vec::new(), readers: read.collect() };
+            let committed = lost.get(name).map(|lost| lost.offsets.end);
+            let mut loss = Loss { ends, awaited, is_tiered, committed, groups: Vec::new(), readers: read.collect() };
             if let Some((end, _)) = loss.end() {
                 loss.groups = loss.readers.iter().filter(|(_, offset)| *offset > end).cloned().collect();
             }

@@ -39,6 +39,9 @@ pub struct ListOffsetsPartition {
     /// Milena extension: whether to return `data_end_offset`.
     #[field(versions = "6+", tag = 20000, ignorable)]
     pub include_data_end: bool,
+    /// Milena extension: whether to return `purged_offset`.
+    #[field(versions = "6+", tag = 20001, ignorable)]
+    pub include_purged: bool,
 }
 
 /// The partitions of one topic.
@@ -83,6 +86,12 @@ pub struct ListOffsetsPartitionResponse {
     /// Milena extension: only transaction markers lie between here and the high watermark; -1 unless requested.
     #[field(versions = "6+", default = Offset(-1), tag = 20000, ignorable)]
     pub data_end_offset: Offset,
+    /// Milena extension: the `purged_offset` that followers get with each fetch; -1 unless requested.
+    #[field(versions = "6+", default = Offset(-1), tag = 20001, ignorable)]
+    pub purged_offset: Offset,
+    /// Milena extension: where the committed records ended, if the replica has lost some of them; otherwise -1.
+    #[field(versions = "6+", default = Offset(-1), tag = 20002, ignorable)]
+    pub committed_offset: Offset,
 }
 
 /// The partitions of one topic.

@@ -129,6 +129,9 @@ pub struct PartitionRecord {
     /// The replicas that were eligible and stopped uncleanly, or who led last; null if there are none.
     #[field(versions = "2+", tag = 2, nullable)]
     pub last_known_elr: Option<Vec<BrokerId>>,
+    /// Milena extension: the replicas that have not been in the ISR since the last unclean election.
+    #[field(tag = 20000, ignorable)]
+    pub superseded_replicas: Vec<BrokerId>,
 }
 
 /// One config of one resource; a null value removes it.

@@ -121,7 +121,7 @@ impl Topics {
         timestamp: Timestamp,
     ) -> ListOffsetsRequest<'static> {
         let partitions = partitions.map(|((id, partition_index), current_leader_epoch)| {
-            (id, ListOffsetsPartition { partition_index, current_leader_epoch, timestamp, include_data_end: false })
+            (id, ListOffsetsPartition { partition_index, current_leader_epoch, timestamp, ..Default::default() })
         });
         let topics = self.group(partitions, |name, _, partitions| ListOffsetsTopic { name, partitions });
         ListOffsetsRequest { replica_id: BrokerId(-1), isolation_level: 0, topics, timeout_ms: 10_000 }

@@ -96,7 +96,7 @@ impl Partition {
         self.inner().log.is_cleaning()
     }
 
-    pub(in crate::replicas) fn compaction(&self) -> Compaction {
+    pub(crate) fn compaction(&self) -> Compaction {
         self.inner().compaction()
     }
 

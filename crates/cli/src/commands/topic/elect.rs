@@ -128,8 +128,8 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     }
     out.table(&table, 0)?;
     out.line("")?;
-    out.line("All records from these offsets on will be lost, including acknowledged ones. Only the")?;
-    out.line("brokers that are down know how many there are. If they return, they truncate their logs.")?;
+    out.line("All records from these offsets on will be lost, including acknowledged ones. There")?;
+    out.line("may be more than shown. Brokers that are down truncate their logs if they return.")?;
     out.line("If the new leader was the leader before, the loss may begin earlier.")?;
     out.line("Records that were trimmed in the meantime may reappear.")?;
     if losses().any(|(_, loss)| loss.is_tiered && loss.ends.iter().any(|end| *end != Some(Offset::ZERO))) {

@@ -198,6 +198,35 @@ fn the_only_replica_is_restored_from_a_backup_or_gives_up_its_records_in_the_con
 }
 
 #[test]
+fn a_log_end_that_every_replica_lost_is_restored_or_given_up_by_an_unclean_election() {
+    const OFFLINE: &str = "partitions_offline";
+    let mut site = Site::of(&[1], &[2, 3]);
+    fill(&site, "2:3");
+    let backup = fs::read(segment(&site, 2, 3)).unwrap();
+    let lose_end = |site: &mut Site| {
+        site.ok("cluster can-stop 3 --wait");
+        [3, 2].into_iter().for_each(|id| site.stop(id));
+        [2, 3].into_iter().for_each(|id| corrupt(site, id, 3));
+        [2, 3].into_iter().for_each(|id| site.start(id));
+        let problem = site.problem(OFFLINE, "If a backup has these records");
+        assert!(problem.text.contains("has the committed offset 3 of orders-0"), "{}", problem.text);
+        problem
+    };
+    lose_end(&mut site);
+    site.stop(2);
+    fs::write(segment(&site, 2, 3), backup).unwrap();
+    site.start(2);
+    site.recovers_from(OFFLINE);
+    assert_eq!(site.ok("consume orders"), RECORDS);
+
+    let problem = lose_end(&mut site);
+    assert!(site.ok("topic elect --unclean orders --dry-run").contains("at least 1"));
+    problem.follow_and_agree("topic elect");
+    site.recovers_from(OFFLINE);
+    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
+}
+
+#[test]
 fn remote_storage_repairs_the_only_replica() {
     let (mut site, store) = (Site::new(&[1]), tempfile::tempdir().unwrap());
     let tiers = format!("milena.remote.storage={}\nremote.log.manager.task.interval.ms=200", store.path().display());

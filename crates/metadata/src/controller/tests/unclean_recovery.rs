@@ -65,7 +65,7 @@ fn answer(world: &mut World, id: i32, epoch: i32, offset: i64) {
     let wanted = world.controller.logs_to_compare(BrokerId(id), None, 10);
     let [(question, name)] = &wanted[..] else { panic!("broker {id} is not asked: {wanted:?}") };
     assert_eq!(&**name, "t");
-    let end = LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(offset) };
+    let end = LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(offset), committed: None };
     world.controller.note_log_ends(BrokerId(id), world.epoch(id), &[(*question, Some(end))]);
     decide(world, question.key);
 }
@@ -339,7 +339,7 @@ fn an_answer_from_before_the_last_leader_does_not_count() {
     answer(&mut world, 2, 0, 90);
     assert_eq!(leader(&world), Some(1));
     restart(&mut world, 1);
-    let end = LogEnd { epoch: LeaderEpoch(0), offset: Offset(90) };
+    let end = LogEnd { epoch: LeaderEpoch(0), offset: Offset(90), committed: None };
     world.controller.note_log_ends(BrokerId(2), world.epoch(2), &[(early, Some(end))]);
     answer(&mut world, 1, 0, 95);
     assert_eq!(leader(&world), None, "broker 2 may have fetched more since");
@@ -428,7 +428,7 @@ fn the_answer_of_a_replica_does_not_outlive_its_log() {
     for is_late in [false, true] {
         let mut world = moving(&[1, 2], &[3, 4]);
         let question = world.controller.logs_to_compare(BrokerId(3), None, 10)[0].0;
-        let ends = [(question, Some(LogEnd { epoch: LeaderEpoch(0), offset: Offset(300) }))];
+        let ends = [(question, Some(LogEnd { epoch: LeaderEpoch(0), offset: Offset(300), committed: None }))];
         for wanted in [None, Some(&[3, 4][..])] {
             if is_late == wanted.is_some() {
                 world.controller.note_log_ends(BrokerId(3), world.epoch(3), &ends);
@@ -717,4 +717,16 @@ fn once_a_leader_has_changed_the_isr_earlier_unclean_stops_are_forgotten() {
     });
     let partition = world.partition("t", 0);
     assert_eq!((partition.isr, partition.last_known_elr), (ids(&[1, 2, 3]), vec![]));
+}
+
+#[test]
+fn an_unclean_election_supersedes_the_other_replicas_until_they_rejoin_the_isr() {
+    let mut world = three("2");
+    (1..=3).for_each(|id| restart(&mut world, id));
+    (1..=3).for_each(|id| answer(&mut world, id, 0, 300));
+    assert_eq!(world.partition("t", 0).superseded_replicas, ids(&[2, 3]));
+    agree(&mut world, &[1]);
+    assert_eq!(agree(&mut world, &[1, 2]).superseded_replicas, ids(&[3]));
+    let record = agree(&mut world, &[1]).to_record(Uuid::ZERO, 0, world.controller.image().metadata_version());
+    assert_eq!(record.superseded_replicas, ids(&[3]));
 }

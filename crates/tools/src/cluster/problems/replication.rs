@@ -1,5 +1,7 @@
 //! Partitions that are offline or under-replicated, and brokers that are down.
 
+use std::ops::Range;
+
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Timestamp, TopicPartition},
@@ -19,7 +21,14 @@ use crate::cluster::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicationProblem {
     /// Partitions that lack replicas on the same brokers, mainly because of `cause`.
-    Outage { cause: Why, effects: Effects, replicas: Vec<MissingReplicas>, offline_dirs: Vec<OfflineDir> },
+    Outage {
+        cause: Why,
+        effects: Effects,
+        replicas: Vec<MissingReplicas>,
+        offline_dirs: Vec<OfflineDir>,
+        /// Committed offsets that no available replica has.
+        lost: Vec<(TopicPartition, Range<i64>)>,
+    },
     /// A broker that is down or unreachable, although no partition shows it.
     BrokerUnavailable {
         id: BrokerId,
@@ -69,6 +78,7 @@ pub enum ReplicationRemedy {
     },
     RepairLogsAndRestart(Vec<BrokerId>),
     RestoreLogDir(Vec<BrokerId>),
+    RestoreLostEnd,
     FixConnectionToLeader(Vec<BrokerId>),
     RemoveThrottle {
         topic: String,
@@ -193,7 +203,9 @@ pub(super) fn problem(snapshot: &ClusterSnapshot, causes: &RootCauses<'_>, outag
     remedies.extend(last_resorts.into_iter().flatten().map(Remedy::Replication));
     let effects = Effects::of(snapshot, &outage.unhealthy);
     let severity = effects.severity();
-    let detail = ReplicationProblem::Outage { cause: outage.why, effects, replicas, offline_dirs };
+    let lost =
+        outage.offline().filter_map(|one| Some((one.partition.clone(), one.health.lost_offsets.clone()?))).collect();
+    let detail = ReplicationProblem::Outage { cause: outage.why, effects, replicas, offline_dirs, lost };
     causes.problem(severity, Detail::Replication(detail), &unavailable, remedies).since(since)
 }
 
@@ -225,6 +237,7 @@ fn restore_replicas(
         }
         Why::LogOffline => ReplicationRemedy::RepairLogsAndRestart(brokers),
         Why::LogMissing => ReplicationRemedy::RestoreLogDir(brokers),
+        Why::LostEnd => ReplicationRemedy::RestoreLostEnd,
         Why::CutOff => ReplicationRemedy::FixConnectionToLeader(brokers),
         Why::Throttled => {
             let topic = outage.unhealthy[0].partition.topic.clone();

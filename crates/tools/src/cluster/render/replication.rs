@@ -1,25 +1,33 @@
 //! Offline and under-replicated partitions, and brokers that are down.
 
+use std::{ops::Range, slice};
+
 use client::escape::operands;
 use metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
-use protocol::{sorted::SortedMap, types::BrokerId};
-
-use super::{disks, partitions, states::reason, verb, when};
-use crate::cluster::{
-    BrokerState, Downtime, Part, Sentence,
-    health::Why,
-    problems::replication::{Effects, MissingReplicas, ReplicationProblem, ReplicationRemedy},
-    sentence::say,
+use protocol::{
+    sorted::SortedMap,
+    types::{BrokerId, TopicPartition},
 };
 
-/// How many topics a suggested command lists.
+use super::{disks, name, partitions, states::reason, verb, when};
+use crate::{
+    cluster::{
+        BrokerState, Downtime, Part, Sentence,
+        health::Why,
+        problems::replication::{Effects, MissingReplicas, ReplicationProblem, ReplicationRemedy},
+        sentence::say,
+    },
+    human,
+};
+
+/// How many topics or partitions a problem lists.
 const LISTED_MAX: usize = 5;
 
 pub(super) fn describe(problem: &ReplicationProblem) -> (Sentence, Sentence) {
     match problem {
-        ReplicationProblem::Outage { effects: of_outage, replicas, offline_dirs, .. } => {
+        ReplicationProblem::Outage { effects: of_outage, replicas, offline_dirs, lost, .. } => {
             let dirs = offline_dirs.iter().map(disks::is_offline).collect::<Sentence>();
-            (effects(of_outage), missing_replicas(replicas).then(dirs))
+            (effects(of_outage), missing_replicas(replicas).then(dirs).then(lost_offsets(lost)))
         }
         ReplicationProblem::BrokerUnavailable { id, state, downtime, error, in_sync } => {
             let mut why = downtime.map(|downtime| has_been_down(say!["it"], downtime)).unwrap_or_default();
@@ -39,6 +47,14 @@ pub(super) fn describe(problem: &ReplicationProblem) -> (Sentence, Sentence) {
 fn has_been_down(subject: Sentence, downtime: Downtime) -> Sentence {
     let running = "its process is running and fetching metadata, but has not joined the cluster";
     say![subject, format!(" has been down for {downtime}")].then_if(downtime.is_fetching_metadata, running)
+}
+
+fn lost_offsets(lost: &[(TopicPartition, Range<i64>)]) -> Sentence {
+    let listed = lost.iter().take(LISTED_MAX).map(|(partition, offsets)| {
+        let offsets = human::offsets(slice::from_ref(offsets));
+        say!["no available replica has the committed ", offsets, " of ", name(&partition.to_string())]
+    });
+    listed.collect::<Sentence>().then_if(lost.len() > LISTED_MAX, "other partitions have lost records too")
 }
 
 fn missing_replicas(replicas: &[MissingReplicas]) -> Sentence {
@@ -104,6 +120,10 @@ pub(super) fn advise(remedy: &ReplicationRemedy) -> Sentence {
         ReplicationRemedy::RestoreLogDir(brokers) => {
             say!["if a directory was removed from log.dirs or its disk was replaced, put it back and restart ", brokers]
         }
+        ReplicationRemedy::RestoreLostEnd => say![
+            "if a backup has these records, stop one of these brokers, restore the partition's directory, and start \
+             the broker again"
+        ],
         ReplicationRemedy::FixConnectionToLeader(brokers) => {
             say![
                 "fix the connection to the leader. For the cause, look for \"this node cannot\" in the server log of ",
