@@ -30,7 +30,7 @@ pub use mirrors::{
     MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, MirrorTopicStatus, SyncFault, SyncStatus,
     SyncTask,
 };
-pub use repair::{RepairState, RepairStatus, RepairTotals, ScrubStatus};
+pub use repair::{RepairState, RepairStatus, RepairTotals, ScrubStatus, SetAside};
 pub use storage::{RemoteStorageFailure, StorageStatus, UnreadableRecords, UntrackedSegments};
 
 use crate::types::BrokerId;
@@ -56,6 +56,8 @@ impl Sections {
     pub const RETENTION: Self = Self(1 << 5);
     /// [`NodeStatus::mirrors`]. `ClusterAction` suffices for this section too.
     pub const MIRRORS: Self = Self(1 << 6);
+    /// [`NodeStatus::set_aside`]. The broker lists its directories for each request.
+    pub const SET_ASIDE: Self = Self(1 << 7);
     /// Everything that a diagnosis of the cluster needs.
     pub const HEALTH: Self = Self(Self::CHECKS.0 | Self::STORAGE.0 | Self::QUOTAS.0 | Self::MIRRORS.0);
 
@@ -109,6 +111,7 @@ pub struct NodeStatus {
     pub retention_grace_ms: Option<u64>,
     /// One for each mirror of the cluster. `None` from a node that does not support mirrors.
     pub mirrors: Option<Vec<MirrorStatus>>,
+    pub set_aside: Option<Bounded<SetAside>>,
 }
 
 impl NodeStatus {

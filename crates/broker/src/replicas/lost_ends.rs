@@ -9,7 +9,11 @@ use metadata::{
     image::{LeaderRecoveryState, directory},
 };
 use parking_lot::Mutex;
-use protocol::{sorted::SortedMap, types::LeaderEpoch};
+use protocol::{
+    sorted::SortedMap,
+    status::{Bounded, LogCheck, SetAside},
+    types::LeaderEpoch,
+};
 use replication::{
     lost_end::{Leadership, ReplicaView, Report, Resolution, Withdrawal},
     remote_log::PartitionKey,
@@ -17,7 +21,7 @@ use replication::{
 use storage::LostEnd;
 
 use super::{Replicas, partition::Partition};
-use crate::published::Published;
+use crate::{published::Published, stall::LockTimeout};
 
 /// See the [module](self). No other lock is taken while this one is held.
 #[derive(Debug, Default)]
@@ -134,6 +138,22 @@ impl Replicas {
             let view = entry.view(&self.published, partition.key());
             view.is_some_and(|view| view.is_eligible && entry.withdrawal.resolution(view).is_none())
         })
+    }
+
+    /// What replicas kept when they started over; `None` if a disk does not respond or fails.
+    pub(crate) fn set_aside_files(&self) -> Option<Bounded<SetAside>> {
+        let mut all = Vec::new();
+        for dir in self.dirs.online() {
+            all.extend(storage::blocking::during(|| dir.log_dir.stray_dirs()).ok()?);
+        }
+        for partition in self.topics.all_partitions().into_iter().filter(|partition| partition.is_open()) {
+            if partition.is_stalled(LockTimeout::Long) {
+                return None;
+            }
+            all.extend(partition.with_log(|log| Ok(log.outdated_files())).ok()?.map(|path| (partition.name(), path)));
+        }
+        let all = all.into_iter().map(|(partition, path)| SetAside { partition, path: path.display().to_string() });
+        Some(Bounded::first(LogCheck::FAULTS_MAX, all))
     }
 
     /// The partitions whose logs are closed because they lost their ends.

@@ -62,6 +62,12 @@ impl Log {
         truncated
     }
 
+    /// A pattern that matches what [`Log::restart_outdated`] has kept, if anything.
+    #[must_use]
+    pub fn outdated_files(&self) -> Option<PathBuf> {
+        self.preserved.has_outdated.then(|| self.dir.join(format!("{OUTDATED_PREFIX}*")))
+    }
+
     /// Deletes what [`Log::restart_outdated`] has kept. Call this once the log has caught up. After an error, the next
     /// start finds the remaining files.
     pub fn remove_outdated(&mut self) {

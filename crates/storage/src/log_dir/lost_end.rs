@@ -7,7 +7,10 @@ use std::path::PathBuf;
 use protocol::types::{LeaderEpoch, Offset, Timestamp, TopicPartition, Uuid};
 
 use super::LogDir;
-use crate::{Checkpoint, DiskError, Log, LogConfig, LostEnd, OpenError, OpenWarning};
+use crate::{
+    Checkpoint, DiskError, Log, LogConfig, LostEnd, OpenError, OpenWarning,
+    names::{DirName, parse_dir_name},
+};
 
 impl LogDir {
     /// Like [`open_log`](Self::open_log), for a partition that has replicas on other brokers.
@@ -71,6 +74,20 @@ impl LogDir {
             self.shared.save(kind)?;
         }
         Ok(None)
+    }
+
+    /// The directories that were [set aside](Self::set_aside), and still exist.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn stray_dirs(&self) -> Result<Vec<(TopicPartition, PathBuf)>, DiskError> {
+        let strays = self.disk().list(self.path())?.into_iter().filter_map(|entry| {
+            match [&*entry.name, entry.name.rsplit_once('.')?.0].map(parse_dir_name) {
+                [DirName::Aside, DirName::Partition(partition)] => Some((partition, self.path().join(&entry.name))),
+                _ => None,
+            }
+        });
+        Ok(strays.collect())
     }
 
     /// Lets a closed log open empty. Returns the new name of its directory, if it had one.

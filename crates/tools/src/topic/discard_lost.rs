@@ -10,7 +10,7 @@ use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     ErrorCode,
     sorted::SortedSet,
-    status::{LogFault, UnreadableRecords},
+    status::{LogFault, Sections, UnreadableRecords},
     types::{BrokerId, Offset, TopicPartition, Uuid},
 };
 use serde_json::json;
@@ -71,7 +71,7 @@ impl Loss {
 }
 
 /// What giving up records does beyond losing them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiscardWarning {
     Compacted,
     /// The user may not see the topic's configs.
@@ -79,6 +79,11 @@ pub enum DiscardWarning {
     Internal,
     Schemas,
     Transactions,
+    SetAside {
+        broker: BrokerId,
+        path: String,
+    },
+    SetAsideUnknown(BrokerId),
 }
 
 impl fmt::Display for DiscardWarning {
@@ -95,6 +100,8 @@ impl fmt::Display for DiscardWarning {
                 "the schema registry stores its schemas in this topic. Records that use a lost schema cannot be decoded",
             ),
             Self::Transactions => f.write_str("transactions with records at these offsets will be incomplete"),
+Self::SetAside { broker, path } => write!(f, "broker {broker} has set aside {path}, which may still have these records"),
+Self::SetAsideUnknown(broker) => write!(f, "broker {broker} did not report whether it has set aside files with these records"),
         }
     }
 }
@@ -123,6 +130,7 @@ impl DiscardPlan {
             let mut plan = Self::of(&topic, &faults).about(Resource::topic(name))?;
             if !plan.losses.is_empty() {
                 plan.warnings = warnings(admin, name).await;
+                plan.warnings.extend(plan.set_aside_files(admin, &topic).await);
             }
             Ok::<_, Error>(plan)
         };
@@ -165,6 +173,24 @@ impl DiscardPlan {
         let unverified = replicas(topic).into_iter().filter(|id| !is_verified(id)).collect();
         let (topic, id) = (topic.name.clone(), topic.id);
         Ok(Self { topic, id, losses, unverified, has_more, warnings: Vec::new(), is_applied: false })
+    }
+
+    /// A repair does not use these files, but an operator may be able to recover the records from them.
+    async fn set_aside_files(&self, admin: &Admin, topic: &Topic) -> Vec<DiscardWarning> {
+        let lost = self.losses.iter().map(|loss| &loss.partition).collect::<SortedSet<_>>();
+        let affected =
+            topic.partitions.iter().filter(|it| lost.contains(&&TopicPartition::new(&*topic.name, it.index)));
+        let brokers = affected.flat_map(|partition| partition.replicas.iter().copied()).collect::<SortedSet<_>>();
+        let mut warnings = Vec::new();
+        for broker in brokers {
+            let files = admin.node_status(broker, Sections::SET_ASIDE).await.ok().and_then(|it| it.node.set_aside);
+            if files.as_ref().is_none_or(|files| files.omitted > 0) {
+                warnings.push(DiscardWarning::SetAsideUnknown(broker));
+            }
+            let files = files.unwrap_or_default().items.into_iter().filter(|it| lost.contains(&&it.partition));
+            warnings.extend(files.map(|it| DiscardWarning::SetAside { broker, path: it.path }));
+        }
+        warnings
     }
 
     /// The number of lost offsets. One that several replicas report counts once.

@@ -27,6 +27,7 @@ structs! {
         11: controllers,
         12: retention_grace_ms,
         13: mirrors,
+        14: set_aside,
     }
     Bounded<T> { 0: items, 1: omitted }
     Range<T> { 0: start, 1: end }
@@ -44,6 +45,7 @@ structs! {
     LogCheck { 0: faults, 1: is_complete, 2: repairs, 3: scrub }
     LogFault { 0: topic, 1: partition, 2: kind, 3: repair }
     RepairStatus { 0: state, 1: holes }
+    SetAside { 0: partition, 1: path }
     RepairTotals { 0: segments, 1: bytes, 2: indexes, 3: discarded_offsets }
     ScrubStatus { 0: percent, 1: is_running, 2: is_enabled, 3: last_completed_ms }
     PeerFailure { 0: peer, 1: is_controller, 2: listener, 3: stage, 4: cause, 5: reason }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::Bounded;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, TopicPartition};
 
 /// The repair of one log. A *hole* is a range of offsets that the replica should have, but cannot read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,14 @@ pub enum RepairState {
     Lost,
     /// Reported by a newer release.
     Unknown,
+}
+
+/// Segments that a replica kept when it started over. Repairs do not read them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetAside {
+    pub partition: TopicPartition,
+    /// A directory, or a pattern that matches the files.
+    pub path: String,
 }
 
 /// What a broker has repaired since it started.

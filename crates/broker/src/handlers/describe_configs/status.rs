@@ -70,6 +70,7 @@ fn report(node: &Node, sections: Sections, now: Monotonic) -> StatusReport {
         controllers: sections.contains(Sections::CONTROLLERS).then(|| controllers(node)),
         retention_grace_ms: sections.contains(Sections::RETENTION).then(|| node.replicas.retention_grace_ms()),
         mirrors: sections.contains(Sections::MIRRORS).then(|| mirrors(node, now)),
+        set_aside: sections.contains(Sections::SET_ASIDE).then(|| node.replicas.set_aside_files()).flatten(),
         ..checks.node
     };
     StatusReport { node: status, relayed: checks.relayed }

@@ -139,7 +139,10 @@ fn only_the_offsets_that_every_replica_lacks_are_discarded() {
     let problem = site.until(|| site.find(DAMAGED, "No intact copy is left").filter(lost));
     assert!(problem.text.starts_with("■ stopped"), "{}", problem.text);
 
+    let stray = format!("orders-0.{:032}-stray", 1);
+    fs::create_dir(site.path(3, "data").join(&stray)).unwrap();
     let plan = site.ok("topic discard-lost orders --dry-run");
+    assert!(plan.contains("broker 3 has set aside") && plan.contains(&stray), "{plan}");
     assert!(plan.contains("discards 1 offset in orders") && plan.contains("older values"), "{plan}");
     let plan: Value = serde_json::from_str(&site.ok("topic discard-lost orders --dry-run -o json")).unwrap();
     let replica = |id| json!({"partition": 0, "broker": id, "offsets": [{"first": 1, "last": 1}], "discarded": false});
