@@ -207,6 +207,12 @@ impl<'a> PartitionChange<'a> {
         if spanned(&isr).max(1) < self.min_racks.min(spanned(&complete)).min(spanned(&replicas)) {
             return;
         }
+        // Or one of the copies that `min.insync.replicas` promised, if a replica that stays has fallen behind.
+        let has_all = |id: &&BrokerId| complete.contains(id) && !(self.is_unclean && self.leaves == Some(**id));
+        let copies = |brokers: &[BrokerId]| brokers.iter().filter(has_all).count();
+        if copies(&replicas) < self.min_isr.min(copies(&self.replicas)).min(replicas.len()) {
+            return;
+        }
         (self.isr, self.replicas) = (isr, replicas);
         self.removing.clear();
         self.adding.clear();

@@ -137,6 +137,17 @@ fn no_cancellation_or_rollback_leaves_fewer_copies_than_the_minimum() {
 }
 
 #[test]
+fn a_reassignment_keeps_the_newest_records_on_the_minimum_number_of_replicas() {
+    let mut world = world(&[1, 2]);
+    world.set("t", "min.insync.replicas", "2");
+    assert_eq!(reassign(&mut world, Some(&[3, 2]), false), ErrorCode::NONE);
+    // Broker 2 has fallen behind.
+    world.change("t", 0, PartitionChangeRecord { isr: Some(ids(&[1])), ..Default::default() });
+    assert_eq!(lists(&agree(&mut world, &[1, 3])), [vec![3, 2, 1], vec![3], vec![1]]);
+    assert_eq!(lists(&agree(&mut world, &[1, 2, 3])), [vec![3, 2], vec![], vec![]]);
+}
+
+#[test]
 fn fewer_replicas_wait_until_all_that_stay_are_in_sync() {
     let mut world = world(&[1, 2, 3]);
     agree(&mut world, &[1, 2]);
