@@ -188,6 +188,11 @@ impl<R> Promise<R> {
         self.settle(Promised::Kept(answer));
     }
 
+    /// Whether the ticket was dropped.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
+
     fn settle(&self, outcome: Promised<R>) {
         let mut state = self.0.lock();
         if let Promised::Waiting(waker) = &mut *state {

@@ -131,6 +131,8 @@ struct Follower {
     id: BrokerId,
     /// Whether it is in the ISR, according to the controller's last answer.
     is_in_sync: bool,
+    /// Whether it is an eligible leader replica, or may have just become one.
+    is_in_elr: bool,
     /// The end of its log; `None` until it has fetched from this leader.
     log_end: Option<Offset>,
     /// The start of its log.
@@ -154,6 +156,7 @@ impl Follower {
         Self {
             id,
             is_in_sync: false,
+            is_in_elr: false,
             log_end: None,
             log_start: Offset::ZERO,
             last_fetch: None,
@@ -239,13 +242,20 @@ impl Isr {
         }
     }
 
+    /// Sets the eligible leader replicas.
+    pub fn set_elr(&mut self, elr: &[BrokerId]) {
+        self.followers.iter_mut().for_each(|follower| follower.is_in_elr = elr.contains(&follower.id));
+    }
+
     /// The same leader begins another epoch. Followers get new time to catch up.
     ///
     /// # Arguments
     /// - `has_skipped`: whether there were epochs in between. Their leader may have made the followers truncate.
     pub fn begin_epoch(&mut self, has_skipped: bool) {
         for follower in &mut self.followers {
-            follower.log_end = follower.log_end.filter(|_| !has_skipped);
+            if has_skipped {
+                (follower.log_end, follower.log_start) = (None, Offset::ZERO);
+            }
             (follower.last_fetch, follower.caught_up, follower.is_close) = (None, None, false);
         }
     }
@@ -314,15 +324,17 @@ impl Isr {
         self.followers.iter().any(|follower| follower.id == id && follower.log_end == Some(offset))
     }
 
-    /// The lowest log start of the active followers; `None` if there is no active follower. A silent follower that has
-    /// left the ISR does not count: its process may be dead, and its next fetch begins where the leader's log does.
+    /// The lowest log start of the followers that are fetching or could win a clean election; `None` if there are none.
+    /// The others adopt the leader's log start before they rejoin the ISR.
     ///
-    /// Source: Kafka `Partition.lowWatermarkIfLeader`.
+    /// Source: Kafka `Partition.lowWatermarkIfLeader`, which only counts live brokers.
     #[must_use]
     pub fn low_watermark(&self) -> Option<Offset> {
-        let is_there = |follower: &&Follower| follower.is_active && (follower.is_in_sync || follower.log_end.is_some());
-        let there = self.followers.iter().filter(is_there);
-        there.map(|follower| follower.log_end.map_or(Offset::NONE, |_| follower.log_start)).min()
+        let counts = |follower: &&Follower| {
+            let may_lead = follower.is_in_sync || follower.is_in_elr || self.is_proposed(follower.id);
+            may_lead || follower.is_active && follower.log_end.is_some()
+        };
+        self.followers.iter().filter(counts).map(|follower| follower.log_start).min()
     }
 
     /// How far the high watermark may rise: the lowest of `own`, the leader's offset, and those of the followers that

@@ -85,7 +85,7 @@ pub struct Leader<W> {
     flushing: VecDeque<(Offset, W)>,
     /// The same, for requests that wait until everything is committed and on disk.
     lasting: VecDeque<(Offset, W)>,
-    /// Requests that wait until no active follower has records below an offset.
+    /// Requests that wait until the followers have deleted the records below an offset.
     deleting: Vec<(Offset, W)>,
 }
 
@@ -206,6 +206,11 @@ impl<W> Leader<W> {
         self.min_isr = replicas;
     }
 
+    /// Sets the eligible leader replicas.
+    pub fn set_elr(&mut self, elr: &[BrokerId]) {
+        self.isr.set_elr(elr);
+    }
+
     /// Sets or removes the further requirement on the ISR.
     pub fn set_rule(&mut self, rule: Option<Box<dyn IsrRule>>) {
         self.rule = rule;
@@ -322,15 +327,20 @@ impl<W> Leader<W> {
         self.lasting.push_back((self.log_end, waiter));
     }
 
-    /// Whether no active follower has records below `start`.
+    /// Whether the followers [that matter](Isr::low_watermark) have deleted the records below `start`.
     #[must_use]
     pub fn is_deleted(&self, start: Offset) -> bool {
         self.isr.low_watermark().is_none_or(|low| low >= start)
     }
 
-    /// Keeps `waiter` until no active follower has records below `start`.
+    /// Keeps `waiter` until the records below `start` [are deleted](Self::is_deleted).
     pub fn wait_for_deletion(&mut self, start: Offset, waiter: W) {
         self.deleting.push((start, waiter));
+    }
+
+    /// Drops waiters for a deletion. They would pile up while an eligible leader replica is down.
+    pub fn forget_deletions(&mut self, has_timed_out: impl Fn(&W) -> bool) {
+        self.deleting.retain(|(_, waiter)| !has_timed_out(waiter));
     }
 
     /// Removes the next waiter whose condition is met.

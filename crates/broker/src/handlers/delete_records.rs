@@ -4,8 +4,8 @@
 //! below the start changes nothing. The answer always has the resulting start of the log. An offset inside a batch is
 //! allowed: the log then starts at that offset, but a fetch from there returns the whole batch.
 //!
-//! The answer comes once the new start is on disk and all active replicas have deleted the records. If the replicas
-//! take longer than `timeout_ms`, it is REQUEST_TIMED_OUT.
+//! The answer comes once the new start is on disk and all replicas that are active or could win a clean election have
+//! deleted the records. If they take longer than `timeout_ms`, it is REQUEST_TIMED_OUT.
 //!
 //! Topics that are only compacted refuse the request (POLICY_VIOLATION), and so do internal topics
 //! (INVALID_TOPIC_EXCEPTION), and `__remote_log_metadata` while any topic is tiered

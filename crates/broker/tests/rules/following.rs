@@ -90,10 +90,14 @@ pub(crate) fn produce(cluster: &mut Cluster, at: usize, acks: i16, values: &[&st
 }
 
 fn delete_records(cluster: &mut Cluster, at: usize, before: i64) {
+    assert_eq!(try_to_delete_records(cluster, at, before), ErrorCode::NONE);
+}
+
+fn try_to_delete_records(cluster: &mut Cluster, at: usize, before: i64) -> ErrorCode {
     let partitions = vec![DeleteRecordsPartition::before(0, Offset(before))];
     let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
     let deleted = cluster.ask(at, 2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
-    assert_eq!(deleted.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    deleted.topics[0].partitions[0].error_code
 }
 
 /// Everything that the log of a node has, as bytes.
@@ -536,4 +540,18 @@ fn a_follower_reports_a_start_that_its_own_retention_has_moved_during_a_checkpoi
     assert!(follower.log_start() > Offset(1), "retention has come in between");
     let Continues::At(wanted) = follower.continues() else { panic!("it follows") };
     assert_eq!(wanted.log_start, follower.log_start());
+}
+
+#[test]
+fn a_trim_is_not_acknowledged_while_an_eligible_leader_replica_has_the_records() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[("min.insync.replicas", "3")]);
+    assert_eq!(produce(&mut cluster, 0, -1, &["a", "b"]), ErrorCode::NONE);
+    cluster.stop(2);
+    cluster.until("an ISR of two", |cluster| !replica(cluster, 0).is_in_sync(BrokerId(3)));
+    assert_eq!(try_to_delete_records(&mut cluster, 0, 1), ErrorCode::REQUEST_TIMED_OUT);
+    cluster.start(2);
+    cluster.until("a full ISR", |cluster| replica(cluster, 0).is_in_sync(BrokerId(3)));
+    delete_records(&mut cluster, 0, 1);
 }

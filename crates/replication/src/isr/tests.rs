@@ -227,7 +227,7 @@ fn a_consumer_reads_from_a_near_follower_that_has_what_it_wants() {
 #[test]
 fn who_deletes_records_waits_until_no_follower_has_them() {
     let mut leader = leader(5);
-    assert!(leader.is_deleted(Offset(3)), "nobody is known to be there");
+    assert!(!leader.is_deleted(Offset(3)), "an in-sync follower may lead, even if its broker is not active");
     leader.brokers_changed(&|_| ACTIVE);
     leader.wait_for_deletion(Offset(3), "deleted");
     let mut follow = |replica, log_start| {
@@ -241,6 +241,10 @@ fn who_deletes_records_waits_until_no_follower_has_them() {
     );
     leader.published(&FOLLOWERS, &ALL[..2], 8);
     assert!(leader.is_deleted(Offset(3)) && !leader.is_deleted(Offset(4)), "the other may be dead");
+    leader.published(&FOLLOWERS, &ALL[..1], 9);
+    assert!(leader.is_deleted(Offset(4)));
+    leader.set_elr(&FOLLOWERS[..1]);
+    assert!(leader.is_deleted(Offset(3)) && !leader.is_deleted(Offset(4)), "an eligible leader replica may lead too");
 }
 
 /// The actual state of a follower's broker.

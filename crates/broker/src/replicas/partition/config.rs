@@ -158,6 +158,7 @@ impl PartitionConfig {
         };
         leader.set_durability(durability, self.topic.flush_messages);
         leader.set_min_isr(self.topic.min_insync_replicas as usize);
+        leader.set_elr(&term.elr);
         leader.set_rule(self.rack_rule(term));
         leader.advance()
     }

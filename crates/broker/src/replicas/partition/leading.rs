@@ -52,7 +52,7 @@ pub struct Deleted {
     pub start: Offset,
     /// The directory whose checkpoint must record the new start.
     pub dir: Option<Arc<DataDir>>,
-    /// Whether all active followers have deleted the records, too.
+    /// Whether the followers have deleted the records, too.
     pub by_followers: Committed,
 }
 
@@ -277,6 +277,7 @@ impl Partition {
             Committed::Now
         } else {
             let (promise, ticket) = promise();
+            leader.forget_deletions(Produced::is_abandoned);
             leader.wait_for_deletion(to, promise);
             Committed::Later(ticket)
         };
@@ -356,6 +357,11 @@ impl Partition {
                 // As in `change_term`: a follower that has just left the ISR may be caught up, and rejoins by fetching
                 // this partition.
                 inner.waiters.note();
+            }
+            // The response lacks the ELR, so assume the largest one until the metadata arrives.
+            if !leader.has_enough_replicas() {
+                inner.term.elr.extend(inner.term.isr.iter().filter(|id| !isr.contains(id)));
+                leader.set_elr(&inner.term.elr);
             }
             (inner.term.partition_epoch, inner.term.isr) = (*partition_epoch, isr.clone());
         }

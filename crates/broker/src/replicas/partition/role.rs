@@ -33,6 +33,8 @@ pub struct Term {
     pub isr: Vec<BrokerId>,
     /// Whether this broker is one of them.
     pub is_in_sync: bool,
+    /// The eligible leader replicas, which have the same although they left the ISR.
+    pub elr: Vec<BrokerId>,
     pub replicas: Vec<BrokerId>,
     /// The replicas that a reassignment adds.
     pub adding: Vec<BrokerId>,
@@ -56,6 +58,7 @@ impl Term {
             leader: partition.leader,
             isr: partition.isr.clone(),
             is_in_sync: partition.isr.contains(&broker),
+            elr: partition.eligible_leader_replicas.clone(),
             replicas: partition.replicas.clone(),
             adding: partition.adding_replicas.clone(),
             is_added: partition.adding_replicas.contains(&broker),

@@ -158,7 +158,7 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
 fn print_absent(out: &mut Out, plan: &TrimPlan, named: &[BrokerId]) -> Result<()> {
     for id in plan.absent.iter().filter(|id| !named.contains(id)) {
         out.line(format!(
-            "Broker {id} is not in sync. If it becomes leader before catching up, records may reappear."
+            "Broker {id} is not in sync. Until it is, a trim may time out, and records may reappear if it leads."
         ))?;
     }
     Ok(())

@@ -56,7 +56,7 @@ pub(super) async fn empty<'a>(visit: &'a Visit, form: &Form, input: &Input) -> R
 }
 
 fn out_of_sync(plan: &TrimPlan) -> impl Iterator<Item = String> {
-    let risk = "If it becomes leader before catching up, records may reappear.";
+    let risk = "Until it is, a trim may time out, and records may reappear if it leads.";
     plan.absent.iter().map(move |id| format!("Broker {id} is not in sync. {risk}"))
 }
 
