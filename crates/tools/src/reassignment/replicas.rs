@@ -42,7 +42,12 @@ pub enum Wanted<'a> {
     /// The replication factor of every partition.
     Factor(usize),
     /// The replicas of one partition, preferred leader first.
-    Brokers { partition: i32, brokers: &'a [BrokerId] },
+    Brokers {
+        partition: i32,
+        brokers: &'a [BrokerId],
+        /// Whether to remove a broker that is down although a repair is waiting for it.
+        force: bool,
+    },
 }
 
 pub struct ReplicasPlan {
@@ -105,6 +110,9 @@ impl ReplicasPlan {
         integrity::check_logs_open(admin, cluster, &moves).await.map_err(rejected)?;
         let mut warnings = placement::warnings(cluster, name, &moves, min_isr);
         warnings.extend(integrity.check_remaining_replicas(&moves).map_err(rejected)?);
+        if !matches!(wanted, Wanted::Brokers { force: true, .. }) {
+            integrity.check_awaited_brokers(&moves).map_err(rejected)?;
+        }
         let election = match placement::election(cluster, name, wanted) {
             Ok(election) => election,
             Err(guard) if moves.changes.is_empty() => return Err(rejected(guard)),

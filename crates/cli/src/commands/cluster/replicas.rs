@@ -44,6 +44,9 @@ pub(crate) struct ChangeReplicas {
     /// The partition's new replicas; the first broker becomes the leader
     #[arg(long, value_name = "ID,ID,…", value_delimiter = ',', requires = "partition")]
     brokers: Vec<i32>,
+    /// Remove a broker that is down even if a repair is waiting for it; records that only it has are lost
+    #[arg(long, requires = "brokers", conflicts_with = "replication_factor")]
+    force: bool,
     /// The replication throttle in bytes per second per broker, such as 100MB; it stays in effect and also applies to
     /// other runs
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
@@ -56,7 +59,7 @@ pub(crate) struct ChangeReplicas {
 pub(crate) async fn run(out: &mut Out, admin: &Admin, options: &ChangeReplicas) -> Result<()> {
     let brokers = options.brokers.iter().copied().map(BrokerId).collect::<Vec<_>>();
     let wanted = match options.partition {
-        Some(partition) => Wanted::Brokers { partition, brokers: &brokers },
+        Some(partition) => Wanted::Brokers { partition, brokers: &brokers, force: options.force },
         None => Wanted::Factor(options.replication_factor.map_or(1, usize::from)),
     };
     let reporter = Reporter::new(out);

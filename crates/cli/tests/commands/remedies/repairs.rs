@@ -121,6 +121,8 @@ fn removing_a_broker_that_is_gone_ends_the_wait_for_it() {
     lose_while_other_is_down(&mut site, 0);
     let command = site.problem(DAMAGED, "permanently lost").command("topic replicas");
     let command = command.replace("TOPIC", "orders").replace(" N ", " 0 ").replace("IDS", "2");
+    let said = rejection(&site, "topic replicas orders -p 0 --brokers 2 --yes");
+    assert!(said.contains("is waiting for broker 3, which may have the only intact copy"), "{said}");
     let said = succeeds(&format!("{command} --yes 2>&1"), "");
     assert!(said.contains("the removed replicas may have the only copy"), "{said}");
     site.problem(DAMAGED, "No intact copy is left").follow_and_agree("discard-lost");

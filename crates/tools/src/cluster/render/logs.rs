@@ -90,7 +90,7 @@ pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
         LogRemedy::AwaitRepair => say!["no action is required. If this happens repeatedly, check the disk"],
         LogRemedy::StartSources(ids) => say!["start ", ids, ", which may have the records"].then(
             "if a broker is permanently lost, remove it from these partitions with `milena topic replicas TOPIC -p N \
-             --brokers IDS`",
+             --brokers IDS --force`, which gives up any records that only it has",
         ),
         LogRemedy::CheckSources(ids) => {
             say![ids, " may have the records, but", verb(ids, " has", " have"), " not provided them"].then(

@@ -57,6 +57,11 @@ pub enum ReplicasGuard {
          may have the only intact copy; {SEE_REMEDY}"
     )]
     OnlyCorruptReplicasRemain(TopicPartition),
+    #[error(
+        "a repair of partition {partition} is waiting for broker {broker}, which may have the only intact copy of \
+         some records; start that broker, or give them up with `--partition {partition} --brokers IDS --force`"
+    )]
+    AwaitedByRepair { broker: BrokerId, partition: i32 },
 }
 
 impl Guard for ReplicasGuard {}

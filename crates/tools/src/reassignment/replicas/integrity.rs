@@ -70,7 +70,7 @@ impl Integrity {
             .iter()
             .filter(|fault| !holes::is_lost(fault) && !kept.iter().any(|other| holes::are_disjoint(other, fault)));
         needy.any(|fault| {
-            // A repair would wait forever for a broker that is permanently gone, so removing one is only a warning.
+            // A repair would wait forever for a broker that is permanently gone, so its removal can be forced.
             let is_given_up = |id: &BrokerId| match holes::repair_state(fault) {
                 Some(RepairState::Waiting { brokers, .. }) => brokers.contains(id) && !self.live.contains(id),
                 _ => false,
@@ -78,6 +78,19 @@ impl Integrity {
             let mut removed = from.iter().filter(|id| !to.contains(id) && !is_given_up(id));
             removed.any(|id| fault_of(id).is_none_or(|its| !holes::covers(its, fault)))
         })
+    }
+
+    /// Rejects the removal of a broker that is down, and may have records that no available replica could provide.
+    pub(super) fn check_awaited_brokers(&self, moves: &Moves) -> Result<(), ReplicasGuard> {
+        for (&(partition, _), fault) in &self.faulty_logs {
+            if let Some(RepairState::Waiting { brokers, .. }) = holes::repair_state(fault)
+                && let Some(change) = moves.changes.get(&log_faults::partition_of(fault))
+                && let Some(&broker) = brokers.iter().find(|id| !change.to.contains(id) && !self.live.contains(id))
+            {
+                return Err(ReplicasGuard::AwaitedByRepair { broker, partition });
+            }
+        }
+        Ok(())
     }
 
     /// Checks what is left of each partition that loses a replica.

@@ -23,7 +23,7 @@ pub(super) fn election(
     topic: &str,
     wanted: Wanted<'_>,
 ) -> Result<Option<(TopicPartition, BrokerId)>, ReplicasGuard> {
-    let Wanted::Brokers { partition: index, brokers: &[first, ..] } = wanted else { return Ok(None) };
+    let Wanted::Brokers { partition: index, brokers: &[first, ..], .. } = wanted else { return Ok(None) };
     let name = TopicPartition::new(topic, index);
     let Some(partition) = cluster.partitions.get(&name).filter(|one| one.leader != Some(first)) else {
         return Ok(None);
