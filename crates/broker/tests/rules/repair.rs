@@ -14,7 +14,7 @@ use protocol::{
 use storage::disk::Disk;
 
 use crate::{
-    batches::values,
+    batches::{only_header, values},
     cluster::{Cluster, is_agreed},
     following::{TOPIC, are_equal, create, leader, produce, replica},
     requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched},
@@ -116,6 +116,21 @@ fn only_the_offsets_without_any_copy_are_given_up() {
         assert_eq!(fetch(&mut cluster, at, 2).expect("the later records"), VALUES[3..]);
     }
     assert!(are_equal(&cluster, &["zero", "one", "three", "four"]));
+}
+
+#[test]
+fn a_consumer_reaches_the_end_of_a_log_whose_last_offsets_were_discarded() {
+    let mut cluster = filled();
+    (0..3).for_each(|at| VALUES[3..].iter().for_each(|value| corrupt(&cluster, at, value)));
+    assert_eq!(fetch(&mut cluster, 0, 3), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+    (0..3).for_each(|at| assert_eq!(discard(&mut cluster, at, 3..5), ErrorCode::NONE));
+    cluster.until("no hole", |cluster| (0..3).all(|at| state(cluster, at).is_none()));
+    for at in 0..3 {
+        let data = only_fetched(cluster.ask(at, 12, &fetch_request(&[(TOPIC, &[fetch_partition(0, 3)])])));
+        let header = only_header(&bytes(&data));
+        assert_eq!((header.record_count, header.next_offset()), (0, data.high_watermark));
+    }
 }
 
 #[test]

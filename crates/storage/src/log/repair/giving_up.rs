@@ -6,8 +6,9 @@
 
 use protocol::{
     records::{
-        BatchBuilder, Compression, ControlRecordType, RecordBatch,
+        BatchBuilder, BatchHeader, Compression, ControlRecordType, RecordBatch,
         batch::{NO_SEQUENCE, PLACEMENT_SIZE, placement},
+        builder::empty_batch,
     },
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp},
@@ -93,10 +94,16 @@ impl Log {
 
         let segment = &self.segments[at];
         let time = segment.largest(&self.shared, &self.dir)?.map_or(segment.touched, |(time, _)| time);
+        // Consumers and followers only pass a gap when they receive a batch after it.
+        let last = offsets.end.plus(-1);
+        let needs_last_batch = offsets.end == self.end && !markers.contains_key(&last);
         let mut bytes = Vec::new();
         for (offset, (id, start, kind)) in markers {
             let epoch = self.epochs.epoch_of(offset).unwrap_or(LeaderEpoch::NONE);
             bytes.extend(marker((id, self.producer_epoch_at(start)?), kind, time, offset, epoch));
+        }
+        if needs_last_batch {
+            bytes.extend(placeholder(time, last, self.epochs.epoch_of(last).unwrap_or(LeaderEpoch::NONE)));
         }
         Ok(bytes)
     }
@@ -137,6 +144,14 @@ impl Log {
             _ => ProducerEpoch(0),
         })
     }
+}
+
+/// A batch without records, like the one that compaction leaves at the end of a log.
+fn placeholder(time: Timestamp, base_offset: Offset, partition_leader_epoch: LeaderEpoch) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(Compression::NONE);
+    batch.append(time, None, None, &[]);
+    let header = BatchHeader::read(&batch.build()).expect("it was just built");
+    empty_batch(&BatchHeader { base_offset, partition_leader_epoch, ..header })
 }
 
 fn marker(
