@@ -1,4 +1,4 @@
-//! Lets other replicas go on without the one of this node, where its disk is full.
+//! Lets other replicas go on without the one of this node, if it would block them.
 //!
 //! A leader without space refuses producers, and a follower without space makes them wait until it has left the ISR. If
 //! enough others are in sync, the broker therefore reports that its replica is lost. The controller then takes the
@@ -10,6 +10,9 @@
 //! | of one replica | the others go on without it |
 //! | of another one too | that one stays, because the partition would soon depend on a single disk |
 //! | of all replicas in sync, or of too many for `min.insync.replicas` | producers are refused; reads go on |
+//!
+//! A leader also gives way if its followers cannot pass corrupt records that were never committed. It truncates those
+//! when it returns, and their producers retry with the new leader.
 //!
 //! Source: the effect is that of a failed log directory in Apache Kafka, which includes a full disk; KIP-112, KIP-858.
 
@@ -42,7 +45,7 @@ impl Replicas {
         away.values().filter(|(_, until)| *until <= now).map(|(partition, _)| Arc::clone(partition)).collect()
     }
 
-    /// Lets replicas without space for records leave their places, and lets others return. Call this regularly.
+    /// Lets replicas that block their partitions leave their places, and lets others return. Call this regularly.
     pub(crate) fn give_way(&self, now: Now) {
         let (image, broker) = (self.published.image(), self.published.broker_id());
         let known = |partition: &Partition| {
@@ -60,32 +63,36 @@ impl Replicas {
             if !has_room && known.leader.is_some() {
                 return true;
             }
-            tracing::info!(?partition, "a replica that went offline because its disk was full is back online");
+            tracing::info!(?partition, "a replica that had withdrawn from its partition is back online");
             partition.set_gives_way(false);
             self.placed(&dir, topic_id, index);
             self.fetchers.follow(partition, self.fetchers_per_leader(&image));
             false
         });
-        if !self.dirs.online().any(|dir| dir.space.take_refusal()) {
-            return;
-        }
-        let image = self.published.image();
-        for partition in self.topics.all_partitions() {
-            if !partition.should_give_way(broker, &image) {
-                continue;
-            }
+        let mut leave = |partition: &Arc<Partition>, why: &str| {
             // Before metadata.version 17, the controller does not know directories.
             let may = |directories: &[Uuid]| !directories.is_empty() && !directories.contains(&directory::LOST);
             // Without a leader, this replica may have the longest log, and the controller has to wait for it.
-            if known(&partition).is_some_and(|known| known.leader.is_some() && may(&known.directories)) {
-                tracing::warn!(
-                    ?partition,
-                    "out of disk space or file descriptors: the partition continues without this broker's replica"
-                );
+            if known(partition).is_some_and(|known| known.leader.is_some() && may(&known.directories)) {
+                tracing::warn!(?partition, "{why}: the partition continues without this broker's replica");
                 partition.set_gives_way(true);
-                let key = (partition.topic_id(), partition.index());
+                let key = partition.key();
                 self.dir_assignments.add(key.0, key.1, directory::LOST);
-                away.insert(key, (partition, now.mono.plus_ms(AWAY_MS)));
+                away.insert(key, (Arc::clone(partition), now.mono.plus_ms(AWAY_MS)));
+            }
+        };
+        for (name, _) in self.repairs.states() {
+            if let Some(topic) = self.topics.by_name(&name.topic)
+                && let Some(partition) = topic.partition(name.partition).filter(|partition| !partition.gives_way())
+                && partition.take_blocked_follower().is_some_and(|id| image.cluster.is_active(id))
+            {
+                leave(partition, "uncommitted records are corrupt");
+            }
+        }
+        if self.dirs.online().any(|dir| dir.space.take_refusal()) {
+            let image = self.published.image();
+            for partition in self.topics.all_partitions().iter().filter(|it| it.should_give_way(broker, &image)) {
+                leave(partition, "out of disk space or file descriptors");
             }
         }
     }

@@ -134,6 +134,22 @@ fn a_consumer_reaches_the_end_of_a_log_whose_last_offsets_were_discarded() {
 }
 
 #[test]
+fn a_leader_with_corrupt_uncommitted_records_lets_a_follower_take_over() {
+    let mut cluster = filled();
+    (1..3).for_each(|at| cluster.pause(at, true));
+    // The first record completes the fetches that are waiting.
+    for value in ["five", "uncommitted"] {
+        assert_eq!(produce(&mut cluster, 0, 1, &[value]), ErrorCode::NONE);
+        cluster.pass(600);
+    }
+    corrupt(&cluster, 0, "uncommitted");
+    (1..3).for_each(|at| cluster.pause(at, false));
+    cluster.until("another leader", |cluster| leader(cluster) == Some(1));
+    assert_eq!(produce(&mut cluster, 1, -1, &["six"]), ErrorCode::NONE);
+    cluster.until("equal logs", |cluster| state(cluster, 0).is_none() && are_equal(cluster, &["six"]));
+}
+
+#[test]
 pub(crate) fn the_oldest_segment_comes_back_instead_of_moving_the_log_start() {
     let mut cluster = Cluster::new(3, &[]);
     cluster.until("a cluster of three", is_agreed);

@@ -533,6 +533,11 @@ impl Inner {
     ) -> Result<(Read, Option<Scrub>), ReadError> {
         self.repair.failed_reads += 1;
         self.repair.is_awaited = true;
+        if let Some(follower) = request.follower.filter(|id| self.repair.is_stuck && self.term.may_elect(*id))
+            && matches!(&error, storage::ReadError::Damaged(hole) if hole.offsets.contains(&request.offset))
+        {
+            self.repair.blocked_follower = Some((follower, request.offset));
+        }
         match (request.at_hole, error) {
             (AtHole::Report, storage::ReadError::Damaged(hole)) => Err(ReadError::Lacks { until: hole.offsets.end }),
             (AtHole::Wait, _) if !self.repair.is_stuck => {

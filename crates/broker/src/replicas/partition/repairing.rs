@@ -1,6 +1,6 @@
 //! The partition's part in [scrubbing](crate::replicas::scrubber) and [repair](crate::replicas::repair).
 
-use protocol::types::{Offset, OffsetRange};
+use protocol::types::{BrokerId, Offset, OffsetRange};
 use replication::repair::Compaction;
 use storage::{CleanError, Damage, Log, Repair, RetiredSegments, Scrub, ScrubCursor, compaction::CleanedGroup};
 
@@ -11,6 +11,8 @@ use super::{Follows, Inner, Partition};
 pub(super) struct RepairWaits {
     /// Whether the last round of repairs has left a hole, so that readers get an error instead of waiting.
     pub(super) is_stuck: bool,
+    /// A follower that could lead, with the offset at which it last ran into such a hole.
+    pub(super) blocked_follower: Option<(BrokerId, Offset)>,
     /// Whether a read has failed, and the log has not been found intact since.
     pub(super) is_awaited: bool,
     /// How many reads have failed because of holes and unreadable files.
@@ -74,6 +76,15 @@ impl Partition {
         self.is_open() && self.try_inner(crate::stall::LockTimeout::Long).is_some_and(|inner| inner.repair.is_awaited)
     }
 
+    /// The follower that should take over from this leader, if one has run into an irreparable hole since the last
+    /// call. A follower in the ISR or ELR has all committed records, so the hole has none.
+    pub(in crate::replicas) fn take_blocked_follower(&self) -> Option<BrokerId> {
+        let mut inner = self.is_open().then(|| self.try_inner(crate::stall::LockTimeout::Short))??;
+        let (follower, offset) = inner.repair.blocked_follower.take()?;
+        (inner.term.is_leader && inner.term.may_elect(follower) && offset >= inner.role.high_watermark())
+            .then_some(follower)
+    }
+
     /// Returns whether a read had failed, and the log has no holes now.
     pub(in crate::replicas) fn end_waiting_for_repair(&self) -> bool {
         let inner = &mut *self.inner();
@@ -84,6 +95,7 @@ impl Partition {
     pub(in crate::replicas) fn set_repair_stuck(&self, is_stuck: bool) -> Follows {
         let inner = &mut *self.inner();
         let was_stuck = std::mem::replace(&mut inner.repair.is_stuck, is_stuck);
+        inner.repair.blocked_follower.take_if(|_| !is_stuck);
         let has_news = inner.repair.is_awaited && !(was_stuck && is_stuck);
         Follows { woken: if has_news { inner.waiters.take_all() } else { Vec::new() }, ..Follows::default() }
     }

@@ -73,6 +73,11 @@ impl Term {
         self.replicas.iter().copied().filter(|&replica| Some(replica) != self.leader).collect()
     }
 
+    /// Whether a replica could win a clean election.
+    pub(super) fn may_elect(&self, replica: BrokerId) -> bool {
+        self.isr.contains(&replica) || self.elr.contains(&replica)
+    }
+
     /// Whether followers have to fetch anew from this node, which leads in this term, because of what has changed since
     /// `before`.
     pub(crate) fn calls_followers(&self, before: &Self) -> bool {
