@@ -3,7 +3,7 @@
 use client::{Admin, cluster::Partition};
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    status::{LogCheck, LogFault, RemoteStorageFailure, Sections, UnreadableRecords},
+    status::{LogCheck, LogFault, RemoteStorageFailure, RepairState, Sections, UnreadableRecords},
     types::{BrokerId, TopicPartition},
 };
 
@@ -95,6 +95,12 @@ impl ClusterSnapshot {
         let mut remote = self.statuses().remote_failures().flat_map(|(_, failure)| &failure.unreadable);
         self.statuses().all_log_faults().any(|(_, fault)| fault.topic == topic && holes::is_lost(fault))
             || remote.any(|records| records.partition.topic == topic && records.discardable_from.is_some())
+    }
+
+    /// Whether a leader has a hole that it cannot repair now, and that its followers therefore cannot pass.
+    pub(super) fn is_repair_stuck(&self, leader: BrokerId, name: &TopicPartition) -> bool {
+        let state = self.statuses().log_fault(leader, &name.topic, name.partition).and_then(holes::repair_state);
+        matches!(state, Some(RepairState::Lost | RepairState::Waiting { .. } | RepairState::NeedsSpace))
     }
 
     /// Whether a replica of a partition reports corrupt, missing or inaccessible files.

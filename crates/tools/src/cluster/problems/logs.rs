@@ -188,6 +188,18 @@ mod tests {
     }
 
     #[test]
+    fn the_advice_covers_coordinators_and_followers_behind_lost_offsets() {
+        let mut cluster = snapshot(&[], &[("__consumer_offsets", &[(1, &[1, 2])])]);
+        cluster.status(3);
+        (1..=2).for_each(|id| cluster.add_hole(id, "__consumer_offsets", 5..9, RepairState::Lost));
+        let texts = super::super::problems(&cluster).iter().map(Problem::text).collect::<Vec<_>>();
+        let [lost, behind] = &texts[..] else { panic!("{} problems", texts.len()) };
+        assert!(lost.what.to_string().ends_with("unable to join or commit offsets"), "{}", lost.what);
+        assert!(lost.helps.to_string().starts_with("Accept the loss"), "{}", lost.helps);
+        assert!(behind.helps.to_string().ends_with("broker 3 cannot fetch past them"), "{}", behind.helps);
+    }
+
+    #[test]
     fn the_only_remedy_for_an_older_broker_is_an_upgrade() {
         let mut cluster = snapshot(&[], &[("t", &[(1, &[1, 2, 3])])]);
         cluster.fail_log(1, "t", CORRUPT);

@@ -79,6 +79,7 @@ pub enum ReplicationRemedy {
     RepairLogsAndRestart(Vec<BrokerId>),
     RestoreLogDir(Vec<BrokerId>),
     RestoreLostEnd,
+    UnblockLeaderRepair(Vec<BrokerId>),
     FixConnectionToLeader(Vec<BrokerId>),
     RemoveThrottle {
         topic: String,
@@ -227,6 +228,8 @@ fn restore_replicas(
     }
     let brokers = outage.brokers.iter().copied().collect::<Vec<_>>();
     let is_remote_storage_failing = brokers.iter().any(|id| snapshot.statuses().remote_failure(*id).is_some());
+    let is_blocked =
+        |one: &&UnhealthyPartition| one.leader.is_some_and(|id| snapshot.is_repair_stuck(id, &one.partition));
     let remedy = match outage.why {
         Why::Down => return (Unavailable::Brokers(brokers.clone()), causes.start(&brokers, StartReason::Down)),
         Why::Unreachable => return (Unavailable::Brokers(brokers.clone()), causes.reconnect(&brokers)),
@@ -239,6 +242,9 @@ fn restore_replicas(
         Why::LogMissing => ReplicationRemedy::RestoreLogDir(brokers),
         Why::LostEnd => ReplicationRemedy::RestoreLostEnd,
         Why::CutOff => ReplicationRemedy::FixConnectionToLeader(brokers),
+        Why::Throttled | Why::Behind if outage.unhealthy.iter().any(is_blocked) => {
+            ReplicationRemedy::UnblockLeaderRepair(brokers)
+        }
         Why::Throttled => {
             let topic = outage.unhealthy[0].partition.topic.clone();
             let has_more_topics = outage.unhealthy.iter().any(|one| one.partition.topic != topic);

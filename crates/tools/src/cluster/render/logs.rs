@@ -3,6 +3,7 @@
 use std::fmt;
 
 use client::escape::operands;
+use metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE, is_internal};
 use protocol::{
     sorted::{SortedMap, SortedSet},
     status::{LogFault, LogFaultKind, RepairState, RepairStatus},
@@ -55,7 +56,12 @@ pub(super) fn describe(
         .take(LISTED_MAX)
         .map(|((log, effect), ids)| say![name(&log.to_string()), format!(" {effect} on "), ids]);
     let why = why.collect::<Sentence>().then_if(alike.len() > LISTED_MAX, "the JSON output lists all affected logs");
-    (what.then_if(*blocks_consumers, "consumers cannot read these records"), why)
+    let effects = faults.iter().filter(|_| *blocks_consumers).map(|(_, fault)| match &*fault.topic {
+        CONSUMER_OFFSETS => "some groups may be unable to join or commit offsets",
+        TRANSACTION_STATE => "some transactions may be unable to begin or complete",
+        _ => "consumers cannot read these records",
+    });
+    (effects.collect::<SortedSet<_>>().into_iter().fold(what, Sentence::then), why)
 }
 
 fn awaited(brokers: &[BrokerId], remote_store: bool) -> Sentence {
@@ -104,6 +110,11 @@ pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
             .then("do not delete segment files, because they would need repair too"),
         LogRemedy::DiscardLost { topic, partitions } => {
             let command = format!("`milena topic discard-lost -p {} {}`", human::list(partitions), operands(&[topic]));
+            if is_internal(topic) {
+                // These topics are compacted, so a restored segment would bring deleted entries back.
+                return say!["accept the loss with ", command]
+                    .then("the affected groups or transactions fall back to their previous state");
+            }
             say!["if you have a backup of these segments, restore it. Otherwise, accept the loss with ", command]
         }
         LogRemedy::ClearObstacle(obstacle) => say!["the records cannot be discarded yet: ", obstacle.to_string()],

@@ -124,6 +124,9 @@ pub(super) fn advise(remedy: &ReplicationRemedy) -> Sentence {
             "if a backup has these records, stop one of these brokers, restore the partition's directory, and start \
              the broker again"
         ],
+        ReplicationRemedy::UnblockLeaderRepair(brokers) => {
+            say!["resolve the leader's corrupt or missing records first: ", brokers, " cannot fetch past them"]
+        }
         ReplicationRemedy::FixConnectionToLeader(brokers) => {
             say![
                 "fix the connection to the leader. For the cause, look for \"this node cannot\" in the server log of ",
