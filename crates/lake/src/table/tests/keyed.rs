@@ -34,7 +34,7 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug)]
-enum Event {
+pub(super) enum Event {
     Put(i64),
     Delete(i64),
     Truncate,
@@ -46,11 +46,11 @@ type Logged = (i32, i64, Event);
 /// The partition, key and offset of each live row, sorted.
 type Live = Vec<(i32, i64, i64)>;
 
-fn puts(first_offset: i64, keys: impl IntoIterator<Item = i64>) -> Vec<Logged> {
+pub(super) fn puts(first_offset: i64, keys: impl IntoIterator<Item = i64>) -> Vec<Logged> {
     (first_offset..).zip(keys).map(|(offset, key)| (0, offset, Event::Put(key))).collect()
 }
 
-fn replay(log: impl IntoIterator<Item = Logged>) -> Live {
+pub(super) fn replay(log: impl IntoIterator<Item = Logged>) -> Live {
     let mut rows = BTreeMap::new();
     for (partition, offset, event) in log {
         match event {
@@ -84,6 +84,7 @@ fn live_rows(table: &Table) -> u64 {
 
 pub(super) struct Writer {
     pub(super) process: Process,
+    pub(super) name: &'static str,
     resources: Resources,
     keyed: Keyed,
     partition_by: &'static str,
@@ -93,7 +94,13 @@ impl Writer {
     pub(super) fn new(store: &Memory) -> Self {
         // An index of more than a few thousand rows has several runs.
         let resources = Resources::new(Sizes { row_group: 32 << 10, ..SIZES });
-        Self { process: Process::new(store), keyed: Keyed::new(resources.clone()), resources, partition_by: "none" }
+        Self {
+            process: Process::new(store),
+            name: NAME,
+            keyed: Keyed::new(resources.clone()),
+            resources,
+            partition_by: "none",
+        }
     }
 
     /// Its keys move between partitions of the table.
@@ -103,7 +110,7 @@ impl Writer {
 
     pub(super) async fn table(&self) -> Result<Table, TableError> {
         let catalog = &self.process.catalog;
-        if let Some(table) = catalog.load(NAME).await? {
+        if let Some(table) = catalog.load(self.name).await? {
             return Ok(table);
         }
         let (columns, mut offsets) = (Columns::for_mode(Mode::Upsert, with_fields(1), Vec::new())?, Offsets::default());
@@ -111,8 +118,8 @@ impl Writer {
         let spec = self.partition_by.parse::<Partitioning>().unwrap().spec(&columns.schema)?;
         let others = [columns.property(), (MODE.to_owned(), Mode::Upsert.name().to_owned())];
         let properties = offsets.texts().into_iter().chain(others).collect();
-        _ = catalog.create(NAME, NewTable { schema: (*columns.schema).clone(), spec, properties }).await;
-        catalog.load(NAME).await?.ok_or(TableError::Invalid("it was not created".to_owned()))
+        _ = catalog.create(self.name, NewTable { schema: (*columns.schema).clone(), spec, properties }).await;
+        catalog.load(self.name).await?.ok_or(TableError::Invalid("it was not created".to_owned()))
     }
 
     /// The change for some records. The field `f0` repeats the key.
@@ -175,7 +182,7 @@ impl Writer {
         finish(self.table()).unwrap()
     }
 
-    fn write(&mut self, log: &[Logged]) {
+    pub(super) fn write(&mut self, log: &[Logged]) {
         let table = self.current();
         let change = finish(self.prepare(&table, log)).unwrap();
         assert!(finish(self.commit(&table, &change)).unwrap());
@@ -191,11 +198,11 @@ impl Writer {
         change.is_some_and(|change| finish(self.commit(&table, &change)).unwrap())
     }
 
-    fn files(&self) -> Vec<Entry> {
+    pub(super) fn files(&self) -> Vec<Entry> {
         finish(self.process.manifests.files(&self.current())).unwrap()
     }
 
-    fn live(&self) -> Live {
+    pub(super) fn live(&self) -> Live {
         let table = self.current();
         finish(self.rows(&table, table.metadata.current_snapshot().unwrap())).unwrap()
     }

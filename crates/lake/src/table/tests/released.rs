@@ -1,10 +1,14 @@
-//! The table that 601674fe wrote. `make.sh` beside the archive lists what it contains.
+//! Tables that releases wrote. `make.sh` beside each archive lists what it contains.
 
 use std::{fs, process::Command, sync::Arc};
 
 use serde_json::{Value, json};
 
-use super::{Memory, Process, finish, history::topic};
+use super::{
+    Memory, Process, finish,
+    history::topic,
+    keyed::{Event, Writer, puts, replay},
+};
 use crate::{
     output::values::{Cells, write_object},
     rows::declared::Typing,
@@ -14,21 +18,20 @@ use crate::{
     },
 };
 
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/tests/released/601674fe/warehouse.tar.gz");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/tests/released");
 
 /// Iceberg's paths are absolute, so the in-memory store serves the files under their original URLs.
-const NAMESPACE: &str = "file:///tmp/milena-601674fe/warehouse/kafka";
-
-fn unpack() -> Memory {
-    let (store, dir) = (Memory::default(), tempfile::tempdir().unwrap());
-    assert!(Command::new("tar").args(["-xzmof", ARCHIVE]).current_dir(&dir).status().unwrap().success());
-    for folder in ["events/data", "events/metadata"] {
-        for file in fs::read_dir(dir.path().join("kafka").join(folder)).unwrap().map(Result::unwrap) {
-            let url = format!("{NAMESPACE}/{folder}/{}", file.file_name().display());
+fn unpack(store: &Memory, release: &str, table: &str) -> Warehouse {
+    let (archive, dir) = (format!("{FIXTURES}/{release}/warehouse.tar.gz"), tempfile::tempdir().unwrap());
+    let namespace = format!("file:///tmp/milena-{release}/warehouse/kafka");
+    assert!(Command::new("tar").args(["-xzmof", &archive]).current_dir(&dir).status().unwrap().success());
+    for folder in ["data", "metadata"] {
+        for file in fs::read_dir(dir.path().join("kafka").join(table).join(folder)).unwrap().map(Result::unwrap) {
+            let url = format!("{namespace}/{table}/{folder}/{}", file.file_name().display());
             finish(store.create(&url, fs::read(file.path()).unwrap())).unwrap();
         }
     }
-    store
+    Warehouse::new(Arc::new(store.clone()), namespace)
 }
 
 /// The current rows, in offset order.
@@ -51,8 +54,8 @@ async fn rows(table: &Table) -> Vec<Value> {
 
 #[test]
 fn the_table_of_601674fe_is_read_appended_to_and_maintained() {
-    let store = unpack();
-    let catalog = Warehouse::new(Arc::new(store.clone()), NAMESPACE.to_owned());
+    let store = Memory::default();
+    let catalog = unpack(&store, "601674fe", "events");
     let process = Process { catalog, manifests: Manifests::default() };
     let load = || finish(process.catalog.load("events")).unwrap().unwrap();
     let check = |end: i64| {
@@ -82,7 +85,7 @@ fn the_table_of_601674fe_is_read_appended_to_and_maintained() {
 
 #[test]
 fn the_table_of_601674fe_keeps_its_rows_through_a_resume_and_a_new_partition_spec() {
-    let catalog = Warehouse::new(Arc::new(unpack()), NAMESPACE.to_owned());
+    let catalog = unpack(&Memory::default(), "601674fe", "events");
     let process = Process { catalog, manifests: Manifests::default() };
     let load = || finish(process.catalog.load("events")).unwrap().unwrap();
     let mut expected = finish(rows(&load()));
@@ -100,4 +103,24 @@ fn the_table_of_601674fe_keeps_its_rows_through_a_resume_and_a_new_partition_spe
     let (new, old): (Vec<_>, Vec<_>) = finish(rows(&load())).into_iter().partition(|row| row["kafka_generation"] == 1);
     assert_eq!((old.len(), old), (8, expected));
     assert_eq!(new.iter().map(|row| &row["kafka_offset"]).collect::<Vec<_>>(), [0, 1]);
+}
+
+#[test]
+fn the_keyed_table_of_a348d4ba_is_read_updated_and_merged() {
+    let store = Memory::default();
+    let mut writer = Writer::new(&store);
+    writer.name = "t_latest";
+    writer.process.catalog = unpack(&store, "a348d4ba", writer.name);
+    let mut log = puts(0, (0..20).chain([3]));
+    log.push((0, 21, Event::Delete(5)));
+    assert_eq!(writer.live(), replay(log.clone()));
+    assert!(writer.files().iter().any(|file| !file.is_data()), "the fixture has position deletes");
+    assert_eq!(Offsets::of(&finish(writer.table()).unwrap().metadata).unwrap().get(0).offset.0, 22);
+
+    log.extend(puts(22, 0..10));
+    log.push((0, 32, Event::Delete(19)));
+    writer.write(&log[22..]);
+    assert_eq!(writer.live(), replay(log.clone()));
+    assert!(finish(writer.merge(false)).unwrap());
+    assert_eq!(writer.live(), replay(log));
 }
