@@ -11,10 +11,14 @@ FILE_FAULTS = "flipped truncated deleted"
 # Each row stands for all combinations of its words.
 #
 # target: plain, compacted, transactional and tiered are topics; offsets and transactions are the coordinators' topics;
+#   sparse is a compacted topic with gaps between its batches;
 #   remote is a remote segment that the replicas still have, and remote-only one that they have deleted.
 # file: first, middle and active are segments. Of the metadata log, old is covered by a snapshot and recent is not.
+#   last is the last batch, and older is every file in the directory that precedes the active segment.
 # fault: payload, offset, length and epoch are a flipped bit in that part of a batch. A backup is either copied over
-#   the directory, or restored in its place.
+#   the directory, or restored in its place. A repeated batch takes the base offset of its predecessor, which is
+#   also corrupt if the fault is masked. A shifted batch moves into a gap. An unlisted segment is deleted along with
+#   milena.segments. A stranded batch is intact only on a replica that loses its last two segments.
 # victim: each is every replica in a different place, and all is every replica in the same place.
 # state: the victim's state during the fault.
 ROWS = [
@@ -32,7 +36,15 @@ ROWS = [
     ("plain", "middle", "payload zeroed truncated deleted", "all", "stopped"),
     ("plain", "first middle", "payload deleted", "all", "running"),
     ("plain", "first", "deleted", "all", "stopped"),
-    ("compacted", "middle", "payload offset truncated deleted", "leader each", "stopped running"),
+    ("plain compacted", "older", "deleted", "leader follower", "stopped"),
+    ("plain compacted offsets", "middle", "unlisted", "leader follower each", "stopped"),
+    ("plain sparse", "middle", "repeated masked", "leader follower", "stopped running"),
+    ("sparse", "middle", "zeroed truncated", "leader each", "stopped running"),
+    ("sparse", "middle", "shifted", "leader follower", "stopped running"),
+    ("plain compacted", "first", "stranded", "each", "stopped"),
+    ("plain compacted", "last", "payload", "all", "stopped"),
+    ("plain", "directory", "deleted", "all", "stopped"),
+    ("compacted", "middle", LOG_FAULTS, "leader each", "stopped running"),
     ("compacted", "first middle", "payload deleted", "follower", "stopped"),
     ("compacted", "directory", "deleted copied restored", "leader follower", "stopped"),
     ("compacted", "middle", "payload", "all", "stopped running"),
@@ -56,6 +68,7 @@ ROWS = [
     ("offsets transactions", "directory", "restored", "leader", "stopped"),
     ("offsets transactions", "middle", "payload", "all", "stopped"),
     ("plain compacted transactional offsets", "middle", "payload deleted", "leader each", "killed"),
+    ("plain", "active", "payload", "leader each", "killed"),
     ("metadata", "recent", "payload epoch length truncated deleted", "leader", "stopped"),
     ("metadata", "old recent", "payload", "follower each", "stopped"),
     ("metadata", "recent", "payload", "leader each", "killed"),
@@ -82,6 +95,13 @@ SAMPLE = {
     "plain/timeindex/truncated/leader/stopped",
     "plain/segments/flipped/leader/stopped",
     "plain/directory/restored/leader/stopped",
+    "plain/older/deleted/leader/stopped",
+    "plain/middle/masked/leader/stopped",
+    "plain/last/payload/all/stopped",
+    "plain/directory/deleted/all/stopped",
+    "sparse/middle/repeated/leader/stopped",
+    "compacted/middle/unlisted/leader/stopped",
+    "compacted/first/stranded/each/stopped",
     "compacted/middle/truncated/each/stopped",
     "compacted/directory/copied/follower/stopped",
     "transactional/middle/deleted/leader/stopped",
@@ -107,6 +127,10 @@ class Case:
     @property
     def loses_records(self) -> bool:
         return self.victim == "all" and self.file in ("first", "middle") and self.target != "tiered"
+
+    @property
+    def loses_end(self) -> bool:
+        return self.victim == "all" and self.file in ("last", "directory")
 
     @property
     def suits_mixed_cluster(self) -> bool:

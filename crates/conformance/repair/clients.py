@@ -44,8 +44,10 @@ class Writer:
         is_aborted = step % 3 == 1
         self.transactional.begin_transaction()
         for subject in subjects:
+            # The next batch supersedes the second of each segment.
+            prefix = step + 1 if subject.case.target == "sparse" and step % 4 == 1 else step
             records = [
-                Record(f"{step}-{number}".encode(), f"{subject.topic} {step} {number}".encode().ljust(120, b"."))
+                Record(f"{prefix}-{number}".encode(), f"{subject.topic} {step} {number}".encode().ljust(120, b"."))
                 for number in range(RECORDS_PER_BATCH)
             ]
             if subject.is_compacted and deleted_step is not None:

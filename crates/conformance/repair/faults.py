@@ -14,11 +14,15 @@ def flip(data: bytes, position: int) -> bytes:
     return data[:position] + bytes([data[position] ^ 4]) + data[position + 1 :]
 
 
+def with_base_offset(data: bytes, batch: Batch, offset: int) -> bytes:
+    return data[: batch.position] + offset.to_bytes(8, "big") + data[batch.position + 8 :]
+
+
 def damage_log(data: bytes, batches: list[Batch], batch: Batch, fault: str) -> tuple[bytes | None, list[Batch]]:
     """Returns a segment's content after a fault in `batch`, and the batches that it destroys."""
     middle = batch.end - len(batch.data) // 3
     match fault:
-        case "deleted":
+        case "deleted" | "unlisted":
             return None, batches
         case "truncated":
             return data[:middle], batches[batches.index(batch) :]
@@ -28,8 +32,15 @@ def damage_log(data: bytes, batches: list[Batch], batch: Batch, fault: str) -> t
             return data[:middle] + bytes(end - middle) + data[end:], [
                 b for b in batches if middle < b.end and b.position < end
             ]
-        case "payload":
+        case "payload" | "stranded":
             return flip(data, middle), [batch]
+        case "repeated" | "masked":
+            successor = batches[batches.index(batch) + 1]
+            data = with_base_offset(data, successor, batch.first)
+            return (flip(data, middle), [batch, successor]) if fault == "masked" else (data, [successor])
+        case "shifted":
+            require(batches[batches.index(batch) - 1].last < batch.first - 1, "no gap precedes the batch")
+            return with_base_offset(data, batch, batch.first - 1), [batch]
         case _:
             return flip(data, batch.position + HEADER_BYTES[fault]), [batch]
 
@@ -50,6 +61,13 @@ def damage_file(data: bytes, file: str, fault: str) -> bytes | None:
             return flip(data, data.index(b":"))
         case _:
             return flip(data, len(data) - entry + byte if entry else len(data) // 2)
+
+
+def delete_older_files(active: Path) -> None:
+    """Like a cleanup job that deletes files by age, this spares neither the segment list nor the checkpoints."""
+    for path in active.parent.iterdir():
+        if not path.stem.isdigit() or path.stem < active.stem:
+            path.unlink()
 
 
 def damage_directory(directory: Path, backup: Path, fault: str) -> None:

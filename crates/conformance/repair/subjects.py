@@ -33,6 +33,8 @@ class Subject:
     produce_error: str | None = None
     aborted: set[int] = field(default_factory=set)
     lost: set[int] = field(default_factory=set)
+    # The committed offsets that every replica has lost from its end. New records will reuse them.
+    lost_end: range = range(0)
     # The leader's log before the fault.
     original: list[Batch] = field(default_factory=list)
     # Files other than segments, with their content after the fault.
@@ -48,7 +50,7 @@ class Subject:
 
     @property
     def is_compacted(self) -> bool:
-        return self.is_internal or self.case.target == "compacted"
+        return self.is_internal or self.case.target in ("compacted", "sparse")
 
     @property
     def is_transactional(self) -> bool:
@@ -62,7 +64,7 @@ class Subject:
     @property
     def is_loaded(self) -> bool:
         """Half of the partitions stay idle, because a repair must not depend on appends."""
-        is_chosen = self.case.fault == "none" or zlib.crc32(str(self.case).encode()) % 2 == 0
+        is_chosen = self.case.fault == "none" or self.case.loses_end or zlib.crc32(str(self.case).encode()) % 2 == 0
         # The retry that tests the producer state must be of the newest batch, and appends rewrite the segment list.
         return is_chosen and not self.is_internal and self.case.file not in ("snapshot", "segments")
 
@@ -70,6 +72,9 @@ class Subject:
         config = {"internal.segment.bytes": str(SEGMENT_BYTES)}
         if self.is_compacted:
             config |= {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"}
+        if self.case.target == "sparse" or self.case.fault in ("repeated", "masked"):
+            # With the default interval, the index does not give away the offset of every batch.
+            config["index.interval.bytes"] = "4096"
         if self.drops_tombstones:
             config["delete.retention.ms"] = "100"
         if self.is_tiered:
@@ -126,7 +131,7 @@ class Subject:
         self.original = logs.batches_of(log)
         if self.is_internal:
             self.written = logs.data_records(self.original)
-        for node in NODES if self.case.target == "compacted" else []:
+        for node in NODES if self.is_compacted and not self.is_internal else []:
             sealed = logs.data_records(logs.batches_of(logs.segments(self.directory(node))[:-1]))
             require(len({record.key for record in sealed.values()}) == len(sealed), "the log is not compacted")
         if self.is_tiered:
@@ -150,26 +155,46 @@ class Subject:
             directory = self.directory(node)
             if self.case.file == "directory":
                 faults.damage_directory(directory, self.backup(node), self.case.fault)
-            elif self.case.file in ("first", "middle", "active"):
+            elif self.case.file == "older":
+                faults.delete_older_files(logs.segments(directory)[-1].path)
+            elif self.case.fault == "stranded" and node == self.replicas[-1]:
+                for segment in logs.segments(directory)[-2:]:
+                    segment.path.unlink()
+            elif self.case.file in ("first", "middle", "active", "last"):
                 destroyed.append(self.inject_log(logs.segments(directory), place if self.case.victim == "each" else 1))
             else:
                 path = self.auxiliary_file(directory)
                 self.damaged[path] = faults.damage_file(logs.read(path), self.case.file, self.case.fault)
                 overwrite(path, self.damaged[path])
-        if len(destroyed) == len(NODES) and not self.is_tiered:
+        if self.case.loses_end:
+            self.lost_end = range(min(destroyed[0]) if destroyed else 0, self.end())
+        elif len(destroyed) == len(NODES) and not self.is_tiered:
             self.lost = set.intersection(*destroyed)
             require(bool(self.lost) == self.case.loses_records, f"the fault destroys all copies of {self.lost}")
 
     def inject_log(self, log: list[Segment], place: int) -> set[int]:
         """Returns the offsets that this replica loses."""
-        is_spread = self.case.fault in ("zeroed", "truncated", "deleted")
+        segment, batch = self.locate_fault(log, place)
+        data, destroyed = faults.damage_log(logs.read(segment.path), segment.batches, batch, self.case.fault)
+        overwrite(segment.path, data)
+        if self.case.fault == "unlisted":
+            segment.path.with_name(FILE_NAMES["segments"]).unlink()
+        return {offset for batch in destroyed for offset in range(batch.first, batch.last + 1)}
+
+    def locate_fault(self, log: list[Segment], place: int) -> tuple[Segment, Batch]:
+        if self.case.file == "last":
+            return log[-1], log[-1].batches[-1]
+        # With these faults, each place is another segment instead of another batch.
+        is_spread = self.case.fault in ("zeroed", "truncated", "deleted", "unlisted")
         segment = log[{"first": 0, "active": -1, "middle": 1 + place if is_spread else 2}[self.case.file]]
         require((segment is log[-1]) == (self.case.file == "active"), "the log has too few segments")
         batches = [batch for batch in segment.batches if not batch.is_control]
-        batch = batches[min(1 if is_spread else place, len(batches) - 1)]
-        data, destroyed = faults.damage_log(logs.read(segment.path), segment.batches, batch, self.case.fault)
-        overwrite(segment.path, data)
-        return {offset for batch in destroyed for offset in range(batch.first, batch.last + 1)}
+        index = {"repeated": -2, "masked": -2, "stranded": 1}.get(self.case.fault, 1 if is_spread else place)
+        return segment, batches[min(index, len(batches) - 1)]
+
+    def forget_lost_end(self) -> None:
+        self.written = {offset: record for offset, record in self.written.items() if offset not in self.lost_end}
+        self.original = [batch for batch in self.original if batch.last not in self.lost_end]
 
     def auxiliary_file(self, directory: Path) -> Path:
         if self.case.file in FILE_NAMES:

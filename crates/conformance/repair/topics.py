@@ -6,7 +6,7 @@ from functools import partial
 from itertools import count, islice
 from typing import Any
 
-from confluent_kafka import KafkaException, TopicPartition
+from confluent_kafka import ElectionType, KafkaException, TopicPartition
 from confluent_kafka.admin import NewTopic, ResourceType
 
 import coordinators
@@ -69,6 +69,7 @@ class Round:
         self.once("setup", Subject.inject, [subject for subject in self.subjects if subject is not self.control])
         if self.state != "running":
             self.cluster.start(NODES)
+        self.accept_lost_ends()
         load = Load(self.cluster, [subject for subject in self.remaining() if subject.is_loaded and not subject.lost])
         try:
             self.restore_leaders("after the fault")
@@ -247,6 +248,28 @@ class Round:
 
     def refresh_report(self) -> None:
         self.report = self.cluster.describe()
+
+    def accept_lost_ends(self) -> None:
+        """Only an unclean election may give up the committed records at the end of a log."""
+        subjects = [subject for subject in self.remaining() if subject.lost_end]
+
+        def refresh() -> None:
+            self.cluster.elect_preferred_leaders()
+            self.refresh_report()
+
+        def is_reported(subject: Subject) -> None:
+            offsets = f"offsets {subject.lost_end[0]}-{subject.lost_end[-1]} of {subject.topic}-{subject.partition}"
+            offline = [problem["why"] for problem in self.report["problems"] if problem["kind"] == "partitions_offline"]
+            require(any(offsets in why for why in offline), f"cluster describe does not report {offsets}: {offline}")
+
+        def elect(subject: Subject) -> None:
+            partitions = [TopicPartition(subject.topic, subject.partition)]
+            (error,) = self.cluster.admin.elect_leaders(ElectionType.UNCLEAN, partitions).result().values()
+            require(not error, str(error))
+            subject.forget_lost_end()
+
+        self.expect("before the unclean election", is_reported, subjects, refresh)
+        self.expect("unclean election", elect, subjects)
 
     def discard_lost(self) -> None:
         subjects = [subject for subject in self.remaining() if subject.lost]
