@@ -107,9 +107,12 @@ impl LeaderEpochs {
     /// changed.
     pub(crate) fn insert(&mut self, epoch: LeaderEpoch, offset: Offset) -> bool {
         let at = self.0.partition_point(|entry| entry.start <= offset);
-        let Some(before) = at.checked_sub(1).map(|before| self.0[before]) else { return false };
+        // Epochs that were rebuilt without the oldest segments have no earlier entry.
+        let before = at.checked_sub(1).map(|before| self.0[before]);
         match self.0.get(at).map(|next| next.epoch) {
-            _ if before.epoch >= epoch || before.start == offset => return false,
+            _ if epoch < LeaderEpoch(0) || before.is_some_and(|it| it.epoch >= epoch || it.start == offset) => {
+                return false;
+            }
             Some(next) if next == epoch => self.0[at].start = offset,
             Some(next) if next > epoch => self.0.insert(at, EpochEntry { epoch, start: offset }),
             _ => return false,

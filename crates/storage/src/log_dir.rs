@@ -596,6 +596,7 @@ impl LogDir {
         }
         if !exists {
             // These may come from an earlier topic with the same name.
+            self.shared.set_first_offset(partition, None)?;
             for kind in Checkpoint::ALL.into_iter().filter(|kind| self.checkpoint(*kind, partition).is_some()) {
                 self.shared.set_checkpoint(kind, partition, None);
                 self.shared.save(kind)?;
@@ -696,7 +697,9 @@ impl LogDir {
     /// # Errors
     /// The disk failed. The old file still exists then.
     pub fn save_checkpoint(&self, kind: Checkpoint) -> Result<(), DiskError> {
-        self.shared.save(kind)
+        self.shared.save(kind)?;
+        // Retention, which changes the log starts, also appends to the manifest.
+        if kind == Checkpoint::LogStart { self.shared.compact_manifest() } else { Ok(()) }
     }
 
     /// Creates, syncs and deletes a small file, to find out whether the directory is still writable.

@@ -9,12 +9,13 @@
 //! - generation:<id> 0 <crc>
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
+//! - first:4711:orders 0 <crc>          it has a segment list, which begins at this offset
 //! - orders 0 <crc>                     it was deleted on purpose
 //! ```
 //!
 //! Lines are appended while the node runs, without a sync. If a power cut removes a line, we are only less strict. So
 //! an invalid line and everything after it are ignored. The first line was synced; if that is invalid, the whole file
-//! is ignored. The file is rewritten when half of its partitions have been deleted.
+//! is ignored. The file is rewritten when about half of its lines are obsolete.
 //!
 //! The manifest also shows whether another program has used the directory in the meantime. Each start of a node has an
 //! *incarnation* id, with which it registers in the metadata log. If the last registered id is the one in the manifest,
@@ -29,11 +30,12 @@
 //!
 //! Earlier releases continue the lineage, but do not maintain [segment lists](crate::segment_list). The *generation*
 //! therefore identifies an unbroken series of starts that did. Its line looks like the removal of an impossible
-//! partition, because those releases reject a manifest with other lines. They drop it when they write their own.
+//! partition, because those releases reject a manifest with other lines. They drop it when they write their own. The
+//! lines with first offsets have the same form, so they never outlive a rollback to a release that does not update them.
 
 use protocol::{
     sorted::SortedMap,
-    types::{TopicPartition, Uuid},
+    types::{Offset, TopicPartition, Uuid},
 };
 
 use crate::checksummed::{verified_lines, with_checksum};
@@ -42,6 +44,7 @@ use crate::checksummed::{verified_lines, with_checksum};
 pub const FILE_NAME: &str = "milena.manifest";
 
 const GENERATION_PREFIX: &str = "generation:";
+const FIRST_OFFSET_PREFIX: &str = "first:";
 
 /// How many ids are listed. It is rare that more starts in a row end before they see their registration.
 const REGISTERED_MAX: usize = 64;
@@ -69,6 +72,8 @@ pub struct Manifest {
     pub registered: Vec<Uuid>,
     /// The partitions with a directory.
     pub partitions: SortedMap<TopicPartition, ManifestEntry>,
+    /// For each log with a segment list, including future logs, a lower bound of its first segment's base offset.
+    pub first_offsets: SortedMap<TopicPartition, Offset>,
     /// Only in a file that was read: partitions whose directory was deleted, with the ids of their topics. The line may
     /// have reached the disk although the deletion did not.
     pub removed: SortedMap<TopicPartition, Uuid>,
@@ -93,7 +98,19 @@ impl Change<'_> {
     }
 }
 
+pub(crate) fn first_offset_line(partition: &TopicPartition, first: Option<Offset>) -> String {
+    let first = first.map_or_else(|| "none".to_owned(), |first| first.to_string());
+    with_checksum(&format!("- {FIRST_OFFSET_PREFIX}{first}:{} {}", partition.topic, partition.partition))
+}
+
 impl Manifest {
+    pub(crate) fn set_first_offset(&mut self, partition: &TopicPartition, first: Option<Offset>) {
+        match first {
+            Some(first) => self.first_offsets.insert(partition.clone(), first),
+            None => self.first_offsets.remove(partition),
+        };
+    }
+
     pub(crate) fn apply(&mut self, change: Change<'_>) {
         match change {
             Change::Made(partition, topic_id) => {
@@ -106,6 +123,7 @@ impl Manifest {
             }
             Change::Removed(partition) => {
                 self.partitions.remove(partition);
+                self.first_offsets.remove(partition);
             }
         }
     }
@@ -142,6 +160,7 @@ impl Manifest {
                 text += &Change::Durable(partition).to_line();
             }
         }
+        text.extend(self.first_offsets.iter().map(|(partition, first)| first_offset_line(partition, Some(*first))));
         text.into_bytes()
     }
 
@@ -165,6 +184,12 @@ impl Manifest {
                 ["=", _, _] => Change::Durable(&partition),
                 ["-", name, _] if let Some(id) = name.strip_prefix(GENERATION_PREFIX) => {
                     manifest.generation = id.parse().ok();
+                    continue;
+                }
+                ["-", name, _] if let Some(rest) = name.strip_prefix(FIRST_OFFSET_PREFIX) => {
+                    let (first, topic) = rest.split_once(':')?;
+                    let partition = TopicPartition::new(topic, partition.partition);
+                    manifest.set_first_offset(&partition, first.parse().ok().map(Offset));
                     continue;
                 }
                 ["-", _, _] => {

@@ -61,6 +61,8 @@ pub(crate) enum FileName {
     Swap(Offset, Kind),
     /// `milena.start-<offset>`, with which earlier releases recorded the first segment.
     Start(Offset),
+    /// `milena.segments.from-<offset>`: a segment list that could not be updated because the disk was full.
+    DeferredList(Offset),
     /// A segment that was set aside until the log has been copied again.
     Outdated,
     /// Anything else.
@@ -68,13 +70,19 @@ pub(crate) enum FileName {
 }
 
 pub(crate) const START_PREFIX: &str = "milena.start-";
+pub(crate) const DEFERRED_LIST_PREFIX: &str = "milena.segments.from-";
 pub(crate) const OUTDATED_PREFIX: &str = "milena.outdated-";
 
 pub(crate) fn parse_file_name(name: &str) -> FileName {
-    if let Some(digits) = name.strip_prefix(START_PREFIX)
-        && let Some(start) = digits.parse().ok().filter(|start: &i64| start.to_string() == digits)
-    {
-        return FileName::Start(Offset(start));
+    let offset_after = |prefix: &str| {
+        let digits = name.strip_prefix(prefix)?;
+        digits.parse().ok().filter(|offset: &i64| offset.to_string() == digits).map(Offset)
+    };
+    if let Some(start) = offset_after(START_PREFIX) {
+        return FileName::Start(start);
+    }
+    if let Some(first) = offset_after(DEFERRED_LIST_PREFIX) {
+        return FileName::DeferredList(first);
     }
     if name.starts_with(OUTDATED_PREFIX) {
         return FileName::Outdated;

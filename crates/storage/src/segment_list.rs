@@ -9,41 +9,53 @@
 //! segment <base> <next> <size> [<.index> <.timeindex> <.txnindex> <digest> <largest timestamp>:<offset>]
 //! active <base> <next> <size> …                       the active segment at the last clean shutdown
 //! hole <base> <from byte> <to byte> <from offset> <to offset> [replaced]
+//! hole 9223372036854775807 0 0 0 0 old|new <base> …   a segment on either side of a swap in progress
 //! stale <from offset> <to offset>                     transaction state that has to be rebuilt
 //! end <checksum of everything above>
 //! ```
 //!
-//! The list never promises more than the disk has. A segment is added after it is synced, and is removed before its
-//! files are deleted, truncated or replaced. If there is no space for the new list, the old one is deleted instead. A
-//! crash therefore leaves at worst unlisted segments, which are accepted as they are.
+//! The list never promises more than the disk has, and never forgets a file that stays. A segment is added after it is
+//! synced, and is removed before its files are deleted or truncated. The manifest records that the list exists, so a
+//! missing list is damage too.
+//!
+//! If even the reserve has no space for a new list, the update is *deferred*: the old list is renamed to
+//! `milena.segments.from-<first>`. Its seals still hold from that offset on, but it may lack segments and epochs.
 //!
 //! Apache Kafka and earlier releases do not maintain the list. It is ignored after they have run, because the
 //! [generation](crate::manifest) changes.
 
 use std::{
     fmt::Write as _,
-    path::Path,
+    path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
 };
 
 use parking_lot::Mutex;
 use protocol::{
-    bugs,
     sorted::SortedMap,
-    types::{LeaderEpoch, Offset, OffsetRange, Timestamp, Uuid},
+    types::{LeaderEpoch, Offset, OffsetRange, Timestamp, TopicPartition, Uuid},
 };
 
 use crate::{
-    disk::{Disk, DiskError, pass_missing, read_file, replace_file, temporary_path},
+    disk::{DiskError, pass_missing, read_file, replace_file, temporary_path},
     epochs::{self, EpochTrust, LeaderEpochs},
+    names::DEFERRED_LIST_PREFIX,
     scan::{Flaw, anchors::Layout, chain::Hole},
     segment::{Checksums, Seal},
     shared::Shared,
 };
 
+mod swap;
+
+use swap::PendingSwap;
+
 pub(crate) const FILE_NAME: &str = "milena.segments";
 
 const FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// Precedes the lines that the first release with segment lists does not know. That release rejects a list with unknown
+/// lines, but ignores a hole in a segment that does not exist, and drops it with its next update.
+const EXTENSION_PREFIX: &str = "hole 9223372036854775807 0 0 0 0 ";
 
 /// The content of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,6 +71,8 @@ pub(crate) struct Listed {
     /// The sealed segments, by base offset.
     pub(crate) segments: SortedMap<Offset, Seal>,
     pub(crate) active: Option<(Offset, Seal)>,
+    /// These are not in `segments`.
+    pub(crate) swap: PendingSwap,
     /// Each with the base offset of its segment.
     pub(crate) holes: Vec<(Offset, Hole)>,
     pub(crate) stale: Option<OffsetRange>,
@@ -79,16 +93,29 @@ impl Listed {
         }
     }
 
+    /// Prepares the replacement of the segments in `offsets` by `new` ones.
+    pub(crate) fn begin_swap(&mut self, offsets: &OffsetRange, new: &[(Offset, Seal)]) {
+        let old = self.segments.range(offsets.clone()).map(|(base, seal)| (*base, *seal)).collect();
+        self.swap = PendingSwap { old, new: new.iter().copied().collect() };
+        self.forget(offsets);
+    }
+
+    /// What the manifest has to record. A log that has never rolled has no older segments to lose.
+    pub(crate) fn first_offset(&self) -> Option<Offset> {
+        (self.sealed_to > Offset::ZERO).then_some(self.first)
+    }
+
     /// Prepares the removal of the segments below `first`.
     pub(crate) fn retire(&mut self, first: Offset) {
         self.segments.retain(|base, _| *base >= first);
         self.holes.retain(|(base, _)| *base >= first);
         self.first = self.first.max(first);
+        self.sealed_to = self.sealed_to.max(first);
     }
 
-    /// Prepares a truncation to `to`. A segment that ends there may become the active one again.
+    /// Prepares a truncation to `to`. A segment that ends there stays sealed.
     pub(crate) fn truncate(&mut self, to: Offset) {
-        let unsealed = self.segments.iter().find(|(_, seal)| seal.next >= to).map_or(to, |(base, _)| to.min(*base));
+        let unsealed = self.segments.iter().find(|(_, seal)| seal.next > to).map_or(to, |(base, _)| to.min(*base));
         self.segments.retain(|base, _| *base < unsealed);
         self.holes.retain(|(_, hole)| hole.offsets.start < to);
         self.active = None;
@@ -102,8 +129,12 @@ impl Listed {
         _ = write!(text, "epochs {} {}", epoch_trust.bounded_from, epoch_trust.exact_from);
         self.epochs.entries().iter().for_each(|entry| _ = write!(text, " {}:{}", entry.epoch, entry.start));
         let sealed = self.segments.iter().map(|(base, seal)| ("segment", base, seal));
-        for (kind, base, seal) in sealed.chain(self.active.iter().map(|(base, seal)| ("active", base, seal))) {
-            _ = write!(text, "\n{kind} {base} {} {}", seal.next, seal.size);
+        let active = self.active.iter().map(|(base, seal)| ("active", base, seal));
+        let old = self.swap.old.iter().map(|(base, seal)| ("old", base, seal));
+        let new = self.swap.new.iter().map(|(base, seal)| ("new", base, seal));
+        for (kind, base, seal) in sealed.chain(active).chain(old).chain(new) {
+            let prefix = if matches!(kind, "old" | "new") { EXTENSION_PREFIX } else { "" };
+            _ = write!(text, "\n{prefix}{kind} {base} {} {}", seal.next, seal.size);
             if let Some(Checksums { indexes: [offsets, times, aborted], digest, largest, layout }) = seal.checksums {
                 let digest = digest.map_or_else(|| "-".to_owned(), |digest| format!("{digest:x}"));
                 let largest = largest.map_or_else(|| "-".to_owned(), |(time, offset)| format!("{}:{offset}", time.0));
@@ -134,7 +165,8 @@ impl Listed {
         }
         let (mut generation, mut listed) = (None, Self::default());
         for line in text.lines() {
-            match line.split(' ').collect::<Vec<_>>()[..] {
+            let extension = line.strip_prefix(EXTENSION_PREFIX);
+            match extension.unwrap_or(line).split(' ').collect::<Vec<_>>()[..] {
                 ["milena.segments", "1", id, first, sealed_to, purged] => {
                     generation = Some(id.parse().ok()?);
                     (listed.first, listed.sealed_to) = (offset(first)?, offset(sealed_to)?);
@@ -155,6 +187,9 @@ impl Listed {
                     listed.holes.push((offset(base)?, Hole { positions, offsets, flaw }));
                 }
                 ["stale", from, to] => listed.stale = Some(offset(from)?..offset(to)?),
+                ["old", base, ref seal @ ..] => _ = listed.swap.old.insert(offset(base)?, parse_seal(seal)?),
+                ["new", base, ref seal @ ..] => _ = listed.swap.new.insert(offset(base)?, parse_seal(seal)?),
+                _ if extension.is_some() => {}
                 _ => return None,
             }
         }
@@ -201,15 +236,19 @@ pub(crate) enum Found {
     List(Box<Listed>),
 }
 
-pub(crate) fn read(shared: &Shared, dir: &Path) -> Result<Found, DiskError> {
-    let bytes = match read_file(&*shared.disk, &dir.join(FILE_NAME), FILE_BYTES_MAX) {
+/// The path of the list, or of the one that was `deferred` with this first offset.
+pub(crate) fn path(dir: &Path, deferred: Option<Offset>) -> PathBuf {
+    deferred.map_or_else(|| dir.join(FILE_NAME), |first| dir.join(format!("{DEFERRED_LIST_PREFIX}{first}")))
+}
+
+pub(crate) fn read(shared: &Shared, path: &Path) -> Result<Found, DiskError> {
+    let bytes = match read_file(&*shared.disk, path, FILE_BYTES_MAX) {
         Ok(bytes) => bytes,
         Err(error) if error.is_missing() => return Ok(Found::Nothing),
         Err(error) if error.is_unreadable() => return Ok(Found::Corrupt),
         Err(error) => return Err(error),
     };
     Ok(match Listed::parse(&bytes) {
-        Some(_) if bugs::on("segment-list-is-ignored") => Found::Nothing,
         Some((generation, listed)) if Some(generation) == shared.generation() => Found::List(Box::new(listed)),
         Some(_) => Found::Nothing,
         None => Found::Corrupt,
@@ -220,29 +259,32 @@ pub(crate) fn read(shared: &Shared, dir: &Path) -> Result<Found, DiskError> {
 #[derive(Debug)]
 pub(crate) struct SegmentList {
     state: Mutex<Option<State>>,
-    is_deleted: AtomicBool,
+    is_deferred: AtomicBool,
     is_corrupt: AtomicBool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
+    partition: TopicPartition,
     listed: Listed,
     /// Whether the file is known to match `listed`.
     is_saved: bool,
+    /// The offset in the file's name, while an update is deferred.
+    deferred: Option<Offset>,
 }
 
 impl SegmentList {
-    pub(crate) fn new(listed: Listed, is_saved: bool) -> Self {
+    pub(crate) fn new(partition: TopicPartition, listed: Listed, is_saved: bool, deferred: Option<Offset>) -> Self {
         Self {
-            state: Mutex::new(Some(State { listed, is_saved })),
-            is_deleted: AtomicBool::new(false),
+            state: Mutex::new(Some(State { partition, listed, is_saved, deferred })),
+            is_deferred: AtomicBool::new(false),
             is_corrupt: AtomicBool::new(false),
         }
     }
 
     /// For the metadata log, which has no list because it is repaired in another way.
     pub(crate) fn closed() -> Self {
-        Self { state: Mutex::new(None), is_deleted: AtomicBool::new(false), is_corrupt: AtomicBool::new(false) }
+        Self { state: Mutex::new(None), is_deferred: AtomicBool::new(false), is_corrupt: AtomicBool::new(false) }
     }
 
     /// Stops all writes, because another log may get the directory's name.
@@ -260,29 +302,51 @@ impl SegmentList {
         self.state.lock().as_mut().map_or(Ok(()), |state| state.update(shared, dir, change))
     }
 
-    /// Like [`update`](Self::update), but deletes the file if there is no space for the new one.
+    /// Like [`update`](Self::update), but defers the update if the disk is full. The saved seals must still hold after
+    /// `change`, except for those that it retires.
     pub(crate) fn release(
         &self,
         shared: &Shared,
         dir: &Path,
         change: impl FnOnce(&mut Listed),
     ) -> Result<(), DiskError> {
+        self.update_or(shared, dir, change, State::defer)
+    }
+
+    /// Like [`update`](Self::update), before sealed segments change. Gives up the saved list if the disk is full.
+    pub(crate) fn revoke(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        change: impl FnOnce(&mut Listed),
+    ) -> Result<(), DiskError> {
+        self.update_or(shared, dir, change, State::remove_and_save)
+    }
+
+    fn update_or(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        change: impl FnOnce(&mut Listed),
+        last_resort: fn(&mut State, &Shared, &Path) -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
         let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
-        let lacks_space = |saved: &Result<(), DiskError>| {
-            saved.as_ref().is_err_and(|error| error.is_full() && error.operation != "sync")
-        };
         let mut saved = state.update(shared, dir, change);
         if lacks_space(&saved) {
-            remove(&*shared.disk, dir)?;
-            // The space of the old file is usually enough.
-            saved = state.update(shared, dir, |_| {});
+            shared.release_reserve();
+            saved = state.save(shared, dir);
         }
         if lacks_space(&saved) {
-            self.is_deleted.store(true, Ordering::Relaxed);
-            return remove(&*shared.disk, dir);
+            self.is_deferred.store(true, Ordering::Relaxed);
+            saved = remove_temporary(shared, dir).and_then(|()| last_resort(state, shared, dir));
         }
         pass_missing(saved)
+    }
+
+    /// See [`Listed::first_offset`].
+    pub(crate) fn first_offset(&self) -> Option<Offset> {
+        self.state.lock().as_ref()?.listed.first_offset()
     }
 
     /// Checks that the file is intact, and that the leader epoch checkpoint agrees with it.
@@ -313,9 +377,9 @@ impl SegmentList {
         self.is_corrupt.swap(false, Ordering::Relaxed)
     }
 
-    /// Whether the file was deleted for lack of space since the last call.
-    pub(crate) fn take_deleted(&self) -> bool {
-        self.is_deleted.swap(false, Ordering::Relaxed)
+    /// Whether an update has been put off for lack of space since the last call.
+    pub(crate) fn take_deferred(&self) -> bool {
+        self.is_deferred.swap(false, Ordering::Relaxed)
     }
 
     /// Changes the list, and returns the bytes for the caller to save.
@@ -333,11 +397,11 @@ impl SegmentList {
     }
 
     /// Empties the list and deletes its file, before the log starts over.
-    pub(crate) fn reset(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+    pub(crate) fn reset(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
         let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
-        *state = State::default();
-        remove(disk, dir)
+        (state.listed, state.is_saved) = (Listed::default(), false);
+        state.remove(shared, dir)
     }
 }
 
@@ -346,20 +410,59 @@ impl State {
         let before = self.listed.clone();
         change(&mut self.listed);
         self.is_saved &= self.listed == before;
+        self.save(shared, dir)
+    }
+
+    fn save(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
         // Only a sync knows enough to begin a list.
         let is_begun = self.listed.sealed_to > Offset::ZERO || self.listed.epochs.latest().is_some();
         if let Some(generation) = shared.generation().filter(|_| is_begun && !self.is_saved) {
             replace_file(&*shared.disk, &dir.join(FILE_NAME), &self.listed.to_bytes(generation))?;
             self.is_saved = true;
+            if self.deferred.is_some() {
+                pass_missing(shared.disk.unlink(&path(dir, self.deferred.take())))?;
+            }
+            shared.set_first_offset(&self.partition, self.listed.first_offset())?;
         }
         Ok(())
     }
+
+    /// Renames the file, which usually needs no space.
+    fn defer(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        let first = Some(self.listed.first);
+        if self.deferred == first {
+            return Ok(());
+        }
+        match shared.disk.rename(&path(dir, self.deferred), &path(dir, first)) {
+            Err(error) if error.is_full() => return self.remove_and_save(shared, dir),
+            renamed => renamed?,
+        }
+        self.deferred = first;
+        shared.disk.sync_dir(dir)?;
+        shared.set_first_offset(&self.partition, self.listed.first_offset())
+    }
+
+    /// The space of the old file is usually enough for the new one. If not, the next start trusts the segments.
+    fn remove_and_save(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        self.remove(shared, dir)?;
+        let saved = self.save(shared, dir);
+        if lacks_space(&saved) { remove_temporary(shared, dir) } else { saved }
+    }
+
+    fn remove(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        shared.set_first_offset(&self.partition, None)?;
+        pass_missing(shared.disk.unlink(&path(dir, self.deferred.take())).and_then(|()| shared.disk.sync_dir(dir)))?;
+        // The manifest may have needed the space that is free now.
+        shared.set_first_offset(&self.partition, None)
+    }
 }
 
-fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-    let path = dir.join(FILE_NAME);
-    pass_missing(disk.unlink(&temporary_path(&path)))?;
-    pass_missing(disk.unlink(&path).and_then(|()| disk.sync_dir(dir)))
+fn lacks_space(saved: &Result<(), DiskError>) -> bool {
+    saved.as_ref().is_err_and(|error| error.is_full() && error.operation != "sync")
+}
+
+fn remove_temporary(shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+    pass_missing(shared.disk.unlink(&temporary_path(&dir.join(FILE_NAME))))
 }
 
 #[cfg(test)]
@@ -395,8 +498,11 @@ mod tests {
     #[test]
     fn a_list_reads_back_unless_a_bit_is_flipped_or_it_is_truncated() {
         let generation = Uuid([4; 16]);
-        let bytes = listed().to_bytes(generation);
-        assert_eq!(Listed::parse(&bytes), Some((generation, listed())));
+        let mut listed = listed();
+        let merged = Seal { next: Offset(30), size: 50, checksums: None };
+        listed.begin_swap(&(Offset(10)..Offset(30)), &[(Offset(10), merged)]);
+        let bytes = listed.to_bytes(generation);
+        assert_eq!(Listed::parse(&bytes), Some((generation, listed)));
         for at in 0..bytes.len() {
             assert_eq!(Listed::parse(&bytes[..at]), None, "truncated at {at}");
             for bit in 0..8 {
@@ -409,7 +515,7 @@ mod tests {
 
     #[test]
     fn a_truncation_unlists_the_segment_that_becomes_active() {
-        for (to, sealed_to) in [(31, 30), (30, 20), (25, 20), (20, 10), (0, 0)] {
+        for (to, sealed_to) in [(31, 30), (30, 30), (25, 20), (20, 20), (0, 0)] {
             let mut listed = listed();
             listed.truncate(Offset(to));
             assert_eq!(listed.sealed_to, Offset(sealed_to), "{to}");

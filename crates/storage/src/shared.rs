@@ -32,6 +32,7 @@ use crate::{
     txn_index::AbortedTxn,
 };
 
+mod first_offsets;
 mod manifest_rewrite;
 
 /// This file exists if writes may have been lost since the last clean stop: see [`Shared::note_lost_writes`].
@@ -140,8 +141,9 @@ pub(crate) struct Books {
     pub(crate) has_begun: bool,
     /// The manifest's file and size, once this start has written its own.
     pub(crate) manifest_file: Option<(Arc<dyn DiskFile>, u64)>,
-    /// How many deleted partitions still have lines in the manifest's file.
+    /// How many deleted partitions and superseded first offsets still have lines in the manifest's file.
     obsolete: usize,
+    has_unsynced_first_offsets: bool,
     /// Whether no other program has used the directory since the files with the lineage were written.
     pub(crate) trusted: bool,
     /// Whether the recovery points are those that we left, although the directory is not trusted. It is then a copy
@@ -476,7 +478,7 @@ impl Shared {
         Ok(())
     }
 
-    fn sync_manifest(&self) -> Result<(), DiskError> {
+    pub(crate) fn sync_manifest(&self) -> Result<(), DiskError> {
         let _syncing = self.syncing_manifest.lock();
         let manifest = self.books.lock().manifest_file.as_ref().map(|(file, _)| Arc::clone(file));
         manifest.map_or(Ok(()), |file| file.sync())
@@ -530,6 +532,9 @@ impl Shared {
     /// Writes the file of a checkpoint if it has changed. Afterwards it is on disk, even if another thread wrote it.
     pub(crate) fn save(&self, kind: Checkpoint) -> Result<(), DiskError> {
         let _saving = self.saving.lock();
+        if kind == Checkpoint::RecoveryPoint {
+            self.sync_first_offsets()?;
+        }
         let (bytes, has_begun) = {
             let mut books = self.books.lock();
             let has_changed = books.saved_offsets.remove(&kind).is_some();

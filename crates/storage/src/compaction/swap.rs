@@ -16,7 +16,7 @@
 //! - Any other `.swap` file: the swap was decided. The old segments in its range are deleted, and it gets its final
 //!   name.
 //!
-//! The segment list names neither the old nor the new segments during these steps.
+//! The segment list has the seals of both the old and the new segments during these steps.
 //!
 //! If several segments replace the old ones, the one with the lowest offset becomes `.swap` last.
 //!

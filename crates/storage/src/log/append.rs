@@ -477,14 +477,17 @@ impl Log {
     fn try_roll(&mut self, base: Offset, now: Timestamp) -> Result<(), AppendError> {
         let reserve = self.config.preallocate.then_some(u64::from(self.config.segment_bytes));
         let reserve = reserve.filter(|bytes| self.shared.space.has_spare(*bytes) && self.shared.space.take(*bytes));
-        let is_replaced = self.segments.last().is_some_and(|active| active.size == 0 && !active.is_damaged());
+        // An empty segment stays if the seal of the one before it depends on its base offset.
+        let is_replaced = self.segments.last().is_some_and(|active| {
+            active.size == 0 && !active.is_damaged() && (active.base == base || self.segments.len() == 1)
+        });
         // The segment before one that is removed must not become the active one.
         let _waiting = is_replaced.then(wait_in_shortage);
         if self.segments.is_empty() {
             self.make_dir().map_err(|error| self.shared.refusal(&error))?;
         } else if is_replaced {
             if self.segments.last().is_some_and(|active| active.base != base) {
-                self.list.reset(&*self.shared.disk, &self.dir).map_err(|error| self.shared.refusal(&error))?;
+                self.list.reset(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
                 self.sync.list_changed = true;
             }
             self.remove_active().map_err(|error| self.shared.refusal(&error))?;

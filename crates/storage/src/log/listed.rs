@@ -1,13 +1,18 @@
 //! Keeps a log's [segment list](crate::segment_list) up to date, and compares the files with it when the log is opened.
 //!
-//! A listed segment whose file is missing gets an empty file, so that it is handled like any other short segment.
+//! A listed segment whose file is missing gets an empty file, so that it is handled like any other short segment. If the
+//! list itself is lost, the [`unlisted`] segments are searched for gaps. Only a log that is not known to have had a list
+//! is trusted as it is.
 
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use protocol::types::{Offset, OffsetRange};
+use protocol::{
+    bugs,
+    types::{Offset, OffsetRange},
+};
 
 use super::{
     DiskError, Log, OpenInput, OpenWarning,
@@ -32,6 +37,8 @@ use crate::{
     shared::Shared,
 };
 
+mod unlisted;
+
 /// Where earlier releases listed the holes.
 pub(super) const QUARANTINE_FILE: &str = "milena.quarantine";
 
@@ -43,6 +50,8 @@ pub(super) struct Expectation {
     saved: Option<Listed>,
     /// Set if a backup was copied over the directory: the base offset of the last segment in it.
     restored_to: Option<Offset>,
+    /// Whether all sealed segments should have been listed, so that a gap after an unlisted one may be a loss.
+    is_complete: bool,
 }
 
 impl Log {
@@ -57,33 +66,40 @@ impl Log {
         if is_metadata(&self.partition) {
             return Ok(Expectation::default());
         }
-        let mut expected = Expectation::default();
-        match segment_list::read(&self.shared, &self.dir)? {
-            Found::Nothing => self.read_legacy_files(input, listing, &mut expected.listed)?,
-            Found::Corrupt => {
-                let path = self.dir.join(segment_list::FILE_NAME);
-                warnings.push(OpenWarning::Ignored { path, reason: "checksum mismatch".to_owned() });
+        let is_ignored = bugs::on("segment-list-is-ignored");
+        let first = self.shared.first_offset(&self.partition).filter(|_| !is_ignored);
+        let found = if is_ignored { Found::Nothing } else { self.read_list(listing, first.is_some(), warnings)? };
+        let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
+        let listed = Listed { purged: cleaned, ..Listed::default() };
+        let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
+        let Found::List(found) = found else {
+            match first {
+                Some(first) => self.restore_first_segment(first, input, &mut listing.bases)?,
+                None => self.read_legacy_files(input, listing, &mut expected.listed)?,
             }
-            // A segment is listed before the recovery point passes its end.
-            Found::List(listed)
-                if listing
-                    .bases
-                    .windows(2)
-                    .any(|pair| pair[0] >= listed.sealed_to && pair[1] < input.recovery_point) =>
-            {
-                expected.restored_to = Some(listed.sealed_to);
-                let first = listed.first.max(self.start);
-                if self.config.tiers.is_none() && first < listing.bases[0] {
-                    expected.listed.holes.extend(missing_segment(&listing.bases, first));
-                    self.create_missing(&mut listing.bases, first)?;
-                }
-            }
-            Found::List(listed) => (expected.listed, expected.saved) = ((*listed).clone(), Some(*listed)),
-        }
-        let listed = &mut expected.listed;
-        if expected.saved.is_none() {
-            listed.purged = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
             return Ok(expected);
+        };
+        // A segment is listed before the recovery point passes its end.
+        let is_overdue = |pair: &[Offset]| pair[0] >= found.sealed_to && pair[1] < input.recovery_point;
+        if listing.deferred_list.is_none() && listing.bases.windows(2).any(is_overdue) {
+            (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
+            if let Some(first) = first.or(self.config.tiers.is_none().then(|| found.first.max(self.start))) {
+                self.restore_first_segment(first, input, &mut listing.bases)?;
+            }
+            return Ok(expected);
+        }
+        expected.listed = (*found).clone();
+        let listed = &mut expected.listed;
+        for (base, seal) in std::mem::take(&mut listed.swap).resolve(&self.shared, &self.dir, &listing.bases)? {
+            listed.add(base, seal);
+        }
+        // The list may be older than the last retention.
+        listed.retire(first.min(listing.bases.first().copied()).max(listing.deferred_list).unwrap_or_default());
+        if listing.deferred_list.is_some() {
+            (listed.epochs, listed.active, listed.purged) = (LeaderEpochs::default(), None, listed.purged.max(cleaned));
+            expected.is_complete = false;
+        } else {
+            expected.saved = Some(*found);
         }
         if input.is_shortened && listed.sealed_to > input.recovery_point {
             listed.truncate(input.recovery_point);
@@ -92,10 +108,45 @@ impl Log {
         }
         if listed.epochs.latest().is_some() {
             self.sync.epochs_changed |= self.epochs != listed.epochs;
-            (self.epochs, self.epoch_trust) = (listed.epochs.clone(), listed.epoch_trust);
+            self.epoch_trust = listed.epoch_trust;
+            match self.epochs.entries().strip_prefix(listed.epochs.entries()) {
+                // An epoch is listed before the recovery point passes its start, so the list is older than the checkpoint.
+                Some([unlisted, ..]) if unlisted.start < input.recovery_point => {}
+                _ => self.epochs = listed.epochs.clone(),
+            }
         }
         self.match_files(listed, &mut listing.bases)?;
         Ok(expected)
+    }
+
+    /// Reads the list, or else the deferred one. A deferred list stays in `listing` only if it is returned.
+    fn read_list(
+        &self,
+        listing: &mut Listing,
+        is_expected: bool,
+        warnings: &mut Vec<OpenWarning>,
+    ) -> Result<Found, DiskError> {
+        let path = segment_list::path(&self.dir, None);
+        let found = segment_list::read(&self.shared, &path)?;
+        if listing.deferred_list.is_some() {
+            let path = segment_list::path(&self.dir, listing.deferred_list);
+            // If no list is expected, a release that ignores this file may have changed the segments.
+            if is_expected
+                && matches!(found, Found::Nothing)
+                && !listing.bases.is_empty()
+                && let deferred @ Found::List(_) = segment_list::read(&self.shared, &path)?
+            {
+                return Ok(deferred);
+            }
+            self.shared.disk.unlink(&path)?;
+            listing.deferred_list = None;
+        }
+        match found {
+            Found::Corrupt => warnings.push(OpenWarning::Ignored { path, reason: "checksum mismatch".to_owned() }),
+            Found::Nothing if is_expected => warnings.push(OpenWarning::MissingList { path }),
+            Found::Nothing | Found::List(_) => {}
+        }
+        Ok(found)
     }
 
     /// Removes the segments that should not exist, and creates the missing ones.
@@ -123,6 +174,12 @@ impl Log {
                 listed.holes.extend(missing_segment(bases, base));
             }
             is_changed |= self.create_missing(bases, base)?;
+        }
+        // If the later segments are lost, this one would become active, and lose its checksums.
+        if let Some(seal) = listed.segments.get(&last).filter(|seal| seal.checksums.is_some())
+            && disk.size(&Kind::Log.path(&self.dir, last))? == seal.size
+        {
+            is_changed |= self.create_missing(bases, seal.next)?;
         }
         if is_changed { disk.sync_dir(&self.dir) } else { Ok(()) }
     }
@@ -169,8 +226,14 @@ impl Log {
     }
 
     /// Finds the holes in the segments that were just loaded, and starts the list of the open log.
-    pub(super) fn compare_with_list(&mut self, expected: Expectation) -> Result<(), DiskError> {
-        let Expectation { mut listed, saved, restored_to } = expected;
+    pub(super) fn compare_with_list(
+        &mut self,
+        expected: Expectation,
+        input: &OpenInput,
+        listing: &Listing,
+        warnings: &mut Vec<OpenWarning>,
+    ) -> Result<(), DiskError> {
+        let Expectation { mut listed, saved, restored_to, is_complete } = expected;
         let EpochTrust { bounded_from, exact_from } = self.epoch_trust;
         self.epoch_trust =
             EpochTrust { bounded_from: bounded_from.min(self.end), exact_from: exact_from.min(self.end) };
@@ -181,10 +244,12 @@ impl Log {
         for segment in sealed {
             match listed.segments.get(&segment.base).filter(|seal| seal.next == segment.next) {
                 Some(seal) => self.compare_segment(segment, seal)?,
-                None if restored_to.is_none_or(|last| segment.base > last) => {}
                 // It may have values whose tombstones are gone.
-                None if segment.gaps => self.add_replaced(segment),
-                None => segment.check_end(&self.shared, &self.dir)?,
+                None if segment.gaps && segment.size > 0 && restored_to >= Some(segment.base) => {
+                    self.add_replaced(segment)
+                }
+                None if is_complete => self.verify_unlisted(segment, input, warnings)?,
+                None => {}
             }
         }
         for (base, hole) in &listed.holes {
@@ -193,9 +258,12 @@ impl Log {
                 self.verify_listed_hole(segment, hole)?;
             }
         }
+        let sealed_to = saved.as_ref().map_or(listed.sealed_to, |saved| saved.sealed_to);
         listed.forget(&(active.base..Offset(i64::MAX)));
         listed.sealed_to = listed.sealed_to.min(active.base);
-        let must_save = saved.as_ref().is_some_and(|saved| saved.sealed_to > listed.sealed_to) || restored_to.is_some();
+        let must_save = sealed_to > listed.sealed_to
+            || restored_to.is_some()
+            || input.is_shortened && listing.deferred_list.is_some();
         for segment in sealed.iter().filter(|segment| segment.is_stored()) {
             let is_listed =
                 |seal: &Seal| seal.next == segment.next && (seal.size == segment.size || segment.is_damaged());
@@ -219,9 +287,12 @@ impl Log {
         listed.stale.iter().for_each(|stale| self.stale.add(stale.clone()));
         let is_saved = saved.as_ref() == Some(&listed);
         // A log with one segment gets its list with its next leader epoch. A first start stays cheap that way.
-        self.sync.list_changed |= !is_saved && (saved.is_some() || self.segments.len() > 1);
-        self.list = Arc::new(SegmentList::new(listed, is_saved));
-        if must_save { self.list.release(&self.shared, &self.dir, |_| {}) } else { Ok(()) }
+        self.sync.list_changed |= !is_saved && (saved.is_some() || is_complete || self.segments.len() > 1);
+        if let Some(saved) = &saved {
+            self.shared.set_first_offset(&self.partition, saved.first_offset().and(listed.first_offset()))?;
+        }
+        self.list = Arc::new(SegmentList::new(self.partition.clone(), listed, is_saved, listing.deferred_list));
+        if must_save { self.list.revoke(&self.shared, &self.dir, |_| {}) } else { Ok(()) }
     }
 
     fn compare_segment(&self, segment: &Segment, seal: &Seal) -> Result<(), DiskError> {
@@ -401,8 +472,8 @@ impl ListSwap {
 
     /// Makes the list accept both the old and the new segments.
     pub(crate) fn begin(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        self.list.release(shared, dir, |listed| {
-            listed.forget(&self.offsets());
+        self.list.revoke(shared, dir, |listed| {
+            listed.begin_swap(&self.offsets(), &self.seals);
             listed.holes.extend(self.holes.iter().cloned());
             listed.purged = listed.purged.max(self.purged);
             listed.stale = union(listed.stale.take(), self.stale.clone());
@@ -411,6 +482,7 @@ impl ListSwap {
 
     pub(crate) fn end(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
         self.list.release(shared, dir, |listed| {
+            listed.swap = Default::default();
             self.seals.iter().for_each(|(base, seal)| listed.add(*base, *seal));
             listed.holes.retain(|(base, _)| !self.offsets().contains(base));
             listed.holes.extend(self.holes.iter().cloned());

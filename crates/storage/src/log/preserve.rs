@@ -89,8 +89,7 @@ impl Log {
     fn preserve_partial_segment(&self, to: Offset) -> Result<(), DiskError> {
         let Some(at) = self.segment_of(to) else { return Ok(()) };
         let segment = &self.segments[at];
-        let place = segment.locate_cut(&self.shared, &self.dir, to)?;
-        let Some(place) = place.filter(|place| at == 0 || place.base.min(to) > segment.base) else { return Ok(()) };
+        let Some(place) = segment.locate_cut(&self.shared, &self.dir, to)? else { return Ok(()) };
         let path = self.preserved_path(TRUNCATED_PREFIX, place.base);
         if !self.shared.space.has_spare(segment.size - place.position) {
             return Err(DiskError::new("write", &path, std::io::ErrorKind::StorageFull));

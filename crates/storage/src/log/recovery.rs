@@ -131,6 +131,8 @@ pub(super) struct Listing {
     /// The offsets of [`FileName::Start`].
     pub(super) starts: Vec<Offset>,
     pub(super) has_quarantine: bool,
+    /// The offset of [`FileName::DeferredList`].
+    pub(super) deferred_list: Option<Offset>,
     /// The index files, with the base offsets of their segments.
     pub(super) indexes: Vec<(Offset, PathBuf)>,
 }
@@ -152,7 +154,7 @@ impl Log {
             start,
             list: Arc::new(match is_metadata(&input.partition) {
                 true => SegmentList::closed(),
-                false => SegmentList::new(Listed::default(), false),
+                false => SegmentList::new(input.partition.clone(), Listed::default(), false, None),
             }),
             copied: Offset::ZERO,
             found: Offset::ZERO,
@@ -221,7 +223,7 @@ impl Log {
                 (self.epochs, self.sync.epochs_changed) = (LeaderEpochs::default(), true);
             }
             self.epoch_trust = EpochTrust::default();
-            self.list.reset(&*self.shared.disk, &self.dir)?;
+            self.list.reset(&self.shared, &self.dir)?;
             return Ok(self.remove_legacy_files(&listing)?);
         };
         let stored_epochs = self.epochs.clone();
@@ -242,7 +244,7 @@ impl Log {
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
         }
-        self.compare_with_list(expected)?;
+        self.compare_with_list(expected, input, &listing, warnings)?;
         let first = self.segments[0].base;
         match (self.config.tiers, input.start) {
             // The first segments of a tiered log may be elsewhere.
@@ -378,6 +380,7 @@ impl Log {
                 FileName::Segment(offset, Kind::Snapshot) => listing.snapshots.push(offset),
                 FileName::Segment(base, _) => listing.indexes.push((base, path)),
                 FileName::Start(offset) => listing.starts.push(offset),
+                FileName::DeferredList(first) => listing.deferred_list = listing.deferred_list.max(Some(first)),
                 FileName::Leftover if bugs::on("leftovers-stay") => {}
                 FileName::Leftover => self.shared.disk.unlink(&path)?,
                 FileName::Outdated => self.preserved.has_outdated = true,

@@ -398,6 +398,7 @@ impl Log {
             for (epoch, offset) in &repair.new_epochs {
                 self.sync.epochs_changed |= self.epochs.insert(*epoch, *offset);
             }
+            self.sync.epochs_changed |= self.epochs.truncate_start(self.start);
             if repair.local.is_none() {
                 self.moving.cut(offsets.start);
             }

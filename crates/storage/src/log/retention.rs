@@ -80,6 +80,8 @@ impl DeletedDir {
             renamed => return renamed.map(|()| Some(Self { shared: Arc::clone(shared), dir })),
         }
         let _waiting = wait_in_shortage();
+        // The manifest must no longer expect the list.
+        shared.sync_manifest()?;
         let mut entries = disk.list(from)?;
         // The list goes first, and then the oldest segment, so that a power cut leaves an intact log.
         entries.sort_by_key(|entry| entry.name != segment_list::FILE_NAME);
@@ -276,8 +278,7 @@ impl Log {
                 break;
             }
             let limits = config.delete_old_segments && (config.tiers.is_none() || next(at) <= copied.max(self.start));
-            let oversized =
-                limits && segment.size <= excess && (segment.size > 0 || excess > 0 && segment.is_damaged());
+            let oversized = limits && segment.size <= excess && (segment.size > 0 || excess > 0);
             let below_start = !last && next(at) <= self.start.plus(i64::from(bugs::on("retires-one-too-many")));
             reasons.push(match () {
                 () if below_start => RetentionReason::StartOffset,
@@ -432,7 +433,7 @@ impl Log {
     pub(super) fn restart(&mut self, at: Offset) -> Result<(), DiskError> {
         self.retiring.finish()?;
         self.forget_tail(Offset::ZERO)?;
-        self.list.reset(&*self.shared.disk, &self.dir)?;
+        self.list.reset(&self.shared, &self.dir)?;
         // Do this before deleting the segments. Afterwards nothing else shows that lower offsets were assigned.
         self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(at));
         self.shared.save(Checkpoint::LogStart)?;
@@ -469,8 +470,8 @@ impl Log {
         if self.cut_cleaned(to) {
             self.shared.save(Checkpoint::Cleaner)?;
         }
-        // A segment that ended there is the active one now.
-        self.sync.sealed.retain(|sealed| sealed.next < to);
+        let last_base = self.last_base_after_cut(to);
+        self.sync.sealed.retain(|sealed| sealed.next <= last_base);
         let mark = self.mark_for_cut(to)?;
         if self.sync.durable > mark {
             self.sync.durable = self.sync.durable.min(to);
@@ -479,7 +480,7 @@ impl Log {
         }
         // After the recovery point, or the list would look older than the segments.
         if !self.segments.is_empty() {
-            self.list.release(&self.shared, &self.dir, |listed| listed.truncate(to))?;
+            self.list.revoke(&self.shared, &self.dir, |listed| listed.truncate(to))?;
         }
         for own in [OWN_FILE_NAME, active_index::FILE_NAME] {
             pass_missing(self.shared.disk.unlink(&self.dir.join(own)))?;
@@ -502,11 +503,20 @@ impl Log {
         Ok(())
     }
 
+    /// The highest base offset that survives a truncation to `to`. A segment that begins there is emptied instead of
+    /// deleted, so that the one before it stays sealed and keeps its checksums. The metadata log has none to keep.
+    fn last_base_after_cut(&self, to: Offset) -> Offset {
+        if is_metadata(&self.partition) { to.plus(-1) } else { to }
+    }
+
     /// The recovery point during a truncation to `to`. If there may be a gap before `to`, it is the start of the last
     /// segment that keeps records, because recovery would treat the gap as a loss.
     fn mark_for_cut(&self, to: Offset) -> Result<Offset, DiskError> {
         let before = self.segments.partition_point(|segment| segment.base < to);
         let Some(last) = before.checked_sub(1).filter(|_| self.may_have_gaps()) else { return Ok(to) };
+        if self.segments.get(before).is_some_and(|emptied| emptied.base == to) {
+            return Ok(to);
+        }
         let segment = &self.segments[last];
         let first_cut = segment.locate_cut(&self.shared, &self.dir, to)?;
         let is_emptied = first_cut.map_or(segment.size, |place| place.position) == 0;
@@ -520,7 +530,8 @@ impl Log {
             self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(to));
             self.shared.save(Checkpoint::LogStart)?;
         }
-        while self.segments.len() > 1 && self.segments.last().is_some_and(|active| active.base >= to) {
+        let last_base = self.last_base_after_cut(to);
+        while self.segments.len() > 1 && self.segments.last().is_some_and(|active| active.base > last_base) {
             self.remove_active()?;
         }
         if self.segments.first().is_some_and(|first| first.base > to) {

@@ -357,6 +357,8 @@ pub struct StoppedLog {
     /// Whether the start is not the base offset of the first segment, so that it has to be saved.
     pub(crate) start_inside: bool,
     pub(crate) end: Offset,
+    /// What the manifest has to record once the new segment list is on disk.
+    pub(crate) first_offset: Option<Offset>,
     /// As paths, because ten thousand logs have more files than a process may open.
     pub(crate) unsynced: Vec<PathBuf>,
     /// Files that get their final names once they are synced, because an old file is better than a torn one.
@@ -480,7 +482,7 @@ impl Log {
         if producers.is_some() {
             self.sync.producers_lag = Some(0);
         }
-        self.sync.list_changed |= scope == SyncScope::Checkpoint && self.list.take_deleted();
+        self.sync.list_changed |= scope == SyncScope::Checkpoint && self.list.take_deferred();
         let is_listed = mem::take(&mut self.sync.list_changed) || self.sync.epochs_changed || !sealed.is_empty();
         Ok(SyncJob {
             list: is_listed.then(|| self.list_sync()).flatten(),
@@ -649,11 +651,12 @@ impl Log {
             start: self.start,
             start_inside: self.segments.first().map_or(self.start > Offset::ZERO, |first| self.start != first.base),
             end: self.end,
+            first_offset: None,
             unsynced: Vec::new(),
             unnamed: Vec::new(),
             unsynced_dir: None,
         };
-        self.sync.list_changed |= self.list.take_deleted();
+        self.sync.list_changed |= self.list.take_deferred();
         self.sync.epochs_changed |= self.list.take_corrupt();
         if self.sync.clean && !self.sync.epochs_changed && !self.sync.list_changed || self.segments.is_empty() {
             return Ok(stopped);
@@ -703,6 +706,7 @@ impl Log {
         }
         if let Some(bytes) = self.list_at_shutdown() {
             put_unnamed(&mut stopped, dir.join(segment_list::FILE_NAME), &bytes)?;
+            stopped.first_offset = self.list.first_offset();
         }
         stopped.unsynced_dir = Some(dir);
         Ok(stopped)

@@ -26,6 +26,7 @@ mod recovery;
 mod repair;
 mod retention;
 mod scale;
+mod segment_list;
 mod tiers;
 mod transactions;
 mod truncation;
@@ -120,7 +121,12 @@ fn unlink(node: &Node, is_gone: impl Fn(&str) -> bool) {
 fn run_earlier_release(node: &Node) {
     let path = node.root.join(crate::manifest::FILE_NAME);
     let manifest = Manifest::from_bytes(&read_file(&*node.disk, &path, u64::MAX).unwrap()).unwrap();
-    write_file(&*node.disk, &path, &Manifest { generation: None, ..manifest }.to_bytes()).unwrap();
+    write_file(
+        &*node.disk,
+        &path,
+        &Manifest { generation: None, first_offsets: Default::default(), ..manifest }.to_bytes(),
+    )
+    .unwrap();
 }
 
 fn scrub_all(log: &Log) {

@@ -65,6 +65,9 @@ impl LogDir {
         for log in stopped {
             self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &log.partition, Some(log.end));
             self.shared.set_checkpoint(Checkpoint::LogStart, &log.partition, log.start_inside.then_some(log.start));
+            if log.first_offset.is_some() {
+                self.shared.books.lock().manifest.set_first_offset(&log.partition, log.first_offset);
+            }
         }
         for kind in [Checkpoint::RecoveryPoint, Checkpoint::HighWatermark, Checkpoint::LogStart] {
             // Write it even if nothing has changed: after its first stop, Apache Kafka's files have a line count.

@@ -149,6 +149,9 @@ impl LogDir {
         }
         // The offsets of a deleted partition mean nothing for the next one with its name.
         let Books { dirs, futures, promised, checkpoints, unsaved, is_as_left, .. } = &mut *books;
+        let exists = |partition: &TopicPartition| {
+            dirs.contains(partition) || futures.contains_key(partition) || promised.contains_key(partition)
+        };
         for (kind, offsets) in checkpoints {
             let before = offsets.len();
             match self.read_copy(*kind, trusted, offsets)? {
@@ -159,13 +162,13 @@ impl LogDir {
                 Some(copy) if *kind == Checkpoint::RecoveryPoint => *is_as_left = copy == *offsets,
                 _ => {}
             }
-            offsets.retain(|partition, _| {
-                dirs.contains(partition) || futures.contains_key(partition) || promised.contains_key(partition)
-            });
+            offsets.retain(|partition, _| exists(partition));
             if offsets.len() < before {
                 unsaved.insert(*kind);
             }
         }
+        next.first_offsets = found.first_offsets;
+        next.first_offsets.retain(|partition, _| exists(partition));
         books.manifest = next;
         books.manifest_file = None;
         books.has_begun = true;

@@ -1,4 +1,4 @@
-//! Rewrites the [manifest](crate::manifest) of a running node, which would otherwise grow with every deleted partition.
+//! Rewrites the [manifest](crate::manifest) of a running node, which would otherwise grow with every deletion.
 
 use std::{io::IoSlice, path::Path, sync::Arc};
 
@@ -8,12 +8,11 @@ use crate::{
     manifest,
 };
 
-/// Fewer deleted partitions than this are not worth two syncs.
+/// Fewer obsolete entries than this are not worth two syncs.
 const OBSOLETE_MIN: usize = 16;
 
 impl Shared {
-    /// Rewrites the manifest if at least half of its partitions were deleted. Call this after
-    /// [`sync_vacated`](Self::sync_vacated), and without a partition's lock.
+    /// Rewrites the manifest if at least half of its entries are obsolete. Call this without a partition's lock.
     ///
     /// # Errors
     /// The disk failed, and the directory is now offline. Without free disk space, the old manifest stays.

@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf};
 
-use protocol::types::Uuid;
+use protocol::types::{OffsetRange, Uuid};
 
 use crate::{
     disk::DiskError,
@@ -80,6 +80,13 @@ pub enum OpenWarning {
     },
     /// Something that was on disk is damaged or missing. Everything else can be read.
     Damaged(Damage),
+    /// The segment list is missing, so the segments were searched for gaps.
+    MissingList {
+        /// The file.
+        path: PathBuf,
+    },
+    /// A compacted log without other replicas lacks these offsets, and the segment list that would show why is lost.
+    UnverifiedGap(OffsetRange),
     /// A file was ignored.
     Ignored {
         /// The file.
@@ -96,6 +103,15 @@ impl fmt::Display for OpenWarning {
                 write!(f, "removed {bytes} bytes from position {position} of {}: {flaw}", path.display())
             }
             Self::Damaged(damage) => damage.fmt(f),
+            Self::MissingList { path } => {
+                write!(f, "{} is missing; checked the log for deleted segments", path.display())
+            }
+            Self::UnverifiedGap(offsets) => write!(
+                f,
+                "offsets {} to {} are unverified: either compaction removed them, or their segment was deleted",
+                offsets.start,
+                offsets.end.0 - 1
+            ),
             Self::Ignored { path, reason } => write!(f, "ignored {}: {reason}", path.display()),
         }
     }

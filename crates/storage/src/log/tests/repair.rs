@@ -14,7 +14,7 @@ pub(super) struct Content {
     pub(super) batches: Batches,
     /// Producer, first offset and marker of the aborted transactions.
     aborted: Vec<(i64, i64, i64)>,
-    holes: Vec<OffsetRange>,
+    pub(super) holes: Vec<OffsetRange>,
 }
 
 impl std::fmt::Debug for Content {
@@ -24,7 +24,7 @@ impl std::fmt::Debug for Content {
     }
 }
 
-fn config(is_compacted: bool) -> LogConfig {
+pub(super) fn config(is_compacted: bool) -> LogConfig {
     LogConfig { compact: is_compacted, min_cleanable_ratio: 0.0, ..small() }
 }
 
@@ -36,7 +36,7 @@ fn record(producer: i64, sequence: i32, key: i32) -> Vec<u8> {
 }
 
 /// Overlapping transactions of two producers in several epochs. Every third is aborted.
-fn append_rounds(log: &mut Log, rounds: std::ops::Range<i32>) {
+pub(super) fn append_rounds(log: &mut Log, rounds: std::ops::Range<i32>) {
     for round in rounds {
         log.begin_epoch(LeaderEpoch(2 + round / 5));
         for producer in [1, 2] {
@@ -52,12 +52,12 @@ fn append_rounds(log: &mut Log, rounds: std::ops::Range<i32>) {
     sync(log, SyncScope::Checkpoint);
 }
 
-fn compact(log: &mut Log) {
+pub(super) fn compact(log: &mut Log) {
     let limits = CleanLimits { map_bytes_max: 1 << 16, load_factor: 0.9, io_bytes: 1, secret: [1, 2] };
     super::compaction::clean_with(log, NOW, limits, |_| {}).unwrap().unwrap();
 }
 
-fn filled(disk: &FaultDisk, is_compacted: bool) -> (Node, Log) {
+pub(super) fn filled(disk: &FaultDisk, is_compacted: bool) -> (Node, Log) {
     let mut node = Node::new(disk);
     let mut log = node.open(config(is_compacted));
     append_rounds(&mut log, 0..14);

@@ -1,0 +1,82 @@
+//! Finds missing segments when the segment list is missing, corrupt or older than the files.
+//!
+//! Without the list, a deleted segment looks like retention or compaction. So everything between the log's
+//! [first offset](crate::shared::Shared::first_offset) and its first file is a hole, as is every gap between two
+//! segments. Another replica fills the hole, or shows that the records were removed on purpose.
+
+use protocol::types::Offset;
+
+use crate::{
+    disk::DiskError,
+    log::{Log, OpenInput, OpenWarning},
+    names::Kind,
+    scan::{
+        Flaw,
+        chain::{Hole, Link},
+    },
+    segment::Segment,
+};
+
+impl Log {
+    /// Creates an empty segment at `first` if the oldest ones are missing. The gap after it then becomes a hole.
+    pub(super) fn restore_first_segment(
+        &self,
+        first: Offset,
+        input: &mut OpenInput,
+        bases: &mut Vec<Offset>,
+    ) -> Result<(), DiskError> {
+        if bases.first().is_some_and(|oldest| first.max(self.start) < *oldest) {
+            self.create_missing(bases, first)?;
+            self.shared.disk.sync_dir(&self.dir)?;
+        }
+        // Above the recovery point, the gap would count as a torn write, and all later segments would be deleted.
+        if let [oldest, next, ..] = bases[..]
+            && !input.is_shortened
+            && self.shared.disk.size(&Kind::Log.path(&self.dir, oldest))? == 0
+        {
+            input.recovery_point = input.recovery_point.max(next);
+        }
+        Ok(())
+    }
+
+    /// Adds a hole if the batches of a sealed segment end before the next segment begins.
+    pub(super) fn verify_unlisted(
+        &self,
+        segment: &Segment,
+        input: &OpenInput,
+        warnings: &mut Vec<OpenWarning>,
+    ) -> Result<(), DiskError> {
+        if !segment.gaps {
+            return segment.check_end(&self.shared, &self.dir);
+        }
+        let offsets = self.end_of_batches(segment)?..segment.next;
+        if offsets.start.max(self.start) >= offsets.end {
+            return Ok(());
+        }
+        if input.is_replicated || self.future.is_some() || segment.size == 0 {
+            let hole = Hole { positions: segment.size..segment.size, offsets, flaw: Flaw::Missing };
+            segment.add_hole(&self.shared, &self.dir, hole);
+        } else {
+            // Compaction may have left this gap, and no other replica could confirm that.
+            warnings.push(OpenWarning::UnverifiedGap(offsets));
+        }
+        Ok(())
+    }
+
+    /// The offset after the last batch of a segment, intact or not.
+    fn end_of_batches(&self, segment: &Segment) -> Result<Offset, DiskError> {
+        let (file, mut end) = (segment.file(&self.shared, &self.dir)?, segment.base);
+        let view = segment.view(Offset::ZERO);
+        let mut chain = view.chain(&self.shared, &self.dir, &*file, view.start())?;
+        loop {
+            match chain.step()? {
+                Link::Batch(found) => end = found.header.next_offset(),
+                Link::Hole(hole) => {
+                    end = hole.offsets.end;
+                    segment.add_hole(&self.shared, &self.dir, hole);
+                }
+                Link::End | Link::Torn { .. } => return Ok(end),
+            }
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Loses the segment list together with segments, and interrupts its updates.
+
+use super::{
+    repair::{NOTHING, append_rounds, assert_no_silent_change, compact, config, content, filled, repair},
+    *,
+};
+use crate::segment_list::FILE_NAME;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Loss {
+    Deleted,
+    DeletedWithEpochs,
+    Corrupt,
+    Stale,
+}
+
+fn open_replicated(node: &mut Node, config: LogConfig) -> Log {
+    node.dir = None;
+    node.start().open_replicated_log(&partition(), TOPIC_ID, config, NOW).unwrap().0
+}
+
+fn after_power_cut(node: &Node, disk: &FaultDisk) -> Node {
+    let disk = disk.fork();
+    disk.crash();
+    Node { disk: Arc::new(disk), root: ROOT.into(), starts: node.starts, dir: None }
+}
+
+fn delete_segment(node: &Node, base: Offset) {
+    unlink(node, |name| name.starts_with(&format!("{:020}.", base.0)));
+}
+
+fn holes(log: &Log) -> Vec<(Offset, Offset)> {
+    log.damage().into_iter().map(|hole| (hole.offsets.start, hole.offsets.end)).collect()
+}
+
+fn retire_below(log: &mut Log, start: Offset) -> RetiredSegments {
+    log.advance_start(start).unwrap();
+    log.retire_segments(NOW, log.end()).unwrap().unwrap()
+}
+
+#[test]
+fn segments_that_are_deleted_with_the_list_are_holes() {
+    for is_compacted in [false, true] {
+        let disk = FaultDisk::new(1);
+        let (mut node, mut log) = filled(&disk, is_compacted);
+        let stale = node.file(FILE_NAME);
+        append_rounds(&mut log, 14..22);
+        let (before, epochs) = (content(&node, &mut log), log.epochs().clone());
+        let bases: Vec<_> = log.segment_bases().collect();
+        node.stop(log);
+        let active = bases.len() - 1;
+        for loss in [Loss::Deleted, Loss::DeletedWithEpochs, Loss::Corrupt, Loss::Stale] {
+            for deleted in [0..0, 0..1, 0..active, 1..2, active - 1..active] {
+                let case = format!("compacted {is_compacted}, {loss:?}, segments {deleted:?}");
+                let mut node = after_power_cut(&node, &disk);
+                bases[deleted.clone()].iter().for_each(|base| delete_segment(&node, *base));
+                match loss {
+                    Loss::Deleted => unlink(&node, |name| name == FILE_NAME),
+                    Loss::DeletedWithEpochs => {
+                        unlink(&node, |name| [FILE_NAME, crate::epochs::FILE_NAME].contains(&name))
+                    }
+                    Loss::Corrupt => drop(write_file(&*node.disk, &node.path(FILE_NAME), b"").unwrap()),
+                    Loss::Stale => drop(write_file(&*node.disk, &node.path(FILE_NAME), &stale).unwrap()),
+                }
+                // The holes survive restarts before and after the new list is saved.
+                drop(open_replicated(&mut node, config(is_compacted)));
+                sync(&mut open_replicated(&mut node, config(is_compacted)), SyncScope::Checkpoint);
+                let mut log = open_replicated(&mut node, config(is_compacted));
+                assert!(loss == Loss::Stale || log.needs_repair() != deleted.is_empty(), "{case}");
+                assert_no_silent_change(&before, &content(&node, &mut log), &case);
+                repair(&mut log, &before.batches, &NOTHING, false);
+                assert_eq!(content(&node, &mut log), before, "{case}");
+                for (offsets, _) in &before.batches {
+                    assert_eq!(log.epochs().epoch_of(offsets.start), epochs.epoch_of(offsets.start), "{case}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn losing_the_oldest_segment_and_the_list_after_a_kill_truncates_nothing() {
+    let (mut node, log) = filled(&FaultDisk::new(1), false);
+    let (second, end) = (log.segment_bases().nth(1).unwrap(), log.end());
+    drop(log);
+    delete_segment(&node, Offset::ZERO);
+    unlink(&node, |name| name == FILE_NAME);
+    let log = node.open(small());
+    assert_eq!((holes(&log), log.end()), (vec![(Offset::ZERO, second)], end));
+}
+
+#[test]
+fn a_sole_replica_of_a_compacted_log_reports_the_gaps_that_it_cannot_verify() {
+    let (mut node, log) = filled(&FaultDisk::new(1), true);
+    let bases: Vec<_> = log.segment_bases().collect();
+    node.stop(log);
+    delete_segment(&node, bases[1]);
+    unlink(&node, |name| name == FILE_NAME);
+    let (log, warnings) = node.try_open(config(true)).unwrap();
+    assert!(warnings.contains(&OpenWarning::UnverifiedGap(bases[1]..bases[2])), "{warnings:?}");
+    assert_eq!(holes(&log), []);
+}
+
+#[test]
+fn retention_on_a_full_disk_neither_looks_like_a_loss_nor_hides_one() {
+    // With one failed write, the reserve helps. With two, the list is renamed.
+    for (failed_writes, loses_list) in [(0, true), (1, true), (2, true), (2, false)] {
+        let disk = FaultDisk::new(1);
+        let (node, mut log) = filled(&disk, false);
+        let bases: Vec<_> = log.segment_bases().collect();
+        let retired = retire_below(&mut log, bases[1]);
+        disk.fill_after(0, failed_writes);
+        disk.keep_history();
+        retired.rename().unwrap();
+        assert_eq!(node.files().contains(&FILE_NAME.to_owned()), failed_writes < 2);
+        for state in disk.take_history() {
+            state.fill_after(0, 0);
+            assert_eq!(holes(&after_power_cut(&node, &state).open(small())), []);
+        }
+        node.dir.as_ref().unwrap().save_checkpoint(crate::Checkpoint::RecoveryPoint).unwrap();
+        let mut node = after_power_cut(&node, &disk);
+        delete_segment(&node, bases[1]);
+        unlink(&node, |name| loses_list && name.starts_with(FILE_NAME));
+        let mut log = node.open(small());
+        assert_eq!(holes(&log), [(bases[1], bases[2])], "{failed_writes} failed writes");
+        sync(&mut log, SyncScope::Checkpoint);
+        assert_eq!(
+            node.files().into_iter().filter(|name| name.starts_with(FILE_NAME)).collect::<Vec<_>>(),
+            [FILE_NAME]
+        );
+    }
+}
+
+#[test]
+fn a_power_cut_during_compaction_or_truncation_loses_no_seal() {
+    let disk = FaultDisk::new(1);
+    let (node, mut log) = filled(&disk, true);
+    append_rounds(&mut log, 14..18);
+    disk.keep_history();
+    compact(&mut log);
+    let cut = log.segment_bases().nth(2).unwrap();
+    log.truncate_to(cut).unwrap();
+    for (step, state) in disk.take_history().into_iter().chain([disk.fork()]).enumerate() {
+        let log = open_replicated(&mut after_power_cut(&node, &state), config(true));
+        scrub_all(&log);
+        assert_eq!(holes(&log), [], "step {step}");
+        log.list.take_bytes(&log.shared, |listed| {
+            for base in log.segment_bases().filter(|base| *base < cut) {
+                let digest = listed.segments.get(&base).and_then(|seal| seal.checksums?.digest);
+                assert!(digest.is_some(), "step {step}, segment {base}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_rollback_with_retention_and_compaction_is_not_a_loss() {
+    for keeps_list in [true, false] {
+        let (mut node, log) = filled(&FaultDisk::new(1), true);
+        node.stop(log);
+        let mut log = node.open(config(true));
+        append_rounds(&mut log, 14..22);
+        compact(&mut log);
+        let bases: Vec<_> = log.segment_bases().collect();
+        retire_below(&mut log, bases[1]).rename().unwrap();
+        let before = content(&node, &mut log);
+        node.stop(log);
+        // The previous release keeps the generation, drops all other removals, and deletes the list on a full disk.
+        let path = node.root.join(crate::manifest::FILE_NAME);
+        let manifest = String::from_utf8(read_file(&*node.disk, &path, u64::MAX).unwrap()).unwrap();
+        let kept =
+            manifest.split_inclusive('\n').filter(|line| !line.starts_with("- ") || line.contains("generation:"));
+        write_file(&*node.disk, &path, kept.collect::<String>().as_bytes()).unwrap();
+        unlink(&node, |name| name == FILE_NAME && !keeps_list);
+
+        let (mut log, warnings) = node.try_open(config(true)).unwrap();
+        assert_eq!((content(&node, &mut log), warnings), (before, Vec::new()));
+        node.stop(log);
+        delete_segment(&node, bases[1]);
+        unlink(&node, |name| name == FILE_NAME);
+        assert_eq!(holes(&node.open(config(true))), [(bases[1], bases[2])], "the files are trusted only once");
+    }
+}
