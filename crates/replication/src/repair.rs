@@ -260,8 +260,9 @@ impl Search {
         if own.purged > hole.start && source.is_none_or(|source| source.cleaned < own.purged) {
             return Trust::Nothing;
         }
-        // Or it has purged a tombstone in the hole, and this log has the record.
-        let is_safe = |source: Compaction| source.purged <= hole.start || own.cleaned >= source.purged.min(hole.end);
+        // Or it has purged a tombstone in the hole, and this log has the record. If it was a commit marker, the records
+        // that superseded its transaction may be beyond the hole.
+        let is_safe = |source: Compaction| source.purged <= hole.start || own.cleaned >= source.purged;
         if source.is_some_and(is_safe) { Trust::Gaps } else { Trust::Complete }
     }
 

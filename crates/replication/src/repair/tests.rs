@@ -124,6 +124,8 @@ fn compacted_logs_are_only_combined_if_neither_has_purged_what_the_other_needs()
         // The gap may have been a tombstone for a record that this log still has.
         (at(0, 0), at(10, 6), &[2, 6, 8], false),
         (at(10, 0), None, &[2, 6, 8], false),
+        // Or a commit marker for records that only those after the hole supersede.
+        (at(10, 0), at(12, 12), &[2, 6, 8], false),
         // The source may have a record whose tombstone is gone here.
         (at(12, 12), at(10, 0), &[], false),
         (at(12, 12), None, &[], false),

@@ -348,7 +348,7 @@ impl CleanJob {
                 let kept = filter.apply(&batch, &mut self.transactions, ends)?;
                 let written = writer.write(&batch, &kept, self.transactions.take_left())?;
                 if kept != super::Kept::Whole && filter.may_purge(&batch) {
-                    writer.purged = batch.next_offset();
+                    writer.purged = writer.purged.max(self.purged_by(&batch));
                 }
                 is_changed |= kept != super::Kept::Whole || found.is_legacy;
                 self.cleaned.bytes_read += found.header.size() as u64;
@@ -359,6 +359,14 @@ impl CleanJob {
             verify_digest(source, self.digests.get(&source.base).copied(), digest)?;
         }
         Ok(is_changed)
+    }
+
+    /// How far another replica must be compacted before its records can be combined with a log that lacks `batch`.
+    fn purged_by(&self, batch: &RecordBatch<'_>) -> Offset {
+        let is_commit = batch.attributes.is_control() && Marker::of(batch).is_some_and(|marker| marker.commit);
+        // A commit marker goes because *later* records supersede its transaction. All replicas had cleaned past them.
+        let cleaned_by_all = self.tombstones_from.min(self.input.what.first_dirty);
+        if is_commit { cleaned_by_all.max(batch.next_offset()) } else { batch.next_offset() }
     }
 
     fn walk<'a>(&self, source: &Source, file: &'a dyn DiskFile) -> Walk<'a> {

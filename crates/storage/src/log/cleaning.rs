@@ -90,7 +90,8 @@ impl Log {
     }
 
     /// Below this offset, compaction may have removed tombstones and transaction markers, from this log or from one
-    /// that it was copied from. A replica that lacks them too must not keep the records that they cancel.
+    /// that it was copied from. A replica that lacks them too must not keep the records that they cancel. For a
+    /// commit marker, the offset also covers the later records that have superseded its transaction.
     #[must_use]
     pub fn purged(&self) -> Offset {
         self.purged

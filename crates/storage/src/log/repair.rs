@@ -78,6 +78,8 @@ pub struct Repair {
     /// How far the log is compacted afterward, at most.
     cleaned: Offset,
     purged: Offset,
+    /// The base offset of the active segment, which a replacement cannot go beyond.
+    sealed_to: Offset,
     /// The aborted transactions of the segment, if they are known.
     aborted: Option<Vec<AbortedTxn>>,
     cancelled: Arc<AtomicBool>,
@@ -181,7 +183,7 @@ impl Repair {
             }
             rest = behind;
         }
-        self.purged = self.purged.max(purged.min(offsets.end));
+        self.purged = self.purged.max(purged.min(self.sealed_to));
         self.cleaned = self.cleaned.min(cleaned.max(offsets.start));
         self.pieces.insert(offsets.start, Piece { end: offsets.end, positions: position..position + size });
         Ok(())
@@ -344,6 +346,7 @@ impl Log {
             largest: None,
             cleaned: Offset(i64::MAX),
             purged: Offset::ZERO,
+            sealed_to: self.segments.last().map_or(self.end, |active| active.base),
             aborted: None,
             cancelled: Arc::default(),
             log: Arc::downgrade(&self.cleaning.alive),

@@ -50,6 +50,26 @@ fn records_without_a_key_and_those_of_aborted_transactions_go_and_the_marker_sta
     assert_eq!(headers[1].delete_horizon(), None, "something of its transaction is left");
 }
 
+#[test]
+fn the_purged_offset_covers_the_records_that_made_a_commit_marker_obsolete() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(config());
+    let mut model = Model::default();
+    for _ in 0..2 {
+        append_model(&mut log, &mut model, 2, &[(7, false)]);
+        let (bytes, entry) = model.marker(2, true);
+        assert!(append_all(&mut log, &mut model, &bytes, entry));
+    }
+    for round in 0..3 {
+        append_model(&mut log, &mut model, 0, &[(8, false)]);
+        roll(&mut log);
+        clean(&mut log, Timestamp(NOW.0 + round * 2 * TOMBSTONE_MS));
+    }
+    let superseding = headers(&log)[0].base_offset;
+    assert_eq!(superseding, Offset(2), "the first transaction and its marker are gone");
+    assert!(log.purged() > superseding, "{}", log.purged());
+}
+
 fn headers(log: &Log) -> Vec<protocol::records::BatchHeader> {
     let (mut headers, mut offset) = (Vec::new(), log.start());
     while let Some(read) = log.read(offset, 1, log.end(), true).unwrap() {
