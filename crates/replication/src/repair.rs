@@ -48,6 +48,8 @@ pub enum Response<'a> {
     },
     /// It has no intact records from there to `until`.
     Lacks { until: Offset },
+    /// It leads the partition, and has verified that the records below `log_start` were deleted on purpose.
+    Trimmed { log_start: Offset },
     /// It may have them, but cannot tell now.
     Unavailable,
 }
@@ -114,6 +116,7 @@ pub struct Search {
     cursor: Offset,
     unavailable: Vec<Source>,
     incompatible: Vec<Source>,
+    leader_start: Option<(BrokerId, Offset)>,
 }
 
 impl Search {
@@ -122,7 +125,15 @@ impl Search {
     pub fn new(wanted: Wanted, mode: Mode, sources: Vec<Source>) -> Self {
         assert!(mode != Mode::Replace || sources.len() == 1, "a replacement has one source");
         let cursor = wanted.log_start;
-        Self { wanted, mode, sources: sources.into(), cursor, unavailable: Vec::new(), incompatible: Vec::new() }
+        Self {
+            wanted,
+            mode,
+            sources: sources.into(),
+            cursor,
+            unavailable: Vec::new(),
+            incompatible: Vec::new(),
+            leader_start: None,
+        }
     }
 
     /// Which source to ask for which offset; `None` once the round is over.
@@ -161,6 +172,13 @@ impl Search {
                 self.cursor = until.max(asked.plus(1));
                 Vec::new()
             }
+            Response::Trimmed { log_start } => {
+                if let Source::Replica { id, .. } = source {
+                    self.leader_start = Some((id, log_start));
+                }
+                self.cursor = log_start.max(asked.plus(1));
+                Vec::new()
+            }
             // The source may have the records above its high watermark.
             Response::Batches { .. } | Response::Unavailable => {
                 self.unavailable.push(source);
@@ -186,6 +204,7 @@ impl Search {
         let hole = self.wanted.holes.iter().find(|hole| hole.end > asked).expect("one was requested").clone();
         let trust = self.trust(&hole, compaction);
         let is_in_sync = matches!(source, Source::Replica { is_in_sync: true, .. });
+        let is_committed = is_in_sync || source == Source::RemoteStore;
         let purged = if trust == Trust::Gaps { hole.end } else { Offset::ZERO };
         let assumed = compaction.unwrap_or(Compaction { cleaned: Offset::ZERO, purged });
         let batches = parse(bytes, asked);
@@ -207,9 +226,11 @@ impl Search {
                 || next == Some(offsets.end)
                 || trust == Trust::Gaps && next.is_none_or(|next| next >= offsets.end);
             let epoch = header.partition_leader_epoch;
+            // The log forgets the epochs below its start, which may be inside this batch.
+            let first = offsets.start.max(self.wanted.log_start);
             let has_epoch = batch.is_legacy
-                || epochs.recorded(offsets.start) == Some(epoch)
-                || is_in_sync && (offsets.start >= hole.end || epochs.allows(offsets.start, epoch))
+                || epochs.recorded(first) == Some(epoch)
+                || is_committed && (offsets.start >= hole.end || epochs.allows(first, epoch))
                 || bugs::on("repair-ignores-epochs");
             if !batch.is_intact || !is_placed || offsets.start < pieces.last().map_or(hole.start, |it| it.offsets.end) {
                 shown = None;
@@ -218,7 +239,7 @@ impl Search {
             // The record of this log may be wrong. Once the source is in sync, its batch settles that.
             if !has_epoch
                 && offsets.start < hole.end
-                && epochs.allows(offsets.start, epoch)
+                && epochs.allows(first, epoch)
                 && !self.unavailable.contains(&source)
             {
                 self.unavailable.push(source);
@@ -282,6 +303,12 @@ impl Search {
     pub fn missing(&self) -> Vec<OffsetRange> {
         let from_start = self.wanted.holes.iter().map(|hole| hole.start.max(self.wanted.log_start)..hole.end);
         from_start.filter(|hole| !hole.is_empty()).collect()
+    }
+
+    /// The leader and its log start offset, if some of the missing offsets are not lost but were trimmed.
+    #[must_use]
+    pub fn trimmed(&self) -> Option<(BrokerId, Offset)> {
+        self.leader_start.filter(|(_, start)| self.missing().first().is_some_and(|hole| hole.start < *start))
     }
 
     /// The sources that may have the missing offsets, but did not tell. Only without any are those offsets lost.

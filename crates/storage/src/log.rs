@@ -114,6 +114,8 @@ pub struct Log {
     segments: Vec<Segment>,
     /// Not above `end`, and not below the base offset of the first segment, unless the log is tiered.
     start: Offset,
+    /// The start, if it was taken from the oldest file with no evidence that earlier ones were deleted on purpose.
+    unverified_start: Option<Offset>,
     list: Arc<SegmentList>,
     /// All segments on the disk that end at or below this offset have copies in the remote store.
     copied: Offset,
@@ -161,6 +163,12 @@ impl Log {
     #[must_use]
     pub fn start(&self) -> Offset {
         self.start
+    }
+
+    /// The start, if the records below it are known to have been deleted on purpose.
+    #[must_use]
+    pub fn verified_start(&self) -> Option<Offset> {
+        (self.unverified_start != Some(self.start)).then_some(self.start)
     }
 
     /// The next offset to assign (Kafka's LEO).

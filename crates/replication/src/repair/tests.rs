@@ -146,3 +146,43 @@ fn a_replacement_ends_at_the_first_batch_that_its_source_cannot_provide() {
         }
     }
 }
+
+fn search_from(log_start: i64, source: Source) -> Search {
+    let holes = std::iter::once(Offset(2)..Offset(6)).collect();
+    Search::new(Wanted { holes, log_start: Offset(log_start), compaction: None }, Mode::Merge, vec![source])
+}
+
+#[test]
+fn any_source_provides_the_batch_that_contains_the_log_start() {
+    struct StartingAt(Offset);
+
+    impl Epochs for StartingAt {
+        fn recorded(&self, offset: Offset) -> Option<LeaderEpoch> {
+            (offset >= self.0).then_some(EPOCH)
+        }
+
+        fn allows(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
+            offset < self.0 || epoch == EPOCH
+        }
+    }
+
+    for source in [Source::RemoteStore, replica(0), Source::Replica { id: BrokerId(0), is_in_sync: false }] {
+        for stored in [Stored::Intact, Stored::OtherEpoch] {
+            let (mut search, bytes) = (search_from(3, source), respond(&with(1, stored), Offset(3)));
+            search.take(Response::Batches { bytes: &bytes, compaction: None }, &StartingAt(Offset(3)));
+            assert_eq!(search.missing().is_empty(), stored == Stored::Intact, "{source:?} {stored:?}");
+        }
+    }
+}
+
+#[test]
+fn only_a_verified_log_start_shows_that_a_hole_was_trimmed() {
+    for (response, expected) in [
+        (Response::Trimmed { log_start: Offset(4) }, Some((BrokerId(0), Offset(4)))),
+        (Response::Lacks { until: Offset(4) }, None),
+    ] {
+        let mut search = search_from(0, replica(0));
+        search.take(response, &Exact);
+        assert_eq!((search.trimmed(), search.next_request()), (expected, Some((replica(0), Offset(4)))));
+    }
+}

@@ -75,7 +75,10 @@ impl Log {
         let Found::List(found) = found else {
             match first {
                 Some(first) => self.restore_first_segment(first, input, &mut listing.bases)?,
-                None => self.read_legacy_files(input, listing, &mut expected.listed)?,
+                None => {
+                    self.read_legacy_files(input, listing, &mut expected.listed)?;
+                    self.unverified_start = listing.bases.first().copied().filter(|oldest| *oldest > self.start);
+                }
             }
             return Ok(expected);
         };

@@ -354,6 +354,7 @@ impl Log {
         let FutureLog { mut log, .. } = future;
         log.shared.set_checkpoint(Checkpoint::Cleaner, &log.partition, cleaned);
         (log.config, log.copied, log.found) = (self.config, self.copied, self.found);
+        log.unverified_start = self.unverified_start;
         log.verifications = mem::take(&mut self.verifications);
         log.refused = mem::take(&mut self.refused);
         log.moving = MoveState { holds_syncs: true, ..MoveState::new(true) };

@@ -152,6 +152,7 @@ impl Log {
             config: input.config,
             segments: Vec::new(),
             start,
+            unverified_start: None,
             list: Arc::new(match is_metadata(&input.partition) {
                 true => SegmentList::closed(),
                 false => SegmentList::new(input.partition.clone(), Listed::default(), false, None),

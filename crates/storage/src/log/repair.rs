@@ -240,6 +240,11 @@ impl Repair {
         self.unfilled_from(hole, hole.offsets.start.max(self.log_start))
     }
 
+    /// What stays of `hole` in the new segment. It may begin below the log start, as the batch that fills it may.
+    fn left_of(&self, hole: &Hole) -> impl Iterator<Item = OffsetRange> {
+        self.unfilled_from(hole, hole.offsets.start).into_iter().filter(|offsets| offsets.end > self.log_start)
+    }
+
     fn unfilled_from(&self, hole: &Hole, mut at: Offset) -> Vec<OffsetRange> {
         let mut unfilled = Vec::new();
         let end = [(hole.offsets.end, hole.offsets.end)];

@@ -222,6 +222,9 @@ pub struct PartitionData<'a> {
     /// Milena's own, for repairs: the end of the responder's own hole at the fetch offset; -1 if not given.
     #[field(versions = "12+", tag = 20002, default = Offset(-1), ignorable)]
     pub hole_end: Offset,
+    /// Milena's own, for repairs: whether the responder leads, and `hole_end` is its verified log start offset.
+    #[field(versions = "12+", tag = 20003, ignorable)]
+    pub is_trimmed: bool,
     /// The aborted transactions that have records here, for `read_committed` consumers; null for others.
     #[field(nullable, default = Some(Default::default()), ignorable)]
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,

@@ -123,6 +123,8 @@ struct Outcome {
     purged: Offset,
     /// For a repair: where the records that this replica lacks end.
     hole_end: Offset,
+    /// Whether those records were deleted on purpose.
+    is_trimmed: bool,
     diverging: EpochEndOffset,
     /// The replica to read from instead; -1 for this one.
     preferred: BrokerId,
@@ -151,6 +153,7 @@ impl Outcome {
             cleaned_by_all: Offset::NONE,
             purged: Offset::NONE,
             hole_end: Offset::NONE,
+            is_trimmed: false,
             diverging: EpochEndOffset::default(),
             preferred: BrokerId(-1),
             aborted: has_aborted_list.then(Vec::new),
@@ -392,6 +395,7 @@ impl Waiting {
                 cleaned_by_all: read.cleaned_by_all,
                 purged: read.purged,
                 hole_end: Offset::NONE,
+                is_trimmed: false,
                 diverging: EpochEndOffset::default(),
                 preferred: BrokerId(-1),
                 aborted: committed.then(|| read.aborted.iter().map(listed).collect()),
@@ -407,6 +411,9 @@ impl Waiting {
             }
             Err(error @ ReadError::Lacks { until }) => {
                 Outcome { hole_end: until, ..Outcome::failed(error.code(), false) }
+            }
+            Err(error @ ReadError::Trimmed { log_start }) => {
+                Outcome { hole_end: log_start, is_trimmed: true, ..Outcome::failed(error.code(), false) }
             }
             Err(error @ ReadError::Moved { log_start }) => {
                 Outcome { log_start, ..Outcome::failed(error.code(), false) }
@@ -490,6 +497,7 @@ impl Waiting {
                 cleaned_offset: outcome.cleaned_by_all,
                 purged_offset: outcome.purged,
                 hole_end: outcome.hole_end,
+                is_trimmed: outcome.is_trimmed,
                 diverging_epoch: outcome.diverging,
                 current_leader,
                 preferred_read_replica: outcome.preferred,

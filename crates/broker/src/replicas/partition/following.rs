@@ -181,6 +181,17 @@ impl Inner {
         self.absence.was_long && repair::is_compacted(answer.records, end)
     }
 
+    /// Advances the log start toward the leader's, as far as the log is committed. `None` if it has not moved.
+    fn follow_start(&mut self, leader_start: Offset) -> Option<Follows> {
+        let (start, new_start) = (self.log.start(), leader_start.min(self.role.high_watermark()));
+        if new_start <= start || self.log.advance_start(new_start).is_err() {
+            return None;
+        }
+        self.saved_start.get_or_insert(start);
+        self.waiters.note();
+        Some(Follows { saves_start: true, ..Follows::default() })
+    }
+
     pub(super) fn must_sync(&self, config: &PartitionConfig, topic: &str) -> bool {
         config.unsynced_max(topic).is_some_and(|max| self.log.end().0 - self.log.durable().0 > max)
     }
@@ -421,21 +432,20 @@ impl Partition {
     pub(in crate::replicas) fn take_start(&self, leader_start: Offset, epoch: LeaderEpoch, now: Now) -> Follows {
         let mut guard = self.inner();
         let inner = &mut *guard;
-        let Role::Follower { high_watermark, .. } = inner.role else { return Follows::default() };
-        if inner.term.epoch != epoch || !self.gives_way() {
+        if !matches!(inner.role, Role::Follower { .. }) || inner.term.epoch != epoch || !self.gives_way() {
             return Follows::default();
         }
         // Its high watermark is usually behind its last records, which would keep the last segment for good.
         if leader_start >= inner.log.end() && inner.log.size() > 0 {
             return self.truncate_fetched(inner, Next::StartAt(leader_start), ErrorCode::NONE, now).1;
         }
-        let (start, new_start) = (inner.log.start(), leader_start.min(high_watermark));
-        if new_start <= start || inner.log.advance_start(new_start).is_err() {
-            return Follows::default();
-        }
-        inner.saved_start.get_or_insert(start);
-        inner.waiters.note();
-        Follows { saves_start: true, ..Follows::default() }
+        inner.follow_start(leader_start).unwrap_or_default()
+    }
+
+    /// Takes over the log start that `leader` has reported to a repair. `None` if the start has not moved.
+    pub(in crate::replicas) fn accept_trim(&self, leader: BrokerId, leader_start: Offset) -> Option<Follows> {
+        let mut inner = self.inner();
+        if inner.term.followed() == Some(leader) { inner.follow_start(leader_start) } else { None }
     }
 
     /// Truncates the log to where it agrees with the leader's, or begins it again at the leader's start. Waits for the

@@ -160,6 +160,11 @@ pub enum ReadError {
         /// Where its next intact records may begin.
         until: Offset,
     },
+    /// A repair has asked the leader for records that were deleted on purpose.
+    Trimmed {
+        /// The start of the log.
+        log_start: Offset,
+    },
     /// The follower should begin behind what is only in the remote store.
     Moved {
         /// The start of the log.
@@ -188,6 +193,7 @@ impl ReadError {
             )
             | Self::Remote
             | Self::Lacks { .. }
+            | Self::Trimmed { .. }
             | Self::Stalled => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Moved { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
             Self::Opening => ErrorCode::REQUEST_TIMED_OUT,
@@ -509,6 +515,11 @@ impl Inner {
     /// Also returns what has to be verified, without the lock, before the records are used.
     pub(super) fn read(&mut self, request: &ReadRequest) -> Result<(Read, Option<Scrub>), ReadError> {
         if request.at_hole == AtHole::Report && self.log.is_usable() && !self.is_beginning() {
+            if let Some(log_start) =
+                self.log.verified_start().filter(|start| self.term.is_leader && request.offset < *start)
+            {
+                return Err(ReadError::Trimmed { log_start });
+            }
             let (start, end) = (self.log.local_start(), self.log.end());
             if !(start..end).contains(&request.offset) {
                 return Err(ReadError::Lacks { until: if request.offset < start { start } else { Offset(i64::MAX) } });

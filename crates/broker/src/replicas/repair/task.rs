@@ -294,6 +294,15 @@ impl Task {
             round.attempt = None;
             return Ok(());
         }
+        if let Some((leader, log_start)) = search.trimmed() {
+            if let Some(follows) = self.partition.accept_trim(leader, log_start) {
+                cx.replicas.follow(&self.partition, follows);
+                round.attempt = None;
+                return Ok(());
+            }
+            // The high watermark or the leader is outdated here. Either way, the records are not known to be lost.
+            round.brokers.insert(leader);
+        }
         for source in search.unavailable() {
             match source {
                 Source::Replica { id, .. } => _ = round.brokers.insert(*id),

@@ -21,6 +21,7 @@ impl World {
         let (correlation_id, mut response) = decoded.expect("repairs send only Fetch");
         for data in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
             (data.hole_end, data.cleaned_offset, data.purged_offset) = (Offset::NONE, Offset::NONE, Offset::NONE);
+            data.is_trimmed = false;
         }
         let (mut writer, api) = (Writer::new(), Api::of(ApiKey::FETCH).expect("an API"));
         api::write_response(&mut writer, api, version, correlation_id, &response).expect("it was encoded before");

@@ -82,7 +82,7 @@ impl Merge<'_> {
 
     fn fill(&mut self, hole: &Hole) -> Result<(), CleanError> {
         let repair = self.repair;
-        let mut unfilled = repair.unfilled(hole).into_iter().peekable();
+        let mut unfilled = repair.left_of(hole).peekable();
         let is_given_up = repair.given_up.iter().any(|offsets| hole.offsets.contains(&offsets.start));
         if unfilled.peek().is_some() || is_given_up {
             self.keep_corrupt_bytes(hole)?;
