@@ -30,6 +30,10 @@ const RETRY_MS: u64 = 250;
 const RETRY_MAX_MS: u64 = 4_000;
 const RETRY_LOST_MAX_MS: u64 = 120_000;
 
+/// A search installs what it has found once it has this much. One hole can span most of a log if the segment list was
+/// lost, and fetched records take twice their space until they are installed.
+const INSTALL_BYTES: u64 = 1 << 30;
+
 #[derive(Debug)]
 pub(super) struct Task {
     pub(super) partition: Arc<Partition>,
@@ -230,10 +234,13 @@ impl Task {
         Attempt { repair, search: Search::new(wanted, mode, sources), request: None, replacing }
     }
 
-    /// Sends the next request, or takes its response. Returns whether all sources have been asked.
+    /// Sends the next request, or takes its response. Returns whether the search is over.
     fn search(&self, round: &mut Round, cx: &Context<'_>) -> Result<bool, Pause> {
         let Attempt { repair, search, request, .. } = round.attempt.as_mut().expect("there is an attempt");
         let Some((source, offset)) = search.next_request() else { return Ok(true) };
+        if repair.added_bytes() > INSTALL_BYTES && repair.has_progress() && round.discards.is_empty() {
+            return Ok(true);
+        }
         let last_missing = search.last_missing().unwrap_or(offset);
         let mut take = |response: Response<'_>| {
             let pieces = search.take(response, &LogEpochs(repair.epochs()));
