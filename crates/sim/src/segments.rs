@@ -58,6 +58,10 @@ pub(crate) struct Replica {
     pub(crate) moved: Vec<u64>,
     /// The inodes of compacted segments that its node may reject as a whole.
     pub(crate) ambiguous: Vec<u64>,
+    /// The inodes of the segments whose checksums were lost with the segment list.
+    pub(crate) unlisted: Vec<u64>,
+    /// Whether an index or the leader epoch checkpoint was ever corrupted.
+    pub(crate) has_corrupt_hints: bool,
     /// An earlier state of its directory.
     pub(crate) backup: Option<Vec<FileView>>,
 }
@@ -210,6 +214,11 @@ impl Replica {
                 }
             }
         }
+    }
+
+    /// Whether any segment may be without checksums, because the segment list was lost.
+    pub(crate) fn lacks_checksums(&self) -> bool {
+        self.segments.iter().any(|segment| self.unlisted.contains(&segment.file.inode))
     }
 
     /// The intact batches of its segments, in order.

@@ -149,12 +149,50 @@ fn a_leader_with_corrupt_uncommitted_records_lets_a_follower_take_over() {
     cluster.until("equal logs", |cluster| state(cluster, 0).is_none() && are_equal(cluster, &["six"]));
 }
 
-#[test]
-pub(crate) fn the_oldest_segment_comes_back_instead_of_moving_the_log_start() {
+/// Like [`filled`], with a segment for each value.
+fn segmented() -> Cluster {
     let mut cluster = Cluster::new(3, &[]);
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &[("internal.segment.bytes", "1")]);
     VALUES.chunks(1).for_each(|value| assert_eq!(produce(&mut cluster, 0, -1, value), ErrorCode::NONE));
+    cluster
+}
+
+#[test]
+fn deleting_the_old_files_of_a_replica_that_then_leads_loses_nothing() {
+    let mut cluster = segmented();
+    cluster.stop(0);
+    let (disk, dir) = (cluster.members[0].disk.clone(), Path::new(DIR).join(format!("{TOPIC}-0")));
+    let newest = format!("{:020}.log", VALUES.len() - 1);
+    for file in disk.list(&dir).expect("a directory").iter().filter(|file| file.name != newest) {
+        disk.unlink(&dir.join(&file.name)).expect("a file");
+    }
+    cluster.start(0);
+    cluster.pass(5000);
+    let interim = leader(&cluster).expect("a leader");
+    cluster.stop(interim);
+    cluster.start(interim);
+    cluster.pass(5000);
+    assert_eq!(leader(&cluster), Some(0));
+    assert!(are_equal(&cluster, &VALUES));
+}
+
+#[test]
+fn only_the_leader_tells_a_repair_that_records_were_trimmed() {
+    let mut cluster = segmented();
+    let topics =
+        vec![DeleteRecordsTopic { name: TOPIC.into(), partitions: vec![DeleteRecordsPartition::before(0, Offset(2))] }];
+    cluster.ask(0, 2, &DeleteRecordsRequest { topics, timeout_ms: 5000 });
+    for at in 0..3 {
+        let request = FetchRequest { is_repair: true, ..fetch_request(&[(TOPIC, &[fetch_partition(0, 0)])]) };
+        let data = only_fetched(cluster.ask(at, 12, &request));
+        assert_eq!((data.hole_end, data.is_trimmed), (Offset(2), at == 0));
+    }
+}
+
+#[test]
+pub(crate) fn the_oldest_segment_comes_back_instead_of_moving_the_log_start() {
+    let mut cluster = segmented();
     cluster.stop(1);
     cluster.members[1].disk.unlink(&segment()).expect("a segment");
     cluster.start(1);

@@ -20,6 +20,7 @@ use crate::{
 };
 
 mod old_peers;
+mod segment_lists;
 mod sources;
 
 /// The age from which a running node verifies a batch: two seconds on the slowest clock.
@@ -88,12 +89,14 @@ impl World {
         self.scan_disks();
         self.replicas[log].compare(&self.history.ledger.logs[log]);
         let Some(dir) = self.replicas[log].hosts[host].dir.clone() else { return };
-        match self.faults.u8(..20) {
+        match self.faults.u8(..23) {
             _ if victim.is_some() => self.corrupt_segment(host, log, &dir, victim),
             0..12 => self.corrupt_segment(host, log, &dir, None),
+            12..=16 if self.replicas[log].hosts[host].lacks_checksums() => {}
             12..16 => self.corrupt_index(host, log, &dir),
             16 => self.corrupt_epochs(host, log, &dir),
             17 if self.faults.bool() => self.delete_directory(host, log, &dir),
+            20.. => self.corrupt_segment_list(host, log, &dir),
             _ => {
                 let files = self.hosts[host].disk.view(&dir);
                 let readable = files.filter(|files| files.iter().all(|file| file.bad_sectors.is_empty()));
@@ -133,6 +136,11 @@ impl World {
             Harm::BadSectors(bytes) => bytes.start / PAGE * PAGE..bytes.end.next_multiple_of(PAGE),
             harm => harm.bytes(),
         };
+        let hits_header = |batch: &Batch| overlap(&written, &(batch.bytes.start..batch.bytes.start + LEADER_EPOCH.end));
+        let is_overwritten = matches!(harm, Harm::Flip { .. } | Harm::Zero(_));
+        if is_overwritten && replica.lacks_checksums() && segment.batches.iter().any(hits_header) {
+            return;
+        }
         if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
             return;
         }
@@ -206,6 +214,7 @@ impl World {
         let Some(file) = self.faults.choice(files) else { return };
         let (path, harm) = (dir.join(&*file.name), draw_small_harm(&mut self.faults, &file.content));
         self.harm(host, &path, &harm);
+        self.replicas[log].hosts[host].has_corrupt_hints = true;
         let left = disk.view(dir).unwrap_or_default().into_iter().find(|left| left.name == file.name);
         let known = &mut self.replicas[log].hosts[host].corrupt_indexes;
         // A second flip could undo the first.
@@ -221,6 +230,7 @@ impl World {
         let Some(file) = file else { return };
         let (path, harm) = (dir.join(&*file.name), draw_small_harm(&mut self.faults, &file.content));
         self.harm(host, &path, &harm);
+        self.replicas[log].hosts[host].has_corrupt_hints = true;
         self.note_corruption(
             host,
             log,
