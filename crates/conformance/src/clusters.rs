@@ -6,6 +6,7 @@
 //! pauses are printed, not judged, because they depend on the machine.
 
 mod chain;
+mod cleanup;
 mod cluster;
 mod disks;
 mod moves;

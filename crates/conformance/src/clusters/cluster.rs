@@ -21,7 +21,7 @@ use crate::process;
 use super::network::{self, Network};
 
 /// Time limit for a start and for catching up. Apache Kafka refuses a killed node for nine seconds.
-const NODE_TIMEOUT: Duration = Duration::from_secs(180);
+pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(180);
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// One directory id for each node, for voters that the metadata log names.
 const DIRECTORIES: [&str; 3] = ["3Db5QLSqSZieL3rJBUUegA", "L3zMBUQ2TF6kX9kpEUhAhQ", "Qx0WmTgMRFyhTfJkeTbG8A"];
@@ -157,6 +157,9 @@ impl Cluster {
                 let settings = tiers::SETTINGS.iter().filter(|setting| !setting.contains("replication.factor"));
                 settings.for_each(|setting| text.extend([setting, "\n"]));
                 let _ = writeln!(text, "rsm.config.dir={}", cluster.archive.display());
+            }
+            if cluster.previous.is_some() {
+                text.push_str(super::cleanup::PROPERTIES);
             }
             fs::write(&config, text)?;
             let product = cluster.product(kind);
@@ -297,11 +300,15 @@ impl Cluster {
         self.admin_file.iter().flat_map(|file| [OsStr::new("--command-config"), file.as_os_str()])
     }
 
+    /// What `milena` prints with these arguments, which are separated by spaces.
+    pub(super) fn cli(&self, arguments: &str, input: &str) -> Result<String> {
+        let mut command = Command::new(&self.milena);
+        command.args(arguments.split(' ')).args(["--bootstrap-server", &self.bootstrap()]).args(self.command_config());
+        process::run(&mut command, input, NODE_TIMEOUT)?.success()
+    }
+
     fn describe(&self) -> Result<State> {
-        let mut describe = Command::new(&self.milena);
-        describe.args(["cluster", "describe", "--output", "json", "--bootstrap-server", &self.bootstrap()]);
-        describe.args(self.command_config());
-        let text = process::run(&mut describe, "", NODE_TIMEOUT)?.success()?;
+        let text = self.cli("cluster describe --output json", "")?;
         let ill = number(&text, "under_replicated_partitions")? + number(&text, "leaderless_partitions")?;
         let up = text.matches("\"state\": \"up\"").count();
         let quorum = text.split_once("\"quorum\":").context("no quorum")?.1;

@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use rustix::process::Signal;
 
 use super::chain;
+use super::cleanup::Cleanup;
 use super::cluster::{Cluster, Kind};
 use super::disks::Disks;
 use crate::judges::numbers::Numbers;
@@ -255,6 +256,8 @@ impl Stage {
     }
 
     fn upgrade(&mut self) -> Result<()> {
+        let mut cleanup = Cleanup::create(&self.cluster)?;
+        cleanup.round(&mut self.cluster)?;
         // Each version has to replicate from the other, accept it as the controller, and take over when it fails.
         for (place, majority) in [(0, Kind::Previous), (1, Kind::Milena)] {
             self.happens(Event::Become(Kind::Milena), place)?;
@@ -262,9 +265,11 @@ impl Stage {
             self.happens(Event::Kill, self.cluster.wait_until_whole()?)?;
         }
         self.happens(Event::Become(Kind::Milena), 2)?;
+        cleanup.round(&mut self.cluster)?;
         // The second upgrade finds files of the new version that the old one has not kept up to date.
         for kind in [Kind::Previous, Kind::Milena] {
             (0..3).try_for_each(|place| self.happens(Event::Become(kind), place))?;
+            cleanup.round(&mut self.cluster)?;
         }
         Ok(())
     }
