@@ -70,6 +70,7 @@ mod retention;
 mod retired;
 mod scrub;
 mod snapshots;
+mod suspension;
 mod sync;
 #[cfg(test)]
 mod tests;
@@ -142,7 +143,7 @@ pub struct Log {
     preserved: preserve::Preserved,
     /// Set if this is a copy of a log in another log directory; the id makes the name of its directory unique.
     future: Option<Uuid>,
-    /// Why the log cannot be used any more, if the log directory is not the reason: it was deleted or stopped.
+    /// Why the log cannot be used, if the log directory is not the reason: it was deleted, stopped or suspended.
     closed: Option<Arc<str>>,
 }
 

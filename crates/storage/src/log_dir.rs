@@ -574,6 +574,30 @@ impl LogDir {
         self.open_as(partition, topic_id, config, false, now)
     }
 
+    /// Recovers a log in place, once it [may be reopened](Log::may_reopen).
+    ///
+    /// # Errors
+    /// As for [`open_log`](Self::open_log). The log stays suspended.
+    pub fn reopen_log(
+        &self,
+        log: &mut Log,
+        is_replicated: bool,
+        now: Timestamp,
+    ) -> Result<Vec<OpenWarning>, OpenError> {
+        assert!(log.may_reopen(), "recovery needs the files for itself");
+        let (recovered, warnings) = self.open_as(log.partition(), log.topic_id(), *log.config(), is_replicated, now)?;
+        log.resume_as(recovered);
+        Ok(warnings)
+    }
+
+    /// Recovery assumes that the checkpoints in memory are on disk, but a suspended log may have failed to save them.
+    fn save_if_suspended(&self, partition: &TopicPartition) -> Result<(), DiskError> {
+        if !self.shared.books.lock().suspended.contains(partition) {
+            return Ok(());
+        }
+        Checkpoint::ALL.into_iter().try_for_each(|kind| self.shared.save(kind))
+    }
+
     fn open_as(
         &self,
         partition: &TopicPartition,
@@ -593,6 +617,7 @@ impl LogDir {
         if !is_metadata(partition) {
             self.finish_beginning()?;
             self.forget_clean_shutdown()?;
+            self.save_if_suspended(partition)?;
         }
         if !exists {
             // These may come from an earlier topic with the same name.
@@ -637,18 +662,21 @@ impl LogDir {
         exists: bool,
         now: Timestamp,
     ) -> OpenInput {
-        let trusted = self.shared.books.lock().trusted;
+        // This run has already used a suspended log, so it does not matter how the last run ended.
+        let is_suspended = self.shared.books.lock().suspended.contains(partition);
+        let trusted = is_suspended || self.shared.books.lock().trusted;
+        let is_shortened = !is_suspended && self.shortened.lock().contains(partition);
         OpenInput {
             partition: partition.clone(),
             future,
             topic_id,
             config,
             exists,
-            clean: self.clean.is_some() && !is_metadata(partition) && !self.shortened.lock().contains(partition),
+            clean: self.clean.is_some() && !is_metadata(partition) && !is_shortened && !is_suspended,
             is_replicated: false,
             has_corrupt_tail: future.is_none() && self.corrupt_tails.lock().contains(partition),
-            is_shortened: self.shortened.lock().contains(partition),
-            checks_everything: self.removed.contains(&Checkpoint::RecoveryPoint),
+            is_shortened,
+            checks_everything: !is_suspended && self.removed.contains(&Checkpoint::RecoveryPoint),
             lineage: self.shared.lineage().filter(|_| trusted),
             recovery_point: self.shared.checkpoint(Checkpoint::RecoveryPoint, partition).unwrap_or(Offset::ZERO),
             start: self.shared.checkpoint(Checkpoint::LogStart, partition),

@@ -127,6 +127,8 @@ pub(crate) struct Books {
     pub(crate) futures: SortedMap<TopicPartition, Uuid>,
     /// Partitions that are being moved away from here since before the start. They are not compacted.
     pub(crate) leaving: SortedSet<TopicPartition>,
+    /// Partitions whose log or copy is [suspended](crate::Log::is_suspended), and needs recovery.
+    pub(crate) suspended: SortedSet<TopicPartition>,
     /// The ids in the names of deleted directories that existed at the start.
     pub(crate) deleted: SortedSet<Uuid>,
     /// Partitions whose directory was renamed, which a power cut could undo, with the value of `removals` at that time.
@@ -159,6 +161,7 @@ pub(crate) struct Books {
 impl Books {
     /// Notes that the name of a partition is only free after [`Shared::sync_vacated`].
     pub(crate) fn vacate(&mut self, partition: &TopicPartition) {
+        self.suspended.remove(partition);
         self.removals += 1;
         self.vacated.insert(partition.clone(), self.removals);
     }
@@ -299,9 +302,12 @@ impl Shared {
     ///
     /// On a nearly full disk, only a trial shows that: XFS creates no file unless some hundred KiB are free.
     pub(crate) fn has_room_for_files(&self, bytes: u64) -> bool {
-        if self.disk.space(&self.root).is_ok_and(|(free, _)| free >= bytes.saturating_add(CLEARLY_ENOUGH)) {
-            return true;
-        }
+        self.disk.space(&self.root).is_ok_and(|(free, _)| free >= bytes.saturating_add(CLEARLY_ENOUGH))
+            || self.try_files(bytes)
+    }
+
+    /// The same, always with a trial. Nothing else shows that a quota is exhausted.
+    pub(crate) fn try_files(&self, bytes: u64) -> bool {
         let _waiting = wait_in_shortage();
         let _alone = self.trial.lock();
         let paths = TRIAL_FILES.map(|name| self.root.join(name));

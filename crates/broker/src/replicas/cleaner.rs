@@ -354,7 +354,11 @@ impl Worker {
                 let Some(group) = group else { return Ok(false) };
                 let (retired, goes_on) = running.partition.install(group);
                 retired.into_iter().for_each(|retired| replicas.discard(retired, now));
-                if goes_on { Ok(true) } else { Err(CleanError::Aborted) }
+                match goes_on {
+                    true => Ok(true),
+                    false if running.partition.needs_space() => Err(CleanError::DiskFull),
+                    false => Err(CleanError::Aborted),
+                }
             })
         } else {
             running.is_prepared = true;

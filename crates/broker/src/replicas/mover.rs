@@ -354,6 +354,9 @@ fn advance(
         None => match begin(replicas, partition, to, now) {
             Ok(Some(work)) => work,
             Ok(None) if partition.needs_space() => return Next::Go(None, now.mono.plus_ms(DISK_FULL_MS)),
+            Err(error) if error.is_full() && to.is_some_and(|to| to.log_dir.has_future(&id(partition))) => {
+                return Next::Go(None, now.mono.plus_ms(DISK_FULL_MS));
+            }
             Err(error) if error.is_shortage() => return Next::Go(None, now.mono.plus_ms(NAP_MS)),
             Ok(None) => {
                 stay(replicas, partition);
@@ -455,7 +458,7 @@ fn failed(replicas: &Replicas, work: Work, error: CopyError, now: Now) -> Next {
     match error {
         CopyError::Target(AppendError::DiskFull) => {
             tracing::warn!(?partition, to, "paused a move between log directories because a disk is too full");
-            Next::Go(Some(work), now.mono.plus_ms(DISK_FULL_MS))
+            Next::Go(Some(work).filter(|work| !work.future.is_suspended()), now.mono.plus_ms(DISK_FULL_MS))
         }
         CopyError::Source(ReadError::Corrupt { base }) => {
             replicas.scrub_offset(partition, base);

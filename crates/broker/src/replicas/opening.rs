@@ -257,6 +257,9 @@ impl Replicas {
             }
         };
         drop(late);
+        if let Some(follows) = partition.resume(now) {
+            self.follow(&partition, follows);
+        }
         if partition.open_again() {
             // It may have a leader to follow.
             self.fetchers.follow(&partition, self.fetchers_per_leader(&self.published.image()));

@@ -57,6 +57,7 @@ mod repairing;
 mod role;
 mod room;
 mod scheduling;
+mod suspension;
 mod syncing;
 mod tiers;
 mod transactions;
@@ -568,7 +569,9 @@ impl Partition {
         if error == storage::AppendError::DiskFull {
             self.note_refusal();
         }
-        if let storage::AppendError::Offline(reason) = &error
+        if inner.log.is_suspended() {
+            self.suspend(inner);
+        } else if let storage::AppendError::Offline(reason) = &error
             && !self.offline.swap(true, Ordering::AcqRel)
         {
             // Work that was under way meets a replica that has just moved away, or whose topic is gone.
@@ -659,7 +662,7 @@ impl Partition {
     ) -> Option<(Result<Option<DeletedDir>, String>, Follows)> {
         let mut state = self.try_lock(LockTimeout::Short)?;
         let inner = match &mut *state {
-            State::Open(inner) if self.is_open() => inner,
+            State::Open(inner) if self.is_open() || inner.log.is_suspended() => inner,
             State::Pending(..) => {
                 *state = State::Failed;
                 self.needs_space.store(false, Ordering::Release);

@@ -23,6 +23,7 @@ mod corrupt_remote_reads;
 mod corrupt_remote_segments;
 mod decisions;
 mod delegation_tokens;
+mod disk_quotas;
 mod effort;
 mod failover;
 mod far_tiers;

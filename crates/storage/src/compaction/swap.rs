@@ -28,6 +28,7 @@
 
 use std::{
     ffi::OsString,
+    io::ErrorKind,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -57,6 +58,8 @@ pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
 enum Stage {
     /// Nothing has been done yet.
     Decided,
+    /// It has stopped halfway, and only recovery can continue.
+    Interrupted,
     Done,
     Cancelled,
 }
@@ -107,8 +110,11 @@ impl Swap {
     pub fn run(&self) -> Result<Option<RetiredSegments>, DiskError> {
         let Inner { shared, dir, old, new, delete_delay_ms, list, stage } = &*self.0;
         let mut stage = stage.lock();
-        if !matches!(*stage, Stage::Decided) {
-            return Ok(None);
+        match *stage {
+            Stage::Decided => *stage = Stage::Interrupted,
+            // If the cause was not a full disk, the first caller takes the directory offline.
+            Stage::Interrupted => return Err(DiskError::new("replace segments in", dir, ErrorKind::StorageFull)),
+            Stage::Done | Stage::Cancelled => return Ok(None),
         }
         let (disk, _waiting) = (&*shared.disk, wait_in_shortage());
         let rename = |kind: Kind, base: Offset, from: &str, to: &str| {

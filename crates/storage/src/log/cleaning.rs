@@ -245,10 +245,10 @@ impl Log {
     /// Takes the result of a swap. From now on, the new segments are like all others.
     ///
     /// # Errors
-    /// If the swap failed, the log directory is offline until the node restarts.
+    /// If the swap failed, the log is [suspended](Log::is_suspended) or its directory is offline.
     pub fn swapped(&mut self, swap: &Swap, result: Result<(), DiskError>) -> Result<(), AppendError> {
         self.cleaning.swap = None;
-        result.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        result.map_err(|error| self.interrupted(&error))?;
         for base in swap.new_bases() {
             if let Ok(at) = self.segments.binary_search_by_key(&base, |segment| segment.base) {
                 self.segments[at].unpin(&self.shared);

@@ -96,6 +96,12 @@ impl FutureLog {
         self.log.end
     }
 
+    /// Whether it is [suspended](Log::is_suspended). It then has to be dropped and opened again.
+    #[must_use]
+    pub fn is_suspended(&self) -> bool {
+        self.log.is_suspended()
+    }
+
     /// The size of the copy.
     #[must_use]
     pub fn size(&self) -> u64 {

@@ -191,6 +191,7 @@ impl Log {
             })?;
         }
         log.fresh_from = [log.end; 2];
+        shared.books.lock().suspended.remove(&input.partition);
         if is_leaving {
             // Not earlier: if the disk is full, the log is opened again later.
             shared.books.lock().leaving.remove(&input.partition);

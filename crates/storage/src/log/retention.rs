@@ -134,7 +134,8 @@ pub enum TruncateError {
         /// The end of the log.
         end: Offset,
     },
-    /// Space or a descriptor is missing at the moment. The end has not moved. Kafka code 56.
+    /// Space or a descriptor is missing at the moment. The end has not moved, unless the log is
+    /// [suspended](Log::is_suspended). Kafka code 56.
     NotNow(AppendError),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
     Offline(Arc<str>),
@@ -151,6 +152,15 @@ impl fmt::Display for TruncateError {
 }
 
 impl std::error::Error for TruncateError {}
+
+impl From<AppendError> for TruncateError {
+    fn from(error: AppendError) -> Self {
+        match error {
+            AppendError::Offline(reason) => Self::Offline(reason),
+            error => Self::NotNow(error),
+        }
+    }
+}
 
 impl From<TruncateError> for AppendError {
     fn from(error: TruncateError) -> Self {
@@ -325,13 +335,13 @@ impl Log {
         self.check_open().map_err(TruncateError::Offline)?;
         if self.start < self.local_start() && to < self.local_start() {
             let (to, _waiting) = (to.min(self.start), self.begin_cut()?);
-            return self.restart(to).map_err(|error| TruncateError::Offline(self.shared.fail(&error)));
+            return self.restart(to).map_err(|error| TruncateError::from(self.interrupted(&error)));
         }
         if to < self.end {
             let _waiting = self.begin_cut()?;
             self.check_sectors(to..=to).map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))?;
             let cut = self.batch_start(to).and_then(|to| self.cut(to));
-            return cut.map_err(|error| TruncateError::Offline(self.shared.fail(&error)));
+            return cut.map_err(|error| TruncateError::from(self.interrupted(&error)));
         }
         self.sync.epochs_changed |= self.epochs.truncate_end(self.end);
         Ok(())
@@ -350,10 +360,7 @@ impl Log {
             }
             self.shared.save(Checkpoint::HighWatermark)
         });
-        lowered.map_err(|error| match self.shared.refusal(&error) {
-            AppendError::Offline(reason) => TruncateError::Offline(reason),
-            error => TruncateError::NotNow(error),
-        })?;
+        lowered.map_err(|error| self.shared.refusal(&error))?;
         self.truncate_to(to)
     }
 
@@ -361,7 +368,9 @@ impl Log {
     #[must_use]
     pub fn has_room_to_cut(&self, bytes: u64) -> bool {
         let bytes = bytes + self.shared.checkpoint_bytes();
-        self.shared.make_room(bytes) && self.shared.has_room_for_files(bytes)
+        // The metadata log cannot be suspended, so it has to notice an exhausted quota beforehand.
+        let fits = if is_metadata(&self.partition) { Shared::try_files } else { Shared::has_room_for_files };
+        self.shared.make_room(bytes) && fits(&self.shared, bytes)
     }
 
     /// Checks that a truncation has the space and the descriptors that it needs, because it cannot stop halfway.
@@ -410,7 +419,7 @@ impl Log {
             }
             begun => begun?,
         };
-        self.restart(at).map_err(|error| TruncateError::Offline(self.shared.fail(&error)))?;
+        self.restart(at).map_err(|error| TruncateError::from(self.interrupted(&error)))?;
         match self.roll(at, now) {
             Err(AppendError::Offline(reason)) => Err(TruncateError::Offline(reason)),
             // If the disk is full, the next append creates the segment.
@@ -422,12 +431,9 @@ impl Log {
     fn remove_sealed(&mut self, now: Timestamp) -> Result<(), TruncateError> {
         let Some(start) = self.segments.last().map(|active| active.base) else { return Ok(()) };
         self.advance_start(start)?;
-        let retired = self.retire_segments(now, start).map_err(|error| match error {
-            AppendError::Offline(reason) => TruncateError::Offline(reason),
-            error => TruncateError::NotNow(error),
-        })?;
+        let retired = self.retire_segments(now, start)?;
         let removed = retired.map_or(Ok(()), |retired| retired.rename().and_then(|()| retired.remove()));
-        removed.map_err(|error| TruncateError::Offline(self.shared.fail(&error)))
+        removed.map_err(|error| TruncateError::from(self.interrupted(&error)))
     }
 
     pub(super) fn restart(&mut self, at: Offset) -> Result<(), DiskError> {
@@ -554,9 +560,8 @@ impl Log {
                 // again, even after a restart; a segment that begins here ensures that.
                 (self.end, is_behind_gap) = (end, true);
                 let touched = self.segments.last().map_or(Timestamp::NONE, |active| active.touched);
-                self.roll(end, touched).map_err(|error| {
-                    DiskError::new("create a segment in", &self.dir, std::io::Error::other(error.to_string()))
-                })?;
+                self.roll(end, touched)
+                    .map_err(|error| DiskError::new("create a segment in", &self.dir, error.into_io()))?;
             }
         }
         self.sync.epochs_changed |= self.epochs.truncate_end(self.end);
@@ -593,7 +598,9 @@ impl Log {
     ///
     /// Source: Kafka `LogManager.asyncDelete`.
     pub fn delete(&mut self, unique: Uuid) -> Result<Option<DeletedDir>, AppendError> {
-        self.check_open().map_err(AppendError::Offline)?;
+        if !self.is_suspended() {
+            self.check_open().map_err(AppendError::Offline)?;
+        }
         self.close_for_deletion();
         if !self.has_dir() {
             return Ok(None);
@@ -625,12 +632,18 @@ impl Log {
         self.closed.as_deref() == Some(DELETED)
     }
 
-    fn close_for_deletion(&mut self) {
+    /// Rejects all further use, and cancels the jobs that would change its files.
+    pub(super) fn close(&mut self, reason: &str) {
         self.cancel_cleaning();
         self.retiring.cancel();
-        self.closed = Some(DELETED.into());
+        self.closed = Some(reason.into());
         self.cancel_sync();
         self.list.close();
+    }
+
+    fn close_for_deletion(&mut self) {
+        self.close(DELETED);
+        self.shared.books.lock().suspended.remove(&self.partition);
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, &self.partition, None);
         }

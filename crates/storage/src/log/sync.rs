@@ -625,7 +625,7 @@ impl Log {
         let result = job.run();
         let synced = self.sync_done(&job, result);
         self.sync.running = is_running;
-        synced.map_err(|error| DiskError::new("sync", &self.dir, std::io::Error::other(error.to_string())))?;
+        synced.map_err(|error| DiskError::new("flush", &self.dir, error.into_io()))?;
         self.shared.save(Checkpoint::RecoveryPoint)
     }
 

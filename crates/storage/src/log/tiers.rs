@@ -260,15 +260,15 @@ impl Log {
     ///
     /// # Errors
     /// [`AppendError::DiskFull`], or [`AppendError::Offline`]. The log then has all its records, or begins and ends at
-    /// `start`.
+    /// `start`, or is [suspended](Self::is_suspended).
     pub fn begin_behind(&mut self, start: Offset, copy: CopyEnd, now: Timestamp) -> Result<(), AppendError> {
         let CopyEnd { at, mut epochs, producers } = copy;
         self.check_open().map_err(AppendError::Offline)?;
         epochs.truncate_start(start);
         epochs.truncate_end(at);
         let _waiting = self.begin_cut()?;
-        let offline = |log: &Self, error: DiskError| AppendError::Offline(log.shared.fail(&error));
-        let written = self.restart(start).and_then(|()| self.make_dir()).and_then(|()| {
+        self.restart(start).map_err(|error| self.interrupted(&error))?;
+        let written = self.make_dir().and_then(|()| {
             let disk = &*self.shared.disk;
             write_file(disk, &self.dir.join(epochs::FILE_NAME), &epochs.to_bytes())?.sync()?;
             write_file(disk, &Kind::Snapshot.path(&self.dir, at), &producers.to_snapshot())?.sync()?;
@@ -277,13 +277,13 @@ impl Log {
         });
         match written {
             Err(error) if error.is_full() => return Err(AppendError::DiskFull),
-            written => written.map_err(|error| offline(self, error))?,
+            written => written.map_err(|error| self.interrupted(&error))?,
         }
         self.roll(at, now)?;
         (self.end, self.sync.durable, self.sync.journaled) = (at, at, at);
         self.epoch_trust.exact_from = at;
         (self.epochs, self.producers, self.copied, self.found) = (epochs, producers, at, at);
-        self.sync_at_once().map_err(|error| offline(self, error))
+        self.sync_at_once().map_err(|error| self.interrupted(&error))
     }
 
     /// The open transactions that began before the first segment on the disk, the oldest first, with their starts.

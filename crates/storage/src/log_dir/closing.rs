@@ -43,6 +43,10 @@ impl LogDir {
         if let Some(reason) = self.shared.offline() {
             return Err(DiskError::new("close", root, std::io::Error::other(&*reason)));
         }
+        // The marker would keep the next start from recovering them.
+        if !self.shared.books.lock().suspended.is_empty() {
+            return Err(DiskError::new("recover all logs in", root, std::io::ErrorKind::StorageFull));
+        }
         self.replay_journal()?;
         let many = stopped.iter().map(|log| log.unsynced.len()).sum::<usize>() > SINGLE_SYNCS_MAX;
         if !(many && self.file_system.sync()?) {

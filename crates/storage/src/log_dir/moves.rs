@@ -197,6 +197,7 @@ impl LogDir {
         let _waiting = wait_in_shortage();
         self.finish_beginning()?;
         self.forget_clean_shutdown()?;
+        self.save_if_suspended(partition)?;
         // The log handles retention, and the copy removes the same segments.
         let config = LogConfig { delete_old_segments: false, headroom: false, ..*config };
         let known = self.shared.books.lock().futures.get(partition).copied();
@@ -223,6 +224,7 @@ impl LogDir {
     /// The disk failed.
     pub fn remove_future(&self, partition: &TopicPartition) -> Result<Option<DeletedDir>, DiskError> {
         let Some(unique) = self.shared.books.lock().futures.remove(partition) else { return Ok(None) };
+        self.shared.books.lock().suspended.remove(partition);
         let root = &self.shared.root;
         let dir = root.join(deleted_dir_name(partition, unique));
         let copy = root.join(future_dir_name(partition, unique));

@@ -30,7 +30,8 @@ impl Partition {
             State::Open(inner) => {
                 let end = inner.log.end();
                 let has_all = |isr: &replication::isr::Isr| isr.in_sync().all(|follower| isr.knows(follower, end));
-                if inner.role.leader().is_some_and(|leader| !has_all(leader.isr())) {
+                // Followers cannot catch up with a suspended log.
+                if !inner.log.is_suspended() && inner.role.leader().is_some_and(|leader| !has_all(leader.isr())) {
                     return false;
                 }
                 &inner.term

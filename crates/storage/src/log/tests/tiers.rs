@@ -274,6 +274,9 @@ fn a_disk_that_is_full_at_any_moment_only_delays_the_beginning_behind_a_copy() {
         disk.fill_after(0, 0);
         if first.is_err() {
             assert_eq!(first, Err(AppendError::DiskFull), "after {changes} changes");
+            if log.is_suspended() {
+                node.dir.as_ref().unwrap().reopen_log(&mut log, true, NOW).unwrap();
+            }
             log.begin_behind(Offset(3), copy(), NOW).unwrap();
         }
         assert_eq!(ends(&log), (3, 30, 30));

@@ -134,6 +134,29 @@ fn a_truncation_without_space_does_not_begin() {
 }
 
 #[test]
+fn a_truncation_that_runs_out_of_space_at_any_step_can_be_repeated() {
+    let mut suspensions = 0;
+    for changes in 0..40 {
+        let disk = FaultDisk::new(changes);
+        let mut node = Node::new(&disk);
+        let mut log = long_log(&mut node);
+        disk.fill_after(changes, u64::MAX);
+        _ = log.truncate_preserving(Offset(10));
+        disk.fill_after(0, 0);
+        if log.is_suspended() {
+            suspensions += 1;
+            node.dir.as_ref().unwrap().reopen_log(&mut log, true, NOW).unwrap();
+        }
+        log.truncate_to(Offset(10)).unwrap();
+        drop(log);
+        disk.crash();
+        let log = node.open(small());
+        assert_eq!((log.end(), log.damage().len()), (Offset(10), 0), "after {changes} changes");
+    }
+    assert!(suspensions > 0);
+}
+
+#[test]
 fn a_truncation_in_a_shortage_does_not_begin_or_is_completed() {
     for after in 0..12 {
         let disk = FaultDisk::new(1);
