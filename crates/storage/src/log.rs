@@ -75,6 +75,7 @@ mod sync;
 #[cfg(test)]
 mod tests;
 mod tiers;
+mod transaction_scan;
 mod transactions;
 mod undecided;
 mod walk;
@@ -96,6 +97,7 @@ pub use retired::RetiredSegments;
 pub use scrub::{Scrub, ScrubCursor};
 pub use sync::{SmallSync, StoppedLog, SyncJob, SyncScope};
 pub use tiers::{CopyEnd, Obstacle, SealedSegment, SegmentInfo};
+pub use transaction_scan::TransactionScan;
 pub use walk::{WalkError, walk};
 
 pub(crate) use listed::ListSwap;

@@ -53,6 +53,7 @@ mod loggers;
 mod logins;
 mod lost_disks;
 mod lost_ends;
+mod lost_transaction_indexes;
 mod metadata;
 mod mirror_control;
 mod mirror_partitions;

@@ -90,7 +90,7 @@ pub(crate) fn answer(node: &TestNode, question: &Question, code: ErrorCode) {
 }
 
 /// Records of a transactional producer.
-fn records(producer: i64, epoch: i16, sequence: i32, values: &[&str]) -> Vec<u8> {
+pub(crate) fn records(producer: i64, epoch: i16, sequence: i32, values: &[&str]) -> Vec<u8> {
     let builder = BatchBuilder::new(Compression::NONE);
     let mut builder = builder.producer(ProducerId(producer), ProducerEpoch(epoch), sequence).transactional();
     for value in values {

@@ -50,7 +50,7 @@ impl Log {
     /// Source: Kafka `LogCleanerManager.cleanableOffsets`.
     pub fn cleanable(&mut self, now: Timestamp, high_watermark: Offset) -> Result<Option<Cleanable>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
-        let is_held = self.moving.is_under_way || self.is_cleaning();
+        let is_held = self.moving.is_under_way || self.is_cleaning() || self.needs_transaction_scan();
         if !self.config.compact || self.segments.is_empty() || is_held || self.needs_repair() {
             return Ok(None);
         }

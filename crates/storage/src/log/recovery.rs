@@ -740,7 +740,7 @@ impl Log {
         let Some(last) = self.segments.len().checked_sub(1) else { return Ok(()) };
         // A missing or corrupt transaction index is rebuilt from the file, so the segment must match the file first.
         (self.segments[last].size, self.segments[last].next) = (size, end);
-        let mut aborted = self.aborted_in(last)?.to_vec();
+        let mut aborted = self.aborted_within(last, u64::MAX)?.to_vec();
         let old = self.segments.remove(last);
         let mut segment = Segment::found(old.base, old.touched);
         (segment.created, segment.gaps) = (old.created, old.gaps);

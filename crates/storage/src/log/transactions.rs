@@ -6,17 +6,16 @@
 //!
 //! Source: Kafka `LogSegment.updateTxnIndex`, `LocalLog.addAbortedTransactions`.
 
-use std::sync::{Arc, OnceLock};
+use std::{ops::Range, sync::Arc};
 
 use parking_lot::Mutex;
 use protocol::types::{Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp};
 
-use super::{DiskError, Log, LogRead, ReadError, snapshots::replay};
+use super::{DiskError, Log, LogRead, ReadError, transaction_scan::INLINE_BYTES_MAX};
 use crate::{
-    cache::Slot,
     disk::{pass_missing, read_file},
     names::{FileName, Kind, parse_file_name},
-    producer_state::{OWN_FILE_NAME, ProducerStates, SequenceError, VerificationGuard},
+    producer_state::{OWN_FILE_NAME, SequenceError, VerificationGuard},
     segment::{Aborted, Segment},
     txn_index::{self, AbortedTxn},
 };
@@ -24,18 +23,24 @@ use crate::{
 /// A larger file cannot be ours.
 const FILE_MAX: u64 = 1 << 30;
 
-/// The offsets whose transaction state may be wrong. A range without an end includes the producer state.
+/// The offsets whose transaction state may be wrong.
 #[derive(Debug, Default)]
-pub(super) struct StaleState(Mutex<Option<OffsetRange>>);
+pub(super) struct StaleState {
+    /// Those that wait for a repair. A range without an end includes the producer state.
+    offsets: Mutex<Option<OffsetRange>>,
+    /// Those that wait for a [deferred scan](super::transaction_scan), oldest request first.
+    pub(super) deferred: Mutex<Vec<OffsetRange>>,
+}
 
 impl StaleState {
     pub(super) fn add(&self, offsets: OffsetRange) {
-        let mut stale = self.0.lock();
+        let mut stale = self.offsets.lock();
         *stale = union(stale.take(), Some(offsets));
     }
 
     pub(super) fn get(&self) -> Option<OffsetRange> {
-        self.0.lock().clone()
+        let offsets = self.offsets.lock().clone();
+        self.deferred.lock().iter().cloned().map(Some).fold(offsets, union)
     }
 
     pub(super) fn overlaps(&self, offsets: &OffsetRange) -> bool {
@@ -154,15 +159,23 @@ impl Log {
         self.segments.get(at + 1).map_or(self.end, |next| next.base)
     }
 
-    /// The transactions whose abort marker is in a segment.
+    /// The transactions whose abort marker is in a segment. Fails while they wait for a deferred scan.
     pub(super) fn aborted_in(&self, at: usize) -> Result<Arc<[AbortedTxn]>, DiskError> {
+        if self.stale.deferred.lock().iter().any(|offsets| self.segments_with(offsets).contains(&at)) {
+            return Err(self.being_rebuilt(at));
+        }
+        self.aborted_within(at, INLINE_BYTES_MAX)
+    }
+
+    /// The current list of a segment, even if it is stale. A lost one is rebuilt at once if `bytes_max` allows that.
+    pub(super) fn aborted_within(&self, at: usize, bytes_max: u64) -> Result<Arc<[AbortedTxn]>, DiskError> {
         match &self.segments[at].aborted {
             Aborted::Held(aborted) => Ok(aborted.as_slice().into()),
             Aborted::Stored { slot, rebuilt } => match rebuilt.get() {
                 Some(aborted) => Ok(Arc::clone(aborted)),
                 None => self.shared.aborted.get(slot, || match self.stored_aborted(at)? {
                     Some(aborted) => Ok(aborted.into()),
-                    None => self.rebuild_aborted(at),
+                    None => self.rebuild_aborted(at, bytes_max),
                 }),
             },
             Aborted::Unknown => Ok([].into()),
@@ -171,7 +184,7 @@ impl Log {
 
     /// Rebuilds the list of a segment, and in the same pass those of its neighbours that lack theirs: without
     /// snapshots, each pass begins at the start of the log.
-    fn rebuild_aborted(&self, at: usize) -> Result<Arc<[AbortedTxn]>, DiskError> {
+    fn rebuild_aborted(&self, at: usize, bytes_max: u64) -> Result<Arc<[AbortedTxn]>, DiskError> {
         let lacks_list = |at: usize| match self.segments.get(at).map(|segment| &segment.aborted) {
             Some(Aborted::Stored { rebuilt, .. }) if rebuilt.get().is_none() => Ok(self.stored_aborted(at)?.is_none()),
             _ => Ok::<_, DiskError>(false),
@@ -183,7 +196,8 @@ impl Log {
         while lacks_list(end)? {
             end += 1;
         }
-        let lists = self.follow_transactions(first, end, &self.list_snapshots()?)?;
+        let lists = self.follow_transactions(first..end, &self.list_snapshots()?, bytes_max)?;
+        let lists = lists.ok_or_else(|| self.being_rebuilt(at))?;
         let lists = lists.into_iter().map(Arc::<[AbortedTxn]>::from).collect::<Vec<_>>();
         for (segment, list) in self.segments[first..end].iter().zip(&lists) {
             if let Aborted::Stored { rebuilt, .. } = &segment.aborted {
@@ -267,7 +281,7 @@ impl Log {
         let Some(first) = self.segments.iter().position(is_unknown) else { return Ok(()) };
         let has_markers = |segment: &Segment| segment.has_markers || segment.is_resumed || segment.is_damaged();
         let mut followed = if self.segments[first..].iter().any(|segment| is_unknown(segment) && has_markers(segment)) {
-            self.follow_transactions(first, self.segments.len(), snapshots)?
+            self.follow_transactions(first..self.segments.len(), snapshots, u64::MAX)?.expect("it has no limit")
         } else {
             vec![Vec::new(); self.segments.len() - first]
         };
@@ -281,15 +295,14 @@ impl Log {
 
     /// Rebuilds the [stale](StaleState) transaction state. It stays stale if there are still holes in the way.
     pub(super) fn rebuild_stale(&mut self) -> Result<(), DiskError> {
-        let Some(stale) = self.stale.0.lock().take() else { return Ok(()) };
+        let Some(stale) = self.stale.offsets.lock().take() else { return Ok(()) };
         self.sync.list_changed = true;
         self.rebuild_transactions(&stale).inspect_err(|_| self.stale.add(stale))
     }
 
     fn rebuild_transactions(&mut self, stale: &OffsetRange) -> Result<(), DiskError> {
-        let first = self.segment_of(stale.start).unwrap_or(0);
-        let end = self.segments.partition_point(|segment| segment.base < stale.end);
-        if first >= end {
+        let segments = self.segments_with(stale);
+        if segments.is_empty() {
             return Ok(());
         }
         let mut snapshots = self.list_snapshots()?;
@@ -304,18 +317,14 @@ impl Log {
                 .try_for_each(|path| pass_missing(self.shared.disk.unlink(&path)))?;
             self.load_producers(&snapshots, None, &mut Vec::new())?;
         }
-        let lists = self.follow_transactions(first, end, &snapshots)?;
-        let active = self.segments.len() - 1;
-        for (at, list) in (first..).zip(lists) {
-            let segment = &mut self.segments[at];
-            if at == active {
-                segment.aborted = Aborted::Held(list);
-            } else {
-                segment.aborted = Aborted::Stored { slot: Slot::empty(), rebuilt: OnceLock::from(Arc::from(list)) };
-                segment.want_reindex(&self.shared, &self.dir);
-            }
-        }
+        let lists = self.follow_transactions(segments.clone(), &snapshots, INLINE_BYTES_MAX)?;
+        segments.zip(lists.into_iter().flatten()).for_each(|(at, list)| self.replace_aborted(at, list));
         Ok(())
+    }
+
+    /// The indexes of the segments that may have these offsets.
+    pub(super) fn segments_with(&self, offsets: &OffsetRange) -> Range<usize> {
+        self.segment_of(offsets.start).unwrap_or(0)..self.segments.partition_point(|segment| segment.base < offsets.end)
     }
 
     /// The offsets whose transaction indexes on disk may be wrong although they match their checksums.
@@ -323,32 +332,5 @@ impl Log {
         let is_rebuilt = |segment: &&Segment| segment.aborted.rebuilt().is_some();
         let rebuilt = self.segments.iter().filter(is_rebuilt).map(|segment| Some(segment.base..segment.next));
         rebuilt.fold(self.stale.get(), union)
-    }
-
-    /// Follows the transactions over the segments `first..end`, and returns the aborted ones that end in each.
-    fn follow_transactions(
-        &self,
-        first: usize,
-        end: usize,
-        snapshots: &[Offset],
-    ) -> Result<Vec<Vec<AbortedTxn>>, DiskError> {
-        let snapshot = self.load_snapshot(snapshots, self.segments[first].base, &mut Vec::new())?;
-        let (from, mut producers) = snapshot.unwrap_or((Offset::ZERO, ProducerStates::default()));
-        let begin = self.segment_of(from).unwrap_or(0);
-        let mut followed = Vec::new();
-        for (at, segment) in self.segments.iter().enumerate().take(end).skip(begin) {
-            let file = segment.file(&self.shared, &self.dir)?;
-            let view = segment.view(from);
-            let chain = view.chain(&self.shared, &self.dir, &*file, view.start())?;
-            let aborted =
-                replay(chain, from, &mut producers, |hole| _ = segment.add_hole(&self.shared, &self.dir, hole))?;
-            if let Some(hole) = segment.hole_in(&(from.max(self.start)..segment.next)) {
-                self.stale.add(hole.offsets.start..self.segments[end - 1].next);
-            }
-            if at >= first {
-                followed.push(aborted);
-            }
-        }
-        Ok(followed)
     }
 }

@@ -11,7 +11,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Offset, OffsetRange},
 };
 use replication::repair::{Mode, Response, Search, Source, Wanted};
-use storage::{AppendError, Checkpoint, CleanError, DiskError, NextRepair, Repair};
+use storage::{AppendError, Checkpoint, CleanError, DiskError, Log, NextRepair, Repair, TransactionScan};
 
 use super::{
     Context, Work, coalesce,
@@ -52,6 +52,9 @@ struct Round {
     /// The segments below this offset are done.
     from: Offset,
     attempt: Option<Attempt>,
+    scan: Option<TransactionScan>,
+    /// Whether a scan has failed. The repairs continue, because it may depend on them.
+    has_failed_scan: bool,
     /// Since when it has been waiting for other work on the log.
     busy_since: Option<Monotonic>,
     /// Brokers that are not asked again in this round.
@@ -197,9 +200,14 @@ impl Task {
             // The log has moved, and its new files have other holes or none.
             *round = Round { discards: std::mem::take(&mut round.discards), ..Round::default() };
         }
+        if self.needs_scan(round) {
+            round.has_failed_scan = self.scan_transactions(&mut round.scan).is_err();
+            return Ok(false);
+        }
         if round.attempt.is_some() {
             if self.search(round, cx)? {
-                self.conclude(round, cx)?;
+                // A discard may need a transaction index that has to be rebuilt first.
+                self.conclude(round, cx).or_else(|pause| if self.needs_scan(round) { Ok(()) } else { Err(pause) })?;
             }
             return Ok(false);
         }
@@ -226,6 +234,24 @@ impl Task {
                 Ok(false)
             }
         }
+    }
+
+    fn needs_scan(&self, round: &Round) -> bool {
+        !round.has_failed_scan && self.partition.with_log(|log| Ok(log.needs_transaction_scan())) == Ok(true)
+    }
+
+    /// Reads the next segment for the transaction indexes that have to be rebuilt.
+    fn scan_transactions(&self, running: &mut Option<TransactionScan>) -> Result<(), Pause> {
+        let Some(mut scan) = running.take() else {
+            *running = self.partition.with_log(Log::transaction_scan)?;
+            return Ok(());
+        };
+        if scan.step().map_err(|error| self.pause_after(error.into()))? {
+            self.partition.with_log(|log| log.transactions_scanned(scan))?;
+        } else {
+            *running = Some(scan);
+        }
+        Ok(())
     }
 
     fn attempt(&self, repair: Box<Repair>, mode: Mode, sources: Vec<Source>, replacing: Option<Replacing>) -> Attempt {

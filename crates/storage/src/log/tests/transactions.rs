@@ -393,3 +393,24 @@ fn restored_segments_know_their_open_transactions_in_their_copies_and_once_earli
         assert_eq!(log.aborted_between(Offset(0), log.end()).unwrap(), aborted, "from {first} on");
     }
 }
+
+#[test]
+fn a_deferred_scan_keeps_the_transactions_that_are_aborted_meanwhile() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(LogConfig::default());
+    let abort = |log: &mut Log, producer| {
+        append(log, &transactional(producer, 0)).unwrap();
+        append(log, &marker(producer, ControlRecordType::Abort)).unwrap();
+    };
+    abort(&mut log, 1);
+    append(&mut log, &batch(25_000)).unwrap();
+    log.stale.add(Offset::ZERO..log.end());
+    log.rebuild_stale().unwrap();
+    assert!(matches!(log.read_committed(Offset::ZERO, 1, log.end(), true), Err(ReadError::Unreadable(_))));
+
+    let mut scan = log.transaction_scan().unwrap().unwrap();
+    abort(&mut log, 2);
+    while !scan.step().unwrap() {}
+    log.transactions_scanned(scan).unwrap();
+    assert_eq!(listed(&log), [(1, 0, 1), (2, 25_002, 25_003)]);
+}
