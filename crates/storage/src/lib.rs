@@ -44,10 +44,10 @@ pub use compaction::{CleanError, CleanJob, CleanLimits, Cleanable, Cleaned};
 pub use config::{LocalRetention, LogConfig};
 pub use disk::{Disk, DiskError, FileRange, OsDisk};
 pub use log::{
-    AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog, Installed,
-    ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenWarning, ReadError, Reindex, Repair,
-    RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch,
-    SwitchError, SyncJob, SyncScope, TimestampOffset, TransactionScan, TruncateError, WalkError, walk,
+    AbortEvidence, AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog,
+    Installed, ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenWarning, ReadError, Reindex,
+    Repair, RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog,
+    Switch, SwitchError, SyncJob, SyncScope, TimestampOffset, TransactionScan, TruncateError, WalkError, walk,
 };
 pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,

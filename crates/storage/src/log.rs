@@ -91,7 +91,7 @@ pub use moving::{CopyStep, Switch, SwitchError};
 pub use read::{LogRead, ReadError, TimestampOffset};
 pub use recovery::{OpenError, OpenWarning};
 pub use reindex::Reindex;
-pub use repair::{NextRepair, Repair};
+pub use repair::{AbortEvidence, NextRepair, Repair};
 pub use retention::{DeletedDir, RetentionReason, TruncateError};
 pub use retired::RetiredSegments;
 pub use scrub::{Scrub, ScrubCursor};

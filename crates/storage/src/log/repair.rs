@@ -24,7 +24,7 @@ use std::{
 use protocol::{
     records::next_stored,
     sorted::SortedMap,
-    types::{LeaderEpoch, Offset, OffsetRange, Timestamp},
+    types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp},
 };
 
 use super::{AppendError, Installed, Log};
@@ -40,6 +40,8 @@ use crate::{
 
 mod giving_up;
 mod merge;
+
+pub use giving_up::AbortEvidence;
 
 pub(super) const CORRUPT_PREFIX: &str = "milena.corrupt-";
 
@@ -69,6 +71,8 @@ pub struct Repair {
     pieces: SortedMap<Offset, Piece>,
     /// The offsets that were given up.
     given_up: Vec<OffsetRange>,
+    evidence: Vec<AbortEvidence>,
+    presumed_aborted: Vec<(ProducerId, Offset)>,
     /// Whether the added batches may have aborted records.
     may_have_aborted: bool,
     /// Where the added batches begin whose leader epochs the log had not recorded there.
@@ -346,6 +350,8 @@ impl Log {
             spool: None,
             pieces: SortedMap::new(),
             given_up: Vec::new(),
+            evidence: Vec::new(),
+            presumed_aborted: Vec::new(),
             may_have_aborted: false,
             new_epochs: SortedMap::new(),
             largest: None,

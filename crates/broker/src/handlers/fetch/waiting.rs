@@ -38,7 +38,11 @@ use crate::{
 pub(super) type Answer = WithRanges<FetchResponse<'static>>;
 
 fn listed(aborted: &AbortedTxn) -> AbortedTransaction {
-    AbortedTransaction { producer_id: aborted.producer_id, first_offset: aborted.first_offset }
+    AbortedTransaction {
+        producer_id: aborted.producer_id,
+        first_offset: aborted.first_offset,
+        marker_offset: Offset::NONE,
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -409,8 +413,11 @@ impl Waiting {
             Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => {
                 Outcome { diverging: EpochEndOffset { epoch, end_offset }, ..Outcome::failed(ErrorCode::NONE, false) }
             }
-            Err(error @ ReadError::Lacks { until }) => {
-                Outcome { hole_end: until, ..Outcome::failed(error.code(), false) }
+            Err(ref error @ ReadError::Lacks { until, ref aborted }) => {
+                let with_marker =
+                    |entry: &AbortedTxn| AbortedTransaction { marker_offset: entry.last_offset, ..listed(entry) };
+                let aborted = aborted.as_ref().map(|aborted| aborted.iter().map(with_marker).collect());
+                Outcome { hole_end: until, aborted, ..Outcome::failed(error.code(), false) }
             }
             Err(error @ ReadError::Trimmed { log_start }) => {
                 Outcome { hole_end: log_start, is_trimmed: true, ..Outcome::failed(error.code(), false) }

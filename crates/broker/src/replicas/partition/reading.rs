@@ -159,6 +159,8 @@ pub enum ReadError {
     Lacks {
         /// Where its next intact records may begin.
         until: Offset,
+        /// The aborted transactions among the missing records, if it knows them.
+        aborted: Option<Vec<AbortedTxn>>,
     },
     /// A repair has asked the leader for records that were deleted on purpose.
     Trimmed {
@@ -522,7 +524,10 @@ impl Inner {
             }
             let (start, end) = (self.log.local_start(), self.log.end());
             if !(start..end).contains(&request.offset) {
-                return Err(ReadError::Lacks { until: if request.offset < start { start } else { Offset(i64::MAX) } });
+                return Err(ReadError::Lacks {
+                    until: if request.offset < start { start } else { Offset(i64::MAX) },
+                    aborted: None,
+                });
             }
         }
         match self.find(request) {
@@ -531,7 +536,7 @@ impl Inner {
             }
             // The rest of the log is a gap.
             Ok((Read { range: None, .. }, _)) if request.at_hole == AtHole::Report && request.max_bytes > 0 => {
-                Err(ReadError::Lacks { until: Offset(i64::MAX) })
+                Err(ReadError::Lacks { until: Offset(i64::MAX), aborted: None })
             }
             found => found,
         }
@@ -550,7 +555,10 @@ impl Inner {
             self.repair.blocked_follower = Some((follower, request.offset));
         }
         match (request.at_hole, error) {
-            (AtHole::Report, storage::ReadError::Damaged(hole)) => Err(ReadError::Lacks { until: hole.offsets.end }),
+            (AtHole::Report, storage::ReadError::Damaged(hole)) => {
+                let until = hole.offsets.end;
+                Err(ReadError::Lacks { until, aborted: self.log.aborted_in_hole(&(request.offset..until)) })
+            }
             (AtHole::Wait, _) if !self.repair.is_stuck => {
                 Ok((Read { end: request.offset, is_repairing: true, ..self.read_nothing(request) }, None))
             }

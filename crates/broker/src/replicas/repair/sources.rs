@@ -8,7 +8,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Offset},
 };
 use replication::repair::{Compaction, Epochs, Response, Source};
-use storage::epochs::EpochCheck;
+use storage::{AbortEvidence, epochs::EpochCheck, txn_index::AbortedTxn};
 
 use super::Context;
 use crate::{
@@ -124,11 +124,12 @@ impl Request {
         Self::Replica(id, cx.outbox.ask(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)), asked)
     }
 
-    /// Passes the response to `take` once it has arrived.
+    /// Passes the response to `take` once it has arrived. Adds to `evidence` if the source has the same hole.
     pub(super) fn poll<T>(
         &mut self,
         cx: &Context<'_>,
         partition: &Partition,
+        evidence: &mut Vec<AbortEvidence>,
         take: impl FnOnce(Response<'_>) -> T,
     ) -> Polled<T> {
         match self {
@@ -160,7 +161,11 @@ impl Request {
                                 Response::Unavailable
                             }))
                         }
-                        _ => Polled::Ready(take(interpret(data))),
+                        Asked::LogStart { .. } => Polled::Ready(take(interpret(data))),
+                        Asked::Records { offset, .. } => {
+                            evidence.extend(abort_evidence(offset, data));
+                            Polled::Ready(take(interpret(data)))
+                        }
                     },
                     None => Polled::Failed(*id, format!("it returned {}", response.error_code)),
                 }
@@ -177,6 +182,17 @@ impl Request {
             }
         }
     }
+}
+
+fn abort_evidence(offset: Offset, data: &PartitionData<'_>) -> Option<AbortEvidence> {
+    let listed = data.aborted_transactions.as_ref().filter(|_| data.hole_end > offset)?;
+    let aborted = listed.iter().map(|entry| AbortedTxn {
+        producer_id: entry.producer_id,
+        first_offset: entry.first_offset,
+        last_offset: entry.marker_offset,
+        last_stable_offset: Offset::NONE,
+    });
+    Some(AbortEvidence { offsets: offset..data.hole_end, aborted: aborted.collect() })
 }
 
 fn interpret<'a>(data: &'a PartitionData<'_>) -> Response<'a> {

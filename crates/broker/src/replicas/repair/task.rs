@@ -275,12 +275,13 @@ impl Task {
                 repair.add(piece.offsets, &bytes[piece.bytes], (piece.source.cleaned, piece.source.purged))
             })
         };
+        let mut evidence = Vec::new();
         let polled = match source {
             Source::Replica { id, .. } if round.failed.contains(&id) => Polled::Ready(take(Response::Unavailable)),
             _ => {
                 let request =
                     request.get_or_insert_with(|| Request::send(cx, &self.partition, source, offset, last_missing));
-                request.poll(cx, &self.partition, &mut take)
+                request.poll(cx, &self.partition, &mut evidence, &mut take)
             }
         };
         let taken = match polled {
@@ -295,6 +296,10 @@ impl Task {
             }
         };
         *request = None;
+        // A replica that is out of sync may have other transactions at these offsets.
+        if matches!(source, Source::Replica { is_in_sync: true, .. }) {
+            repair.add_evidence(evidence);
+        }
         taken.map(|()| false).map_err(|error| self.pause_after(error))
     }
 
@@ -376,6 +381,13 @@ impl Task {
         for offsets in repair.given_up() {
             repairs.discarded_offsets.add(offsets.end.0.abs_diff(offsets.start.0));
             tracing::warn!(?partition, from = %offsets.start, to = %offsets.end, "discarded lost offsets as requested");
+        }
+        for (producer, first_offset) in repair.presumed_aborted() {
+            tracing::error!(
+                ?partition, %producer, %first_offset,
+                "aborted a transaction that may have been committed: its marker may be among the discarded offsets, \
+                 and no in-sync replica has an intact transaction index"
+            );
         }
         let (segment, remaining) = (repair.offsets().start, repair.remaining());
         if repair.added_bytes() > 0 || repair.given_up().is_empty() {

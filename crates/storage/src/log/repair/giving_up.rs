@@ -1,8 +1,9 @@
 //! Gives up offsets of which no copy is left. They become a gap, as after a compaction.
 //!
 //! Without its marker, a transaction would merge with the producer's next one, and share its outcome. So the gap gets
-//! new markers for the transactions that may have ended in it. The transaction indexes show which were aborted. If
-//! they are lost too, all are aborted, because consumers must never see aborted records.
+//! new markers for the transactions that may have ended in it. A later producer snapshot shows which did not, and
+//! the transaction indexes of any in-sync replica show which were aborted. If all of those are lost too, the rest are
+//! aborted and reported, because consumers must never see aborted records.
 
 use protocol::{
     records::{
@@ -23,12 +24,45 @@ use crate::{
     scan::{
         Flaw, Step, Walk,
         anchors::{Anchors, Layout},
-        chain::{Chain, Cursor, Expected, Link},
+        chain::{Chain, Cursor, Expected, Hole, Link},
     },
+    segment::Segment,
+    txn_index::AbortedTxn,
 };
 
 /// For [`Repair::add`]: no records come from elsewhere, so the log stays as compacted as it is.
 pub(super) const UNCHANGED: (Offset, Offset) = (Offset(i64::MAX), Offset::ZERO);
+
+/// The most transactions to send to another replica, which is about 2 MiB.
+const SHARED_ABORTS_MAX: usize = 1 << 16;
+
+/// What [`Log::aborted_in_hole`] returned on another replica.
+#[derive(Debug)]
+pub struct AbortEvidence {
+    pub offsets: OffsetRange,
+    pub aborted: Vec<AbortedTxn>,
+}
+
+impl AbortEvidence {
+    fn about(&self, offsets: &OffsetRange) -> Option<Vec<AbortedTxn>> {
+        let overlaps = |entry: &AbortedTxn| entry.last_offset >= offsets.start && entry.first_offset < offsets.end;
+        let is_covered = self.offsets.start <= offsets.start && offsets.end <= self.offsets.end;
+        is_covered.then(|| self.aborted.iter().copied().filter(overlaps).collect())
+    }
+}
+
+impl Repair {
+    /// Lets [`Log::give_up`] use the transaction indexes of in-sync replicas.
+    pub fn add_evidence(&mut self, evidence: impl IntoIterator<Item = AbortEvidence>) {
+        self.evidence.extend(evidence);
+    }
+
+    /// The producer and first offset of each transaction that is aborted only because its outcome is unknown.
+    #[must_use]
+    pub fn presumed_aborted(&self) -> &[(ProducerId, Offset)] {
+        &self.presumed_aborted
+    }
+}
 
 impl Log {
     /// Lets `repair` drop `offsets`, which it has not filled.
@@ -40,7 +74,7 @@ impl Log {
         if repair.holes.iter().any(|hole| hole.flaw == Flaw::Replaced) {
             self.keep_valid_batches(repair, at, offsets.clone())?;
         } else {
-            let markers = self.replacement_markers(at, &offsets, repair.is_corrupt())?;
+            let markers = self.replacement_markers(repair, at, &offsets)?;
             repair.add(offsets.clone(), &markers, UNCHANGED)?;
         }
         repair.given_up.push(offsets);
@@ -68,26 +102,59 @@ impl Log {
         }
     }
 
-    fn replacement_markers(&self, at: usize, offsets: &OffsetRange, is_corrupt: bool) -> Result<Vec<u8>, DiskError> {
+    /// The aborted transactions that overlap with some offsets of a hole, for another replica that may have to discard
+    /// them. `None` if they are unknown.
+    #[must_use]
+    pub fn aborted_in_hole(&self, offsets: &OffsetRange) -> Option<Vec<AbortedTxn>> {
+        self.indexed_aborts(offsets).ok()?.filter(|aborted| aborted.len() <= SHARED_ABORTS_MAX)
+    }
+
+    fn indexed_aborts(&self, offsets: &OffsetRange) -> Result<Option<Vec<AbortedTxn>>, DiskError> {
         let (aborted, _) = self.collect_aborted(offsets.start, offsets.end)?;
         // Without a checksum, the index of a missing segment may be missing too.
-        let is_known = !self.stale.overlaps(offsets) && (is_corrupt || self.segments[at].checksums().is_some());
-        let lost_aborts = aborted.iter().filter(|entry| is_known && offsets.contains(&entry.last_offset));
+        let is_corrupt = |hole: &Hole| !matches!(hole.flaw, Flaw::Missing | Flaw::Replaced);
+        let is_indexed = |segment: &Segment| segment.checksums().is_some() || segment.holes().iter().any(is_corrupt);
+        let is_known =
+            !self.stale.overlaps(offsets) && self.segments_with(offsets).all(|at| is_indexed(&self.segments[at]));
+        Ok(is_known.then_some(aborted))
+    }
+
+    /// The transactions that are known to be open at `offset` or later, with their starts.
+    fn still_open(&self, offset: Offset) -> Result<Vec<(Offset, ProducerId)>, DiskError> {
+        // Producer state that was rebuilt across a hole has missed the markers in it.
+        if self.stale.get().is_some_and(|stale| stale.end == Offset(i64::MAX)) {
+            return Ok(Vec::new());
+        }
+        let next = self.list_snapshots()?.into_iter().find(|snapshot| *snapshot >= offset);
+        let snapshot = self.load_snapshot(next.as_slice(), self.end, &mut Vec::new())?;
+        Ok(snapshot.as_ref().map_or(&self.producers, |(_, producers)| producers).open_transactions().collect())
+    }
+
+    fn replacement_markers(&self, repair: &mut Repair, at: usize, offsets: &OffsetRange) -> Result<Vec<u8>, DiskError> {
+        let aborted = self.indexed_aborts(offsets)?.or_else(|| repair.evidence.iter().find_map(|it| it.about(offsets)));
+        let (is_known, aborted) = (aborted.is_some(), aborted.unwrap_or_default());
+        let lost_aborts = aborted.iter().filter(|entry| offsets.contains(&entry.last_offset));
         let mut markers: SortedMap<_, _> = lost_aborts
             .map(|entry| (entry.last_offset, (entry.producer_id, entry.first_offset, ControlRecordType::Abort)))
             .collect();
+        // Replicas have snapshots at different offsets, but should write the same markers if they can.
+        let still_open =
+            if is_known { self.producers.open_transactions().collect() } else { self.still_open(offsets.end)? };
         let is_decided = |id: ProducerId, start: Offset| {
             aborted.iter().any(|entry| entry.producer_id == id && entry.first_offset <= start)
-                || self.producers.producers().get(&id).is_some_and(|it| it.transaction_start == Some(start))
+                || still_open.contains(&(start, id))
         };
         let mut others: Vec<_> = self.find_open(at, offsets.start)?.into_iter().collect();
-        others.retain(|(id, start)| !is_known || !is_decided(*id, *start));
+        others.retain(|(id, start)| !is_decided(*id, *start));
         let free = (offsets.start.0..offsets.end.0).map(Offset).filter(|offset| !markers.contains_key(offset));
         let free: Vec<_> = free.take(others.len()).collect();
         if free.len() < others.len() {
             // Some ended later. A transaction needs no marker if the producer's next one has the same outcome.
             let commits = self.next_markers(at, offsets.end, &others)?;
             others.sort_by_key(|(id, _)| commits.get(id) == Some(&is_known));
+        }
+        if !is_known {
+            repair.presumed_aborted.extend(others.iter().take(free.len()));
         }
         let kind = if is_known { ControlRecordType::Commit } else { ControlRecordType::Abort };
         markers.extend(free.into_iter().zip(others).map(|(offset, (id, start))| (offset, (id, start, kind))));
