@@ -26,6 +26,7 @@ pub(crate) mod anchors;
 pub(crate) mod chain;
 #[cfg(test)]
 mod tests;
+pub(crate) mod torn;
 
 /// Why the bytes at a position are not a valid batch.
 #[derive(Clone, Debug, PartialEq, Eq)]

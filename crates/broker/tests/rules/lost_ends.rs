@@ -6,10 +6,19 @@ use std::{
 };
 
 use metadata::MetadataVersion;
-use protocol::{ErrorCode, messages::elect_leaders::ElectLeadersRequest, types::Offset};
-use storage::disk::{Disk, FaultDisk, Open, read_file, write_file};
+use protocol::{
+    ErrorCode,
+    messages::elect_leaders::ElectLeadersRequest,
+    records::batch::{BATCH_LENGTH_AT, CRC_AT, HEADER_SIZE},
+    types::{Offset, TopicPartition},
+};
+use storage::{
+    Checkpoint,
+    disk::{Disk, FaultDisk, Open, read_file, write_file},
+};
 
 use crate::{
+    batches::batch,
     cluster::{Cluster, is_agreed},
     following::{TOPIC, are_equal, create, leader, produce, replica},
     requests::DIR,
@@ -223,4 +232,53 @@ fn a_backup_copied_over_later_segments_makes_no_follower_truncate() {
         has_isr(cluster, 3)
     });
     assert!(are_equal(&cluster, &VALUES));
+}
+
+/// A killed cluster whose records are committed, but not synced. The third one begins a leader epoch.
+fn killed() -> Cluster {
+    let mut cluster = Cluster::new(3, &[("log.flush.offset.checkpoint.interval.ms", "86400000")]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[]);
+    VALUES[..2].chunks(1).for_each(|value| assert_eq!(produce(&mut cluster, 0, -1, value), ErrorCode::NONE));
+    cluster.stop(0);
+    cluster.start(0);
+    cluster.until("node 2 leads", |cluster| has_isr(cluster, 3) && leader(cluster) == Some(1));
+    VALUES[2..].chunks(1).for_each(|value| assert_eq!(produce(&mut cluster, 1, -1, value), ErrorCode::NONE));
+    for at in 0..3 {
+        // Logs are synced in turns, so a checkpoint has a high watermark above the recovery point.
+        let partition = replica(&cluster, at);
+        let dir = partition.dir().expect("a directory");
+        dir.log_dir.set_checkpoint(Checkpoint::HighWatermark, &TopicPartition::new(TOPIC, 0), Offset(4));
+        dir.log_dir.save_checkpoint(Checkpoint::HighWatermark).expect("a disk");
+    }
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster
+}
+
+/// Flips a bit in this byte of the batch at `offset`.
+fn flip(cluster: &Cluster, at: usize, offset: usize, byte: usize) {
+    let position: usize = VALUES[..offset].chunks(1).map(|value| batch(value).len()).sum();
+    cluster.members[at].disk.flip_bit(&dir().join(format!("{:020}.log", 0)), position + byte, 0);
+}
+
+#[test]
+fn a_corrupt_last_batch_does_not_pass_for_a_torn_write_after_a_crash() {
+    let mut cluster = killed();
+    for (at, byte) in [HEADER_SIZE, BATCH_LENGTH_AT, CRC_AT].into_iter().enumerate() {
+        flip(&cluster, at, 3, byte);
+        cluster.start(at);
+    }
+    accept_loss(&mut cluster, 3..4);
+    cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
+    assert!(are_equal(&cluster, &VALUES[..3]));
+}
+
+#[test]
+fn corrupt_length_fields_are_repaired_after_a_crash() {
+    let mut cluster = killed();
+    for (at, offset) in [2, 1, 2].into_iter().enumerate() {
+        flip(&cluster, at, offset, BATCH_LENGTH_AT);
+        cluster.start(at);
+    }
+    cluster.until("the repairs", |cluster| has_isr(cluster, 3) && are_equal(cluster, &VALUES));
 }

@@ -12,9 +12,9 @@
 //!
 //! A log with a later epoch counts as longer: its leader had everything that was committed before.
 //!
-//! A replica that lost the end of its log also reports how much of it was committed and synced. If the longest log ends
+//! A replica that lost the end of its log also reports how much of it was committed. If the longest log ends
 //! below that, nobody is elected until the records are restored, or an unclean election accepts the loss. Crashes and
-//! power failures never cause such a report, because they only lose unsynced records.
+//! power failures never cause such a report, because their torn writes do not count as a lost end.
 //!
 //! The partition waits for each replica that was in sync ([`PartitionImage::last_known_elr`]), because only that one
 //! may have the last acknowledged records. It does not wait for a replica whose disk was replaced, or whose broker was

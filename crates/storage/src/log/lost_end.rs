@@ -9,7 +9,12 @@ use std::fmt;
 use protocol::types::{LeaderEpoch, Offset};
 
 use super::{Damage, Log, OpenError, OpenInput};
-use crate::{epochs::LeaderEpochs, scan::Flaw};
+use crate::{
+    Checkpoint,
+    epochs::LeaderEpochs,
+    scan::{Flaw, chain::Cursor, torn::may_be_torn},
+    segment::Segment,
+};
 
 /// Where a log ends, and where it should.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,11 +25,14 @@ pub struct LostEnd {
     pub epoch: LeaderEpoch,
     /// The recovery point. It is below `end` if a backup brought back records that had been truncated.
     pub expected: Offset,
+    /// Whether the lost records were synced. If not, `expected` is the saved high watermark instead.
+    pub was_synced: bool,
 }
 
 impl fmt::Display for LostEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the log ends at offset {}, but was synced up to offset {}", self.end, self.expected)
+        let state = if self.was_synced { "synced" } else { "committed" };
+        write!(f, "the log ends at offset {}, but was {state} up to offset {}", self.end, self.expected)
     }
 }
 
@@ -40,7 +48,28 @@ impl Log {
         let is_short = end < expected && (is_ours || input.clean);
         let has_grown = end > expected && expected > Offset::ZERO && is_ours && input.clean;
         let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
-        (is_short || has_grown).then_some(LostEnd { end, epoch, expected })
+        (is_short || has_grown).then_some(LostEnd { end, epoch, expected, was_synced: true })
+    }
+
+    /// Checks the invalid bytes that follow the intact part of an unsynced `segment`, up to the file's `size`. They must
+    /// not be truncated like a torn write if they are a committed batch that no crash could have left in this state.
+    pub(super) fn find_corrupt_end(
+        &self,
+        input: &OpenInput,
+        segment: &Segment,
+        size: u64,
+    ) -> Result<Option<LostEnd>, OpenError> {
+        let (end, position) = (segment.next, segment.size);
+        let expected = self.shared.checkpoint(Checkpoint::HighWatermark, &self.partition).unwrap_or_default();
+        if !input.is_replicated
+            || input.lineage.is_none()
+            || !(input.recovery_point..expected).contains(&end)
+            || may_be_torn(&*segment.file(&self.shared, &self.dir)?, Cursor { position, next: end }, size)?
+        {
+            return Ok(None);
+        }
+        let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
+        Ok(Some(LostEnd { end, epoch, expected, was_synced: false }))
     }
 
     /// Reads the missing leader epochs from the batches if the checkpoint, `stored`, is older than the synced records.

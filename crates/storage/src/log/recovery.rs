@@ -461,6 +461,9 @@ impl Log {
             loaded.stale_files.extend(scanned.stale_files);
             let (next, position) = (scanned.next, scanned.segment.size);
             if let Some(flaw) = scanned.flaw {
+                if !misplaced && let Some(lost) = self.find_corrupt_end(input, &scanned.segment, size)? {
+                    return Err(OpenError::LostEnd(lost));
+                }
                 let kept = (!misplaced).then_some(scanned.segment);
                 if let Some(before) = self.segments.last_mut().filter(|_| misplaced) {
                     before.next = next;
@@ -594,6 +597,7 @@ impl Log {
             if input.is_replicated && input.lineage.is_some() { Unsynced::LostSectors } else { Unsynced::Torn };
         let chain = Chain::new(&*file, from, size, known, saved.anchors(&shared, &dir, size));
         let mut chain = chain.with_epochs(&epochs).with_unsynced(unsynced);
+        let mut follows_hole = false;
         let flaw = loop {
             match chain.step()? {
                 Link::Batch(found) if input.has_corrupt_tail && found.header.next_offset() > input.recovery_point => {
@@ -615,6 +619,10 @@ impl Log {
                         self.sync.epochs_changed |= self.epochs.truncate_end(end);
                         if self.epochs.latest().is_none_or(|latest| latest < epoch) {
                             self.assign_epoch(epoch, base);
+                            if follows_hole {
+                                // The epoch may have begun within the hole, which only its repair can show.
+                                self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(base);
+                            }
                         }
                     }
                     if self.epochs.epoch_of(base).is_some_and(|known| known != epoch) {
@@ -622,10 +630,10 @@ impl Log {
                     }
                     segment.note(header, self.config.index_interval_bytes);
                     self.shared.recovered.add(found.end() - looked_at);
-                    (looked_at, end) = (found.end(), header.next_offset());
+                    (looked_at, end, follows_hole) = (found.end(), header.next_offset(), false);
                 }
                 Link::Hole(hole) => {
-                    end = hole.offsets.end;
+                    (end, follows_hole) = (hole.offsets.end, true);
                     segment.note_hole(hole);
                 }
                 Link::End => break None,

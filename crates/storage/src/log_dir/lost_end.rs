@@ -27,13 +27,13 @@ impl LogDir {
         self.open_as(partition, topic_id, config, true, now).map_err(|error| match error {
             OpenError::Missing { .. } => {
                 let expected = self.checkpoint(Checkpoint::RecoveryPoint, partition).unwrap_or(Offset::ZERO);
-                OpenError::LostEnd(LostEnd { end: Offset::ZERO, epoch: LeaderEpoch::NONE, expected })
+                OpenError::LostEnd(LostEnd { end: Offset::ZERO, epoch: LeaderEpoch::NONE, expected, was_synced: true })
             }
             error => error,
         })
     }
 
-    /// How far a log was committed and synced before it lost its end. After a crash, both checkpoints lag.
+    /// How far a log is known to have been committed before it lost its end. After a crash, both checkpoints lag.
     #[must_use]
     pub fn committed_before(&self, partition: &TopicPartition, lost: LostEnd) -> Offset {
         self.checkpoint(Checkpoint::HighWatermark, partition).unwrap_or_default().min(lost.expected)
@@ -62,17 +62,23 @@ impl LogDir {
         if lost.end == Offset::ZERO || is_outdated && may_miss_tombstones {
             return self.start_empty(partition, unique);
         }
+        if !lost.was_synced {
+            // Without this evidence, recovery truncates the corrupt batch.
+            self.set_checkpoint(Checkpoint::HighWatermark, partition, end);
+            return self.shared.save(Checkpoint::HighWatermark).map(|()| None);
+        }
         self.shortened.lock().insert(partition.clone());
         if lost.end < lost.expected {
             self.corrupt_tails.lock().insert(partition.clone());
         }
         // Restored segments may not be compacted yet. The recovery point is the evidence, so it changes last.
-        for (kind, limit) in
-            [(Checkpoint::Cleaner, Offset::ZERO), (Checkpoint::HighWatermark, end), (Checkpoint::RecoveryPoint, end)]
-        {
+        for (kind, limit) in [(Checkpoint::Cleaner, Offset::ZERO), (Checkpoint::HighWatermark, end)] {
             self.shared.set_checkpoint(kind, partition, self.checkpoint(kind, partition).map(|known| known.min(limit)));
             self.shared.save(kind)?;
         }
+        // The checkpoint may also be lower, if the segment list had raised the recovery point.
+        self.set_checkpoint(Checkpoint::RecoveryPoint, partition, end);
+        self.shared.save(Checkpoint::RecoveryPoint)?;
         Ok(None)
     }
 

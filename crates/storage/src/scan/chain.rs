@@ -27,9 +27,10 @@ use protocol::{
 use super::{
     Flaw, Found, Step, Walk,
     anchors::{Anchor, Anchors, Layout},
+    torn::may_be_torn,
 };
 use crate::{
-    disk::{self, DiskError, DiskFile},
+    disk::{DiskError, DiskFile},
     epochs::EpochCheck,
     index::relative,
 };
@@ -116,8 +117,6 @@ pub(crate) enum Unsynced {
     Torn,
     /// A power failure may have lost whole sectors.
     LostSectors,
-    /// The machine kept running, so only the last write can be incomplete.
-    Kept,
 }
 
 /// The result of a step.
@@ -383,31 +382,12 @@ impl<'a> Chain<'a> {
             return Ok(Link::Torn { flaw });
         }
         let to = match self.find_verified(from)? {
-            Some(found) if is_synced || !self.may_be_torn(from, found.position)? => found.into(),
+            Some(found) if is_synced || !may_be_torn(self.file, from, found.position)? => found.into(),
             None if is_synced => Cursor { next: self.bound().next.min(mark).max(from.next), ..self.bound() },
             _ => return Ok(Link::Torn { flaw }),
         };
         self.walk.jump(to.position);
         self.next = to.next;
         Ok(Link::Hole(Hole { positions: from.position..to.position, offsets: from.next..to.next, flaw }))
-    }
-
-    /// Whether a crash can explain the invalid bytes between `from` and the intact batch at `to`. What a power failure
-    /// loses in the middle of a file reads as zeros up to the end of a sector.
-    fn may_be_torn(&self, from: Cursor, to: u64) -> Result<bool, DiskError> {
-        const SECTOR: u64 = 512;
-        if self.unsynced == Unsynced::Kept {
-            return Ok(false);
-        }
-        if !matches!(Walk::headers(self.file, from.position, to).step()?, Step::Batch(found) if found.end() == to) {
-            return Ok(true);
-        }
-        let mut bytes = vec![0; (to.next_multiple_of(SECTOR).min(self.end) - from.position) as usize];
-        disk::read_exact(self.file, from.position, &mut bytes)?;
-        let (first, rest) = bytes.split_at(bytes.len().min((SECTOR - from.position % SECTOR) as usize));
-        let is_lost = |sector: &[u8]| sector.iter().all(|byte| *byte == 0);
-        // The first bytes of a base offset are zeros anyway.
-        let first = Some(first).filter(|first| !from.next.0.to_be_bytes().starts_with(first));
-        Ok(first.into_iter().chain(rest.chunks(SECTOR as usize)).any(is_lost))
     }
 }
