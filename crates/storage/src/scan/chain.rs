@@ -358,7 +358,8 @@ impl<'a> Chain<'a> {
             }
         }
         let epoch = header.partition_leader_epoch;
-        let is_wrong = |epochs: &EpochCheck| !found.is_legacy && !epochs.allows(header.base_offset, epoch);
+        // The log forgets the epochs below its start, which may be inside this batch.
+        let is_wrong = |epochs: &EpochCheck| !found.is_legacy && !epochs.allows(header.last_offset(), epoch);
         Ok((header.base_offset < mark && self.epochs.is_some_and(is_wrong)).then_some(Flaw::Epoch(epoch)))
     }
 

@@ -95,7 +95,9 @@ impl Chain<'_> {
     /// last offset is corrupt, but its CRC and its record count are second witnesses for those.
     fn is_successor(&mut self, from: Cursor, found: &Found) -> Result<bool, DiskError> {
         let (size, count) = (found.position - from.position, found.header.base_offset.0 - from.next.0);
-        if size < HEADER_SIZE as u64 || self.matches_anchor(found)? == Some(false) {
+        let anchor = self.exact_anchor(from.position)?.filter(|anchor| anchor.position < found.position);
+        let is_contradicted = anchor.is_some_and(|anchor| anchor.next != found.header.base_offset);
+        if size < HEADER_SIZE as u64 || is_contradicted || self.matches_anchor(found)? == Some(false) {
             return Ok(false);
         }
         let mut bytes = [0; HEADER_SIZE];
@@ -104,7 +106,8 @@ impl Chain<'_> {
         let has_length = bytes[..LENGTH_END].ends_with(&length);
         bytes[LENGTH_END - length.len()..LENGTH_END].copy_from_slice(&length);
         bytes[MAGIC_AT] = MAGIC as u8;
-        let Ok(batch) = Found::read(from.position, &bytes) else { return Ok(false) };
+        let batch = Found::read(from.position, &bytes).ok().filter(|batch| batch.header.base_offset == from.next);
+        let Some(batch) = batch else { return Ok(false) };
         Ok(if self.walk.crc_is_valid(&batch)? {
             i64::from(batch.header.last_offset_delta) + 1 == count
         } else {
