@@ -48,7 +48,7 @@ pub enum Response<'a> {
     },
     /// It has no intact records from there to `until`.
     Lacks { until: Offset },
-    /// It leads the partition, and has verified that the records below `log_start` were deleted on purpose.
+    /// It has verified that the records below `log_start` were deleted on purpose.
     Trimmed { log_start: Offset },
     /// It may have them, but cannot tell now.
     Unavailable,
@@ -116,7 +116,7 @@ pub struct Search {
     cursor: Offset,
     unavailable: Vec<Source>,
     incompatible: Vec<Source>,
-    leader_start: Option<(BrokerId, Offset)>,
+    trimmed_to: Option<(BrokerId, Offset)>,
 }
 
 impl Search {
@@ -132,7 +132,7 @@ impl Search {
             cursor,
             unavailable: Vec::new(),
             incompatible: Vec::new(),
-            leader_start: None,
+            trimmed_to: None,
         }
     }
 
@@ -173,8 +173,11 @@ impl Search {
                 Vec::new()
             }
             Response::Trimmed { log_start } => {
-                if let Source::Replica { id, .. } = source {
-                    self.leader_start = Some((id, log_start));
+                // A replica that is out of sync may have missed an unclean election, which reuses offsets.
+                if let Source::Replica { id, is_in_sync: true } = source
+                    && self.trimmed_to.is_none_or(|(_, known)| known < log_start)
+                {
+                    self.trimmed_to = Some((id, log_start));
                 }
                 self.cursor = log_start.max(asked.plus(1));
                 Vec::new()
@@ -206,7 +209,11 @@ impl Search {
         let is_in_sync = matches!(source, Source::Replica { is_in_sync: true, .. });
         let is_committed = is_in_sync || source == Source::RemoteStore;
         let purged = if trust == Trust::Gaps { hole.end } else { Offset::ZERO };
-        let assumed = compaction.unwrap_or(Compaction { cleaned: Offset::ZERO, purged });
+        let mut assumed = compaction.unwrap_or(Compaction { cleaned: Offset::ZERO, purged });
+        if trust == Trust::Complete || assumed.purged <= hole.start {
+            // Nothing was purged from what this log takes.
+            assumed.purged = Offset::ZERO;
+        }
         let batches = parse(bytes, asked);
         let mut pieces = Vec::<Piece>::new();
         // Up to where the source has shown all that it has.
@@ -228,20 +235,19 @@ impl Search {
             let epoch = header.partition_leader_epoch;
             // The log forgets the epochs below its start, which may be inside this batch.
             let first = offsets.start.max(self.wanted.log_start);
+            // An epoch that the log only knows from the batch after the hole may have begun inside the hole.
+            let is_possible = epochs.allows(first, epoch)
+                || (epochs.recorded(first)..=epochs.recorded(hole.end)).contains(&Some(epoch));
             let has_epoch = batch.is_legacy
                 || epochs.recorded(first) == Some(epoch)
-                || is_committed && (offsets.start >= hole.end || epochs.allows(first, epoch))
+                || is_committed && (offsets.start >= hole.end || is_possible)
                 || bugs::on("repair-ignores-epochs");
             if !batch.is_intact || !is_placed || offsets.start < pieces.last().map_or(hole.start, |it| it.offsets.end) {
                 shown = None;
                 continue;
             }
             // The record of this log may be wrong. Once the source is in sync, its batch settles that.
-            if !has_epoch
-                && offsets.start < hole.end
-                && epochs.allows(first, epoch)
-                && !self.unavailable.contains(&source)
-            {
+            if !has_epoch && offsets.start < hole.end && is_possible && !self.unavailable.contains(&source) {
                 self.unavailable.push(source);
             }
             self.cursor = self.cursor.max(offsets.end.min(hole.end));
@@ -305,10 +311,10 @@ impl Search {
         from_start.filter(|hole| !hole.is_empty()).collect()
     }
 
-    /// The leader and its log start offset, if some of the missing offsets are not lost but were trimmed.
+    /// An in-sync replica and its log start offset, if some of the missing offsets are not lost but were trimmed.
     #[must_use]
     pub fn trimmed(&self) -> Option<(BrokerId, Offset)> {
-        self.leader_start.filter(|(_, start)| self.missing().first().is_some_and(|hole| hole.start < *start))
+        self.trimmed_to.filter(|(_, start)| self.missing().first().is_some_and(|hole| hole.start < *start))
     }
 
     /// The sources that may have the missing offsets, but did not tell. Only without any are those offsets lost.

@@ -621,7 +621,7 @@ impl LogDir {
         }
         if !exists {
             // These may come from an earlier topic with the same name.
-            self.shared.set_first_offset(partition, None)?;
+            self.shared.set_list_bounds(partition, None)?;
             for kind in Checkpoint::ALL.into_iter().filter(|kind| self.checkpoint(*kind, partition).is_some()) {
                 self.shared.set_checkpoint(kind, partition, None);
                 self.shared.save(kind)?;

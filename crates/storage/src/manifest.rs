@@ -9,7 +9,7 @@
 //! - generation:<id> 0 <crc>
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
-//! - first:4711:orders 0 <crc>          it has a segment list, which begins at this offset
+//! - list:4711,5000:orders 0 <crc>      it has a segment list, with this first and this purged offset
 //! - orders 0 <crc>                     it was deleted on purpose
 //! ```
 //!
@@ -31,7 +31,7 @@
 //! Earlier releases continue the lineage, but do not maintain [segment lists](crate::segment_list). The *generation*
 //! therefore identifies an unbroken series of starts that did. Its line looks like the removal of an impossible
 //! partition, because those releases reject a manifest with other lines. They drop it when they write their own. The
-//! lines with first offsets have the same form, so they never outlive a rollback to a release that does not update them.
+//! lines about lists have the same form, so they never outlive a rollback to a release that does not update them.
 
 use protocol::{
     sorted::SortedMap,
@@ -44,7 +44,7 @@ use crate::checksummed::{verified_lines, with_checksum};
 pub const FILE_NAME: &str = "milena.manifest";
 
 const GENERATION_PREFIX: &str = "generation:";
-const FIRST_OFFSET_PREFIX: &str = "first:";
+const LIST_BOUNDS_PREFIX: &str = "list:";
 
 /// How many ids are listed. It is rare that more starts in a row end before they see their registration.
 const REGISTERED_MAX: usize = 64;
@@ -56,6 +56,22 @@ pub struct ManifestEntry {
     pub topic_id: Uuid,
     /// Whether the directory must exist.
     pub durable: bool,
+}
+
+/// What a log has to know even if its segment list is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListBounds {
+    /// A lower bound of the first segment's base offset.
+    pub first: Offset,
+    /// See [`Log::purged`](crate::Log::purged). An estimate would keep a repair from using the other replicas.
+    pub purged: Offset,
+}
+
+impl ListBounds {
+    fn parse(text: &str) -> Option<Self> {
+        let (first, purged) = text.split_once(',')?;
+        Some(Self { first: Offset(first.parse().ok()?), purged: Offset(purged.parse().ok()?) })
+    }
 }
 
 /// The content of the file.
@@ -72,8 +88,8 @@ pub struct Manifest {
     pub registered: Vec<Uuid>,
     /// The partitions with a directory.
     pub partitions: SortedMap<TopicPartition, ManifestEntry>,
-    /// For each log with a segment list, including future logs, a lower bound of its first segment's base offset.
-    pub first_offsets: SortedMap<TopicPartition, Offset>,
+    /// For each log with a segment list, including future logs.
+    pub list_bounds: SortedMap<TopicPartition, ListBounds>,
     /// Only in a file that was read: partitions whose directory was deleted, with the ids of their topics. The line may
     /// have reached the disk although the deletion did not.
     pub removed: SortedMap<TopicPartition, Uuid>,
@@ -98,16 +114,16 @@ impl Change<'_> {
     }
 }
 
-pub(crate) fn first_offset_line(partition: &TopicPartition, first: Option<Offset>) -> String {
-    let first = first.map_or_else(|| "none".to_owned(), |first| first.to_string());
-    with_checksum(&format!("- {FIRST_OFFSET_PREFIX}{first}:{} {}", partition.topic, partition.partition))
+pub(crate) fn list_bounds_line(partition: &TopicPartition, bounds: Option<ListBounds>) -> String {
+    let bounds = bounds.map_or_else(|| "none".to_owned(), |ListBounds { first, purged }| format!("{first},{purged}"));
+    with_checksum(&format!("- {LIST_BOUNDS_PREFIX}{bounds}:{} {}", partition.topic, partition.partition))
 }
 
 impl Manifest {
-    pub(crate) fn set_first_offset(&mut self, partition: &TopicPartition, first: Option<Offset>) {
-        match first {
-            Some(first) => self.first_offsets.insert(partition.clone(), first),
-            None => self.first_offsets.remove(partition),
+    pub(crate) fn set_list_bounds(&mut self, partition: &TopicPartition, bounds: Option<ListBounds>) {
+        match bounds {
+            Some(bounds) => self.list_bounds.insert(partition.clone(), bounds),
+            None => self.list_bounds.remove(partition),
         };
     }
 
@@ -123,7 +139,7 @@ impl Manifest {
             }
             Change::Removed(partition) => {
                 self.partitions.remove(partition);
-                self.first_offsets.remove(partition);
+                self.list_bounds.remove(partition);
             }
         }
     }
@@ -160,7 +176,7 @@ impl Manifest {
                 text += &Change::Durable(partition).to_line();
             }
         }
-        text.extend(self.first_offsets.iter().map(|(partition, first)| first_offset_line(partition, Some(*first))));
+        text.extend(self.list_bounds.iter().map(|(partition, bounds)| list_bounds_line(partition, Some(*bounds))));
         text.into_bytes()
     }
 
@@ -186,10 +202,10 @@ impl Manifest {
                     manifest.generation = id.parse().ok();
                     continue;
                 }
-                ["-", name, _] if let Some(rest) = name.strip_prefix(FIRST_OFFSET_PREFIX) => {
-                    let (first, topic) = rest.split_once(':')?;
+                ["-", name, _] if let Some(rest) = name.strip_prefix(LIST_BOUNDS_PREFIX) => {
+                    let (bounds, topic) = rest.split_once(':')?;
                     let partition = TopicPartition::new(topic, partition.partition);
-                    manifest.set_first_offset(&partition, first.parse().ok().map(Offset));
+                    manifest.set_list_bounds(&partition, ListBounds::parse(bounds));
                     continue;
                 }
                 ["-", _, _] => {

@@ -10,6 +10,7 @@
 //! active <base> <next> <size> …                       the active segment at the last clean shutdown
 //! hole <base> <from byte> <to byte> <from offset> <to offset> [replaced]
 //! hole 9223372036854775807 0 0 0 0 old|new <base> …   a segment on either side of a swap in progress
+//! hole 9223372036854775807 0 0 0 0 cleaned <offset>   how far these segments are compacted
 //! stale <from offset> <to offset>                     transaction state that has to be rebuilt
 //! end <checksum of everything above>
 //! ```
@@ -39,6 +40,7 @@ use protocol::{
 use crate::{
     disk::{DiskError, pass_missing, read_file, replace_file, temporary_path},
     epochs::{self, EpochTrust, LeaderEpochs},
+    manifest::ListBounds,
     names::DEFERRED_LIST_PREFIX,
     scan::{Flaw, anchors::Layout, chain::Hole},
     segment::{Checksums, Seal},
@@ -66,6 +68,8 @@ pub(crate) struct Listed {
     pub(crate) sealed_to: Offset,
     /// See [`Log::purged`](crate::Log::purged).
     pub(crate) purged: Offset,
+    /// See [`Log::first_dirty`](crate::Log::first_dirty). Unlike the checkpoint, it is restored along with a backup.
+    pub(crate) cleaned: Option<Offset>,
     pub(crate) epochs: LeaderEpochs,
     pub(crate) epoch_trust: EpochTrust,
     /// The sealed segments, by base offset.
@@ -100,9 +104,10 @@ impl Listed {
         self.forget(offsets);
     }
 
-    /// What the manifest has to record. A log that has never rolled has no older segments to lose.
-    pub(crate) fn first_offset(&self) -> Option<Offset> {
-        (self.sealed_to > Offset::ZERO).then_some(self.first)
+    /// What the manifest has to record; `None` until a sync has begun the list.
+    pub(crate) fn bounds(&self) -> Option<ListBounds> {
+        let is_begun = self.sealed_to > Offset::ZERO || self.epochs.latest().is_some();
+        is_begun.then_some(ListBounds { first: self.first, purged: self.purged })
     }
 
     /// Prepares the removal of the segments below `first`.
@@ -121,6 +126,7 @@ impl Listed {
         self.active = None;
         self.sealed_to = self.sealed_to.min(unsealed).max(self.first);
         self.purged = self.purged.min(to);
+        self.cleaned = self.cleaned.min(Some(to));
     }
 
     fn to_bytes(&self, generation: Uuid) -> Vec<u8> {
@@ -148,6 +154,9 @@ impl Listed {
             if *flaw == Flaw::Replaced {
                 text += " replaced";
             }
+        }
+        if let Some(cleaned) = self.cleaned {
+            _ = write!(text, "\n{EXTENSION_PREFIX}cleaned {cleaned}");
         }
         if let Some(stale) = &self.stale {
             _ = write!(text, "\nstale {} {}", stale.start, stale.end);
@@ -186,6 +195,7 @@ impl Listed {
                     let flaw = if flaw == ["replaced"] { Flaw::Replaced } else { Flaw::Missing };
                     listed.holes.push((offset(base)?, Hole { positions, offsets, flaw }));
                 }
+                ["cleaned", to] => listed.cleaned = Some(offset(to)?),
                 ["stale", from, to] => listed.stale = Some(offset(from)?..offset(to)?),
                 ["old", base, ref seal @ ..] => _ = listed.swap.old.insert(offset(base)?, parse_seal(seal)?),
                 ["new", base, ref seal @ ..] => _ = listed.swap.new.insert(offset(base)?, parse_seal(seal)?),
@@ -344,9 +354,25 @@ impl SegmentList {
         pass_missing(saved)
     }
 
-    /// See [`Listed::first_offset`].
-    pub(crate) fn first_offset(&self) -> Option<Offset> {
-        self.state.lock().as_ref()?.listed.first_offset()
+    /// Records how far a compaction has come, unless the log has changed under it. A full disk leaves the old offset.
+    pub(crate) fn note_cleaned(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        to: Offset,
+        is_cancelled: &AtomicBool,
+    ) -> Result<(), DiskError> {
+        let saved = self.update(shared, dir, |listed| {
+            if !is_cancelled.load(Ordering::Acquire) {
+                listed.cleaned = Some(to);
+            }
+        });
+        if lacks_space(&saved) { remove_temporary(shared, dir) } else { pass_missing(saved) }
+    }
+
+    /// See [`Listed::bounds`].
+    pub(crate) fn bounds(&self) -> Option<ListBounds> {
+        self.state.lock().as_ref()?.listed.bounds()
     }
 
     /// Checks that the file is intact, and that the leader epoch checkpoint agrees with it.
@@ -414,15 +440,13 @@ impl State {
     }
 
     fn save(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        // Only a sync knows enough to begin a list.
-        let is_begun = self.listed.sealed_to > Offset::ZERO || self.listed.epochs.latest().is_some();
-        if let Some(generation) = shared.generation().filter(|_| is_begun && !self.is_saved) {
+        if let Some(generation) = shared.generation().filter(|_| self.listed.bounds().is_some() && !self.is_saved) {
             replace_file(&*shared.disk, &dir.join(FILE_NAME), &self.listed.to_bytes(generation))?;
             self.is_saved = true;
             if self.deferred.is_some() {
                 pass_missing(shared.disk.unlink(&path(dir, self.deferred.take())))?;
             }
-            shared.set_first_offset(&self.partition, self.listed.first_offset())?;
+            shared.set_list_bounds(&self.partition, self.listed.bounds())?;
         }
         Ok(())
     }
@@ -439,7 +463,7 @@ impl State {
         }
         self.deferred = first;
         shared.disk.sync_dir(dir)?;
-        shared.set_first_offset(&self.partition, self.listed.first_offset())
+        shared.set_list_bounds(&self.partition, self.listed.bounds())
     }
 
     /// The space of the old file is usually enough for the new one. If not, the next start trusts the segments.
@@ -450,10 +474,10 @@ impl State {
     }
 
     fn remove(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        shared.set_first_offset(&self.partition, None)?;
+        shared.set_list_bounds(&self.partition, None)?;
         pass_missing(shared.disk.unlink(&path(dir, self.deferred.take())).and_then(|()| shared.disk.sync_dir(dir)))?;
         // The manifest may have needed the space that is free now.
-        shared.set_first_offset(&self.partition, None)
+        shared.set_list_bounds(&self.partition, None)
     }
 }
 
@@ -480,6 +504,7 @@ mod tests {
         let hole = |flaw| Hole { positions: 10..20, offsets: Offset(11)..Offset(13), flaw };
         let mut listed = Listed {
             purged: Offset(15),
+            cleaned: Some(Offset(20)),
             active: Some((
                 Offset(30),
                 seal(33, Some(Checksums { digest: None, largest: None, layout: Layout::Contiguous, ..checksums })),

@@ -32,7 +32,7 @@ use crate::{
     txn_index::AbortedTxn,
 };
 
-mod first_offsets;
+mod list_bounds;
 mod manifest_rewrite;
 
 /// This file exists if writes may have been lost since the last clean stop: see [`Shared::note_lost_writes`].
@@ -145,7 +145,7 @@ pub(crate) struct Books {
     pub(crate) manifest_file: Option<(Arc<dyn DiskFile>, u64)>,
     /// How many deleted partitions and superseded first offsets still have lines in the manifest's file.
     obsolete: usize,
-    has_unsynced_first_offsets: bool,
+    has_unsynced_list_bounds: bool,
     /// Whether no other program has used the directory since the files with the lineage were written.
     pub(crate) trusted: bool,
     /// Whether the recovery points are those that we left, although the directory is not trusted. It is then a copy
@@ -539,7 +539,7 @@ impl Shared {
     pub(crate) fn save(&self, kind: Checkpoint) -> Result<(), DiskError> {
         let _saving = self.saving.lock();
         if kind == Checkpoint::RecoveryPoint {
-            self.sync_first_offsets()?;
+            self.sync_list_bounds()?;
         }
         let (bytes, has_begun) = {
             let mut books = self.books.lock();

@@ -34,6 +34,7 @@ use crate::{
     producer_state::{Marker, ProducerStates},
     scan::{Step, Walk, chain::Link},
     segment::{Digest, SegmentView},
+    segment_list::SegmentList,
     shared::Shared,
 };
 
@@ -57,6 +58,7 @@ pub(crate) struct JobInput {
     pub(crate) dir: PathBuf,
     pub(crate) generation: u64,
     pub(crate) cancelled: Arc<AtomicBool>,
+    pub(crate) list: Arc<SegmentList>,
     pub(crate) config: LogConfig,
     pub(crate) now: Timestamp,
     pub(crate) what: Cleanable,
@@ -320,6 +322,8 @@ impl CleanJob {
                 }
             }
         }
+        let JobInput { shared, dir, list, cancelled, .. } = &self.input;
+        list.note_cleaned(shared, dir, self.cleaned.to, cancelled).map_err(|error| self.aborted_or(error.into()))?;
         Ok(None)
     }
 

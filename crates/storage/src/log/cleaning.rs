@@ -9,7 +9,7 @@ use std::sync::{
 
 use protocol::{
     bugs,
-    types::{Offset, Timestamp},
+    types::{Offset, OffsetRange, Timestamp},
 };
 
 use super::{AppendError, DiskError, Log, RetiredSegments};
@@ -104,6 +104,15 @@ impl Log {
         }
     }
 
+    /// Notes that `offsets` were copied from a log in which they are compacted. A replica with a hole cannot compact,
+    /// and would otherwise never be clean enough to exchange records with the others.
+    pub fn note_copied_clean(&mut self, offsets: OffsetRange) {
+        if offsets.contains(&self.first_dirty()) && !self.is_cleaning() {
+            self.cleaning.first_dirty = offsets.end;
+            self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(offsets.end));
+        }
+    }
+
     /// The start of the part that has not been cleaned yet.
     #[must_use]
     pub fn first_dirty(&self) -> Offset {
@@ -191,6 +200,7 @@ impl Log {
             dir: self.dir.clone(),
             generation: self.sync.generation,
             cancelled,
+            list: Arc::clone(&self.list),
             config: self.config,
             now,
             what,

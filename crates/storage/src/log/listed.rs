@@ -49,7 +49,7 @@ pub(super) struct Expectation {
     /// The content of the file, if it is valid and current.
     saved: Option<Listed>,
     /// Set if a backup was copied over the directory: the base offset of the last segment in it.
-    restored_to: Option<Offset>,
+    pub(super) restored_to: Option<Offset>,
     /// Whether all sealed segments should have been listed, so that a gap after an unlisted one may be a loss.
     is_complete: bool,
 }
@@ -67,10 +67,11 @@ impl Log {
             return Ok(Expectation::default());
         }
         let is_ignored = bugs::on("segment-list-is-ignored");
-        let first = self.shared.first_offset(&self.partition).filter(|_| !is_ignored);
+        let bounds = self.shared.list_bounds(&self.partition).filter(|_| !is_ignored);
+        let first = bounds.map(|bounds| bounds.first);
         let found = if is_ignored { Found::Nothing } else { self.read_list(listing, first.is_some(), warnings)? };
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
-        let listed = Listed { purged: cleaned, ..Listed::default() };
+        let listed = Listed { purged: bounds.map_or(cleaned, |bounds| bounds.purged), ..Listed::default() };
         let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
         let Found::List(found) = found else {
             match first {
@@ -86,6 +87,16 @@ impl Log {
         let is_overdue = |pair: &[Offset]| pair[0] >= found.sealed_to && pair[1] < input.recovery_point;
         if listing.deferred_list.is_none() && listing.bases.windows(2).any(is_overdue) {
             (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
+            // The list is still right about the records of the backup.
+            if found.epochs.latest().is_some() {
+                (self.epochs, self.epoch_trust, self.sync.epochs_changed) =
+                    (found.epochs.clone(), found.epoch_trust, true);
+                self.epochs.truncate_end(listing.bases[listing.bases.partition_point(|base| *base <= found.sealed_to)]);
+            }
+            if !self.may_have_gaps() {
+                let restored = found.segments.range(listing.bases[0]..);
+                restored.for_each(|(base, seal)| expected.listed.add(*base, *seal));
+            }
             if let Some(first) = first.or(self.config.tiers.is_none().then(|| found.first.max(self.start))) {
                 self.restore_first_segment(first, input, &mut listing.bases)?;
             }
@@ -100,7 +111,7 @@ impl Log {
         listed.retire(first.min(listing.bases.first().copied()).max(listing.deferred_list).unwrap_or_default());
         if listing.deferred_list.is_some() {
             (listed.epochs, listed.active, listed.purged) = (LeaderEpochs::default(), None, listed.purged.max(cleaned));
-            expected.is_complete = false;
+            (listed.cleaned, expected.is_complete) = (None, false);
         } else {
             expected.saved = Some(*found);
         }
@@ -287,12 +298,18 @@ impl Log {
         }
         self.sync.clean &= listed.active.is_some_and(|(base, seal)| (base, seal.size) == active);
         self.purged = listed.purged;
+        // An operator deletes the checkpoint to compact everything again.
+        let checkpoint = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
+        listed.cleaned = listed.cleaned.min(checkpoint.and(Some(self.end)));
+        if listed.cleaned.is_some() {
+            self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, listed.cleaned);
+        }
         listed.stale.iter().for_each(|stale| self.stale.add(stale.clone()));
         let is_saved = saved.as_ref() == Some(&listed);
         // A log with one segment gets its list with its next leader epoch. A first start stays cheap that way.
         self.sync.list_changed |= !is_saved && (saved.is_some() || is_complete || self.segments.len() > 1);
         if let Some(saved) = &saved {
-            self.shared.set_first_offset(&self.partition, saved.first_offset().and(listed.first_offset()))?;
+            self.shared.set_list_bounds(&self.partition, saved.bounds().and(listed.bounds()))?;
         }
         self.list = Arc::new(SegmentList::new(self.partition.clone(), listed, is_saved, listing.deferred_list));
         if must_save { self.list.revoke(&self.shared, &self.dir, |_| {}) } else { Ok(()) }
@@ -357,6 +374,8 @@ impl Log {
             list: Arc::clone(&self.list),
             segments: self.segments.first()?.base..self.segments.last()?.base,
             purged: self.purged,
+            cleaned: Some(self.first_dirty())
+                .filter(|to| *to > self.start && *to >= self.purged && self.future.is_none()),
             epochs: self.epochs.clone(),
             epoch_trust: self.epoch_trust,
             holes: unstored.flat_map(holes_of).collect(),
@@ -382,6 +401,7 @@ impl Log {
             holes: segments.clone().flat_map(holes_of).collect(),
             seals: segments.map(|segment| (segment.base, segment.listed())).collect(),
             purged: self.purged,
+            cleaned: self.config.compact.then(|| self.first_dirty()),
             stale: self.stale.get(),
         }
     }
@@ -421,6 +441,8 @@ pub(super) struct ListSync {
     /// From the base offset of the first segment to that of the active one.
     segments: OffsetRange,
     purged: Offset,
+    /// For a list that has no such offset yet, because the log was copied or moved here.
+    cleaned: Option<Offset>,
     epochs: LeaderEpochs,
     epoch_trust: EpochTrust,
     /// Those of the segments that it seals.
@@ -451,6 +473,7 @@ impl ListSync {
         }
         listed.sealed_to = listed.sealed_to.max(self.segments.end);
         listed.purged = listed.purged.max(self.purged);
+        listed.cleaned = listed.cleaned.or(self.cleaned);
         (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         listed.stale = union(listed.stale.take(), self.stale.clone());
     }
@@ -464,6 +487,8 @@ pub(crate) struct ListSwap {
     seals: Vec<(Offset, Seal)>,
     holes: Vec<(Offset, Hole)>,
     purged: Offset,
+    /// A repair may have lowered it.
+    cleaned: Option<Offset>,
     stale: Option<OffsetRange>,
 }
 
@@ -478,7 +503,7 @@ impl ListSwap {
         self.list.revoke(shared, dir, |listed| {
             listed.begin_swap(&self.offsets(), &self.seals);
             listed.holes.extend(self.holes.iter().cloned());
-            listed.purged = listed.purged.max(self.purged);
+            (listed.purged, listed.cleaned) = (listed.purged.max(self.purged), self.cleaned);
             listed.stale = union(listed.stale.take(), self.stale.clone());
         })
     }

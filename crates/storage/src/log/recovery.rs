@@ -41,6 +41,7 @@ use protocol::{
 use super::{
     AppendError, DiskError, Log, TruncateError,
     cleaning::CleaningState,
+    listed::Expectation,
     moving::MoveState,
     sync::{Sealed, SyncState},
 };
@@ -229,8 +230,8 @@ impl Log {
             return Ok(self.remove_legacy_files(&listing)?);
         };
         let stored_epochs = self.epochs.clone();
-        let loaded = self.load_segments(input, &listing.bases, &expected.listed, warnings)?;
-        if !is_metadata(&self.partition) {
+        let loaded = self.load_segments(input, &listing.bases, &expected, warnings)?;
+        if !is_metadata(&self.partition) && expected.restored_to.is_none() {
             self.complete_epochs(stored_epochs, input)?;
         }
         if !input.clean {
@@ -412,7 +413,7 @@ impl Log {
         &mut self,
         input: &OpenInput,
         bases: &[Offset],
-        listed: &Listed,
+        expected: &Expectation,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<Loaded, OpenError> {
         let disk = self.shared.disk.clone();
@@ -421,6 +422,8 @@ impl Log {
         if all_epochs {
             self.epoch_trust.exact_from = Offset(i64::MAX);
         }
+        let lacks_epochs = |base| all_epochs || expected.restored_to.is_some_and(|last| base > last);
+        let listed = &expected.listed;
         let scan_from = if input.clean {
             bases.len() - 1
         } else {
@@ -437,7 +440,7 @@ impl Log {
             segment.gaps = self.may_have_gaps();
             let seal = listed.segments.get(&base).filter(|seal| seal.next == next);
             seal.and_then(|seal| seal.checksums).into_iter().for_each(|checksums| segment.set_checksums(checksums));
-            if all_epochs {
+            if lacks_epochs(base) {
                 self.note_epochs(&segment, next)?;
             }
             self.segments.push(segment);
@@ -456,7 +459,7 @@ impl Log {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
                 Scanned { segment: Segment::found(base, input.now), next: self.end, flaw, stale_files: Vec::new() }
             } else {
-                self.scan(base, size, bases.get(at + 1).copied(), all_epochs, input, listed)?
+                self.scan(base, size, bases.get(at + 1).copied(), lacks_epochs(base), input, listed)?
             };
             loaded.stale_files.extend(scanned.stale_files);
             let (next, position) = (scanned.next, scanned.segment.size);
@@ -588,7 +591,7 @@ impl Log {
         }
         self.shared.recovered.begin(size - position);
         let (mut looked_at, mut end) = (position, next);
-        let epochs = match is_metadata(&self.partition) || self.epoch_trust.exact_from == Offset(i64::MAX) {
+        let epochs = match all || is_metadata(&self.partition) || self.epoch_trust.exact_from == Offset(i64::MAX) {
             true => EpochCheck::default(),
             false => self.epoch_check(&(base..Offset(i64::MAX))),
         };
@@ -631,6 +634,9 @@ impl Log {
                     segment.note(header, self.config.index_interval_bytes);
                     self.shared.recovered.add(found.end() - looked_at);
                     (looked_at, end, follows_hole) = (found.end(), header.next_offset(), false);
+                }
+                Link::Hole(hole) if input.has_corrupt_tail && hole.offsets.start >= input.recovery_point => {
+                    break Some(hole.flaw);
                 }
                 Link::Hole(hole) => {
                     (end, follows_hole) = (hole.offsets.end, true);
@@ -733,8 +739,11 @@ impl Log {
             match chain.step()? {
                 Link::Batch(found) if found.header.base_offset >= end => return Ok(()),
                 Link::Batch(found) => {
-                    if found.header.partition_leader_epoch > self.epochs.latest().unwrap_or(LeaderEpoch::NONE) {
-                        self.assign_epoch(found.header.partition_leader_epoch, found.header.base_offset);
+                    let (epoch, latest) = (found.header.partition_leader_epoch, self.epochs.latest());
+                    if epoch > latest.unwrap_or(LeaderEpoch::NONE) {
+                        self.assign_epoch(epoch, found.header.base_offset);
+                    } else if Some(epoch) < latest {
+                        self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(found.header.next_offset());
                     }
                 }
                 Link::Hole(hole) => _ = segment.add_hole(&self.shared, &self.dir, hole),

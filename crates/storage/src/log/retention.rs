@@ -461,6 +461,10 @@ impl Log {
     fn forget_tail(&mut self, to: Offset) -> Result<(), DiskError> {
         self.retiring.finish()?;
         self.rewritten += 1;
+        if self.needs_repair() {
+            // Offsets that are reported as lost may go with the tail.
+            self.shared.suspect(&self.dir, None);
+        }
         self.moving.cut(to);
         // The copies have the records that are removed here, not those that will follow.
         self.set_copied(self.copied.min(to));

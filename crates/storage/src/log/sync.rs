@@ -36,7 +36,7 @@ use crate::{
     epochs,
     index::PagedIndex,
     journal::{TAIL_BYTES_MAX, Tail},
-    manifest::Change,
+    manifest::{Change, ListBounds},
     names::Kind,
     producer_state::{OWN_FILE_NAME, OwnFile},
     segment::{Flags, IndexSnapshot, IndexSummary},
@@ -358,7 +358,7 @@ pub struct StoppedLog {
     pub(crate) start_inside: bool,
     pub(crate) end: Offset,
     /// What the manifest has to record once the new segment list is on disk.
-    pub(crate) first_offset: Option<Offset>,
+    pub(crate) list_bounds: Option<ListBounds>,
     /// As paths, because ten thousand logs have more files than a process may open.
     pub(crate) unsynced: Vec<PathBuf>,
     /// Files that get their final names once they are synced, because an old file is better than a torn one.
@@ -651,7 +651,7 @@ impl Log {
             start: self.start,
             start_inside: self.segments.first().map_or(self.start > Offset::ZERO, |first| self.start != first.base),
             end: self.end,
-            first_offset: None,
+            list_bounds: None,
             unsynced: Vec::new(),
             unnamed: Vec::new(),
             unsynced_dir: None,
@@ -706,7 +706,7 @@ impl Log {
         }
         if let Some(bytes) = self.list_at_shutdown() {
             put_unnamed(&mut stopped, dir.join(segment_list::FILE_NAME), &bytes)?;
-            stopped.first_offset = self.list.first_offset();
+            stopped.list_bounds = self.list.bounds();
         }
         stopped.unsynced_dir = Some(dir);
         Ok(stopped)

@@ -124,7 +124,7 @@ fn run_earlier_release(node: &Node) {
     write_file(
         &*node.disk,
         &path,
-        &Manifest { generation: None, first_offsets: Default::default(), ..manifest }.to_bytes(),
+        &Manifest { generation: None, list_bounds: Default::default(), ..manifest }.to_bytes(),
     )
     .unwrap();
 }

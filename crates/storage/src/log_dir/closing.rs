@@ -69,8 +69,8 @@ impl LogDir {
         for log in stopped {
             self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &log.partition, Some(log.end));
             self.shared.set_checkpoint(Checkpoint::LogStart, &log.partition, log.start_inside.then_some(log.start));
-            if log.first_offset.is_some() {
-                self.shared.books.lock().manifest.set_first_offset(&log.partition, log.first_offset);
+            if log.list_bounds.is_some() {
+                self.shared.books.lock().manifest.set_list_bounds(&log.partition, log.list_bounds);
             }
         }
         for kind in [Checkpoint::RecoveryPoint, Checkpoint::HighWatermark, Checkpoint::LogStart] {

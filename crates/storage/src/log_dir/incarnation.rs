@@ -167,8 +167,8 @@ impl LogDir {
                 unsaved.insert(*kind);
             }
         }
-        next.first_offsets = found.first_offsets;
-        next.first_offsets.retain(|partition, _| exists(partition));
+        next.list_bounds = found.list_bounds;
+        next.list_bounds.retain(|partition, _| exists(partition));
         books.manifest = next;
         books.manifest_file = None;
         books.has_begun = true;

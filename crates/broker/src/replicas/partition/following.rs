@@ -377,6 +377,7 @@ impl Partition {
         let may_be_purged = answer.purged < Offset::ZERO
             && inner.log.config().compact
             && repair::is_compacted(records, inner.log.end());
+        let from = inner.log.end();
         let mut appended = inner.log.append_placed(records, now.wall);
         if let Err(storage::AppendError::OutOfPlace { base, expected }) = &appended
             && inner.log.start() == inner.log.end()
@@ -388,6 +389,9 @@ impl Partition {
                 Ok(()) => inner.log.append_placed(records, now.wall),
                 Err(error) => Err(error.into()),
             };
+        }
+        if from < answer.purged {
+            inner.log.note_copied_clean(from..answer.purged.min(inner.log.end()));
         }
         if may_be_purged {
             inner.log.note_purged(inner.log.end());
@@ -442,10 +446,10 @@ impl Partition {
         inner.follow_start(leader_start).unwrap_or_default()
     }
 
-    /// Takes over the log start that `leader` has reported to a repair. `None` if the start has not moved.
-    pub(in crate::replicas) fn accept_trim(&self, leader: BrokerId, leader_start: Offset) -> Option<Follows> {
-        let mut inner = self.inner();
-        if inner.term.followed() == Some(leader) { inner.follow_start(leader_start) } else { None }
+    /// Takes over the log start that an in-sync replica has reported to a repair. A leader can lag too, if it was elected
+    /// before it heard of a trim. `None` if the start has not moved.
+    pub(in crate::replicas) fn accept_trim(&self, log_start: Offset) -> Option<Follows> {
+        self.inner().follow_start(log_start)
     }
 
     /// Truncates the log to where it agrees with the leader's, or begins it again at the leader's start. Waits for the

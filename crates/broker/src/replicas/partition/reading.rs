@@ -162,7 +162,7 @@ pub enum ReadError {
         /// The aborted transactions among the missing records, if it knows them.
         aborted: Option<Vec<AbortedTxn>>,
     },
-    /// A repair has asked the leader for records that were deleted on purpose.
+    /// A repair has asked for records that were deleted on purpose.
     Trimmed {
         /// The start of the log.
         log_start: Offset,
@@ -517,9 +517,7 @@ impl Inner {
     /// Also returns what has to be verified, without the lock, before the records are used.
     pub(super) fn read(&mut self, request: &ReadRequest) -> Result<(Read, Option<Scrub>), ReadError> {
         if request.at_hole == AtHole::Report && self.log.is_usable() && !self.is_beginning() {
-            if let Some(log_start) =
-                self.log.verified_start().filter(|start| self.term.is_leader && request.offset < *start)
-            {
+            if let Some(log_start) = self.log.verified_start().filter(|start| request.offset < *start) {
                 return Err(ReadError::Trimmed { log_start });
             }
             let (start, end) = (self.log.local_start(), self.log.end());

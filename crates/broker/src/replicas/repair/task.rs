@@ -332,14 +332,14 @@ impl Task {
             round.attempt = None;
             return Ok(());
         }
-        if let Some((leader, log_start)) = search.trimmed() {
-            if let Some(follows) = self.partition.accept_trim(leader, log_start) {
+        if let Some((source, log_start)) = search.trimmed() {
+            if let Some(follows) = self.partition.accept_trim(log_start) {
                 cx.replicas.follow(&self.partition, follows);
                 round.attempt = None;
                 return Ok(());
             }
-            // The high watermark or the leader is outdated here. Either way, the records are not known to be lost.
-            round.brokers.insert(leader);
+            // The high watermark is outdated here, so the records are not known to be lost.
+            round.brokers.insert(source);
         }
         for source in search.unavailable() {
             match source {

@@ -1,7 +1,7 @@
 //! Finds missing segments when the segment list is missing, corrupt or older than the files.
 //!
 //! Without the list, a deleted segment looks like retention or compaction. So everything between the log's
-//! [first offset](crate::shared::Shared::first_offset) and its first file is a hole, as is every gap between two
+//! [first offset](crate::shared::Shared::list_bounds) and its first file is a hole, as is every gap between two
 //! segments. Another replica fills the hole, or shows that the records were removed on purpose.
 
 use protocol::types::Offset;
