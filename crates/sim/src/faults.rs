@@ -25,6 +25,8 @@ mod lost_ends;
 mod open_files;
 mod operators;
 mod store;
+
+pub(crate) use corruption::SegmentFaults;
 mod unclean_elections;
 
 pub(crate) use balancing::Balancing;

@@ -121,6 +121,8 @@ pub(crate) struct Host {
     pub(crate) is_off: bool,
     /// The process does nothing for a while.
     pub(crate) is_paused: bool,
+    /// When its last pause ended.
+    pub(crate) resumed_ns: u64,
     /// Its logs have been compared since its node started.
     pub(crate) is_compared: bool,
     /// Partitions that had no room to be opened for that, by the indexes of the history; and whether the power had been
@@ -196,6 +198,7 @@ impl Host {
             is_full: false,
             is_off: false,
             is_paused: false,
+            resumed_ns: 0,
             is_compared: false,
             to_compare: Vec::new(),
             voters: Vec::new(),

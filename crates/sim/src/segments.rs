@@ -11,6 +11,7 @@ use std::{
 
 use protocol::{
     records::{RecordBatch, next_batch},
+    sorted::SortedMap,
     types::Offset,
 };
 use storage::{
@@ -19,7 +20,7 @@ use storage::{
     disk::{Disk, FaultDisk, FileView},
 };
 
-use crate::history::CommittedLog;
+use crate::{faults::SegmentFaults, history::CommittedLog};
 
 /// For each log of the ledger, its copies.
 pub(crate) type Replicas = Vec<Copies>;
@@ -52,18 +53,18 @@ pub(crate) struct Replica {
     pub(crate) has_lost_end: bool,
     /// The index files that were corrupted, with what was left of them.
     pub(crate) corrupt_indexes: Vec<(PathBuf, Arc<Vec<u8>>)>,
-    /// The inodes of the segments that were corrupted.
-    pub(crate) harmed: Vec<u64>,
-    /// The inodes of compacted segments with a corrupt base offset.
-    pub(crate) moved: Vec<u64>,
-    /// The inodes of compacted segments that its node may reject as a whole.
-    pub(crate) ambiguous: Vec<u64>,
+    /// By the inode of the segment.
+    pub(crate) faults: SortedMap<u64, SegmentFaults>,
     /// The inodes of the segments whose checksums were lost with the segment list.
     pub(crate) unlisted: Vec<u64>,
     /// Whether an index or the leader epoch checkpoint was ever corrupted.
     pub(crate) has_corrupt_hints: bool,
     /// An earlier state of its directory.
     pub(crate) backup: Option<Vec<FileView>>,
+    /// The faults that the segments of the backup had, by file name.
+    pub(crate) backup_faults: SortedMap<String, SegmentFaults>,
+    /// The inodes of segments that are newer than a restored segment list, until the node has opened the log.
+    pub(crate) newer_than_list: Vec<u64>,
 }
 
 #[derive(Debug)]
@@ -219,6 +220,10 @@ impl Replica {
     /// Whether any segment may be without checksums, because the segment list was lost.
     pub(crate) fn lacks_checksums(&self) -> bool {
         self.segments.iter().any(|segment| self.unlisted.contains(&segment.file.inode))
+    }
+
+    pub(crate) fn faults_of(&self, segment: &Segment) -> SegmentFaults {
+        self.faults.get(&segment.file.inode).cloned().unwrap_or_default()
     }
 
     /// The intact batches of its segments, in order.

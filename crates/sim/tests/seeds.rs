@@ -175,14 +175,12 @@ fn corrupt_replicas_repair_themselves_while_one_copy_of_each_batch_is_intact() {
     let run = |seed| run(seed, options).unwrap_or_else(|failure| panic!("{failure}"));
     let repaired: u64 = seeds(0, 12).filter_map(|seed| run(seed).happened.get("holes repaired").copied()).sum();
     assert!(repaired > 50 || std::env::var_os("SEED").is_some(), "only {repaired} holes were repaired");
-    // Seeds 1 and 2 are in failing.tsv.
-    check(seeds(0, 1).chain(seeds(3, 3)), Options { tiers: true, ..options });
+    check(seeds(0, 6), Options { tiers: true, ..options });
 }
 
 #[test]
 fn an_operator_discards_only_the_offsets_that_have_no_intact_copy() {
-    // Seed 3 is in failing.tsv.
-    check(seeds(0, 3).chain(seeds(4, 6)), corrupting(Corruption::Lossy));
+    check(seeds(0, 10), corrupting(Corruption::Lossy));
 }
 
 #[test]

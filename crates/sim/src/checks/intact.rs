@@ -10,6 +10,8 @@ use std::{
 };
 
 use broker::replicas::partition::Partition;
+use metadata::topic_name::REMOTE_LOG_METADATA;
+use protocol::types::LeaderEpoch;
 
 use crate::{
     history::{Hole, Topic},
@@ -105,11 +107,16 @@ impl World {
             return Err(format!("it is not true that {start} <= {high_watermark} <= {end}"));
         }
         self.learn_committed(host, log, high_watermark.0)?;
-        let (committed, copies) = (&self.history.ledger.logs[log], &mut self.replicas[log]);
+        let (committed, copies) = (&mut self.history.ledger.logs[log], &mut self.replicas[log]);
+        if committed.name == REMOTE_LOG_METADATA && partition.check_leader(LeaderEpoch::NONE).is_ok() {
+            // Its leader trims the events of remote segments that are gone, and no client asks for that.
+            committed.trim_requested = committed.trim_requested.max(start.0);
+        }
         if committed.is_tiered {
             copies.uploaded = copies.uploaded.max(partition.copied().0);
         }
         let replica = &mut copies.hosts[host];
+        replica.newer_than_list.clear();
         let mut skipped = replica.checked_start..start.0.min(committed.end());
         if let Some(offset) = skipped.find(|offset| !committed.may_be_skipped(*offset)) {
             return Err(format!("the log starts at {start}, although offset {offset} was not deleted"));

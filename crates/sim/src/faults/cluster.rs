@@ -138,6 +138,7 @@ impl World {
     pub(crate) fn resume(&mut self, host: usize) {
         if std::mem::take(&mut self.hosts[host].is_paused) {
             self.note(format_args!("host {host} goes on"));
+            self.hosts[host].resumed_ns = self.time_ns;
             self.hosts[host].acts();
             for event in std::mem::take(&mut self.late) {
                 match event {

@@ -3,25 +3,26 @@
 //! It keeps to the limits of what a node can detect. Only batches below the saved recovery point are corrupted, because
 //! anything above it counts as a torn write after a crash. A running node does not verify what it has just appended.
 //!
-//! In a compacted log, a segment that is truncated, restored or has a corrupt base offset is no source for others. A
-//! base offset is only corrupted there in a sealed segment that has no other fault.
-//!
 //! A fault happens only if each offset that it destroys has a [source](sources) elsewhere. With
 //! [`Corruption::Lossy`], some faults hit the same batch on every host regardless.
 
 use std::{ops::Range, path::Path};
 
 use metadata::topic_name::{REMOTE_LOG_METADATA, TRANSACTION_STATE};
+use protocol::records::HEADER_SIZE;
 
 use super::{World, pick};
 use crate::{
-    segments::{Batch, Segment, overlap},
+    segments::{Batch, Replica, Segment, overlap},
     settings::Corruption,
 };
 
+mod anchors;
 mod old_peers;
 mod segment_lists;
 mod sources;
+
+pub(crate) use anchors::SegmentFaults;
 
 /// The age from which a running node verifies a batch: two seconds on the slowest clock.
 const VERIFIED_AFTER_NS: u64 = 2_200_000_000;
@@ -100,7 +101,11 @@ impl World {
             _ => {
                 let files = self.hosts[host].disk.view(&dir);
                 let readable = files.filter(|files| files.iter().all(|file| file.bad_sectors.is_empty()));
-                self.replicas[log].hosts[host].backup = readable;
+                let replica = &mut self.replicas[log].hosts[host];
+                let faults = replica.segments.iter().map(|it| (it.file.name.to_string(), replica.faults_of(it)));
+                replica.backup_faults = faults.collect();
+                // A backup without its checksums could bring back corruption that nothing reveals.
+                replica.backup = readable.filter(|_| !replica.lacks_checksums() && replica.newer_than_list.is_empty());
             }
         }
     }
@@ -111,8 +116,11 @@ impl World {
         let recovery_point =
             self.replicas[log].hosts[host].saved_recovery_point(&one.disk, &self.history.ledger.logs[log]);
         let started_ns = if one.node.is_some() { one.born_ns } else { u64::MAX };
+        // A paused node does not notice that its tail gets older.
+        let running_ns = if one.is_paused { now_ns } else { one.resumed_ns };
         move |batch| {
-            let is_verified = batch.written_ns < started_ns || batch.written_ns + VERIFIED_AFTER_NS <= now_ns;
+            let is_verified =
+                batch.written_ns < started_ns || batch.written_ns.max(running_ns) + VERIFIED_AFTER_NS <= now_ns;
             batch.is_intact() && batch.offsets.end <= recovery_point && is_verified
         }
     }
@@ -144,45 +152,34 @@ impl World {
         if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
             return;
         }
-        // Between gaps, a node cannot tell which base offset is wrong, or a short file from an older version of it.
-        let is_ambiguous = self.history.ledger.logs[log].is_compacted
-            && match harm {
-                Harm::Truncate(_) => true,
-                _ => segment
-                    .batches
-                    .iter()
-                    .any(|it| overlap(&written, &(it.bytes.start..it.bytes.start + BASE_OFFSET.end))),
-            };
-        // Only the digest of a sealed segment shows such a base offset, and only if nothing else is wrong with it.
-        let is_moved = is_ambiguous && matches!(harm, Harm::Flip { .. });
-        let is_checked = is_sealed && segment.batches.iter().all(&may_corrupt) && replica.holes.is_empty();
-        let was_harmed =
-            replica.harmed.contains(&segment.file.inode) || replica.ambiguous.contains(&segment.file.inode);
-        if is_moved && (!is_checked || was_harmed) || replica.moved.contains(&segment.file.inode) {
+        let (mut faults, inode) = (replica.faults_of(segment), segment.file.inode);
+        // Only the segment list records leader epochs and offset gaps.
+        let has_gaps = self.history.ledger.logs[log].may_have_gaps();
+        let hits = |field: Range<usize>| {
+            let mut starts = segment.batches.iter().map(|batch| batch.bytes.start);
+            starts.any(|start| overlap(&written, &(start + field.start..start + field.end)))
+        };
+        faults.needs_list |= is_overwritten && (hits(LEADER_EPOCH) || has_gaps && hits(BASE_OFFSET));
+        if faults.needs_list && replica.newer_than_list.contains(&inode) {
             return;
         }
-        let (lost, inode) = (if is_ambiguous { 0..usize::MAX } else { harm.bytes() }, segment.file.inode);
-        // Offsets that compaction has removed next to the batches become part of the hole.
-        let mut hit = segment.batches.iter().filter(|batch| batch.is_intact() && overlap(&batch.bytes, &lost));
-        let (first, last) = (hit.next().unwrap_or(batch), hit.next_back().unwrap_or(batch));
-        let before = replica.intact().map(|batch| batch.offsets.end).rfind(|end| *end <= first.offsets.start);
-        let after = replica.intact().map(|batch| batch.offsets.start).find(|start| *start >= last.offsets.end);
-        let offsets = before.unwrap_or(replica.segments[0].base)..after.unwrap_or(last.offsets.end);
+        let is_in_payload = batch.bytes.start + HEADER_SIZE <= written.start && written.end <= batch.bytes.end;
+        faults.add(&harm.bytes(), !is_in_payload);
+        let lost = [harm.bytes(), faults.unverifiable(&self.history.ledger.logs[log])];
+        let offsets = hole_around(replica, segment, &lost).unwrap_or(batch.offsets.clone());
+        let is_at_end = replica.intact().all(|batch| batch.offsets.start < offsets.end);
         let path = dir.join(&*segment.file.name);
 
         let last_copies = self.last_copies(host, log, offsets.clone());
         if !last_copies.is_empty() {
             // Without a marker, its transaction has another outcome. Without the end, offsets are assigned again.
             let has_marker = last_copies.iter().any(|offset| self.history.ledger.logs[log].record(*offset).is_marker);
-            if victim.is_none() || has_marker || after.is_none() {
+            if victim.is_none() || has_marker || is_at_end {
                 return;
             }
             self.allow_loss(log, &last_copies);
         }
-        let replica = &mut self.replicas[log].hosts[host];
-        replica.harmed.push(inode);
-        replica.ambiguous.extend(is_ambiguous.then_some(inode));
-        replica.moved.extend(is_moved.then_some(inode));
+        self.replicas[log].hosts[host].faults.insert(inode, faults);
         self.harm(host, &path, &harm);
         self.note_corruption(host, log, what, format_args!("{}, {harm:?}, offsets {offsets:?}", path.display()));
     }
@@ -212,6 +209,16 @@ impl World {
             files.retain(|file| file.name.ends_with(".txnindex"));
         }
         let Some(file) = self.faults.choice(files) else { return };
+        let replica = &self.replicas[log].hosts[host];
+        let segment =
+            replica.segments.iter().find(|one| one.file.name[..20] == file.name[..20]).expect("it has a stem");
+        let (mut faults, inode) = (replica.faults_of(segment), segment.file.inode);
+        faults.has_lost_index = true;
+        let hole = hole_around(replica, segment, &[faults.unverifiable(&self.history.ledger.logs[log])]);
+        if hole.is_some_and(|offsets| !self.last_copies(host, log, offsets).is_empty()) {
+            return;
+        }
+        self.replicas[log].hosts[host].faults.insert(inode, faults);
         let (path, harm) = (dir.join(&*file.name), draw_small_harm(&mut self.faults, &file.content));
         self.harm(host, &path, &harm);
         self.replicas[log].hosts[host].has_corrupt_hints = true;
@@ -252,21 +259,32 @@ impl World {
         self.replicas[log].compare(&self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let (Some(dir), Some(files)) = (replica.dir.clone(), replica.backup.clone()) else { return };
+        let newer = replica.segments.iter().filter(|segment| !replica.backup_faults.contains_key(&*segment.file.name));
+        let needs_list = newer.clone().any(|segment| replica.faults_of(segment).needs_list);
+        let newer: Vec<_> = newer.map(|segment| segment.file.inode).collect();
         if !self.may_lose_replica(host, log) {
             return;
         }
-        let what = if self.faults.bool() {
+        let what = if needs_list || self.faults.bool() {
             self.hosts[host].disk.delete(&dir);
             "partition directories restored from a backup"
         } else {
             "backups copied over a partition directory"
         };
         self.hosts[host].disk.copy_into(&dir, &files);
-        if self.history.ledger.logs[log].is_compacted {
-            let restored = self.hosts[host].disk.view(&dir).unwrap_or_default();
-            self.replicas[log].hosts[host].ambiguous.extend(restored.iter().map(|file| file.inode));
+        let (committed, replica) = (&self.history.ledger.logs[log], &mut self.replicas[log].hosts[host]);
+        let last = replica.backup_faults.keys().next_back();
+        for file in self.hosts[host].disk.view(&dir).unwrap_or_default() {
+            let faults = replica.faults.entry(file.inode).or_default();
+            match replica.backup_faults.get(&*file.name) {
+                Some(earlier) => *faults = earlier.clone(),
+                None => faults.has_lost_index = true,
+            }
+            faults.has_lost_end |= last.is_some_and(|last| **last == *file.name);
+            faults.is_outdated |=
+                committed.is_compacted || !committed.discarded.is_empty() && committed.may_have_gaps();
         }
-        self.replicas[log].hosts[host].has_lost_end = true;
+        (replica.has_lost_end, replica.newer_than_list) = (true, newer);
         self.note_corruption(host, log, what, format_args!("{}", dir.display()));
     }
 
@@ -299,6 +317,15 @@ impl World {
         self.replicas[log].hosts[host].was_corrupted = true;
         self.history.ledger.was_corrupted = true;
     }
+}
+
+/// The offsets that a replica loses with these bytes. They include the gaps next to the batches.
+fn hole_around(replica: &Replica, segment: &Segment, lost: &[Range<usize>]) -> Option<Range<i64>> {
+    let is_hit = |batch: &&Batch| batch.is_intact() && lost.iter().any(|bytes| overlap(&batch.bytes, bytes));
+    let (first, last) = (segment.batches.iter().find(is_hit)?, segment.batches.iter().rfind(is_hit)?);
+    let before = replica.intact().map(|batch| batch.offsets.end).rfind(|end| *end <= first.offsets.start);
+    let after = replica.intact().map(|batch| batch.offsets.start).find(|start| *start >= last.offsets.end);
+    Some(before.unwrap_or(replica.segments[0].base)..after.unwrap_or(last.offsets.end))
 }
 
 /// A fault that hits this batch, and perhaps others.

@@ -169,6 +169,11 @@ impl CommittedLog {
         Ok(found)
     }
 
+    /// Compaction and discards leave offset gaps, and so does a repair that skips trimmed records.
+    pub(crate) fn may_have_gaps(&self) -> bool {
+        self.is_compacted || self.trim_requested > 0 || self.records.iter().any(|record| record.may_be_lost)
+    }
+
     /// Whether the topic's policy keeps a committed record.
     pub(crate) fn is_retained(&self, offset: i64) -> bool {
         let Record { value, is_marker, is_aborted, is_superseded, .. } = self.record(offset);
@@ -188,6 +193,11 @@ impl CommittedLog {
         !self.is_retained(offset) || self.record(offset).may_be_lost && is_discarded()
     }
 
+    /// A discard keeps whatever any replica has of the lost offsets, even if another has purged its tombstone.
+    fn was_salvaged(&self, offset: i64) -> bool {
+        self.record(offset).may_be_lost && self.discarded.iter().any(|offsets| offsets.contains(&offset))
+    }
+
     pub(crate) fn allow_loss(&mut self, offset: i64) {
         self.records[offset as usize].may_be_lost = true;
     }
@@ -204,6 +214,7 @@ impl CommittedLog {
             self.record(offset).value.is_some()
                 && self.record(newest).value.is_none()
                 && !self.record(newest).may_be_lost
+                && !self.was_salvaged(offset)
         })
     }
 }

@@ -156,7 +156,7 @@ impl World {
             let busy = busy.map(|one| format!("{} is not done", one.client.name()));
             let Some(reason) = self.disagreement().or_else(|| self.unrepaired()).or(busy) else { break };
             if self.time_ns > until {
-                return Err(format!("the cluster does not repair itself: {reason}"));
+                return Err(format!("the cluster does not repair itself: {}", self.unrepaired().unwrap_or(reason)));
             }
         }
         self.note(format_args!("all replicas are repaired"));

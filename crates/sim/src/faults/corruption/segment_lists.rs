@@ -37,7 +37,7 @@ impl World {
         let what = if let Some(outdated) = outdated {
             // The node cannot tell this from a backup of the whole directory.
             replica.has_lost_end = true;
-            replica.ambiguous.extend(inodes);
+            inodes.into_iter().for_each(|inode| replica.faults.entry(inode).or_default().is_outdated = true);
             disk.copy_into(dir, &[outdated]);
             "outdated segment lists"
         } else if self.faults.bool() {
@@ -57,8 +57,7 @@ impl World {
         let (may_corrupt, committed) = (self.may_corrupt(host, log), &self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let segments = &replica.segments;
-        let is_suspect = |inode| replica.harmed.contains(&inode) || replica.ambiguous.contains(&inode);
-        if segments.iter().any(|segment| is_suspect(segment.file.inode)) {
+        if segments.iter().any(|segment| replica.faults_of(segment).is_harmed()) {
             return None;
         }
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, committed);

@@ -44,11 +44,12 @@ impl World {
         let replica = &self.replicas[log].hosts[host];
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
         let (mut provided, mut offset) = (Vec::new(), None);
-        let files = replica.segments.iter().filter(|segment| segment.file.bad_sectors.is_empty());
-        for segment in files.filter(|segment| !replica.ambiguous.contains(&segment.file.inode)) {
+        for segment in replica.segments.iter().filter(|segment| segment.file.bad_sectors.is_empty()) {
+            let unverifiable = replica.faults_of(segment).unverifiable(&self.history.ledger.logs[log]);
+            let batches = segment.batches.iter().filter(|batch| !overlap(&batch.bytes, &unverifiable));
             // The offsets before a segment may have been in a file that was deleted.
             let mut end = (0, offset.filter(|_| !replica.was_corrupted).unwrap_or(segment.base));
-            for batch in segment.batches.iter().filter(|it| it.is_intact() && it.offsets.end <= recovery_point) {
+            for batch in batches.filter(|it| it.is_intact() && it.offsets.end <= recovery_point) {
                 let gap = end.1..batch.offsets.start;
                 let is_compacted = end.0 == batch.bytes.start && !replica.holes.iter().any(|hole| overlap(hole, &gap));
                 provided.push(if is_compacted { gap.start } else { gap.end }..batch.offsets.end);
