@@ -32,10 +32,12 @@ use crate::connection::{Answer, ConnectOptions, Connection};
 
 mod bootstrap;
 mod error;
+pub(crate) mod identity;
 mod metadata;
 
 pub use bootstrap::BootstrapError;
 pub use error::ClusterError;
+pub use identity::AdvertisedBrokers;
 pub use metadata::owned;
 pub use metadata::{Broker, Clash, Metadata, Partition, Topic};
 
@@ -54,6 +56,8 @@ const KEY_TYPE_TRANSACTION: i8 = 1;
 pub struct ClusterOptions {
     /// The bootstrap servers, as `host:port`, in the order in which they are tried.
     pub bootstrap: Vec<String>,
+    /// The cluster ID to expect at each bootstrap server that [`Self::add_fallbacks`] has added.
+    pub fallbacks: SortedMap<String, String>,
     /// The settings for connections.
     pub connect: ConnectOptions,
     /// How long to retry an operation while the cluster answers "not yet".
@@ -86,6 +90,7 @@ impl ClusterOptions {
     pub fn bootstrap(servers: &str) -> Result<Self, BootstrapError> {
         Ok(Self {
             bootstrap: bootstrap::parse(servers)?,
+            fallbacks: SortedMap::new(),
             connect: ConnectOptions::default(),
             retry_for: Duration::from_secs(60),
             has_one_broker: false,
@@ -93,6 +98,16 @@ impl ClusterOptions {
             lacks_login: None,
             registry: RegistryOptions::default(),
         })
+    }
+
+    /// Lets brokers stand in for the bootstrap servers, provided that their addresses lead to the same cluster.
+    pub fn add_fallbacks(&mut self, brokers: &AdvertisedBrokers) {
+        for address in &brokers.addresses {
+            if !self.bootstrap.contains(address) {
+                self.bootstrap.push(address.clone());
+                self.fallbacks.insert(address.clone(), brokers.cluster_id.clone());
+            }
+        }
     }
 
     /// Use this if another node can take over an operation when one is silent: each request gets only a part of the
@@ -160,6 +175,8 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
+    /// From the latest Metadata response.
+    cluster_id: Option<String>,
     /// The connection to a bootstrap server whose broker id is unknown.
     entry: Option<Connection>,
     connections: SortedMap<BrokerId, Connection>,
@@ -184,14 +201,26 @@ impl Cluster {
     /// The same cluster without connections. It knows the same brokers, so it needs no bootstrap server.
     #[must_use]
     pub fn apart(&self) -> Self {
-        let state = Mutex::new(State { brokers: self.state().brokers.clone(), ..State::default() });
+        let State { cluster_id, brokers, .. } = &*self.state();
+        let state = Mutex::new(State { cluster_id: cluster_id.clone(), brokers: brokers.clone(), ..State::default() });
         Self { shared: Arc::new(Shared { options: self.shared.options.clone(), state }) }
     }
 
     /// The addresses of the brokers that it knows.
     #[must_use]
-    pub fn addresses(&self) -> Vec<String> {
-        self.state().brokers.values().map(Broker::address).collect()
+    pub fn advertised(&self) -> AdvertisedBrokers {
+        let state = self.state();
+        let Some(cluster_id) = state.cluster_id.clone() else { return AdvertisedBrokers::default() };
+        AdvertisedBrokers { cluster_id, addresses: state.brokers.values().map(Broker::address).collect() }
+    }
+
+    /// The cluster ID, from the cache if possible.
+    pub(crate) async fn id(&self) -> Result<String, ClusterError> {
+        let known = self.state().cluster_id.clone();
+        match known {
+            Some(id) => Ok(id),
+            None => Ok(self.metadata(Some(&[]), false).await?.cluster_id),
+        }
     }
 
     /// The settings.
@@ -257,11 +286,9 @@ impl Cluster {
         if let Some(connection) = known {
             return Ok(connection);
         }
-        // Any broker that we know by now can also serve as a bootstrap server.
-        let bootstrap = &self.shared.options.bootstrap;
-        let others = self.addresses().into_iter().filter(|address| !bootstrap.contains(address));
-        let addresses = bootstrap.iter().cloned().chain(others);
-        let connection = first_to_answer(addresses.collect(), &self.shared.options.connect).await?;
+        let mut options = self.shared.options.clone();
+        options.add_fallbacks(&self.advertised());
+        let connection = first_to_answer(&options).await?;
         self.state().entry = Some(connection.clone());
         Ok(connection)
     }
@@ -286,10 +313,13 @@ impl Cluster {
         let entry = self.state().entry.clone().filter(|c| c.is_open() && c.address() == address);
         let connection = match entry {
             Some(connection) => connection,
-            None => Connection::connect(&address, &self.shared.options.connect).await.map_err(|error| {
-                self.forget_broker(id);
-                ClusterError::Broker { id, error }
-            })?,
+            None => {
+                let cluster_id = self.id().await?;
+                identity::connect(&address, Some(&cluster_id), &self.shared.options.connect).await.map_err(|error| {
+                    self.forget_broker(id);
+                    ClusterError::Broker { id, error }
+                })?
+            }
         };
         self.state().connections.insert(id, connection.clone());
         Ok(connection)
@@ -318,6 +348,7 @@ impl Cluster {
         let answer = connection.call_at(&request, version, within).await?;
         let metadata = Metadata::of(&answer.read::<MetadataRequest<'_>>()?);
         let mut state = self.state();
+        state.cluster_id = Some(metadata.cluster_id.clone());
         state.brokers = metadata.brokers.iter().map(|broker| (broker.id, broker.clone())).collect();
         state.controller = metadata.controller;
         for topic in &metadata.topics {
@@ -526,12 +557,12 @@ impl Cluster {
 }
 
 /// Connects to the first address that answers. A silent one delays the next by [`HEAD_START`] only.
-async fn first_to_answer(addresses: Vec<String>, options: &ConnectOptions) -> Result<Connection, ClusterError> {
-    let (mut waiting, mut running, mut tried) = (addresses.into_iter(), JoinSet::new(), Vec::new());
+async fn first_to_answer(options: &ClusterOptions) -> Result<Connection, ClusterError> {
+    let (mut waiting, mut running, mut tried) = (options.bootstrap.clone().into_iter(), JoinSet::new(), Vec::new());
     loop {
         if let Some(address) = waiting.next() {
-            let options = options.clone();
-            running.spawn(async move { Connection::connect(&address, &options).await });
+            let (expected, options) = (options.fallbacks.get(&address).cloned(), options.connect.clone());
+            running.spawn(async move { identity::connect(&address, expected.as_deref(), &options).await });
         }
         let ended = match waiting.len() {
             0 => Ok(running.join_next().await),
@@ -612,7 +643,7 @@ mod tests {
             let mut state = cluster.state();
             state.topics = [("a", 1), ("b", 2)].map(|(name, leader)| (name.to_owned(), topic(name, leader))).into();
             state.coordinators = [("g", 1), ("h", 2)].map(|(group, id)| ((0, group.to_owned()), BrokerId(id))).into();
-            state.controller = Some(BrokerId(1));
+            (state.cluster_id, state.controller) = (Some("cluster".to_owned()), Some(BrokerId(1)));
             let (host, port) = (free.ip().to_string(), free.port().into());
             state.brokers.insert(BrokerId(1), Broker { id: BrokerId(1), host, port, rack: None });
         }

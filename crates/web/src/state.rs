@@ -12,7 +12,7 @@ use std::{
 use client::{
     Admin, Cluster, ClusterOptions,
     admin::{AdminError, ClusterNode, Refusal},
-    cluster::ClusterError,
+    cluster::{AdvertisedBrokers, ClusterError},
     connection::ConnectError,
 };
 use metadata::config::server::Anonymous;
@@ -309,15 +309,12 @@ impl State {
         "milena-cli".clone_into(&mut options.connect.client_id);
         (options.first_is, options.connect.last_change) = (None, <_>::default());
         let Some(last) = self.last() else { return Ok(options) };
-        let (snapshot, mut silent) = (&last.report.snapshot, Vec::new());
+        let (snapshot, mut addresses, mut silent) = (&last.report.snapshot, Vec::new(), Vec::new());
         for node in &snapshot.cluster.nodes {
-            let address = address_of(node);
-            if !snapshot.brokers.is_available(node.id) {
-                silent.push(address);
-            } else if !options.bootstrap.contains(&address) {
-                options.bootstrap.push(address);
-            }
+            let list = if snapshot.brokers.is_available(node.id) { &mut addresses } else { &mut silent };
+            list.push(address_of(node));
         }
+        options.add_fallbacks(&AdvertisedBrokers { cluster_id: snapshot.cluster.id.clone(), addresses });
         options.bootstrap.sort_by_key(|address| silent.contains(address));
         Ok(options)
     }

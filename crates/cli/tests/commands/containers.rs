@@ -18,6 +18,8 @@ use super::{MILENA, console::eventually, free_port};
 
 #[path = "containers/rights.rs"]
 mod rights;
+#[path = "containers/wrong_cluster.rs"]
+mod wrong_cluster;
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
 

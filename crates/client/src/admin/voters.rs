@@ -16,7 +16,7 @@ use protocol::{
 use super::{Admin, AdminError, CHANGE_TIMEOUT_MS, Refusal, cluster::quorum_request};
 use crate::{
     Connection,
-    cluster::{ClusterError, Node, owned},
+    cluster::{ClusterError, Node, identity, owned},
 };
 
 /// The endpoint type of DescribeCluster that asks for controllers.
@@ -90,6 +90,8 @@ impl Admin {
         let answer = connection.call(&request).await.map_err(ClusterError::from)?;
         let response = answer.read::<DescribeClusterRequest>().map_err(ClusterError::from)?;
         Refusal::check(response.error_code, response.error_message.as_ref())?;
+        identity::verify(connection.address(), &self.cluster.id().await?, owned(&response.cluster_id))
+            .map_err(|error| ClusterError::Unreachable { tried: vec![error] })?;
         let found = response.brokers.iter().filter_map(|node| {
             let (name, host, port) = (listener.name.clone(), owned(&node.host), u16::try_from(node.port).ok()?);
             Some((node.broker_id, Endpoint { name, host, port }))

@@ -77,6 +77,22 @@ pub enum ConnectError {
         /// `host:port`.
         address: String,
     },
+    /// An advertised address leads to another cluster.
+    WrongCluster {
+        /// `host:port`.
+        address: String,
+        /// The ID of the cluster that advertises the address.
+        expected: Box<str>,
+        /// The ID of the cluster that responded.
+        found: Box<str>,
+    },
+    /// The broker did not report its cluster ID.
+    Unverified {
+        /// `host:port`.
+        address: String,
+        /// Why.
+        error: Box<CallError>,
+    },
 }
 
 /// How a peer that may not be a broker responded to the first request.
@@ -103,6 +119,8 @@ impl ConnectError {
             Self::Login { error, .. } => error.is_retriable(),
             // Otherwise, the connection has ended during the handshake.
             Self::Tls { error, .. } => error.kind() != io::ErrorKind::InvalidData,
+            Self::WrongCluster { .. } => false,
+            Self::Unverified { error, .. } => error.is_retriable(),
             _ => true,
         }
     }
@@ -131,6 +149,8 @@ impl ConnectError {
             | Self::Tls { address, .. }
             | Self::Login { address, .. }
             | Self::DelegationUnsupported { address }
+            | Self::WrongCluster { address, .. }
+            | Self::Unverified { address, .. }
             | Self::Refusal { address, .. } => address,
         }
     }
@@ -153,6 +173,10 @@ impl fmt::Display for ConnectError {
             Self::Tls { address, error } => write!(f, "{address}: TLS handshake failed: {error}"),
             Self::Login { address, error } => write!(f, "{address}: {error}"),
             Self::Refusal { address, code } => write!(f, "{address} rejected the first request: {code}"),
+            Self::WrongCluster { address, expected, found } => {
+                write!(f, "{address} belongs to cluster {found}, not to cluster {expected}; check advertised.listeners")
+            }
+            Self::Unverified { error, .. } => error.fmt(f),
             Self::DelegationUnsupported { address } => write!(
                 f,
                 "{address} runs Apache Kafka or Milena 0.1, which serve HTTP users only with a SASL password or token"

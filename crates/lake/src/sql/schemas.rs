@@ -44,7 +44,7 @@ pub(crate) enum Access {
 pub(crate) struct Schemas {
     options: ClusterOptions,
     /// The brokers that were there last. The bootstrap servers may be gone when the first schema is needed.
-    brokers: parking_lot::Mutex<Vec<String>>,
+    brokers: parking_lot::Mutex<client::cluster::AdvertisedBrokers>,
     urls: Option<Urls>,
     /// Whether a missing right is an error, and no answer.
     needs_right: bool,
@@ -58,7 +58,7 @@ impl Schemas {
 
     /// Most clusters have no `_schemas`, and plain JSON needs no right to it.
     pub(crate) async fn access(&self, cluster: &Cluster) -> Result<Access, SqlError> {
-        *self.brokers.lock() = cluster.addresses();
+        *self.brokers.lock() = cluster.advertised();
         if self.urls.is_some() || self.options.registry.urls.is_some() {
             return Ok(Access::Open);
         }
@@ -126,7 +126,7 @@ impl Schemas {
     fn start(&self) -> mpsc::UnboundedSender<Job> {
         let (jobs, mut queued) = mpsc::unbounded_channel::<Job>();
         let (mut options, urls) = (self.options.clone(), self.urls.clone());
-        options.bootstrap.extend(self.brokers.lock().iter().cloned());
+        options.add_fallbacks(&self.brokers.lock());
         let mut serve = async move || {
             let client = tools::schemas::remote(&options, urls.as_ref());
             let client = client.map(|remote| remote.unwrap_or_else(|| tools::schemas::own(&options)));

@@ -17,7 +17,7 @@ pub(super) async fn beside<T>(admin: &Admin, cluster_id: &str, request: impl Fut
     let mut found = None;
     let search = async {
         sleep(ANSWER_TIMEOUT / 3).await;
-        let tried = admin.cluster().addresses().into_iter().take(TRIED_MAX);
+        let tried = admin.cluster().advertised().addresses.into_iter().take(TRIED_MAX);
         let tried = tried.map(|address| timeout(ANSWER_TIMEOUT / 2, through(admin, cluster_id, address)));
         found = join_all(tried).await.into_iter().flatten().flatten().next();
         pending().await

@@ -88,6 +88,7 @@ pub(super) enum ConnectionHint {
     ControllerPortOrOldBroker,
     BrokerClosed,
     BrokerUnreachable,
+    WrongCluster,
     BrokerStopped,
     DuplicateAddress,
 
@@ -153,6 +154,9 @@ fn of_source(error: &Error, lacks_sasl: bool) -> Option<Hint<'_>> {
 fn of_cluster(error: &ClusterError, lacks_sasl: bool) -> Option<Hint<'_>> {
     Some(match error {
         ClusterError::Unreachable { tried } => Hint::Connection(of_bootstrap(tried)),
+        ClusterError::Broker { error: ConnectError::WrongCluster { .. }, .. } => {
+            Hint::Connection(ConnectionHint::WrongCluster)
+        }
         ClusterError::Broker { error, .. } => Hint::Connection(match of_client_config(error) {
             // A broker that dies also ends a handshake.
             Some(hint) if !error.is_retriable() => hint,

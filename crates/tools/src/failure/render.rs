@@ -107,6 +107,10 @@ fn connection(hint: &ConnectionHint, origin: &Origin) -> String {
             "The cluster responded, but this broker did not. It may be down (see `milena cluster describe`), or its \
              advertised.listeners may be unreachable from here."
         }
+        H::WrongCluster => {
+            "The other cluster was not changed. Behind a port mapping or a tunnel, a broker must advertise the address \
+             that its clients connect to."
+        }
         H::BrokerStopped => "The broker may have stopped. If not, check its log.",
         H::DuplicateAddress => {
             "Requests for these brokers all reach the same one. Set advertised.listeners on each broker to an address \

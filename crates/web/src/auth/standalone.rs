@@ -2,7 +2,12 @@
 
 use std::sync::Mutex;
 
-use client::{Admin, Cluster, ClusterOptions, admin::AdminError, cluster::ClusterError, connection::ConnectError};
+use client::{
+    Admin, Cluster, ClusterOptions,
+    admin::AdminError,
+    cluster::{AdvertisedBrokers, ClusterError},
+    connection::ConnectError,
+};
 use security::{
     Credentials, Mechanism,
     jwt::Jwt,
@@ -16,7 +21,7 @@ use crate::state::{CLUSTER_TIMEOUT, address_of, lock};
 pub(super) struct Standalone {
     options: ClusterOptions,
     /// They stand in for the bootstrap servers while those are down.
-    brokers: Mutex<Vec<String>>,
+    brokers: Mutex<AdvertisedBrokers>,
 }
 
 impl Standalone {
@@ -66,11 +71,10 @@ impl Standalone {
     }
 
     async fn connect(&self, mut options: ClusterOptions) -> Result<(), AdminError> {
-        let others =
-            lock(&self.brokers).iter().filter(|it| !options.bootstrap.contains(it)).cloned().collect::<Vec<_>>();
-        options.bootstrap.extend(others);
+        options.add_fallbacks(&lock(&self.brokers));
         if let Ok(cluster) = Admin::new(Cluster::connect(options).await?).describe_cluster().await {
-            *lock(&self.brokers) = cluster.nodes.iter().filter(|node| !node.fenced).map(address_of).collect();
+            let addresses = cluster.nodes.iter().filter(|node| !node.fenced).map(address_of).collect();
+            *lock(&self.brokers) = AdvertisedBrokers { cluster_id: cluster.id, addresses };
         }
         Ok(())
     }

@@ -91,6 +91,8 @@ pub(super) struct ScramUser {
 #[derive(Default)]
 pub(super) struct Formatting {
     pub(super) cluster_id: Option<Given>,
+    /// Neither roles nor a quorum are configured, so no other node has to agree on the cluster ID.
+    pub(super) is_single_node: bool,
     pub(super) initial_controllers: Option<Given>,
     pub(super) scram_users: Vec<ScramUser>,
     /// The variable that forbids formatting.

@@ -154,6 +154,8 @@ fn cluster_id(
              `milena random-uuid`"
                 .into(),
         ),
+        // Clients tell clusters apart by their IDs. An unreadable directory may already have the default one.
+        (None, None) if wanted.is_single_node && formatted.is_none() => return runtime::new_uuid().to_string(),
         (None, None) => found.notes.push(format!("CLUSTER_ID is not set, so the cluster ID is {DEFAULT_CLUSTER_ID}")),
     }
     DEFAULT_CLUSTER_ID.to_owned()

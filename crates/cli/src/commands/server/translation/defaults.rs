@@ -59,6 +59,7 @@ pub(super) fn node(draft: &mut Draft<'_>) {
     let has_quorum =
         ["voters", "bootstrap.servers"].map(|end| draft.get(&format!("controller.quorum.{end}")).is_some());
     if has_quorum == [false; 2] && (is_bare || draft.is_bitnami) && draft.has_role("controller") {
+        draft.out.formatting.is_single_node = is_bare;
         alone(draft, replicas);
     }
 }
