@@ -4,16 +4,19 @@
 //! kind (`*`), or a prefix of their names. One that denies beats all that allow. Some operations imply others: the
 //! right to read a topic includes the right to describe it.
 //!
+//! The host can be an address range. Such denials always apply. Such grants need a `metadata.version` that Milena does
+//! not support yet: earlier releases stored and ignored them, and upgrading a node must not grant access.
+//!
 //! A question looks only at the ACLs of the principal and of `User:*`: at the name, at `*`, and at the prefixes of the
 //! name, the longest first. So it takes microseconds, however many ACLs there are.
 //!
-//! Source: KIP-11, KIP-290; Kafka `StandardAuthorizerData`, `AclEntry`.
+//! Source: KIP-11, KIP-290, KIP-1276; Kafka `StandardAuthorizerData`, `AclEntry`.
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
 use protocol::stored::metadata::AccessControlEntryRecord;
 
-use crate::image::acls::AclsImage;
+use crate::{image::acls::AclsImage, network::Network};
 
 /// An ACL, as it is stored.
 pub type Acl = AccessControlEntryRecord<'static>;
@@ -161,6 +164,12 @@ pub fn host(address: IpAddr) -> String {
     }
 }
 
+/// Whether a new ACL may have this host. As in Kafka, only a range has to be well formed.
+#[must_use]
+pub fn is_valid_host(host: &str) -> bool {
+    if host.contains('/') { Network::of_acl_host(host).is_some() } else { !host.is_empty() }
+}
+
 /// Why something is allowed or denied.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Rule {
@@ -216,12 +225,17 @@ fn covers(acl: &Acl, operation: Operation) -> bool {
     of_acl == All || of_acl == operation || is_allow(acl) && is_implied()
 }
 
-fn is_allow(acl: &Acl) -> bool {
+pub(crate) fn is_allow(acl: &Acl) -> bool {
     acl.permission_type == Permission::Allow.code()
 }
 
+pub(crate) fn range(acl: &Acl) -> Option<Network> {
+    Network::of_acl_host(&acl.host.to_text())
+}
+
 fn is_from(acl: &Acl, host: &str) -> bool {
-    acl.host == *ANY || acl.host == *host
+    let is_in_range = || range(acl).is_some_and(|range| host.parse().is_ok_and(|address| range.contains(address)));
+    acl.host == *ANY || acl.host == *host || !is_allow(acl) && is_in_range()
 }
 
 impl AclsImage {
@@ -275,7 +289,8 @@ impl AclsImage {
         let all = || [asker.principal, EVERYONE].into_iter().flat_map(|principal| self.all_of_principal(principal));
         let granted_here = all().filter(|acl| is_allow(acl) && is_from(acl, asker.host)).map(|acl| grant(acl));
         let granted_here = granted_here.collect::<protocol::sorted::SortedSet<_>>();
-        all().any(|acl| if is_allow(acl) { !granted_here.contains(&grant(acl)) } else { acl.host == *asker.host })
+        let is_host_denial = |acl: &Acl| acl.host != *ANY && is_from(acl, asker.host);
+        all().any(|acl| if is_allow(acl) { !granted_here.contains(&grant(acl)) } else { is_host_denial(acl) })
     }
 
     /// Whether `asker` may write to some topic. Idempotent producers need no other right.

@@ -21,6 +21,7 @@ pub mod controller;
 pub mod image;
 pub mod metadata_version;
 pub mod mirror;
+pub mod network;
 pub mod racks;
 pub mod record;
 pub mod topic_name;

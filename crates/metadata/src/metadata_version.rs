@@ -30,6 +30,8 @@ impl MetadataVersion {
     pub const LATEST: Self = Self(30);
     /// The latest level that `unstable.feature.versions.enable` permits, 4.4-IV0.
     pub const UNSTABLE: Self = Self(31);
+    /// The level from which ACLs can allow an address range, 4.4-IV1.
+    pub const ACL_RANGES: Self = Self(32);
 
     /// The name in Kafka's tools, such as `4.3-IV0`; `None` for a level that they do not have.
     #[must_use]

@@ -13,6 +13,7 @@ use crate::{
 mod alter;
 mod authorizer;
 mod check;
+mod host;
 mod spec;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ mod warning;
 pub use alter::{AddAcls, RemoveAcls, RemovedAcls};
 pub use authorizer::AclGuard;
 pub use check::{CHECK_CAVEAT, Decision, Reason, check};
+pub use host::Host;
 pub use spec::{Access, AclSpec, Principal, USER_PREFIX, parse_operation, parse_resource_type};
 pub use warning::AclWarning;
 

@@ -53,6 +53,7 @@ pub(crate) use handshakes::why_unreachable;
 pub use holes::DiscardObstacle;
 pub use log_faults::{Faults, NewLeaderWarning, Unverified};
 pub use missing::{Fact, Missing, MissingReason};
+pub(crate) use node_status::NodeStatuses;
 pub use problems::{Kind, Problem, Severity};
 pub(crate) use record_ages::ages_ms;
 pub use render::{ProblemText, root_cause::IF_RUNNING};

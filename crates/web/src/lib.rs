@@ -18,7 +18,7 @@
 use std::{io, net::TcpListener, sync::Arc};
 
 use client::ClusterOptions;
-use metadata::config::server::{Anonymous, Network};
+use metadata::{config::server::Anonymous, network::Network};
 use registry::Registry;
 use security::Secret;
 use tokio::task::LocalSet;

@@ -22,8 +22,8 @@ use std::{ops::BitOr, time::Duration};
 
 pub use certificates::{CertificateStatus, DAY_MS, KeyStoreCheck, KeyStoreFault, PendingCertificate, first_expiry};
 pub use checks::{
-    ConnectCause, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, LogCheck, LogFault, LogFaultKind,
-    PeerFailure, RecurringFailure, StalledFollower,
+    AclRanges, ConnectCause, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, LogCheck, LogFault,
+    LogFaultKind, PeerFailure, RecurringFailure, StalledFollower,
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
 pub use mirrors::{
@@ -93,6 +93,8 @@ pub struct NodeStatus {
     pub certificates: Vec<CertificateStatus>,
     /// Also `None` without TLS, and if the node cannot predict the outcome of a restart.
     pub key_stores: Option<KeyStoreCheck>,
+    /// `None` from a node that may ignore ACLs that deny an address range.
+    pub acl_ranges: Option<AclRanges>,
     pub directories: Option<DirectoryCheck>,
     pub logs: Option<LogCheck>,
     /// At most one for each listener of another node.

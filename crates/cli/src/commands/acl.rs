@@ -105,9 +105,9 @@ fn joined(parts: &[&str]) -> String {
 struct Who {
     /// The principal, such as User:app; 'User:*' matches all users
     principal: String,
-    /// Match only this client IP address
+    /// Match only this client IP address; a deny ACL can also name a CIDR range
     #[arg(long, value_name = "ADDRESS")]
-    from: Option<std::net::IpAddr>,
+    from: Option<acl::Host>,
 }
 
 #[derive(Debug, Args)]
@@ -152,16 +152,17 @@ impl Right {
 
 fn spec(who: &Who, right: &Right, is_deny: bool) -> Result<AclSpec, Usage> {
     let principal = Principal::parse(&who.principal)?;
-    Ok(AclSpec { principal, host: who.from, access: right.access()?, is_prefixed: right.prefix, is_deny })
+    Ok(AclSpec { principal, host: who.from.clone(), access: right.access()?, is_prefixed: right.prefix, is_deny })
 }
 
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
     match &command.action {
         Action::Add { who, right, deny } => {
-            let plan = AddAcls::new(&spec(who, right, *deny)?);
+            let (spec, admin) = (spec(who, right, *deny)?, context.admin().await?);
+            let plan = AddAcls::new(&admin, &spec).await?;
             let advice = plan.advice(&context.out.program);
-            let added = plan.apply(&context.admin().await?, &Unattended).await?;
+            let added = plan.apply(&admin, &Unattended).await?;
             print_acls(&mut context.out, &added)?;
             context.out.flush()?;
             advice.iter().for_each(|line| note!("{line}"));
@@ -191,7 +192,7 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
         }
         Action::Check { who, right } => {
             let (principal, admin) = (Principal::parse(&who.principal)?, context.admin().await?);
-            let decisions = acl::check(&admin, &principal, who.from, &right.access()?).await?;
+            let decisions = acl::check(&admin, &principal, who.from.as_ref(), &right.access()?).await?;
             if context.out.is_json() {
                 return Ok(context.out.json(&decisions.to_json())?);
             }

@@ -9,10 +9,13 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::ClusterOptions;
-use metadata::config::{
-    ServerConfig,
-    server::{Anonymous, Network, Oidc, WEB, WebConfig},
-    value::{Address, parse_address},
+use metadata::{
+    config::{
+        ServerConfig,
+        server::{Anonymous, Oidc, WEB, WebConfig},
+        value::{Address, parse_address},
+    },
+    network::Network,
 };
 use registry::Registry;
 use serde_json::json;

@@ -81,6 +81,7 @@ fn anchor(kind: Kind) -> &'static str {
         Kind::DeliveryLimitReached | Kind::RecordsMissed | Kind::OffsetsBeyondEnd => "missing-or-duplicate-records",
         Kind::BrokerUnused | Kind::ReplicasInOneRack => "uneven-load",
         Kind::TooFewRacks => "too-few-racks",
+        Kind::AclsIgnored => "ignored-acls",
     }
 }
 

@@ -5,6 +5,8 @@ use std::{fs, path::Path};
 
 use tools::cluster::Kind;
 
+#[path = "remedies/acls.rs"]
+mod acls;
 #[path = "remedies/brokers.rs"]
 mod brokers;
 #[path = "remedies/clients.rs"]
@@ -31,6 +33,7 @@ pub(super) mod site;
 /// The file whose tests follow the advice for a kind of problem. A new kind does not compile without one.
 fn tests_of(kind: Kind) -> &'static str {
     match kind {
+        Kind::AclsIgnored => "remedies/acls.rs",
         Kind::NoController | Kind::ControllerDown | Kind::BrokerMissing => "remedies/controllers.rs",
         Kind::PartitionsOffline | Kind::ProducersRefused | Kind::BrokerDown | Kind::ReplicasMissing => {
             "remedies/brokers.rs"

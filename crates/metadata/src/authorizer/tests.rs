@@ -97,6 +97,43 @@ fn an_address_stands_in_acls_as_java_writes_it() {
     assert_eq!(host("2001:db8::a0:1".parse().unwrap()), "2001:db8:0:0:0:0:a0:1");
 }
 
+#[test]
+fn a_range_denies_exactly_its_addresses_and_grants_nothing() {
+    for (range, inside, outside) in [
+        ("127.0.0.0/24", "127.0.0.0 127.0.0.255 ::ffff:127.0.0.1", "126.255.255.255 127.0.1.0 ::1"),
+        ("127.0.0.77/24", "127.0.0.1", "127.0.1.77"),
+        ("010.000.0.0/08", "10.1.2.3", "8.0.0.1"),
+        ("10.0.0.4/32", "10.0.0.4", "10.0.0.5"),
+        ("0.0.0.0/0", "255.255.255.255", "::1"),
+        ("::/0", "::1", "127.0.0.1"),
+        ("2001:DB8::/32", "2001:db8:ffff::1", "2001:db9::"),
+    ] {
+        assert!(is_valid_host(range));
+        let denying = image(&format!("allow User:a ALL literal t; deny User:* WRITE literal t from {range}")).acls;
+        let granting = image(&format!("allow User:a ALL literal t from {range}")).acls;
+        for (addresses, is_denied) in [(inside, true), (outside, false)] {
+            for address in addresses.split(' ') {
+                let asker = Asker { principal: "User:a", host: &host(address.parse().unwrap()) };
+                let allows =
+                    |acls: &AclsImage| acls.decide(asker, Operation::Write, Resource::topic("t"), true).is_allowed;
+                let denials =
+                    [!allows(&denying), !denying.may_write_anywhere(asker, false), denying.restricts_host(asker)];
+                assert_eq!(denials, [is_denied; 3], "{address} and {range}");
+                assert!(!allows(&granting) && !granting.may_write_anywhere(asker, false), "{address} and {range}");
+            }
+        }
+    }
+}
+
+#[test]
+fn malformed_ranges_are_invalid_hosts() {
+    let ranges = "127.0.0.0/33 127.0.0/24 1.2.3.4.5/8 256.0.0.0/8 localhost/8 ::ffff:127.0.0.0/120 ::/129 1.2.3.4/ /";
+    for host in ranges.split(' ').chain([""]) {
+        assert!(!is_valid_host(host), "{host}");
+    }
+    assert!(["*", "10.0.0.1", "client.example"].into_iter().all(is_valid_host));
+}
+
 /// The index must find what a look at all ACLs finds.
 #[test]
 fn every_prefix_of_a_name_is_found() {

@@ -52,7 +52,7 @@ pub use logins::{LoginConfigError, Logins};
 pub use notice::{About, Notice};
 pub use roles::Roles;
 pub use ssl::{HTTP, WEB};
-pub use web::{Anonymous, Network, Oidc, WebConfig};
+pub use web::{Anonymous, Oidc, WebConfig};
 
 /// Plugins that Milena does without.
 const PLUGINS: [&str; 3] =

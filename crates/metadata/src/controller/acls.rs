@@ -18,7 +18,7 @@ use protocol::{
 
 use super::{Controller, Decide, Outcome, Refuse, refuse::text, requests::Circumstances};
 use crate::{
-    authorizer::{Acl, CLUSTER, Operation, PatternType, Permission, ResourceKind},
+    authorizer::{Acl, CLUSTER, Operation, PatternType, Permission, ResourceKind, is_valid_host},
     image::acls::{AclFilter, filter::ANY_CODE},
 };
 
@@ -59,6 +59,9 @@ fn check(acl: &AclCreation<'_>) -> Result<(), String> {
              name)",
             acl.principal
         ));
+    }
+    if !is_valid_host(&acl.host.to_text()) {
+        return Err("The host must be *, an IP address, or a range such as 10.0.0.0/8".to_owned());
     }
     Ok(())
 }

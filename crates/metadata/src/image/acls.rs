@@ -4,12 +4,12 @@
 
 use std::{ops::Bound, sync::Arc};
 
-use protocol::{bugs, types::Uuid};
+use protocol::{bugs, status::AclRanges, types::Uuid};
 
 use super::PersistentMap;
 use crate::{
     MetadataRecord,
-    authorizer::{ANY, Acl, PatternType, Resource, ResourceKind},
+    authorizer::{ANY, Acl, PatternType, Resource, ResourceKind, is_allow, range},
 };
 
 pub(crate) mod filter;
@@ -35,6 +35,7 @@ pub struct AclsImage {
     counts: PersistentMap<Box<str>, usize>,
     /// How many topic ACLs apply to only one host.
     host_specific: usize,
+    ranges: AclRanges,
 }
 
 impl PartialEq for AclsImage {
@@ -116,6 +117,16 @@ impl AclsImage {
         self.host_specific > 0
     }
 
+    /// How many ACLs name an address range.
+    #[must_use]
+    pub fn ranges(&self) -> AclRanges {
+        self.ranges
+    }
+
+    fn range_count(&mut self, acl: &Acl) -> &mut usize {
+        if is_allow(acl) { &mut self.ranges.ignored_grants } else { &mut self.ranges.denials }
+    }
+
     /// All ACLs, by id.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Acl>> {
         self.by_id.values()
@@ -173,6 +184,7 @@ impl AclsImage {
         let principal = acl.principal.to_text().into_owned().into_boxed_str();
         get_or_default(get_or_default(&mut self.by_principal, &principal), &key).insert(acl.id, Arc::clone(&acl));
         self.by_filter.insert(&acl);
+        *self.range_count(&acl) += usize::from(range(&acl).is_some());
         self.host_specific += usize::from(is_host_specific(&acl));
         let count = self.counts.get(&key).copied().unwrap_or(0);
         self.counts.insert(key, count + 1);
@@ -183,6 +195,7 @@ impl AclsImage {
         let Some(acl) = self.by_id.get(&id).cloned() else { return };
         self.by_id.remove(&id);
         self.by_filter.remove(&acl);
+        *self.range_count(&acl) -= usize::from(range(&acl).is_some());
         self.host_specific -= usize::from(is_host_specific(&acl));
         let (key, principal) = (key_of(&acl), acl.principal.to_text());
         match self.counts.get(key.as_str()).copied() {

@@ -24,7 +24,7 @@ fn required_acls() -> [RequiredAcl; 1] {
     [RequiredAcl::cluster(Operation::Alter)]
 }
 
-/// Adds ACLs. Adding one that exists has no effect, so planning needs no request.
+/// Adds ACLs. Adding one that exists has no effect.
 #[derive(Debug)]
 pub struct AddAcls {
     acls: Vec<AclEntry>,
@@ -33,10 +33,10 @@ pub struct AddAcls {
 }
 
 impl AddAcls {
-    #[must_use]
-    pub fn new(spec: &AclSpec) -> Self {
-        let (warnings, suggestions) = warning::lint(spec);
-        Self { acls: spec.entries(), warnings, suggestions }
+    pub async fn new(admin: &Admin, spec: &AclSpec) -> Result<Self, Error> {
+        let (mut warnings, suggestions) = warning::lint(spec);
+        warnings.extend(warning::range_support(admin, spec).await.requires(required_acls())?);
+        Ok(Self { acls: spec.entries(), warnings, suggestions })
     }
 
     /// The lines to show after applying: the warnings, and commands starting with `program` that correct the mistake.

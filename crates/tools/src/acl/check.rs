@@ -7,7 +7,8 @@ use metadata::authorizer::{self, ANY, Asker, Operation, Resource, ResourceKind};
 use serde_json::{Value, json};
 
 use super::{
-    Access, AclEntry, AclExt as _, AclGuard, Principal, authorizer::Authorizer, host_clause, list, resource_type_name,
+    Access, AclEntry, AclExt as _, AclGuard, Host, Principal, authorizer::Authorizer, host_clause, list,
+    resource_type_name,
 };
 use crate::{Error, ToJson};
 
@@ -38,9 +39,10 @@ pub enum Reason {
 pub async fn check(
     admin: &Admin,
     principal: &Principal,
-    host: Option<IpAddr>,
+    host: Option<&Host>,
     access: &Access,
 ) -> Result<Vec<Decision>, Error> {
+    let host = host.map(Host::address).transpose()?;
     Ok(decide(&list(admin, None).await?, principal, host, access)?)
 }
 
@@ -119,9 +121,16 @@ impl fmt::Display for Decision {
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let is_range = |acl: &AclEntry| matches!(acl.host.parse(), Ok(Host::Range(_)));
         match self {
+            Self::Acl(acl) if is_range(acl) => {
+                write!(f, "{} (older Milena releases and Apache Kafka before 4.4 ignore ranges)", acl.sentence())
+            }
             Self::Acl(acl) => f.write_str(&acl.sentence()),
             Self::NoMatch { closest: None } => f.write_str("no ACL allows it"),
+            Self::NoMatch { closest: Some(acl) } if is_range(acl) => {
+                write!(f, "no ACL allows it. Milena ignores this grant to an address range: {}", acl.sentence())
+            }
             Self::NoMatch { closest: Some(acl) } => write!(f, "no ACL allows it. Closest match: {}", acl.sentence()),
         }
     }

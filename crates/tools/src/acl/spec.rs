@@ -1,11 +1,11 @@
 //! The access that a user wants to allow or deny, and the ACLs that it expands to.
 
-use std::{fmt, net::IpAddr};
+use std::fmt;
 
 use client::escape::for_shell;
-use metadata::authorizer::{ANY, CLUSTER, EVERYONE, Operation, PatternType, Permission, Resource, ResourceKind, host};
+use metadata::authorizer::{ANY, CLUSTER, EVERYONE, Operation, PatternType, Permission, Resource, ResourceKind};
 
-use super::{AclEntry, AclExt as _, resource_type_name};
+use super::{AclEntry, AclExt as _, Host, resource_type_name};
 use crate::error::Usage;
 
 /// What precedes a user's name in its principal.
@@ -122,7 +122,7 @@ impl Access {
 pub struct AclSpec {
     pub principal: Principal,
     /// `None` for any host.
-    pub host: Option<IpAddr>,
+    pub host: Option<Host>,
     pub access: Access,
     /// Applies to every resource name in `access`.
     pub is_prefixed: bool,
@@ -159,7 +159,7 @@ impl AclSpec {
             resource_name: resource.name.to_owned(),
             operation: operation.code(),
             permission: if self.is_deny { Permission::Deny.code() } else { Permission::Allow.code() },
-            host: self.host.map_or_else(|| ANY.to_owned(), host),
+            host: self.host.as_ref().map_or_else(|| ANY.to_owned(), Host::stored),
         };
         self.access.operations().into_iter().map(entry).collect()
     }
@@ -180,7 +180,7 @@ impl AclSpec {
 
     /// The `acl add` command for a spec that names one resource, quoted for a shell.
     pub(super) fn add_command(&self, program: &str) -> String {
-        let mut options = self.host.map(|host| format!(" --from {host}")).unwrap_or_default();
+        let mut options = self.host.as_ref().map(|host| format!(" --from {host}")).unwrap_or_default();
         options.extend(self.is_prefixed.then_some(" --prefix"));
         options.extend(self.is_deny.then_some(" --deny"));
         let operands = self.operands();

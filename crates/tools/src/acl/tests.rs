@@ -79,7 +79,7 @@ fn suggestions_correct_each_name_and_cause_no_further_warning() {
         suggestions.iter().map(|spec| spec.add_command("milena")).collect::<Vec<_>>(),
         ["milena acl add User:a consume t --deny", "milena acl add --prefix --deny -- User:a read group -g"]
     );
-    assert!(suggestions.iter().all(|spec| AddAcls::new(spec).advice("milena").is_empty()));
+    assert!(suggestions.iter().all(|spec| warning::lint(spec) == (Vec::new(), Vec::new())));
 }
 
 #[test]

@@ -2,9 +2,15 @@
 
 use std::fmt;
 
-use metadata::authorizer::{ANY, Asker, EVERYONE, Operation, Resource, ResourceKind};
+use client::{Admin, admin::AdminError};
+use metadata::{
+    authorizer::{ANY, Asker, EVERYONE, Operation, Resource, ResourceKind},
+    metadata_version::MetadataVersion,
+};
+use protocol::types::BrokerId;
 
-use super::{AclEntry, AclExt as _, AclGuard, AclSpec, Principal, authorizer::Authorizer};
+use super::{AclEntry, AclExt as _, AclGuard, AclSpec, Host, Principal, authorizer::Authorizer};
+use crate::{cluster::NodeStatuses, human};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AclWarning {
@@ -20,6 +26,9 @@ pub enum AclWarning {
         is_prefixed: bool,
     },
     AsteriskInName(String),
+    RangeGrantIgnored,
+    /// These nodes have not confirmed that they enforce the denial of an address range.
+    RangeDenialUnconfirmed(Vec<BrokerId>),
     /// This remaining ACL allows some of what a removed ACL allowed.
     StillAllowed(AclEntry),
     /// This removed ACL was the last one on its resource.
@@ -56,6 +65,16 @@ impl fmt::Display for AclWarning {
             Self::AsteriskInName(name) => {
                 write!(f, "the * in '{name}' is not a wildcard: ACLs match literal names unless you use --prefix")
             }
+            Self::RangeGrantIgnored => f.write_str(
+                "this ACL grants nothing, because Milena can deny an address range, but not allow one yet; allow each \
+                 address instead",
+            ),
+            Self::RangeDenialUnconfirmed(nodes) => write!(
+                f,
+                "cannot confirm that this denial is enforced on node {}: older Milena releases and Apache Kafka before \
+                 4.4 ignore address ranges",
+                human::list(nodes)
+            ),
             Self::StillAllowed(acl) => {
                 write!(f, "another ACL still allows some or all of this access: {}", acl.sentence())
             }
@@ -103,6 +122,25 @@ pub(super) fn lint(spec: &AclSpec) -> (Vec<AclWarning>, Vec<AclSpec>) {
         }
     }
     (warnings, suggestions)
+}
+
+/// A warning if the spec has an address range that the cluster would accept but ignore.
+pub(super) async fn range_support(admin: &Admin, spec: &AclSpec) -> Result<Option<AclWarning>, AdminError> {
+    let Some(Host::Range(_)) = spec.host else { return Ok(None) };
+    let cluster = admin.describe_cluster().await?;
+    let version = cluster.features.iter().find(|feature| feature.name == MetadataVersion::FEATURE);
+    if version.is_some_and(|version| MetadataVersion(version.level) >= MetadataVersion::ACL_RANGES) {
+        return Ok(None);
+    }
+    if !spec.is_deny {
+        return Ok(Some(AclWarning::RangeGrantIgnored));
+    }
+    let brokers = cluster.nodes.iter().map(|node| node.id);
+    let statuses = NodeStatuses::of(admin, brokers.clone().collect()).await;
+    // Controllers authorize forwarded requests.
+    let voters = admin.describe_quorum().await?.into_iter().flat_map(|quorum| quorum.voters).map(|voter| voter.id);
+    let nodes = statuses.without_acl_ranges(brokers.chain(voters));
+    Ok((!nodes.is_empty()).then_some(AclWarning::RangeDenialUnconfirmed(nodes)))
 }
 
 fn has_literal_asterisk(name: &str) -> bool {

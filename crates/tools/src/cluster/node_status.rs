@@ -2,7 +2,7 @@
 
 use client::Admin;
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     status::{
         CertificateStatus, DirectoryFault, FailedOperation, KeyStoreCheck, LogCheck, LogFault, NodeStatus, PeerFailure,
         RemoteStorageFailure, Sections, StalledFollower, StatusReport, StorageStatus,
@@ -26,10 +26,10 @@ pub(super) async fn request(admin: &Admin, ids: Vec<BrokerId>, deadline: Instant
 
 /// The most recent status of each node, whether it came from the node itself or was relayed by a broker.
 #[derive(Clone, Debug, Default)]
-pub(super) struct NodeStatuses(pub(super) SortedMap<BrokerId, NodeStatus>);
+pub(crate) struct NodeStatuses(pub(super) SortedMap<BrokerId, NodeStatus>);
 
 impl NodeStatuses {
-    pub(super) async fn of(admin: &Admin, ids: Vec<BrokerId>) -> Self {
+    pub(crate) async fn of(admin: &Admin, ids: Vec<BrokerId>) -> Self {
         Self::merge(request(admin, ids, Instant::now() + ANSWER_TIMEOUT).await)
     }
 
@@ -61,6 +61,12 @@ impl NodeStatuses {
         list: fn(&NodeStatus) -> Option<&Vec<T>>,
     ) -> impl Iterator<Item = (BrokerId, &'a T)> {
         self.0.iter().flat_map(move |(id, status)| list(status).into_iter().flatten().map(move |item| (*id, item)))
+    }
+
+    /// Those of `nodes` that do not report support for ACLs that deny an address range.
+    pub(crate) fn without_acl_ranges(&self, nodes: impl Iterator<Item = BrokerId>) -> Vec<BrokerId> {
+        let unconfirmed = nodes.filter(|id| self.get(*id).is_none_or(|status| status.acl_ranges.is_none()));
+        unconfirmed.collect::<SortedSet<_>>().iter().copied().collect()
     }
 
     /// All certificates, in the order in which they expire.

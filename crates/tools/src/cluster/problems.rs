@@ -9,6 +9,7 @@ use protocol::{
 
 use super::{ClusterSnapshot, health::Why};
 
+pub mod acls;
 pub mod certificates;
 pub mod clients;
 pub mod connections;
@@ -45,6 +46,7 @@ pub struct Problem {
 /// What is affected by a problem, and why.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Detail {
+    Acl(acls::AclProblem),
     Certificate(certificates::CertificateProblem),
     Client(clients::ClientProblem),
     Connection(connections::ConnectionProblem),
@@ -63,6 +65,7 @@ pub enum Detail {
 /// One step that an operator can take.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Remedy {
+    Acl(acls::AclRemedy),
     Certificate(certificates::CertificateRemedy),
     Client(clients::ClientRemedy),
     Connection(connections::ConnectionRemedy),
@@ -95,6 +98,7 @@ impl Problem {
     #[must_use]
     pub fn kind(&self) -> Kind {
         match &self.detail {
+            Detail::Acl(_) => Kind::AclsIgnored,
             Detail::Certificate(problem) => problem.kind(),
             Detail::Client(problem) => problem.kind(),
             Detail::Connection(_) => Kind::ConnectionsFail,
@@ -140,6 +144,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         Problem::new(severity, Detail::Client(problem), remedies.into_iter().map(Remedy::Client)).since(since)
     }));
     all.extend(mirrors::problems(snapshot));
+    all.extend(acls::problems(snapshot));
     all.extend(quotas::problems(snapshot));
     all.extend(racks::problems(snapshot));
     all.extend(layout::imbalances(snapshot));

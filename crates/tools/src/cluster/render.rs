@@ -15,6 +15,7 @@ use super::{
 };
 use crate::human;
 
+mod acls;
 mod can_stop;
 mod certificates;
 mod clients;
@@ -47,6 +48,7 @@ impl Problem {
     #[must_use]
     pub fn text(&self) -> ProblemText {
         let (what, why) = match &self.detail {
+            Detail::Acl(problem) => acls::describe(problem),
             Detail::Certificate(problem) => certificates::describe(problem),
             Detail::Client(problem) => clients::describe(problem),
             Detail::Connection(problem) => connections::describe(problem),
@@ -71,6 +73,7 @@ impl Problem {
 
 fn advise(remedy: &Remedy) -> Sentence {
     match remedy {
+        Remedy::Acl(remedy) => acls::advise(*remedy),
         Remedy::Certificate(remedy) => certificates::advise(remedy),
         Remedy::Client(remedy) => clients::advise(remedy),
         Remedy::Connection(remedy) => connections::advise(*remedy),

@@ -194,3 +194,10 @@ impl StalledFollower {
     /// How many partitions a node lists for each follower.
     pub const PARTITIONS_MAX: usize = 20;
 }
+
+/// The numbers of ACLs whose host is an address range.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AclRanges {
+    pub denials: usize,
+    pub ignored_grants: usize,
+}

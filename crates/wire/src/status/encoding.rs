@@ -28,7 +28,9 @@ structs! {
         12: retention_grace_ms,
         13: mirrors,
         14: set_aside,
+        15: acl_ranges,
     }
+    AclRanges { 0: denials, 1: ignored_grants }
     Bounded<T> { 0: items, 1: omitted }
     Range<T> { 0: start, 1: end }
     TopicPartition { 0: topic, 1: partition }

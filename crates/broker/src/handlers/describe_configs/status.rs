@@ -87,6 +87,7 @@ fn checks(node: &Node, now: Monotonic) -> StatusReport {
         directories.age_ms = directories.age_ms.map(|age_ms| age_ms.max(millis(now.since(published_at))));
     }
     let status = NodeStatus {
+        acl_ranges: Some(node.image().acls.ranges()),
         directories: Some(directories),
         logs: Some(logs),
         recurring_failures: Some(node.replicas.failures.report(&node.image(), node.broker_id, now)),

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use metadata::{
-    authorizer::{EVERYONE, Permission, ResourceKind},
+    authorizer::{EVERYONE, Permission, ResourceKind, is_valid_host},
     mirror::{MirrorConfig, Phase},
 };
 use protocol::{
@@ -78,7 +78,9 @@ pub(super) fn plan<'a>(
         rival.is_none()
     };
     let is_required = |acl: &Binding<'_>| acl.denies_everyone() || creates_all_denials && acl.is_denial();
-    let new = source.difference(&local).filter(|acl| is_required(acl) || owns(acl, false));
+    // Older clusters store invalid hosts. These match no client, and our controller would reject them.
+    let new = source.difference(&local).filter(|acl| is_valid_host(&acl.host.to_text()));
+    let new = new.filter(|acl| is_required(acl) || owns(acl, false));
     (plan.new_denials, plan.new_grants) = new.cloned().partition(Binding::is_denial);
     let old = local.difference(&source).filter(|acl| owns(acl, true));
     (plan.old_denials, plan.old_grants) = old.cloned().partition(Binding::is_denial);
@@ -135,6 +137,14 @@ mod tests {
         let (dr, other) = (mirror("dr", "User:[*a]", "active"), mirror("other", "User:[ab]", "active"));
         assert_eq!(steps(&[Arc::clone(&dr), Arc::clone(&other)], "+* -a -b -c +c", "-d"), "abc|*|||");
         assert_eq!(steps(&[other, dr], "", "-b"), "||||b", "dr would create it again");
+    }
+
+    #[test]
+    fn ranges_are_copied_but_invalid_hosts_are_not() {
+        let hosts = acls("-a -b").zip(["10.0.0.0/8", "localhost/8"]);
+        let source = hosts.map(|(acl, host)| Binding { host: host.into(), ..acl }).collect::<Vec<_>>();
+        let plan = plan(&mirror("dr", "User:.*", "active"), &[], source.iter().cloned(), acls(""));
+        assert_eq!(plan.new_denials, source[..1]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The console and the schema registry of a node.
 
-use std::{fmt, net::IpAddr, str::FromStr};
+use std::{fmt, str::FromStr};
 
 use security::{Secret, oauth::Endpoint, settings::Jvm};
 
@@ -8,7 +8,10 @@ use super::{
     ServerConfigError, WEB, rule,
     rules::{self, Listeners},
 };
-use crate::config::{BrokerLayers, value::Address};
+use crate::{
+    config::{BrokerLayers, value::Address},
+    network::Network,
+};
 
 /// The settings of `milena.web.listener`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,29 +105,6 @@ impl fmt::Display for Anonymous {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = self.clone().parts().into_iter().filter(|(_, is_on)| **is_on).map(|it| it.0).collect::<Vec<_>>();
         f.write_str(&if names.is_empty() { "none".to_owned() } else { names.join(",") })
-    }
-}
-
-/// An address, of which only the first bits count.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network(IpAddr, u32);
-
-impl Network {
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
-        let address = address.parse::<IpAddr>().ok()?;
-        let all = if address.is_ipv4() { 32 } else { 128 };
-        Some(Self(address, bits.map_or(Some(all), |bits| bits.parse().ok().filter(|bits| *bits <= all))?))
-    }
-
-    #[must_use]
-    pub fn contains(self, address: IpAddr) -> bool {
-        match (self.0, address.to_canonical()) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.1,
-            (IpAddr::V6(own), IpAddr::V6(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.1,
-            _ => false,
-        }
     }
 }
 

@@ -131,4 +131,6 @@ kinds! {
     ReplicasInOneRack => "replicas_in_one_rack": Note,
     /// The ISR or the replicas of a partition span fewer racks than `milena.min.insync.racks`.
     TooFewRacks => "too_few_racks": Stopped | AtRisk,
+    /// An ACL allows an address range, or denies one that some nodes may not enforce.
+    AclsIgnored => "acls_ignored": Note,
 }

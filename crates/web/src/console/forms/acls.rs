@@ -80,14 +80,13 @@ pub(super) fn add_form(visit: &Visit) -> Form {
 
 pub(super) async fn add<'a>(visit: &'a Visit, input: &Input) -> Result<Proposal<'a>, FormError> {
     let spec = spec(visit, input)?;
-    let plan = AddAcls::new(&spec);
+    let admin = connect(visit).await?;
+    let plan = AddAcls::new(&admin, &spec).await?;
     let mut advice = plan.advice(&visit.site.options.program);
     advice.extend(exact_names(input).iter().flatten().filter_map(|name| whitespace_warning(name)));
     let done =
         Done::new(format!("Added the {} for {}.", if spec.is_deny { "deny ACL" } else { "ACL" }, target(visit)?));
-    Ok(Proposal::new(connect(visit).await?, plan, |added| {
-        done.details(added.iter().map(AclExt::sentence).chain(advice).collect())
-    }))
+    Ok(Proposal::new(admin, plan, |added| done.details(added.iter().map(AclExt::sentence).chain(advice).collect())))
 }
 
 pub(super) fn check_form(visit: &Visit) -> Form {
@@ -98,7 +97,7 @@ pub(super) fn check_form(visit: &Visit) -> Form {
 
 pub(super) async fn check<'a>(visit: &'a Visit, input: &Input) -> Result<Proposal<'a>, FormError> {
     let AclSpec { principal, host, access, .. } = spec(visit, input)?;
-    let decisions = acl::check(&connect(visit).await?, &principal, host, &access).await?;
+    let decisions = acl::check(&connect(visit).await?, &principal, host.as_ref(), &access).await?;
     let mut lines = decisions.iter().map(ToString::to_string).collect::<Vec<_>>();
     lines.extend(exact_names(input).iter().flatten().filter_map(|name| whitespace_warning(name)));
     lines.push(acl::CHECK_CAVEAT.to_owned());
@@ -131,5 +130,5 @@ fn remove_command(spec: &AclSpec) -> CommandLine {
     CommandLine::new("acl remove", &spec.operands().iter().map(String::as_str).collect::<Vec<_>>())
         .flag("--prefix", spec.is_prefixed)
         .flag("--deny", spec.is_deny)
-        .option("--from", &spec.host.map(|host| host.to_string()).unwrap_or_default())
+        .option("--from", &spec.host.as_ref().map(ToString::to_string).unwrap_or_default())
 }
