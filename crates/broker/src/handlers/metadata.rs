@@ -118,7 +118,7 @@ pub fn handle(
     }
     let topics = answered.topics;
     let response = MetadataResponse {
-        brokers: teller.brokers(),
+        brokers: teller.brokers(&topics),
         cluster_id: Some(node.cluster_id.clone().into()),
         controller_id: super::for_the_controller(node, &image, listener),
         topics,
@@ -169,7 +169,7 @@ impl Wait for Held {
         let (version, with_operations, rights) = (*version, *with_operations, rights.as_ref());
         let teller = Teller { image: &image, listener, version, with_operations, rights };
         let mut response = std::mem::take(&mut self.response);
-        response.brokers = teller.brokers();
+        response.brokers = teller.brokers(&response.topics);
         for told in response.topics.iter_mut().filter(|told| told.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
             if let Some(topic) = told.name.as_ref().and_then(|name| image.topics.by_name(&name.to_text()))
                 && teller.may_describe(topic)
@@ -260,9 +260,14 @@ impl Teller<'_> {
         }
     }
 
-    fn brokers(&self) -> Vec<MetadataResponseBroker<'static>> {
-        let reachable = self.image.cluster.reachable(self.listener);
-        let broker = reachable.map(|(broker, endpoint)| MetadataResponseBroker {
+    /// The unfenced brokers or, if there are none, the fenced ones. That happens when a whole cluster shuts down.
+    /// After a response with topics but no brokers, librdkafka forgets every address and never reconnects.
+    fn brokers(&self, topics: &[MetadataResponseTopic<'_>]) -> Vec<MetadataResponseBroker<'static>> {
+        let cluster = &self.image.cluster;
+        let lists_fenced = !topics.is_empty() && cluster.reachable(self.listener).next().is_none();
+        let listed = cluster.brokers.values().filter(|broker| lists_fenced || !broker.fenced);
+        let listed = listed.filter_map(|broker| Some((broker, broker.listener(self.listener)?)));
+        let broker = listed.map(|(broker, endpoint)| MetadataResponseBroker {
             node_id: broker.id,
             host: endpoint.host.clone().into(),
             port: endpoint.port.into(),

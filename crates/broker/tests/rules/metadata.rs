@@ -362,3 +362,20 @@ fn the_log_directory_is_described_with_what_is_in_it() {
         }
     }
 }
+
+#[test]
+fn topic_metadata_lists_brokers_even_while_the_whole_cluster_shuts_down() {
+    let mut cluster = Cluster::of_single_roles();
+    cluster.until("all brokers are up", |cluster| cluster.running().all(|(_, node)| node.is_up()));
+    let request = about(Some(vec![topic(Some("orders"), Uuid::ZERO)]));
+    for (stopping, expected) in [(4..5, &[4][..]), (3..5, &[4, 5])] {
+        cluster.until("the brokers are fenced", |cluster| {
+            stopping.clone().for_each(|at| cluster.node(at).broker.membership.leave(cluster.now.mono));
+            let image = cluster.node(3).image();
+            let fenced = image.cluster.brokers.values().filter(|broker| broker.fenced);
+            fenced.map(|broker| broker.id.0 as usize - 1).eq(stopping.clone())
+        });
+        let listed = cluster.ask(3, 12, &request).brokers;
+        assert_eq!(listed.iter().map(|broker| broker.node_id.0).collect::<Vec<_>>(), expected);
+    }
+}
