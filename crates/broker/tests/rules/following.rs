@@ -262,6 +262,7 @@ const NOTHING: Answer<'static> = Answer {
     log_start: Offset(0),
     cleaned_by_all: Offset::NONE,
     purged: Offset::NONE,
+    is_purged_part_clean: false,
     records: &[],
 };
 

@@ -225,9 +225,12 @@ pub struct PartitionData<'a> {
     /// Milena's own, for repairs: the end of the responder's own hole at the fetch offset; -1 if not given.
     #[field(versions = "12+", tag = 20002, default = Offset(-1), ignorable)]
     pub hole_end: Offset,
-    /// Milena's own, for repairs: whether the responder leads, and `hole_end` is its verified log start offset.
+    /// Milena's own, for repairs: whether `hole_end` is the responder's verified log start offset.
     #[field(versions = "12+", tag = 20003, ignorable)]
     pub is_trimmed: bool,
+    /// Milena's own, for followers: whether the leader's log is known to be compacted up to `purged_offset`.
+    #[field(versions = "12+", tag = 20004, ignorable)]
+    pub is_purged_part_clean: bool,
     /// The aborted transactions that have records here, for `read_committed` consumers; null for others. With
     /// `hole_end`, those that overlap with the hole; null if they are unknown.
     #[field(nullable, default = Some(Default::default()), ignorable)]

@@ -125,6 +125,7 @@ struct Outcome {
     end: Offset,
     cleaned_by_all: Offset,
     purged: Offset,
+    is_purged_part_clean: bool,
     /// For a repair: where the records that this replica lacks end.
     hole_end: Offset,
     /// Whether those records were deleted on purpose.
@@ -156,6 +157,7 @@ impl Outcome {
             end: Offset::NONE,
             cleaned_by_all: Offset::NONE,
             purged: Offset::NONE,
+            is_purged_part_clean: false,
             hole_end: Offset::NONE,
             is_trimmed: false,
             diverging: EpochEndOffset::default(),
@@ -398,6 +400,7 @@ impl Waiting {
                 end: read.end,
                 cleaned_by_all: read.cleaned_by_all,
                 purged: read.purged,
+                is_purged_part_clean: read.is_purged_part_clean,
                 hole_end: Offset::NONE,
                 is_trimmed: false,
                 diverging: EpochEndOffset::default(),
@@ -503,6 +506,7 @@ impl Waiting {
                 log_start_offset: outcome.log_start,
                 cleaned_offset: outcome.cleaned_by_all,
                 purged_offset: outcome.purged,
+                is_purged_part_clean: outcome.is_purged_part_clean,
                 hole_end: outcome.hole_end,
                 is_trimmed: outcome.is_trimmed,
                 diverging_epoch: outcome.diverging,

@@ -90,6 +90,7 @@ pub(super) fn answer<'a>(data: &'a PartitionData<'_>) -> Answer<'a> {
         log_start: data.log_start_offset,
         cleaned_by_all: data.cleaned_offset,
         purged: data.purged_offset,
+        is_purged_part_clean: data.is_purged_part_clean,
         records: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
     }
 }

@@ -42,6 +42,8 @@ pub struct Answer<'a> {
     pub cleaned_by_all: Offset,
     /// How far the leader's log is purged of tombstones and markers; -1 if it does not say.
     pub purged: Offset,
+    /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
+    pub is_purged_part_clean: bool,
     /// Batches; the last one may be incomplete.
     pub records: &'a [u8],
 }
@@ -390,7 +392,7 @@ impl Partition {
                 Err(error) => Err(error.into()),
             };
         }
-        if from < answer.purged {
+        if answer.is_purged_part_clean {
             inner.log.note_copied_clean(from..answer.purged.min(inner.log.end()));
         }
         if may_be_purged {

@@ -235,6 +235,7 @@ impl Partition {
                 end: offset,
                 cleaned_by_all: Offset::NONE,
                 purged: Offset::NONE,
+                is_purged_part_clean: false,
                 is_repairing: false,
                 range: None,
                 aborted: Vec::new(),

@@ -117,6 +117,8 @@ pub struct Read {
     pub cleaned_by_all: Offset,
     /// [`storage::Log::purged`], for followers of a compacted log and for repairs; -1 otherwise.
     pub purged: Offset,
+    /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
+    pub is_purged_part_clean: bool,
     /// Whether the reader has to wait for a repair, which wakes it.
     pub is_repairing: bool,
     /// The records; `None` if there are none (yet).
@@ -579,6 +581,7 @@ impl Inner {
             end: self.last_offset(request.isolation),
             cleaned_by_all,
             purged,
+            is_purged_part_clean: request.offset < purged && purged <= self.log.first_dirty(),
             is_repairing: false,
             range: None,
             aborted: Vec::new(),
