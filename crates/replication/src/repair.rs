@@ -311,10 +311,13 @@ impl Search {
         from_start.filter(|hole| !hole.is_empty()).collect()
     }
 
-    /// An in-sync replica and its log start offset, if some of the missing offsets are not lost but were trimmed.
+    /// An in-sync replica that has trimmed some of the missing offsets, and the end of those. `None` while another
+    /// source may still have them, because a log start that an earlier release left can also hide a loss.
     #[must_use]
     pub fn trimmed(&self) -> Option<(BrokerId, Offset)> {
-        self.trimmed_to.filter(|(_, start)| self.missing().first().is_some_and(|hole| hole.start < *start))
+        let (id, start) = self.trimmed_to.filter(|_| self.unavailable.is_empty())?;
+        let last = self.missing().into_iter().rfind(|hole| hole.start < start)?;
+        Some((id, last.end.min(start)))
     }
 
     /// The sources that may have the missing offsets, but did not tell. Only without any are those offsets lost.

@@ -186,3 +186,16 @@ fn only_a_verified_log_start_shows_that_a_hole_was_trimmed() {
         assert_eq!((search.trimmed(), search.next_request()), (expected, Some((replica(0), Offset(4)))));
     }
 }
+
+#[test]
+fn a_hole_is_not_trimmed_while_a_source_may_have_it() {
+    let wanted = Wanted { holes: Vec::from([Offset(2)..Offset(4)]), log_start: Offset(0), compaction: None };
+    for (other, expected) in
+        [(Response::Unavailable, None), (Response::Lacks { until: Offset(9) }, Some((BrokerId(0), Offset(4))))]
+    {
+        let mut search = Search::new(wanted.clone(), Mode::Merge, vec![replica(0), replica(1)]);
+        search.take(Response::Trimmed { log_start: Offset(8) }, &Exact);
+        search.take(other, &Exact);
+        assert_eq!(search.trimmed(), expected);
+    }
+}
