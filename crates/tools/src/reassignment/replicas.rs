@@ -59,6 +59,7 @@ pub struct ReplicasPlan {
     pub(super) is_applied: bool,
     topic_id: Uuid,
     min_isr: usize,
+    is_forced: bool,
     /// `None` if no assignment changes.
     execution: Option<Execution>,
 }
@@ -110,7 +111,8 @@ impl ReplicasPlan {
         integrity::check_logs_open(admin, cluster, &moves).await.map_err(rejected)?;
         let mut warnings = placement::warnings(cluster, name, &moves, min_isr);
         warnings.extend(integrity.check_remaining_replicas(&moves).map_err(rejected)?);
-        if !matches!(wanted, Wanted::Brokers { force: true, .. }) {
+        let is_forced = matches!(wanted, Wanted::Brokers { force: true, .. });
+        if !is_forced {
             integrity.check_awaited_brokers(&moves).map_err(rejected)?;
         }
         let election = match placement::election(cluster, name, wanted) {
@@ -133,6 +135,7 @@ impl ReplicasPlan {
             is_applied: false,
             topic_id: topic.id,
             min_isr,
+            is_forced,
             execution: None,
         })
     }
@@ -175,7 +178,11 @@ impl ReplicasPlan {
         let shrinking = self.moves.changes.values().filter(|one| one.from.iter().any(|id| !one.to.contains(id)));
         let brokers = shrinking.flat_map(|one| one.from.iter().copied()).collect::<SortedSet<_>>();
         let brokers = brokers.into_iter().filter(|id| snapshot.up.contains(id)).collect::<Vec<_>>();
-        Integrity::fetch(admin, &topic, &brokers).await?.check_remaining_replicas(&self.moves).map(drop).about(resource)
+        let integrity = Integrity::fetch(admin, &topic, &brokers).await?;
+        if !self.is_forced {
+            integrity.check_awaited_brokers(&self.moves).about(Resource::topic(&self.topic))?;
+        }
+        integrity.check_remaining_replicas(&self.moves).map(drop).about(resource)
     }
 }
 
