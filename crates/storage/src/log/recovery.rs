@@ -309,7 +309,9 @@ impl Log {
             self.shared.suspect(&self.dir, None);
         }
         self.producers.remove_expired(input.now, self.config.producer_id_expiration_ms);
-        if !input.clean && self.size() > 0 && last <= self.end {
+        // The snapshot at the start of a segment is synced, and may be the only record of an open transaction.
+        let is_saved = || super::snapshots::read(&self.shared, &self.dir, last).map(|found| found.is_some());
+        if !input.clean && self.size() > 0 && (last < self.end || last == self.end && !is_saved()?) {
             let path = Kind::Snapshot.path(&self.dir, self.end);
             match write_file(&*self.shared.disk, &path, &self.producers.to_snapshot()) {
                 // This file only saves work later. Without it, the log can be read although the disk is full.

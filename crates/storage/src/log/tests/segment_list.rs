@@ -182,3 +182,18 @@ fn a_rollback_with_retention_and_compaction_is_not_a_loss() {
         assert_eq!(holes(&node.open(config(true))), [(bases[1], bases[2])], "the files are trusted only once");
     }
 }
+
+#[test]
+fn recovery_does_not_rewrite_the_synced_snapshot_of_a_segment() {
+    for seed in 0..8 {
+        let disk = FaultDisk::new(seed);
+        let (mut node, mut log) = filled(&disk, false);
+        log.roll(log.end(), NOW).unwrap();
+        sync(&mut log, SyncScope::Checkpoint);
+        let name = format!("{:020}.snapshot", log.end().0);
+        let synced = node.file(&name);
+        drop(log);
+        drop(open_replicated(&mut node, config(false)));
+        assert_eq!(after_power_cut(&node, &disk).file(&name), synced, "seed {seed}");
+    }
+}
