@@ -281,6 +281,7 @@ impl World {
                 None => faults.has_lost_index = true,
             }
             faults.has_lost_end |= last.is_some_and(|last| **last == *file.name);
+            faults.is_outdated |= faults.has_lost_end && !newer.is_empty();
             faults.is_outdated |=
                 committed.is_compacted || !committed.discarded.is_empty() && committed.may_have_gaps();
         }

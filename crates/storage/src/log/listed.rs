@@ -54,6 +54,12 @@ pub(super) struct Expectation {
     is_complete: bool,
 }
 
+impl Expectation {
+    pub(super) fn has_lost_list(&self) -> bool {
+        self.is_complete && self.saved.is_none()
+    }
+}
+
 impl Log {
     /// Reads the list, and makes `listing` agree with it. Raises the recovery point to the end of the listed segments.
     pub(super) fn load_list(
@@ -258,8 +264,11 @@ impl Log {
         for segment in sealed {
             match listed.segments.get(&segment.base).filter(|seal| seal.next == segment.next) {
                 Some(seal) => self.compare_segment(segment, seal)?,
-                // It may have values whose tombstones are gone.
-                None if segment.gaps && segment.size > 0 && restored_to >= Some(segment.base) => {
+                // A backup may have values whose tombstones are gone, and may end with records that were truncated later.
+                None if segment.size > 0
+                    && (segment.gaps && restored_to >= Some(segment.base)
+                        || input.is_replicated && restored_to == Some(segment.base)) =>
+                {
                     self.add_replaced(segment)
                 }
                 None if is_complete => self.verify_unlisted(segment, input, warnings)?,

@@ -11,7 +11,6 @@ use protocol::types::{LeaderEpoch, Offset};
 use super::{Damage, Log, OpenError, OpenInput};
 use crate::{
     Checkpoint,
-    epochs::LeaderEpochs,
     scan::{Flaw, chain::Cursor, torn::may_be_torn},
     segment::Segment,
 };
@@ -70,23 +69,6 @@ impl Log {
         }
         let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
         Ok(Some(LostEnd { end, epoch, expected, was_synced: false }))
-    }
-
-    /// Reads the missing leader epochs from the batches if the checkpoint, `stored`, is older than the synced records.
-    /// That happens when a backup is copied over a directory that keeps its later segments.
-    pub(super) fn complete_epochs(&mut self, stored: LeaderEpochs, input: &OpenInput) -> Result<(), OpenError> {
-        let Some(known) = stored.entries().last().copied() else { return Ok(()) };
-        let mut found = self.epochs.entries().iter();
-        if !found.any(|entry| entry.epoch > known.epoch && entry.start < input.recovery_point) {
-            return Ok(());
-        }
-        self.epochs = stored;
-        self.epoch_trust.exact_from = self.end;
-        let segments = std::mem::take(&mut self.segments);
-        let mut later = segments.iter().filter(|segment| segment.next > known.start);
-        let result = later.try_for_each(|segment| self.note_epochs(segment, segment.next));
-        self.segments = segments;
-        result
     }
 
     /// The hole that includes the record just below `offset`, if there is one.

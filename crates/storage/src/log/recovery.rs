@@ -67,6 +67,7 @@ use crate::{
 
 mod error;
 mod index;
+mod leader_epochs;
 mod producers;
 
 pub use error::{OpenError, OpenWarning};
@@ -247,6 +248,9 @@ impl Log {
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
         }
+        if expected.has_lost_list() {
+            self.confirm_epochs()?;
+        }
         self.compare_with_list(expected, input, &listing, warnings)?;
         let first = self.segments[0].base;
         match (self.config.tiers, input.start) {
@@ -396,21 +400,6 @@ impl Log {
         Ok(listing)
     }
 
-    fn load_epochs(&mut self, warnings: &mut Vec<OpenWarning>) -> Result<LeaderEpochs, OpenError> {
-        let path = self.dir.join(epochs::FILE_NAME);
-        match read_file(&*self.shared.disk, &path, SMALL_FILE_MAX) {
-            Ok(bytes) => match LeaderEpochs::from_bytes(&bytes) {
-                Ok(epochs) => return Ok(epochs),
-                Err(error) => warnings.push(OpenWarning::Ignored { path, reason: error.to_string() }),
-            },
-            Err(error) if error.is_unreadable() => {}
-            Err(error) => return Err(error.into()),
-        }
-        // Rebuild the epochs from all batches: `load_segments` sees that there are none.
-        self.sync.epochs_changed = true;
-        Ok(LeaderEpochs::default())
-    }
-
     fn load_segments(
         &mut self,
         input: &OpenInput,
@@ -528,27 +517,6 @@ impl Log {
         Ok(bytes)
     }
 
-    /// Reads the epochs below the first known one from the batches. If a crash has lost a new log start offset, the start
-    /// moves back, but the epochs may already have been truncated.
-    fn restore_earlier_epochs(&mut self) -> Result<(), OpenError> {
-        let start = self.segments[0].base.max(self.start);
-        let Some(first) = self.epochs.entries().first().copied().filter(|first| first.start > start) else {
-            return Ok(());
-        };
-        let later = std::mem::take(&mut self.epochs);
-        let (segments, was_changed) = (std::mem::take(&mut self.segments), self.sync.epochs_changed);
-        let noted = segments.iter().try_for_each(|segment| self.note_epochs(segment, first.start));
-        self.segments = segments;
-        for entry in later.entries() {
-            self.epochs.assign(entry.epoch, entry.start);
-        }
-        self.sync.epochs_changed = was_changed || self.epochs != later;
-        if self.epochs != later {
-            self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(first.start);
-        }
-        noted
-    }
-
     /// Reads a segment and rebuilds its index. Unless the epochs of `all` its batches are needed, it begins at the last
     /// saved entry of the index.
     fn scan(
@@ -602,7 +570,6 @@ impl Log {
             if input.is_replicated && input.lineage.is_some() { Unsynced::LostSectors } else { Unsynced::Torn };
         let chain = Chain::new(&*file, from, size, known, saved.anchors(&shared, &dir, size));
         let mut chain = chain.with_epochs(&epochs).with_unsynced(unsynced);
-        let mut follows_hole = false;
         let flaw = loop {
             match chain.step()? {
                 Link::Batch(found) if input.has_corrupt_tail && found.header.next_offset() > input.recovery_point => {
@@ -624,10 +591,6 @@ impl Log {
                         self.sync.epochs_changed |= self.epochs.truncate_end(end);
                         if self.epochs.latest().is_none_or(|latest| latest < epoch) {
                             self.assign_epoch(epoch, base);
-                            if follows_hole {
-                                // The epoch may have begun within the hole, which only its repair can show.
-                                self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(base);
-                            }
                         }
                     }
                     if self.epochs.epoch_of(base).is_some_and(|known| known != epoch) {
@@ -635,13 +598,13 @@ impl Log {
                     }
                     segment.note(header, self.config.index_interval_bytes);
                     self.shared.recovered.add(found.end() - looked_at);
-                    (looked_at, end, follows_hole) = (found.end(), header.next_offset(), false);
+                    (looked_at, end) = (found.end(), header.next_offset());
                 }
                 Link::Hole(hole) if input.has_corrupt_tail && hole.offsets.start >= input.recovery_point => {
                     break Some(hole.flaw);
                 }
                 Link::Hole(hole) => {
-                    (end, follows_hole) = (hole.offsets.end, true);
+                    end = hole.offsets.end;
                     segment.note_hole(hole);
                 }
                 Link::End => break None,
@@ -727,31 +690,6 @@ impl Log {
         };
         let stale_files = Vec::from_iter(input.is_shortened.then(|| self.dir.join(active_index::FILE_NAME)));
         Ok(has_expected_end.then_some(Scanned { next: segment.next, segment, flaw: None, stale_files }))
-    }
-
-    /// Takes the epochs from the batches of a segment, up to the offset `end`.
-    pub(super) fn note_epochs(&mut self, segment: &Segment, end: Offset) -> Result<(), OpenError> {
-        if segment.base >= end {
-            return Ok(());
-        }
-        let (shared, dir) = (Arc::clone(&self.shared), self.dir.clone());
-        let (file, view) = (segment.file(&shared, &dir)?, segment.view(Expected::HEADERS_ONLY));
-        let mut chain = view.chain(&shared, &dir, &*file, view.start())?;
-        loop {
-            match chain.step()? {
-                Link::Batch(found) if found.header.base_offset >= end => return Ok(()),
-                Link::Batch(found) => {
-                    let (epoch, latest) = (found.header.partition_leader_epoch, self.epochs.latest());
-                    if epoch > latest.unwrap_or(LeaderEpoch::NONE) {
-                        self.assign_epoch(epoch, found.header.base_offset);
-                    } else if Some(epoch) < latest {
-                        self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(found.header.next_offset());
-                    }
-                }
-                Link::Hole(hole) => _ = segment.add_hole(&self.shared, &self.dir, hole),
-                Link::End | Link::Torn { .. } => return Ok(()),
-            }
-        }
     }
 
     /// Loads the last segment again after its file was truncated to `size` bytes, at the offset `end`.

@@ -12,7 +12,7 @@ use crate::{
     names::Kind,
     scan::{
         Flaw,
-        chain::{Hole, Link},
+        chain::{Expected, Hole, Link},
     },
     segment::Segment,
 };
@@ -66,7 +66,7 @@ impl Log {
     /// The offset after the last batch of a segment, intact or not.
     fn end_of_batches(&self, segment: &Segment) -> Result<Offset, DiskError> {
         let (file, mut end) = (segment.file(&self.shared, &self.dir)?, segment.base);
-        let view = segment.view(Offset::ZERO);
+        let view = segment.view(Expected::HEADERS_ONLY);
         let mut chain = view.chain(&self.shared, &self.dir, &*file, view.start())?;
         loop {
             match chain.step()? {

@@ -197,3 +197,42 @@ fn recovery_does_not_rewrite_the_synced_snapshot_of_a_segment() {
         assert_eq!(after_power_cut(&node, &disk).file(&name), synced, "seed {seed}");
     }
 }
+
+#[test]
+fn leader_epochs_are_verified_again_after_the_list_was_lost() {
+    for lost in [&[FILE_NAME][..], &[FILE_NAME, crate::epochs::FILE_NAME]] {
+        let disk = FaultDisk::new(1);
+        let (mut node, log) = filled(&disk, false);
+        node.stop(log);
+        unlink(&node, |name| lost.contains(&name));
+        let mut log = open_replicated(&mut node, config(false));
+        disk.flip_bit(&node.path("00000000000000000000.log"), 15, 0);
+        content(&node, &mut log);
+        assert_eq!(holes(&log), [(Offset(0), Offset(1))], "{lost:?}");
+    }
+}
+
+#[test]
+fn a_log_knows_how_far_it_is_compacted_after_losing_its_list_or_its_end() {
+    for loses_end in [false, true] {
+        let (mut node, log) = filled(&FaultDisk::new(1), true);
+        let (before, active) = ((log.first_dirty(), log.purged()), log.segment_bases().last().unwrap());
+        assert!(before.1 < before.0);
+        node.stop(log);
+        let dir = if loses_end {
+            delete_segment(&node, active);
+            let dir = node.start();
+            let Err(OpenError::LostEnd(lost)) = dir.open_replicated_log(&partition(), TOPIC_ID, config(true), NOW)
+            else {
+                panic!("the end is not lost")
+            };
+            dir.accept_lost_end(&partition(), lost, false, TOPIC_ID).unwrap();
+            dir
+        } else {
+            unlink(&node, |name| name == FILE_NAME);
+            node.start()
+        };
+        let (log, _) = dir.open_replicated_log(&partition(), TOPIC_ID, config(true), NOW).unwrap();
+        assert_eq!((log.first_dirty(), log.purged()), before, "lost end: {loses_end}");
+    }
+}
