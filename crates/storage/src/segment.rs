@@ -106,6 +106,8 @@ pub(crate) struct Flags {
     pub(crate) has_holes: AtomicBool,
     /// Whether the segment may have gaps, and has neither an intact index nor the listed digest.
     is_unverifiable: AtomicBool,
+    /// Whether a read has checked the digest of a segment that [lacks anchors](SegmentView::lacks_anchors).
+    pub(crate) has_checked_digest: AtomicBool,
     /// Whether an index file is corrupt or missing, or has no checksum yet.
     pub(crate) needs_reindex: AtomicBool,
     /// Whether a page of the index was unreadable while the segment was active. Only the index of a sealed segment can

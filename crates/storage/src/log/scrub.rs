@@ -4,7 +4,10 @@
 //! unless this process has only just appended them. Results are not cached: the kernel may drop a page at any time, and
 //! read it from the disk again.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::Ordering},
+};
 
 use protocol::{bugs, types::Offset};
 
@@ -189,8 +192,8 @@ impl Scrub {
     /// Returns where to continue; `None` at the end of the segment.
     pub(super) fn verify_batches(&mut self, budget: u64) -> Option<Cursor> {
         let is_damaged = !self.view.holes.is_empty();
-        let (found, inside) = self.follow(&*self.file, budget).unwrap_or_else(|_| {
-            let followed = self.follow(&TolerantFile(Arc::clone(&self.file)), budget);
+        let (found, inside) = self.follow(&self.view, &*self.file, budget).unwrap_or_else(|_| {
+            let followed = self.follow_tolerantly(budget);
             // The index cannot be read at the moment, so nothing is known.
             self.has_failed = followed.is_err();
             let (mut found, inside) = followed.unwrap_or_default();
@@ -207,8 +210,25 @@ impl Scrub {
         inside
     }
 
-    fn follow(&self, file: &dyn DiskFile, budget: u64) -> Result<(Vec<Hole>, Option<Cursor>), DiskError> {
-        let (view, limit) = (&self.view, self.view.known.limit);
+    /// Like [`follow`](Self::follow), for a file that has bad sectors or was truncated.
+    fn follow_tolerantly(&self, budget: u64) -> Result<(Vec<Hole>, Option<Cursor>), DiskError> {
+        // The missing end must not read as zeros, because a batch may really end with some.
+        let size = self.file.size().map_or(self.view.size, |size| size.clamp(self.from.position, self.view.size));
+        let mut view = self.view.clone();
+        view.size = size;
+        view.known.is_truncated |= size < self.view.size;
+        let (mut found, inside) = self.follow(&view, &TolerantFile(Arc::clone(&self.file)), budget)?;
+        found.iter_mut().filter(|hole| hole.positions.end == size).for_each(|hole| hole.positions.end = self.view.size);
+        Ok((found, inside))
+    }
+
+    fn follow(
+        &self,
+        view: &SegmentView,
+        file: &dyn DiskFile,
+        budget: u64,
+    ) -> Result<(Vec<Hole>, Option<Cursor>), DiskError> {
+        let limit = view.known.limit;
         let mut chain = view.chain(&self.shared, &self.dir, file, self.from)?.with_epochs(&self.epochs);
         if let Some(until) = self.until {
             chain = chain.verifying_to(until);
@@ -232,8 +252,19 @@ impl Scrub {
         };
         if chain.has_missed_anchors() {
             view.distrust_index();
-            if view.digest().is_some() && Digest::of(file, view.size)? != view.digest() {
+        }
+        // Until its reindex, a segment of an earlier release is checked by its first read, and by each scrub.
+        let is_due = if self.until.is_some() {
+            !view.flags.has_checked_digest.load(Ordering::Relaxed)
+        } else {
+            inside.is_none()
+        };
+        if chain.has_missed_anchors() || view.lacks_anchors() && view.digest().is_some() && is_due {
+            if view.contradicts_digest(file)? {
                 found.push(view.unverifiable());
+            } else {
+                view.flags.has_checked_digest.store(true, Ordering::Relaxed);
+                view.flags.want_reindex(&self.shared, &self.dir);
             }
         }
         found.retain(|hole| !view.holes.iter().any(|known| known.covers(hole)));

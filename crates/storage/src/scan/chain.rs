@@ -160,6 +160,7 @@ pub(crate) struct Chain<'a> {
     /// If set, the CRCs of batches that end beyond this position are not checked.
     verified_to: Option<u64>,
     unsynced: Unsynced,
+    needs_anchors: bool,
 }
 
 impl<'a> Chain<'a> {
@@ -183,6 +184,7 @@ impl<'a> Chain<'a> {
             epochs: None,
             verified_to: None,
             unsynced: Unsynced::Torn,
+            needs_anchors: true,
         }
     }
 
@@ -201,6 +203,11 @@ impl<'a> Chain<'a> {
     /// Also verifies the leader epochs of the batches below the mark.
     pub(crate) fn with_epochs(self, epochs: &'a EpochCheck) -> Self {
         Self { epochs: Some(epochs), ..self }
+    }
+
+    /// Accepts batches by their CRCs and order alone, to salvage a compacted segment that an operator gives up.
+    pub(crate) fn without_anchors(self) -> Self {
+        Self { needs_anchors: !self.known.gaps, ..self }
     }
 
     pub(crate) fn with_unsynced(self, unsynced: Unsynced) -> Self {
@@ -337,7 +344,7 @@ impl<'a> Chain<'a> {
             _ if bugs::on("offsets-are-not-anchored") => true,
             Some(matches) => matches,
             None if header.base_offset == self.next => true,
-            None if self.next >= mark => !contiguous,
+            None if self.next >= mark || !self.needs_anchors => !contiguous,
             None => self.anchors.layout_at(found.position) == Layout::Unknown && self.is_ordered_from(found)?,
         })
     }
@@ -367,7 +374,8 @@ impl<'a> Chain<'a> {
     fn broken(&mut self, mut from: Cursor, mut flaw: Flaw) -> Result<Link, DiskError> {
         let mark = self.known.mark;
         if let Some(held) = self.held.take() {
-            let is_accepted_by_order = held.from.next >= mark && held.found.header.base_offset > held.from.next;
+            let is_accepted_by_order =
+                (held.from.next >= mark || !self.needs_anchors) && held.found.header.base_offset > held.from.next;
             let is_overlapped = matches!(flaw, Flaw::Offsets { base, .. } if base > held.from.next && base < from.next);
             let is_before_hole = held.found.end() < from.position;
             if !is_before_hole && !self.walk.crc_is_valid(&held.found)? {

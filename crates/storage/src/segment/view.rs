@@ -74,9 +74,10 @@ impl SegmentView {
         self.known.gaps && self.layout == Layout::Unknown
     }
 
-    /// Whether only the digest can verify its offsets, until it is reindexed.
-    fn depends_on_digest(&self) -> bool {
-        self.lacks_anchors() && self.digest().is_some()
+    /// Whether an offset or leader epoch has changed. An invalid header prevents that check, and is a hole by itself.
+    pub(crate) fn contradicts_digest(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
+        let Some(expected) = self.digest().filter(|_| !self.known.is_truncated) else { return Ok(false) };
+        Ok(Digest::of(file, self.size)?.is_some_and(|found| found != expected))
     }
 
     /// The hole of a segment of which no batch can be verified.
@@ -93,7 +94,7 @@ impl SegmentView {
         from: Cursor,
     ) -> Result<Chain<'a>, DiskError> {
         let source = PageSource::new(dir, self.known.base);
-        let anchors = if self.layout == Layout::Indexed || self.depends_on_digest() {
+        let anchors = if self.layout == Layout::Indexed {
             let index = self.index(shared, dir, || Ok(file))?;
             Anchors::new(index.layout, source, || Ok(Some(index)))
         } else {
@@ -108,7 +109,7 @@ impl SegmentView {
         })
     }
 
-    /// The index, from the cache or its files. If they cannot verify the segment, it is rebuilt from the batches.
+    /// The index, from the cache or its files. If they are corrupt or missing, it is rebuilt from the batches.
     pub(crate) fn index<'a, F: std::ops::Deref<Target = dyn DiskFile + 'a>>(
         &self,
         shared: &Shared,
@@ -118,7 +119,7 @@ impl SegmentView {
         if let Some(index) = self.index.get() {
             return Ok(index);
         }
-        let stored = if self.depends_on_digest() { None } else { self.read_index(shared, dir)? };
+        let stored = self.read_index(shared, dir)?;
         let index = stored.map_or_else(|| self.rebuild_index(shared, dir, &*open()?), Ok)?;
         shared.indexes.put(&self.index, Arc::clone(&index));
         Ok(index)

@@ -88,7 +88,7 @@ impl Log {
         let epochs = repair.epochs.clone();
         let known = Expected::sealed(segment.base..segment.next, segment.gaps);
         let (start, anchors) = (Cursor { position: 0, next: segment.base }, Anchors::none(Layout::Unknown));
-        let mut chain = Chain::new(&*file, start, segment.size, known, anchors).with_epochs(&epochs);
+        let mut chain = Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs);
         loop {
             match chain.step()? {
                 Link::Batch(found) if found.header.base_offset >= next && found.header.next_offset() <= offsets.end => {

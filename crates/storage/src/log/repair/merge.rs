@@ -65,6 +65,10 @@ impl Merge<'_> {
             target.shared.suspect(&target.dir, Some(view.known.base));
             CleanError::Aborted
         };
+        let is_replaced = view.holes.iter().any(|hole| hole.covers(&view.unverifiable()));
+        if view.lacks_anchors() && !is_replaced && view.contradicts_digest(&**file)? {
+            return Err(abort());
+        }
         let chain = view.chain(&target.shared, &target.dir, &**file, view.start())?;
         let mut chain = chain.with_epochs(epochs).reading_contents();
         loop {

@@ -112,6 +112,61 @@ fn the_batches_between_corrupt_payloads_are_served() {
     }
 }
 
+/// A stopped log whose only sealed segment has gaps, and the size of each batch.
+fn sealed(disk: &FaultDisk) -> (Node, LogConfig, usize) {
+    let (mut node, config) = (Node::new(disk), LogConfig { compact: true, ..LogConfig::default() });
+    let mut log = node.open(config);
+    COMPACTED.into_iter().for_each(|offset| append_at(&mut log, offset));
+    log.roll(log.end(), NOW).unwrap();
+    let size = log.size() as usize / COMPACTED.len();
+    node.stop(log);
+    (node, config, size)
+}
+
+fn served(node: &Node, log: &mut Log) -> Vec<i64> {
+    content(node, log).batches.iter().map(|(offsets, _)| offsets.start.0).collect()
+}
+
+#[test]
+fn a_segment_of_the_previous_release_is_verified_by_its_digest_until_it_is_reindexed() {
+    for (is_reindexed, expected) in [(false, &[][..]), (true, &[1, 3, 4, 5, 11, 12])] {
+        let disk = FaultDisk::new(1);
+        let (mut node, config, size) = sealed(&disk);
+        let list = String::from_utf8(node.file(crate::segment_list::FILE_NAME)).unwrap();
+        let text = list.rsplit_once("\nend ").unwrap().0.replace(" +", " ");
+        let list = format!("{text}\nend {:08x}\n", crc32c::crc32c(text.as_bytes()));
+        write_file(&disk, &node.path(crate::segment_list::FILE_NAME), list.as_bytes()).unwrap();
+        let mut log = node.open(config);
+        if is_reindexed {
+            assert_eq!(served(&node, &mut log), COMPACTED);
+            reindex(&mut log);
+        }
+        disk.flip_bit(&node.path(FILE), 4 * size + 7, 0);
+        assert_eq!(served(&node, &mut log), expected);
+    }
+}
+
+#[test]
+fn a_discard_keeps_the_intact_batches_of_a_segment_without_anchors() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config, size) = sealed(&disk);
+    unlink(&node, |name| name.ends_with(".index"));
+    disk.flip_bit(&node.path(FILE), 3 * size + 16, 0);
+    let mut log = node.open(config);
+    assert!(served(&node, &mut log).is_empty());
+    repair(&mut log, &Vec::new(), &(Offset(0)..Offset(13)), true);
+    assert_eq!(served(&node, &mut log), [1, 3, 4, 8, 11, 12]);
+}
+
+#[test]
+fn a_file_that_loses_only_its_final_zeros_has_a_hole() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config, size) = sealed(&disk);
+    let mut log = node.open(config);
+    disk.open(&node.path(FILE), Open::Existing).unwrap().truncate(7 * size as u64 - 1).unwrap();
+    assert_eq!(served(&node, &mut log), COMPACTED[..6]);
+}
+
 #[test]
 fn known_bugs_are_seen() {
     bugs::are_noticed(&[("offsets-are-not-anchored", a_wrong_base_offset_costs_only_its_own_batch)]);

@@ -57,7 +57,7 @@ impl Chain<'_> {
         let mut budget = (self.bound().position - from.position).saturating_mul(SEARCH_FACTOR);
         let mut position = from.position + 1;
         while let Some(found) = self.next_intact(position, from.next.plus(1), &mut budget)? {
-            if position == from.position + 1 && self.is_successor(from, &found)? {
+            if !self.needs_anchors || position == from.position + 1 && self.is_successor(from, &found)? {
                 return Ok(Some(found));
             }
             let run = self.follow(found, Order::Contiguous)?;
