@@ -138,6 +138,9 @@ impl World {
                 let batch = segment.batches.iter().rfind(|batch| batch.offsets.start == committed.end())?;
                 Some(segment.parse(batch))
             });
+            if found.as_ref().is_none_or(|batch| batch.record_count == 0) && committed.skip_abandoned() {
+                continue;
+            }
             let Some(batch) = found.filter(|batch| batch.next_offset().0 <= high_watermark) else { return Ok(()) };
             committed.commit(&batch)?;
             let topic = committed.topic;

@@ -2,7 +2,8 @@
 //! both race with repairs.
 //!
 //! It also asks brokers to discard their holes, whether the records are lost or not: a broker must never give up a
-//! record that still exists. After the faults it does so only if records may be lost.
+//! record that still exists. After the faults it does so only if records may be lost. That includes uncommitted
+//! ones: if no follower is known to have all committed records, the cluster cannot tell the difference.
 
 use protocol::{
     ErrorCode,
@@ -48,8 +49,10 @@ impl Operator {
     fn act(&mut self, cx: &mut Cx<'_>) {
         let ledger = &cx.history.ledger;
         let log = cx.rng.usize(..ledger.logs.len());
-        let holes =
-            ledger.holes.iter().filter(|hole| !cx.is_ending || ledger.has_lost_records(&ledger.logs[hole.log].name));
+        let is_uncommitted = |hole: &Hole| hole.offsets.start >= ledger.logs[hole.log].end();
+        let holes = ledger.holes.iter().filter(|hole| {
+            !cx.is_ending || is_uncommitted(hole) || ledger.has_lost_records(&ledger.logs[hole.log].name)
+        });
         let hole = cx.rng.choice(holes.collect::<Vec<_>>()).cloned();
         match (cx.rng.u8(..6), hole) {
             (0, _) if !cx.is_ending => self.trim(log, cx),
@@ -91,7 +94,9 @@ impl Operator {
     fn discard(&mut self, hole: Hole, cx: &mut Cx<'_>) {
         if self.links.reach(cx, hole.broker) {
             cx.note(format_args!("operator discards {hole:?}"));
-            cx.history.ledger.logs[hole.log].discarded.push(hole.offsets.clone());
+            let committed = &mut cx.history.ledger.logs[hole.log];
+            committed.discarded.push(hole.offsets.clone());
+            committed.abandoned.extend((hole.offsets.start >= committed.end()).then(|| hole.offsets.clone()));
             let request = delete_records(
                 cx,
                 hole.log,

@@ -42,6 +42,8 @@ pub(crate) struct CommittedLog {
     pub(crate) trim_acknowledged: i64,
     /// The offsets that the operator has asked to discard.
     pub(crate) discarded: Vec<Range<i64>>,
+    /// Those of them that were never committed, and of which the simulator has destroyed the only copy.
+    pub(crate) abandoned: Vec<Range<i64>>,
     /// By offset.
     records: Vec<Record>,
     /// The offset of the newest record of each key.
@@ -125,6 +127,23 @@ impl CommittedLog {
             });
         }
         if self.end() == offsets.end { Ok(()) } else { Err(format!("the new batch {offsets:?} lacks records")) }
+    }
+
+    /// Passes the offset at [`end`](Self::end) if it was abandoned, and returns whether it was.
+    pub(crate) fn skip_abandoned(&mut self) -> bool {
+        let offset = self.end();
+        let is_abandoned = self.abandoned.iter().any(|offsets| offsets.contains(&offset));
+        self.records.extend(is_abandoned.then(|| Record {
+            key: None,
+            value: None,
+            timestamp: Timestamp::NONE,
+            batch: Batch { offsets: offset..offset + 1, epoch: LeaderEpoch::NONE, crc: 0 },
+            is_marker: false,
+            is_aborted: false,
+            is_superseded: false,
+            may_be_lost: true,
+        }));
+        is_abandoned
     }
 
     /// Compares a batch with what was committed at its offsets, and returns the offsets of its records.
