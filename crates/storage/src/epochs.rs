@@ -110,12 +110,14 @@ impl LeaderEpochs {
         // Epochs that were rebuilt without the oldest segments have no earlier entry.
         let before = at.checked_sub(1).map(|before| self.0[before]);
         match self.0.get(at).map(|next| next.epoch) {
-            _ if epoch < LeaderEpoch(0) || before.is_some_and(|it| it.epoch >= epoch || it.start == offset) => {
-                return false;
-            }
+            _ if epoch < LeaderEpoch(0) || before.is_some_and(|it| it.epoch >= epoch) => return false,
             Some(next) if next == epoch => self.0[at].start = offset,
             Some(next) if next > epoch => self.0.insert(at, EpochEntry { epoch, start: offset }),
             _ => return false,
+        }
+        // The epoch that began at the same offset turns out to have no records.
+        if before.is_some_and(|it| it.start == offset) {
+            self.0.remove(at - 1);
         }
         true
     }
@@ -205,6 +207,15 @@ mod tests {
         assert!(known.assign(LeaderEpoch(4), Offset(13)));
         assert!(!known.assign(LeaderEpoch(4), Offset(20)));
         assert_eq!(known.to_bytes(), b"0\n2\n0 0\n4 13\n");
+    }
+
+    #[test]
+    fn a_repaired_batch_replaces_an_epoch_without_records() {
+        for (epoch, expected) in [(2, &[(0, 0), (2, 5), (3, 9)][..]), (3, &[(0, 0), (3, 5)])] {
+            let mut known = epochs(&[(0, 0), (1, 5), (3, 9)]);
+            assert!(known.insert(LeaderEpoch(epoch), Offset(5)));
+            assert_eq!(known, epochs(expected));
+        }
     }
 
     #[test]
