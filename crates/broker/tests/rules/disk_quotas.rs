@@ -42,7 +42,10 @@ fn interrupted_swap(changes: u64) -> TestNode {
     node.disk.before_rename(".cleaned", move || disk.fill_after(changes, u64::MAX));
     // Otherwise the log would be reopened at once, if its recovery needs no space.
     node.left_out.set("loader");
-    node.pass_ms(15_000);
+    // Compaction waits for the grace period that follows every start.
+    for ms in [600_000, 15_000] {
+        node.pass_ms(ms);
+    }
     assert_eq!(node.node.trouble(), None, "after {changes} changes");
     node
 }

@@ -178,7 +178,7 @@ fn deleting_the_old_files_of_a_replica_that_then_leads_loses_nothing() {
 }
 
 #[test]
-fn only_the_leader_tells_a_repair_that_records_were_trimmed() {
+fn every_replica_tells_a_repair_that_records_were_trimmed() {
     let mut cluster = segmented();
     let topics =
         vec![DeleteRecordsTopic { name: TOPIC.into(), partitions: vec![DeleteRecordsPartition::before(0, Offset(2))] }];
@@ -186,7 +186,7 @@ fn only_the_leader_tells_a_repair_that_records_were_trimmed() {
     for at in 0..3 {
         let request = FetchRequest { is_repair: true, ..fetch_request(&[(TOPIC, &[fetch_partition(0, 0)])]) };
         let data = only_fetched(cluster.ask(at, 12, &request));
-        assert_eq!((data.hole_end, data.is_trimmed), (Offset(2), at == 0));
+        assert_eq!((data.hole_end, data.is_trimmed), (Offset(2), true));
     }
 }
 
