@@ -87,7 +87,8 @@ pub(crate) fn parse_file_name(name: &str) -> FileName {
     if name.starts_with(OUTDATED_PREFIX) {
         return FileName::Outdated;
     }
-    let is_ours = |name: &str| name.starts_with("milena.repair-") || matches!(name, "milena.segments" | "milena.active-index");
+    let is_ours =
+        |name: &str| name.starts_with("milena.repair-") || matches!(name, "milena.segments" | "milena.active-index");
     if name.strip_suffix(".tmp").is_some_and(|name| {
         is_ours(name)
             || matches!(

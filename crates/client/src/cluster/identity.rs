@@ -1,8 +1,8 @@
 //! Verifies that an advertised address leads to the cluster that advertised it.
 //!
 //! Behind a port mapping or a tunnel, `localhost:9092` may belong to another cluster, which would execute our requests.
-//! The bootstrap servers define which cluster the user means. KIP-1242 adds a similar check to ApiVersions, but Metadata
-//! also works with older brokers.
+//! The bootstrap servers define which cluster the user means. KIP-1242 adds a similar check to ApiVersions, but
+//! Metadata also works with older brokers.
 
 use protocol::messages::metadata::MetadataRequest;
 

@@ -1,8 +1,8 @@
 //! Keeps a log's [segment list](crate::segment_list) up to date, and compares the files with it when the log is opened.
 //!
-//! A listed segment whose file is missing gets an empty file, so that it is handled like any other short segment. If the
-//! list itself is lost, the [`unlisted`] segments are searched for gaps. Only a log that is not known to have had a list
-//! is trusted as it is.
+//! A listed segment whose file is missing gets an empty file, so that it is handled like any other short segment. If
+//! the list itself is lost, the [`unlisted`] segments are searched for gaps. Only a log that is not known to have had a
+//! list is trusted as it is.
 
 use std::{
     path::{Path, PathBuf},
@@ -130,7 +130,8 @@ impl Log {
             self.sync.epochs_changed |= self.epochs != listed.epochs;
             self.epoch_trust = listed.epoch_trust;
             match self.epochs.entries().strip_prefix(listed.epochs.entries()) {
-                // An epoch is listed before the recovery point passes its start, so the list is older than the checkpoint.
+                // An epoch is listed before the recovery point passes its start, so the list is older than the
+                // checkpoint.
                 Some([unlisted, ..]) if unlisted.start < input.recovery_point => {}
                 _ => self.epochs = listed.epochs.clone(),
             }
@@ -264,7 +265,8 @@ impl Log {
         for segment in sealed {
             match listed.segments.get(&segment.base).filter(|seal| seal.next == segment.next) {
                 Some(seal) => self.compare_segment(segment, seal)?,
-                // A backup may have values whose tombstones are gone, and may end with records that were truncated later.
+                // A backup may have values whose tombstones are gone, and may end with records that were truncated
+                // later.
                 None if segment.size > 0
                     && (segment.gaps && restored_to >= Some(segment.base)
                         || input.is_replicated && restored_to == Some(segment.base)) =>

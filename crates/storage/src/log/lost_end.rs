@@ -50,8 +50,9 @@ impl Log {
         (is_short || has_grown).then_some(LostEnd { end, epoch, expected, was_synced: true })
     }
 
-    /// Checks the invalid bytes that follow the intact part of an unsynced `segment`, up to the file's `size`. They must
-    /// not be truncated like a torn write if they are a committed batch that no crash could have left in this state.
+    /// Checks the invalid bytes that follow the intact part of an unsynced `segment`, up to the file's `size`. They
+    /// must not be truncated like a torn write if they are a committed batch that no crash could have left in this
+    /// state.
     pub(super) fn find_corrupt_end(
         &self,
         input: &OpenInput,

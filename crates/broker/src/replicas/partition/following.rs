@@ -448,8 +448,8 @@ impl Partition {
         inner.follow_start(leader_start).unwrap_or_default()
     }
 
-    /// Takes over the log start that an in-sync replica has reported to a repair. A leader can lag too, if it was elected
-    /// before it heard of a trim. `None` if the start has not moved.
+    /// Takes over the log start that an in-sync replica has reported to a repair. A leader can lag too, if it was
+    /// elected before it heard of a trim. `None` if the start has not moved.
     pub(in crate::replicas) fn accept_trim(&self, log_start: Offset) -> Option<Follows> {
         self.inner().follow_start(log_start)
     }

@@ -28,8 +28,8 @@ impl Log {
         Ok(LeaderEpochs::default())
     }
 
-    /// Reads the epochs below the first known one from the batches. If a crash has lost a new log start offset, the start
-    /// moves back, but the epochs may already have been truncated.
+    /// Reads the epochs below the first known one from the batches. If a crash has lost a new log start offset, the
+    /// start moves back, but the epochs may already have been truncated.
     pub(super) fn restore_earlier_epochs(&mut self) -> Result<(), OpenError> {
         let start = self.segments[0].base.max(self.start);
         let Some(first) = self.epochs.entries().first().copied().filter(|first| first.start > start) else {
