@@ -260,10 +260,12 @@ impl Log {
         if segment.next == behind {
             self.on_disk(segment.check_end(&self.shared, &self.dir))?;
         }
-        match segment.hole_in(&(behind.plus(-1)..behind)) {
-            Some(hole) => Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole)))),
-            None => Ok(found),
-        }
+        let Some(hole) = self.damage().into_iter().rfind(|hole| hole.offsets.start < behind) else { return Ok(found) };
+        // Compaction may have removed the records between the hole and the answer.
+        let batch_of = |offset| self.find(offset, 1, self.end, true, Reader::Other).map(|read| read.map(|it| it.base));
+        let is_adjacent =
+            hole.offsets.end >= behind || segment.gaps && batch_of(hole.offsets.end)? == batch_of(behind)?;
+        if is_adjacent { Err(ReadError::Damaged(Box::new(hole))) } else { Ok(found) }
     }
 
     fn first_intact_since(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {

@@ -168,6 +168,16 @@ fn a_file_that_loses_only_its_final_zeros_has_a_hole() {
 }
 
 #[test]
+fn a_search_by_time_does_not_skip_a_hole_that_a_gap_follows() {
+    let (mut node, config, _) = sealed(&FaultDisk::new(1));
+    let mut log = node.open(config);
+    append_at(&mut log, 15);
+    node.stop(log);
+    unlink(&node, |name| name.starts_with(&FILE[..21]) || name == crate::segment_list::FILE_NAME);
+    assert!(matches!(node.open(config).offset_for_timestamp(NOW), Err(ReadError::Damaged(_))));
+}
+
+#[test]
 fn known_bugs_are_seen() {
     bugs::are_noticed(&[("offsets-are-not-anchored", a_wrong_base_offset_costs_only_its_own_batch)]);
 }
