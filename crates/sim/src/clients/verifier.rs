@@ -87,6 +87,8 @@ impl Read {
                 delivered.push(offset);
                 Ok(())
             })?;
+            // A restarted replica acts on a marker before it is committed, because the coordinator has already decided.
+            received.retain(|offset| !log.is_undecided(*offset));
             let mut records =
                 received.iter().filter(|offset| **offset >= self.offset && !log.record(**offset).is_marker);
             if let Some(offset) = records.find(|offset| delivered.contains(offset) == log.record(**offset).is_aborted) {

@@ -193,6 +193,11 @@ impl CommittedLog {
         self.is_compacted || self.trim_requested > 0 || self.records.iter().any(|record| record.may_be_lost)
     }
 
+    /// Whether the marker of a record's transaction has yet to be committed.
+    pub(crate) fn is_undecided(&self, offset: i64) -> bool {
+        self.open.values().any(|offsets| offsets.contains(&offset))
+    }
+
     /// Whether the topic's policy keeps a committed record.
     pub(crate) fn is_retained(&self, offset: i64) -> bool {
         let Record { value, is_marker, is_aborted, is_superseded, .. } = self.record(offset);

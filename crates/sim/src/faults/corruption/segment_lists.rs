@@ -27,6 +27,7 @@ impl World {
         let replica = &mut self.replicas[log].hosts[host];
         let inodes: Vec<_> = replica.segments.iter().map(|segment| segment.file.inode).collect();
         replica.unlisted.extend(&inodes);
+        inodes.iter().for_each(|inode| replica.faults.entry(*inode).or_default().has_lost_index = true);
         for file in &files {
             let is_hint = file.name.ends_with("index") || &*file.name == "leader-epoch-checkpoint";
             let base = file.name.get(..20).and_then(|digits| digits.parse::<i64>().ok());
