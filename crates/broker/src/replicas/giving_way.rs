@@ -1,4 +1,4 @@
-//! Lets other replicas go on without the one of this node, if it would block them.
+//! Withdraws this node's replica from a partition if it would block the other replicas.
 //!
 //! A leader without space refuses producers, and a follower without space makes them wait until it has left the ISR. If
 //! enough others are in sync, the broker therefore reports that its replica is lost. The controller then takes the

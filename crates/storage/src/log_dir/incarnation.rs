@@ -44,8 +44,8 @@ impl LogDir {
     /// Does the same in another directory of the node, after that of the metadata log. This directory may have been
     /// offline for some starts; that of the metadata log knows whether another program has run in between.
     ///
-    /// If the disk has no room for `.lock`, the journal's records or the manifest, the old manifest stays. No log opens
-    /// here until there is room, so it stays true.
+    /// If the disk has no space for `.lock`, the journal's records or the manifest, the old manifest stays. No log
+    /// opens here until there is space, so it stays true.
     ///
     /// # Errors
     /// The disk failed.

@@ -100,8 +100,12 @@ impl fmt::Display for DiscardWarning {
                 "the schema registry stores its schemas in this topic. Records that use a lost schema cannot be decoded",
             ),
             Self::Transactions => f.write_str("transactions with records at these offsets will be incomplete"),
-Self::SetAside { broker, path } => write!(f, "broker {broker} has set aside {path}, which may still have these records"),
-Self::SetAsideUnknown(broker) => write!(f, "broker {broker} did not report whether it has set aside files with these records"),
+            Self::SetAside { broker, path } => {
+                write!(f, "broker {broker} has set aside {path}, which may still have these records")
+            }
+            Self::SetAsideUnknown(broker) => {
+                write!(f, "broker {broker} did not report whether it has set aside files with these records")
+            }
         }
     }
 }

@@ -334,7 +334,10 @@ impl Task {
         }
         if let Some((source, log_start)) = search.trimmed().filter(|_| self.sources.fenced.is_empty()) {
             if let Some(follows) = self.partition.accept_trim(log_start) {
-                tracing::warn!(partition = ?self.partition, %source, %log_start, "missing records had been deleted on another replica; advanced the log start offset");
+                tracing::warn!(
+                    partition = ?self.partition, %source, %log_start,
+                    "missing records had been deleted on another replica; advanced the log start offset"
+                );
                 cx.replicas.follow(&self.partition, follows);
                 round.attempt = None;
                 return Ok(());
