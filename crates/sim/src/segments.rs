@@ -4,6 +4,7 @@
 //! under test.
 
 use std::{
+    fmt,
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
@@ -246,6 +247,17 @@ impl Replica {
             offsets.into_iter().find(|(partition, _)| *partition.topic == *log.name).map(|(_, offset)| offset)
         };
         read(Checkpoint::RecoveryPoint.file_name()).min(read("milena.recovery-points")).unwrap_or(Offset::ZERO).0
+    }
+}
+
+/// Its segments and their batches, as in `0: 0..2 2..5 | 5: 5..6`.
+impl fmt::Display for Replica {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (i, segment) in self.segments.iter().enumerate() {
+            write!(f, "{}{}:", if i == 0 { "" } else { " | " }, segment.base)?;
+            segment.batches.iter().try_for_each(|batch| write!(f, " {:?}", batch.offsets))?;
+        }
+        Ok(())
     }
 }
 

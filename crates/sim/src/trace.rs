@@ -38,6 +38,13 @@ impl Trace {
         self.last.push_back(text);
     }
 
+    /// Prints a line only with `echo`, because it is expensive to format. It is not part of the digest.
+    pub(crate) fn detail(&self, at_ns: u64, line: fmt::Arguments<'_>) {
+        if self.echo {
+            println!("{:>12.6} {}{line}", at_ns as f64 / 1e9, self.label);
+        }
+    }
+
     /// A digest of all lines; equal for equal runs.
     #[must_use]
     pub(crate) fn digest(&self) -> u64 {

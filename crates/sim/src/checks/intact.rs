@@ -53,7 +53,9 @@ impl World {
             let paths = host.disk.take_changed_paths();
             for (log, committed) in self.history.ledger.logs.iter().enumerate() {
                 if may_affect(paths.as_deref(), &committed.name) {
-                    self.replicas[log].hosts[i].scan(&host.disk, &host.config.log_dirs, committed, self.time_ns);
+                    let replica = &mut self.replicas[log].hosts[i];
+                    replica.scan(&host.disk, &host.config.log_dirs, committed, self.time_ns);
+                    self.trace.detail(self.time_ns, format_args!("host {i} stores {}-0 as {replica}", committed.name));
                     changed.push(log);
                 }
             }
