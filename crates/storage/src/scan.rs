@@ -24,6 +24,7 @@ use crate::disk::{self, DiskError, DiskFile};
 
 pub(crate) mod anchors;
 pub(crate) mod chain;
+mod corrupt_header;
 #[cfg(test)]
 mod tests;
 pub(crate) mod torn;

@@ -4,9 +4,7 @@
 //! sector. Only the bytes decide, and not whether the machine has rebooted: a volume that is detached or restored from
 //! a snapshot loses writes too.
 
-use protocol::records::batch::{BATCH_LENGTH_AT, HEADER_SIZE, LENGTH_END, MAGIC, MAGIC_AT};
-
-use super::{Found, Walk, chain::Cursor};
+use super::{chain::Cursor, corrupt_header::Suspect};
 use crate::disk::{self, DiskError, DiskFile};
 
 const SECTOR: u64 = 512;
@@ -27,16 +25,5 @@ pub(crate) fn may_be_torn(file: &dyn DiskFile, from: Cursor, to: u64) -> Result<
 
 /// Whether the length field shows that these bytes are exactly one batch or, if that field is corrupt, the CRC does.
 fn is_one_batch(file: &dyn DiskFile, from: u64, to: u64) -> Result<bool, DiskError> {
-    let size = i32::try_from(to.saturating_sub(from)).ok().filter(|size| *size >= HEADER_SIZE as i32);
-    let Some(length) = size.map(|size| (size - LENGTH_END as i32).to_be_bytes()) else { return Ok(false) };
-    let mut header = [0; HEADER_SIZE];
-    disk::read_exact(file, from, &mut header)?;
-    if header[BATCH_LENGTH_AT..LENGTH_END] == length {
-        return Ok(true);
-    }
-    header[BATCH_LENGTH_AT..LENGTH_END].copy_from_slice(&length);
-    match Found::read(from, &header) {
-        Ok(batch) if header[MAGIC_AT] == MAGIC as u8 => Walk::headers(file, from, to).crc_is_valid(&batch),
-        _ => Ok(false),
-    }
+    Suspect::read(file, from..to)?.map_or(Ok(false), |batch| Ok(batch.length_matches() || batch.crc_matches()?))
 }

@@ -4,7 +4,7 @@
 use protocol::{
     records::{
         BatchHeader, HEADER_SIZE, RecordBatch,
-        batch::{LENGTH_END, MAGIC, MAGIC_AT},
+        batch::{MAGIC, MAGIC_AT},
         legacy::SIZE_MIN,
         next_stored,
     },
@@ -15,7 +15,7 @@ use super::{Chain, Cursor, Expected, Layout};
 use crate::{
     disk::{self, DiskError},
     index::relative,
-    scan::{Found, Step, Walk},
+    scan::{Found, Step, Walk, corrupt_header::Suspect},
 };
 
 /// The most that a batch of an old format may decompress to, to find its first offset.
@@ -85,34 +85,30 @@ impl Chain<'_> {
                 return Ok((is_placed || may_skip).then_some(found));
             }
             let anchor = self.exact_anchor(found.position)?.filter(|anchor| anchor.position == found.position);
-            let counted = Offset(next.0.saturating_add(i64::from(found.header.last_offset_delta) + 1));
-            next = anchor.map_or(counted, |anchor| anchor.next);
+            let offsets = i64::from(found.header.last_offset_delta) + 1;
+            next = match anchor {
+                Some(anchor) => anchor.next,
+                None if found.is_legacy || (1..=offsets).contains(&found.header.record_count.into()) => {
+                    Offset(next.0.saturating_add(offsets))
+                }
+                // The header contradicts itself.
+                None => return Ok(None),
+            };
         }
         Ok(None)
     }
 
     /// Whether exactly one batch lies between `from` and `found`, and has the offsets between them. Its length or its
-    /// last offset is corrupt, but its CRC and its record count are second witnesses for those.
+    /// last offset is corrupt, but its CRC confirms the right values.
     fn is_successor(&mut self, from: Cursor, found: &Found) -> Result<bool, DiskError> {
-        let (size, count) = (found.position - from.position, found.header.base_offset.0 - from.next.0);
+        let delta = (found.header.base_offset.0 - from.next.0 - 1) as i32;
         let anchor = self.exact_anchor(from.position)?.filter(|anchor| anchor.position < found.position);
         let is_contradicted = anchor.is_some_and(|anchor| anchor.next != found.header.base_offset);
-        if size < HEADER_SIZE as u64 || is_contradicted || self.matches_anchor(found)? == Some(false) {
+        if is_contradicted || self.matches_anchor(found)? == Some(false) {
             return Ok(false);
         }
-        let mut bytes = [0; HEADER_SIZE];
-        disk::read_exact(self.file, from.position, &mut bytes)?;
-        let length = (size as u32 - LENGTH_END as u32).to_be_bytes();
-        let has_length = bytes[..LENGTH_END].ends_with(&length);
-        bytes[LENGTH_END - length.len()..LENGTH_END].copy_from_slice(&length);
-        bytes[MAGIC_AT] = MAGIC as u8;
-        let batch = Found::read(from.position, &bytes).ok().filter(|batch| batch.header.base_offset == from.next);
-        let Some(batch) = batch else { return Ok(false) };
-        Ok(if self.walk.crc_is_valid(&batch)? {
-            i64::from(batch.header.last_offset_delta) + 1 == count
-        } else {
-            has_length && i64::from(batch.header.record_count) == count
-        })
+        let between = Suspect::read(self.file, from.position..found.position)?.filter(|it| it.begins_at(from.next));
+        between.map_or(Ok(false), |batch| batch.with_last_offset_delta(delta).crc_matches())
     }
 
     /// Follows the headers from `first` to the next anchor, or until one is out of order.
