@@ -314,7 +314,15 @@ impl Log {
 
     /// The largest timestamp of a segment, or without timestamps the time of its last change.
     pub(super) fn newest_in(&self, segment: &Segment) -> Result<Timestamp, DiskError> {
-        Ok(segment.largest(&self.shared, &self.dir)?.map_or(segment.touched, |(timestamp, _)| timestamp))
+        let newest = |segment: &Segment| {
+            Ok(segment.largest(&self.shared, &self.dir)?.map_or(segment.touched, |(timestamp, _)| timestamp))
+        };
+        // Such a hole may stand for many deleted segments, whose records are newer than this one's.
+        let lacks_end = segment.hole_in(&(segment.next.plus(-1)..segment.next)).is_some();
+        match self.segment_of(segment.next).filter(|_| lacks_end) {
+            Some(next) => Ok(newest(segment)?.max(newest(&self.segments[next])?)),
+            None => newest(segment),
+        }
     }
 
     /// Removes the records from `to` on, because the leader's log has others there. If `to` is not the base offset of a
