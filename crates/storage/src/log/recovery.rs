@@ -303,7 +303,7 @@ impl Log {
         let is_stale = self.stale.get().is_some();
         self.load_producers(&snapshots, input.lineage, warnings)?;
         self.load_aborted(&snapshots)?;
-        if is_stale && !self.needs_repair() {
+        if is_stale {
             self.rebuild_stale()?;
         }
         self.remove_legacy_files(&listing)?;
