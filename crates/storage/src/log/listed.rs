@@ -300,6 +300,8 @@ impl Log {
         if saved.is_none() {
             listed.first = self.segments[0].base;
             listed.sealed_to = listed.sealed_to.max(listed.first);
+            // A log that ends below that offset may be a backup with keys whose tombstones are gone.
+            listed.purged = listed.purged.min(self.end);
             (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         }
         let active = (active.base, active.size);
