@@ -273,7 +273,9 @@ impl Log {
                 {
                     self.add_replaced(segment)
                 }
-                None if is_complete => self.verify_unlisted(segment, input, warnings)?,
+                None if is_complete || listed.segments.contains_key(&segment.base) => {
+                    self.verify_unlisted(segment, input, warnings)?
+                }
                 None => {}
             }
         }
