@@ -97,6 +97,20 @@ impl Listed {
         }
     }
 
+    /// Expects a restored segment at `base`, if that is among missing offsets that were never sealed on their
+    /// own. After the loss of a list, one hole stands for all segments that were deleted with it.
+    pub(crate) fn split_missing(&mut self, base: Offset) {
+        let Some((&before, &seal)) = self.segments.range(..base).next_back() else { return };
+        let is_around = |(of, hole): &&mut (Offset, Hole)| {
+            *of == before && hole.positions.start == seal.size && hole.offsets.contains(&base)
+        };
+        let Some((_, hole)) = self.holes.iter_mut().find(is_around) else { return };
+        hole.offsets.end = base;
+        self.segments.insert(before, Seal { next: base, ..seal });
+        self.segments.insert(base, Seal { next: seal.next, size: 0, checksums: None });
+        self.holes.push((base, Hole { positions: 0..0, offsets: base..seal.next, flaw: Flaw::Missing }));
+    }
+
     /// Prepares the replacement of the segments in `offsets` by `new` ones.
     pub(crate) fn begin_swap(&mut self, offsets: &OffsetRange, new: &[(Offset, Seal)]) {
         let old = self.segments.range(offsets.clone()).map(|(base, seal)| (*base, *seal)).collect();

@@ -176,6 +176,7 @@ impl Log {
         let (disk, mut is_changed) = (&*self.shared.disk, false);
         for base in std::mem::take(bases) {
             let path = Kind::Log.path(&self.dir, base);
+            listed.split_missing(base);
             let is_inside = |(_, seal): (&Offset, &Seal)| base < seal.next;
             if base < listed.first {
                 // Retention was interrupted.
