@@ -11,6 +11,7 @@
 //! hole <base> <from byte> <to byte> <from offset> <to offset> [replaced]
 //! hole 9223372036854775807 0 0 0 0 old|new <base> …   a segment on either side of a swap in progress
 //! hole 9223372036854775807 0 0 0 0 cleaned <offset>   how far these segments are compacted
+//! hole 9223372036854775807 0 0 0 0 unverified <offset>   a log start that may hide a loss
 //! stale <from offset> <to offset>                     transaction state that has to be rebuilt
 //! end <checksum of everything above>
 //! ```
@@ -70,6 +71,8 @@ pub(crate) struct Listed {
     pub(crate) purged: Offset,
     /// See [`Log::first_dirty`](crate::Log::first_dirty). Unlike the checkpoint, it is restored along with a backup.
     pub(crate) cleaned: Option<Offset>,
+    /// See [`Log::verified_start`](crate::Log::verified_start).
+    pub(crate) unverified_start: Option<Offset>,
     pub(crate) epochs: LeaderEpochs,
     pub(crate) epoch_trust: EpochTrust,
     /// The sealed segments, by base offset.
@@ -172,6 +175,9 @@ impl Listed {
         if let Some(cleaned) = self.cleaned {
             _ = write!(text, "\n{EXTENSION_PREFIX}cleaned {cleaned}");
         }
+        if let Some(start) = self.unverified_start {
+            _ = write!(text, "\n{EXTENSION_PREFIX}unverified {start}");
+        }
         if let Some(stale) = &self.stale {
             _ = write!(text, "\nstale {} {}", stale.start, stale.end);
         }
@@ -210,6 +216,7 @@ impl Listed {
                     listed.holes.push((offset(base)?, Hole { positions, offsets, flaw }));
                 }
                 ["cleaned", to] => listed.cleaned = Some(offset(to)?),
+                ["unverified", start] => listed.unverified_start = Some(offset(start)?),
                 ["stale", from, to] => listed.stale = Some(offset(from)?..offset(to)?),
                 ["old", base, ref seal @ ..] => _ = listed.swap.old.insert(offset(base)?, parse_seal(seal)?),
                 ["new", base, ref seal @ ..] => _ = listed.swap.new.insert(offset(base)?, parse_seal(seal)?),

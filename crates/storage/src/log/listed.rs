@@ -82,10 +82,7 @@ impl Log {
         let Found::List(found) = found else {
             match first {
                 Some(first) => self.restore_first_segment(first, input, &mut listing.bases)?,
-                None => {
-                    self.read_legacy_files(input, listing, &mut expected.listed)?;
-                    self.unverified_start = listing.bases.first().copied().filter(|oldest| *oldest > self.start);
-                }
+                None => self.read_legacy_files(input, listing, &mut expected.listed)?,
             }
             return Ok(expected);
         };
@@ -313,7 +310,12 @@ impl Log {
             largest.into_iter().for_each(|(timestamp, _)| segment.note_largest_in_hole(timestamp));
         }
         self.sync.clean &= listed.active.is_some_and(|(base, seal)| (base, seal.size) == active);
-        self.purged = listed.purged;
+        if self.shared.list_bounds(&self.partition).is_none() && self.config.tiers.is_none() {
+            // Whatever last ran here may have taken deleted segments for retention.
+            let first = self.segments[0].base;
+            listed.unverified_start = (first >= self.start && first > Offset::ZERO).then_some(first);
+        }
+        (self.purged, self.unverified_start) = (listed.purged, listed.unverified_start);
         // An operator deletes the checkpoint to compact everything again.
         let checkpoint = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
         listed.cleaned = listed.cleaned.min(checkpoint.and(Some(self.end)));
