@@ -26,7 +26,7 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::{
-    sorted::SortedSet,
+    sorted::{SortedMap, SortedSet},
     types::{BrokerId, Offset, Timestamp, TopicPartition, Uuid},
 };
 
@@ -114,8 +114,8 @@ pub struct LogDir {
     leftovers: Vec<DeletedDirName>,
     /// Logs whose lost end was accepted. They need recovery even after a clean stop.
     shortened: Mutex<SortedSet<TopicPartition>>,
-    /// Those of them that have not been opened since, and whose bytes beyond the recovery point are corrupt.
-    corrupt_tails: Mutex<SortedSet<TopicPartition>>,
+    /// Those of them that have not been opened since, each with the offset from which its bytes are corrupt.
+    corrupt_tails: Mutex<SortedMap<TopicPartition, Offset>>,
     /// Checkpoints whose file was missing.
     removed: SortedSet<Checkpoint>,
     warnings: Vec<OpenWarning>,
@@ -666,6 +666,7 @@ impl LogDir {
         let is_suspended = self.shared.books.lock().suspended.contains(partition);
         let trusted = is_suspended || self.shared.books.lock().trusted;
         let is_shortened = !is_suspended && self.shortened.lock().contains(partition);
+        let corrupt_from = self.corrupt_tails.lock().get(partition).copied().filter(|_| future.is_none());
         OpenInput {
             partition: partition.clone(),
             future,
@@ -674,11 +675,11 @@ impl LogDir {
             exists,
             clean: self.clean.is_some() && !is_metadata(partition) && !is_shortened && !is_suspended,
             is_replicated: false,
-            has_corrupt_tail: future.is_none() && self.corrupt_tails.lock().contains(partition),
+            has_corrupt_tail: corrupt_from.is_some(),
             is_shortened,
             checks_everything: !is_suspended && self.removed.contains(&Checkpoint::RecoveryPoint),
             lineage: self.shared.lineage().filter(|_| trusted),
-            recovery_point: self.shared.checkpoint(Checkpoint::RecoveryPoint, partition).unwrap_or(Offset::ZERO),
+            recovery_point: corrupt_from.or(self.checkpoint(Checkpoint::RecoveryPoint, partition)).unwrap_or_default(),
             start: self.shared.checkpoint(Checkpoint::LogStart, partition),
             now,
         }

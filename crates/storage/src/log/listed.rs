@@ -17,8 +17,8 @@ use protocol::{
 use super::{
     DiskError, Log, OpenInput, OpenWarning,
     holes::holes_of,
+    preserve::corrupt_path,
     recovery::{Listing, SMALL_FILE_MAX},
-    repair::CORRUPT_PREFIX,
     transactions::union,
 };
 use crate::{
@@ -180,7 +180,7 @@ impl Log {
                 disk.unlink(&path)?;
             } else if base < last && listed.segments.range(..base).next_back().is_some_and(is_inside) {
                 // Compaction has merged it into another segment, so it comes from a backup.
-                disk.rename(&path, &self.dir.join(format!("{CORRUPT_PREFIX}{:020}", base.0)))?;
+                disk.rename(&path, &corrupt_path(&self.dir, base))?;
             } else {
                 bases.push(base);
                 continue;

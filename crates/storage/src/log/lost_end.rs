@@ -4,13 +4,18 @@
 //! records may be gone too, so the log cannot tell other replicas where theirs diverge. A replicated log therefore
 //! stays closed until its owner [accepts the loss](crate::LogDir::accept_lost_end).
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use protocol::types::{LeaderEpoch, Offset};
 
-use super::{Damage, Log, OpenError, OpenInput};
+use super::{
+    Damage, Log, OpenError, OpenInput,
+    preserve::{copy_out, corrupt_path},
+};
 use crate::{
     Checkpoint,
+    disk::{DiskError, DiskFile, TolerantFile},
+    names::Kind,
     scan::{Flaw, chain::Cursor, torn::may_be_torn},
     segment::Segment,
 };
@@ -70,6 +75,24 @@ impl Log {
         }
         let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
         Ok(Some(LostEnd { end, epoch, expected, was_synced: false }))
+    }
+
+    /// Copies the files at `bases`, the first one `from` a position on, unless space is short. They may have intact
+    /// batches that nothing verifies, and that no other replica has.
+    pub(super) fn set_tail_aside(&self, bases: &[Offset], from: Cursor) -> Result<(), DiskError> {
+        let starts = [from].into_iter().chain(bases[1..].iter().map(|base| Cursor { position: 0, next: *base }));
+        for (base, Cursor { position, next }) in bases.iter().zip(starts) {
+            let file: Arc<dyn DiskFile> =
+                Arc::new(TolerantFile(self.shared.open_segment(&Kind::Log.path(&self.dir, *base))?));
+            let size = file.size()?;
+            if size > position && self.shared.space.has_spare(size - position) {
+                match copy_out(&*self.shared.disk, &file, position..size, &corrupt_path(&self.dir, next)) {
+                    Err(error) if error.is_full() => break,
+                    copied => copied?,
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The hole that includes the record just below `offset`, if there is one.

@@ -98,6 +98,11 @@ impl Log {
     }
 }
 
+/// Where the corrupt or replaced bytes from `offset` on are kept for an operator.
+pub(super) fn corrupt_path(dir: &Path, offset: Offset) -> PathBuf {
+    dir.join(format!("milena.corrupt-{:020}", offset.0))
+}
+
 /// Copies a part of `file` to a new file at `path`, and syncs that. After an error, there is no such file.
 pub(super) fn copy_out(
     disk: &dyn Disk,

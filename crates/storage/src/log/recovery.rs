@@ -241,6 +241,10 @@ impl Log {
         if let Some(lost) = self.find_lost_end(input).filter(|_| input.is_replicated) {
             return Err(OpenError::LostEnd(lost));
         }
+        if input.has_corrupt_tail {
+            self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(recovery_point));
+            self.shared.save(Checkpoint::RecoveryPoint)?;
+        }
         for path in &loaded.stale_files {
             pass_missing(self.shared.disk.unlink(path))?;
             (self.sync.names_changed, self.sync.list_changed) = (true, true);
@@ -457,6 +461,9 @@ impl Log {
             if let Some(flaw) = scanned.flaw {
                 if !misplaced && let Some(lost) = self.find_corrupt_end(input, &scanned.segment, size)? {
                     return Err(OpenError::LostEnd(lost));
+                }
+                if input.has_corrupt_tail {
+                    self.set_tail_aside(&bases[at..], Cursor { position, next })?;
                 }
                 let kept = (!misplaced).then_some(scanned.segment);
                 if let Some(before) = self.segments.last_mut().filter(|_| misplaced) {

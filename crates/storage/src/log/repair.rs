@@ -43,8 +43,6 @@ mod merge;
 
 pub use giving_up::AbortEvidence;
 
-pub(super) const CORRUPT_PREFIX: &str = "milena.corrupt-";
-
 /// What [`Log::next_repair`] returns.
 #[derive(Debug)]
 pub enum NextRepair {

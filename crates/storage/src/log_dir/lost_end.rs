@@ -69,16 +69,14 @@ impl LogDir {
         }
         self.shortened.lock().insert(partition.clone());
         if lost.end < lost.expected {
-            self.corrupt_tails.lock().insert(partition.clone());
+            self.corrupt_tails.lock().insert(partition.clone(), end);
         }
-        // Restored segments may not be compacted yet. The recovery point is the evidence, so it changes last.
+        // Restored segments may not be compacted yet. The recovery point is the evidence, so it only changes once
+        // recovery has removed the corrupt tail.
         for (kind, limit) in [(Checkpoint::Cleaner, Offset::ZERO), (Checkpoint::HighWatermark, end)] {
             self.shared.set_checkpoint(kind, partition, self.checkpoint(kind, partition).map(|known| known.min(limit)));
             self.shared.save(kind)?;
         }
-        // The checkpoint may also be lower, if the segment list had raised the recovery point.
-        self.set_checkpoint(Checkpoint::RecoveryPoint, partition, end);
-        self.shared.save(Checkpoint::RecoveryPoint)?;
         Ok(None)
     }
 

@@ -4,11 +4,11 @@ use std::sync::{Arc, atomic::Ordering};
 
 use protocol::{records::BatchHeader, types::Offset};
 
-use super::{CORRUPT_PREFIX, Repair};
+use super::Repair;
 use crate::{
     compaction::{CleanError, CleanedGroup, GroupWriter, Pace},
     disk::{DiskFile, Open, TolerantFile},
-    log::preserve::copy_out,
+    log::preserve::{copy_out, corrupt_path},
     names::Kind,
     scan::{
         Step, Walk,
@@ -111,7 +111,7 @@ impl Merge<'_> {
         for source in sources {
             let file = disk.open(&Kind::Log.path(&target.dir, source.base), Open::ReadOnly)?;
             let (size, file) = (file.size()?, Arc::new(TolerantFile(file)) as Arc<dyn DiskFile>);
-            copy_out(disk, &file, 0..size, &target.dir.join(format!("{CORRUPT_PREFIX}{:020}", source.base.0)))?;
+            copy_out(disk, &file, 0..size, &corrupt_path(&target.dir, source.base))?;
         }
         Ok(())
     }
@@ -121,7 +121,7 @@ impl Merge<'_> {
         let Repair { local: Some(file), target, .. } = self.repair else { return Ok(()) };
         let bytes = hole.positions.start..hole.positions.end.min(file.size()?);
         if !bytes.is_empty() {
-            let path = target.dir.join(format!("{CORRUPT_PREFIX}{:020}", hole.offsets.start.0));
+            let path = corrupt_path(&target.dir, hole.offsets.start);
             copy_out(&*target.shared.disk, file, bytes, &path)?;
         }
         Ok(())
