@@ -511,6 +511,10 @@ impl Log {
     pub(super) fn make_dir(&mut self) -> Result<(), DiskError> {
         let disk = &*self.shared.disk;
         let is_new = !self.has_dir();
+        if !is_new && self.restore_dir()? {
+            (self.sync.epochs_changed, self.sync.lacks_topic_id) = (true, !self.topic_id.is_zero());
+            self.list.distrust_file();
+        }
         if is_new {
             self.shared.free_name(&self.partition)?;
             match disk.create_dir(&self.dir) {

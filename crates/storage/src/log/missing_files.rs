@@ -53,6 +53,16 @@ impl Log {
         !is_metadata(&self.partition) && is_missing() && self.shared.is_mounted()
     }
 
+    /// Creates the directory again if it was deleted since the node started, and returns whether it was.
+    pub(super) fn restore_dir(&self) -> Result<bool, DiskError> {
+        let is_deleted = self.is_dir_deleted();
+        if is_deleted {
+            self.shared.disk.create_dir(&self.dir)?;
+            self.shared.disk.sync_dir(&self.shared.root)?;
+        }
+        Ok(is_deleted)
+    }
+
     /// Fails if a segment has no file, because a truncation could not stop halfway.
     pub(super) fn check_files(&self) -> Result<(), DiskError> {
         let unlinked = self.segments.iter().position(|segment| segment.is_unlinked);

@@ -373,15 +373,6 @@ impl Log {
         Ok(())
     }
 
-    /// Creates the directory again if it was deleted since the node started. The recovery point then shows the loss.
-    fn restore_dir(&self) -> Result<(), DiskError> {
-        if self.is_dir_deleted() {
-            self.shared.disk.create_dir(&self.dir)?;
-            self.shared.disk.sync_dir(&self.shared.root)?;
-        }
-        Ok(())
-    }
-
     /// Lists the directory, and deletes files that are not needed.
     fn list_files(&mut self) -> Result<Listing, OpenError> {
         swap::recover(&*self.shared.disk, &self.dir)?;
