@@ -19,6 +19,7 @@ mod compaction;
 mod files;
 mod indexes;
 mod legacy;
+mod lost_files;
 mod model;
 mod open_files;
 mod producer_reset;

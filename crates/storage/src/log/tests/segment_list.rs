@@ -14,7 +14,7 @@ enum Loss {
     Stale,
 }
 
-fn open_replicated(node: &mut Node, config: LogConfig) -> Log {
+pub(super) fn open_replicated(node: &mut Node, config: LogConfig) -> Log {
     node.dir = None;
     node.start().open_replicated_log(&partition(), TOPIC_ID, config, NOW).unwrap().0
 }
@@ -25,11 +25,11 @@ fn after_power_cut(node: &Node, disk: &FaultDisk) -> Node {
     Node { disk: Arc::new(disk), root: ROOT.into(), starts: node.starts, dir: None }
 }
 
-fn delete_segment(node: &Node, base: Offset) {
+pub(super) fn delete_segment(node: &Node, base: Offset) {
     unlink(node, |name| name.starts_with(&format!("{:020}.", base.0)));
 }
 
-fn holes(log: &Log) -> Vec<(Offset, Offset)> {
+pub(super) fn holes(log: &Log) -> Vec<(Offset, Offset)> {
     log.damage().into_iter().map(|hole| (hole.offsets.start, hole.offsets.end)).collect()
 }
 

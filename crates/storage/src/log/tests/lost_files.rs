@@ -1,0 +1,158 @@
+//! What happens to a log between the loss of its files and the end of the repair.
+
+use super::{
+    repair::{append_rounds, config, content, filled},
+    segment_list::{delete_segment, holes, open_replicated},
+    transactions::listed,
+    *,
+};
+use crate::{Checkpoint, LostEnd, segment_list::FILE_NAME};
+
+fn segment_name(base: Offset) -> String {
+    format!("{:020}.log", base.0)
+}
+
+fn lost_end(node: &mut Node, config: LogConfig) -> LostEnd {
+    node.dir = None;
+    match node.start().open_replicated_log(&partition(), TOPIC_ID, config, NOW) {
+        Err(OpenError::LostEnd(lost)) => lost,
+        other => panic!("no lost end: {:?}", other.map(|(log, _)| log.end())),
+    }
+}
+
+fn accept(node: &Node, lost: LostEnd) {
+    node.dir.as_ref().unwrap().accept_lost_end(&partition(), lost, false, TOPIC_ID).unwrap();
+}
+
+fn open_shortened(node: &mut Node, config: LogConfig) -> Log {
+    let lost = lost_end(node, config);
+    accept(node, lost);
+    node.dir.as_ref().unwrap().open_replicated_log(&partition(), TOPIC_ID, config, NOW).unwrap().0
+}
+
+#[test]
+fn missing_segments_do_not_expire_with_the_segment_before_them() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let config = LogConfig { segment_bytes: 1, retention_ms: 1000, ..LogConfig::default() };
+    let mut log = node.open(config);
+    for age in [5000, 500, 400, 0] {
+        append(&mut log, &batch_at(&[NOW.0 - age])).unwrap();
+    }
+    sync(&mut log, SyncScope::Checkpoint);
+    node.stop(log);
+    delete_segment(&node, Offset(1));
+    unlink(&node, |name| name == FILE_NAME);
+    let mut log = open_replicated(&mut node, config);
+    for (later_ms, start) in [(0, 0), (700, 3)] {
+        _ = log.retire_segments(Timestamp(NOW.0 + later_ms), log.end()).unwrap();
+        assert_eq!(log.start(), Offset(start));
+    }
+}
+
+#[test]
+fn a_restart_during_a_repair_forgets_no_aborted_transaction() {
+    let (mut node, mut log) = filled(&FaultDisk::new(1), false);
+    let (before, bases) = (content(&node, &mut log), log.segment_bases().collect::<Vec<_>>());
+    let first = listed(&log)[0];
+    node.stop(log);
+    bases[..3].iter().for_each(|base| delete_segment(&node, *base));
+    unlink(&node, |name| name == FILE_NAME);
+    let mut log = open_replicated(&mut node, small());
+    let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };
+    for (offsets, bytes) in before.batches.iter().filter(|(offsets, _)| offsets.end <= bases[2]) {
+        repair.add(offsets.clone(), bytes, (Offset::ZERO, Offset::ZERO)).unwrap();
+    }
+    assert!(log.begin_repair(&mut repair).unwrap());
+    let group = repair.write(&mut |_| true).unwrap();
+    let Installed::Swap(swap) = log.install_repair(&repair, group) else { panic!("no swap") };
+    _ = swap.run().unwrap();
+    drop((repair, log));
+    let log = open_replicated(&mut node, small());
+    assert_eq!(holes(&log), [(bases[2], bases[3])]);
+    let aborted = log.aborted_between(Offset(first.1), Offset(first.1 + 1)).unwrap();
+    assert!(aborted.iter().any(|entry| entry.last_offset.0 == first.2), "{aborted:?}");
+}
+
+#[test]
+fn a_backup_without_a_list_does_not_inherit_the_purged_offset() {
+    let (mut node, mut log) = filled(&FaultDisk::new(1), true);
+    let bases: Vec<_> = log.segment_bases().collect();
+    log.note_purged(log.end());
+    append_rounds(&mut log, 14..18);
+    let later: Vec<_> = log.segment_bases().filter(|base| *base >= bases[1]).collect();
+    node.stop(log);
+    later.into_iter().for_each(|base| delete_segment(&node, base));
+    unlink(&node, |name| name == FILE_NAME);
+    let log = open_shortened(&mut node, config(true));
+    assert_eq!(log.purged(), log.end());
+}
+
+#[test]
+fn segments_that_were_deleted_with_the_list_can_be_restored() {
+    for deleted in [0..3, 1..3] {
+        let (mut node, mut log) = filled(&FaultDisk::new(1), false);
+        let (before, bases) = (content(&node, &mut log), log.segment_bases().collect::<Vec<_>>());
+        node.stop(log);
+        let backup: Vec<_> = bases[deleted].iter().map(|base| (*base, node.file(&segment_name(*base)))).collect();
+        backup.iter().for_each(|(base, _)| delete_segment(&node, *base));
+        unlink(&node, |name| name == FILE_NAME);
+        for (base, bytes) in backup {
+            let mut log = node.open(small());
+            assert_eq!(holes(&log), [(base, bases[3])]);
+            sync(&mut log, SyncScope::Checkpoint);
+            node.stop(log);
+            write_file(&*node.disk, &node.path(&segment_name(base)), &bytes).unwrap();
+        }
+        let mut log = node.open(small());
+        assert_eq!(content(&node, &mut log), before);
+    }
+}
+
+#[test]
+fn a_start_that_an_earlier_release_left_stays_unverified_until_it_moves() {
+    let (mut node, log) = filled(&FaultDisk::new(1), false);
+    node.stop(log);
+    run_earlier_release(&node);
+    delete_segment(&node, Offset::ZERO);
+    unlink(&node, |name| name == FILE_NAME);
+    for _ in 0..2 {
+        let mut log = node.open(small());
+        assert_eq!(log.verified_start(), None);
+        sync(&mut log, SyncScope::Checkpoint);
+        node.stop(log);
+    }
+    let mut log = node.open(small());
+    log.advance_start(log.end()).unwrap();
+    assert_eq!(log.verified_start(), Some(log.end()));
+}
+
+#[test]
+fn a_corrupt_end_is_set_aside_even_after_a_crash_while_it_is_accepted() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config) = (Node::new(&disk), LogConfig::default());
+    let mut log = node.open(config);
+    (0..2).for_each(|_| _ = append(&mut log, &batch(3)).unwrap());
+    node.stop(log);
+    // The leader epoch, which no CRC covers.
+    disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), batch(3).len() + 15, 6);
+    let tail = node.file(&segment_name(Offset::ZERO)).split_off(batch(3).len());
+    let lost = lost_end(&mut node, config);
+    accept(&node, lost);
+    assert_eq!(open_shortened(&mut node, config).end(), Offset(3));
+    assert_eq!(node.dir.as_ref().unwrap().checkpoint(Checkpoint::RecoveryPoint, &partition()), Some(Offset(3)));
+    let aside = node.files().into_iter().find(|name| name.starts_with("milena.corrupt-")).unwrap();
+    assert_eq!(node.file(&aside), tail);
+    assert_eq!(open_replicated(&mut node, config).end(), Offset(3));
+}
+
+#[test]
+fn a_log_without_segments_survives_the_deletion_of_its_directory() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(small());
+    log.make_dir().unwrap();
+    disk.delete(&log.dir);
+    assert_eq!(offsets(append(&mut log, &batch(3))), (0, 3));
+    node.stop(log);
+    assert_eq!(node.open(small()).end(), Offset(3));
+}
