@@ -60,6 +60,12 @@ impl Log {
         self.producers.first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark))
     }
 
+    /// Whether the producer state has missed batches that a repair may bring back. Retries are not recognized then.
+    #[must_use]
+    pub fn has_stale_producers(&mut self) -> bool {
+        self.stale.offsets.get_mut().as_ref().is_some_and(|stale| stale.end == Offset(i64::MAX))
+    }
+
     /// Begins a producer's transaction in this log, unless one is open. Call this before you ask the coordinator
     /// whether the transaction exists, and pass the guard when you append the batch.
     ///

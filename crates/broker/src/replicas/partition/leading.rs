@@ -111,6 +111,12 @@ impl Partition {
         let inner = &mut *guard;
         inner.check_writable()?;
         let Role::Leader(leader) = &mut inner.role else { return Err(AppendError::NotLeader) };
+        // Once the missing batches are known to be lost, a retry cannot duplicate them.
+        if view.has_producer_id() && inner.log.has_stale_producers() && !inner.repair.is_lost {
+            inner.log.refuse(&view, now.wall);
+            let reason = "the producer state is incomplete until the log is repaired";
+            return Err(AppendError::Log(storage::AppendError::Shortage(reason.into())));
+        }
         let origin = AppendOrigin::Client(begun);
         let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
         let appended = match outcome.expect("an outcome for the batch") {

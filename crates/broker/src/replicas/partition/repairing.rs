@@ -1,6 +1,9 @@
 //! The partition's part in [scrubbing](crate::replicas::scrubber) and [repair](crate::replicas::repair).
 
-use protocol::types::{BrokerId, Offset, OffsetRange};
+use protocol::{
+    status::RepairState,
+    types::{BrokerId, Offset, OffsetRange},
+};
 use replication::repair::Compaction;
 use storage::{CleanError, Damage, Log, Repair, RetiredSegments, Scrub, ScrubCursor, compaction::CleanedGroup};
 
@@ -11,6 +14,8 @@ use super::{Follows, Inner, Partition};
 pub(super) struct RepairWaits {
     /// Whether the last round of repairs has left a hole, so that readers get an error instead of waiting.
     pub(super) is_stuck: bool,
+    /// Whether it has also found that no source has the missing records.
+    pub(super) is_lost: bool,
     /// A follower that could lead, with the offset at which it last ran into such a hole.
     pub(super) blocked_follower: Option<(BrokerId, Offset)>,
     /// Whether a read has failed, and the log has not been found intact since.
@@ -91,9 +96,11 @@ impl Partition {
         inner.log.damage().is_empty() && std::mem::take(&mut inner.repair.is_awaited)
     }
 
-    /// Also wakes the readers, which may be waiting at a hole.
-    pub(in crate::replicas) fn set_repair_stuck(&self, is_stuck: bool) -> Follows {
+    /// Takes the result of a round, which is `None` without holes. Also wakes the readers that wait at a hole.
+    pub(in crate::replicas) fn set_repair_state(&self, state: Option<&RepairState>) -> Follows {
         let inner = &mut *self.inner();
+        let is_stuck = state.is_some_and(|state| *state != RepairState::Repairing);
+        inner.repair.is_lost = state == Some(&RepairState::Lost);
         let was_stuck = std::mem::replace(&mut inner.repair.is_stuck, is_stuck);
         inner.repair.blocked_follower.take_if(|_| !is_stuck);
         let has_news = inner.repair.is_awaited && !(was_stuck && is_stuck);

@@ -445,8 +445,7 @@ impl Task {
         if !damage.is_empty() && replicas.repairs.state(partition.key()).as_ref() != Some(&state) {
             log_state(partition, &state, &missing);
         }
-        let is_stuck = !damage.is_empty() && state != RepairState::Repairing;
-        replicas.follow(partition, partition.set_repair_stuck(is_stuck));
+        replicas.follow(partition, partition.set_repair_state((!damage.is_empty()).then_some(&state)));
         replicas.repairs.publish(partition, &damage, state, is_lost.then_some(&missing));
 
         let has_work = partition.with_log(|log| Ok(log.needs_repair() || log.needs_reindex())).unwrap_or(false);
