@@ -54,6 +54,7 @@ mod append;
 mod cleaning;
 mod cold;
 mod deadlines;
+mod first_snapshot;
 mod future;
 mod holes;
 mod listed;

@@ -224,7 +224,10 @@ impl Log {
             return Ok(None);
         }
         let (first, is_tiered) = (self.segments[count].base, self.config.tiers.is_some());
-        self.retiring.finish().map_err(|error| self.shared.refusal(&error))?;
+        self.retiring
+            .finish()
+            .and_then(|()| self.check_snapshot(first))
+            .map_err(|error| self.shared.refusal(&error))?;
         let bases = self.segments.drain(..count).map(|segment| segment.base).collect();
         if first > self.start && !is_tiered {
             self.raise_start(first);

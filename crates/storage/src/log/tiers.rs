@@ -380,6 +380,7 @@ impl Log {
             segment.want_reindex(&self.shared, &self.dir);
             return Ok(None);
         }
+        self.on_disk(self.check_snapshot(info.offsets.end))?;
         // The checks above may have found a hole.
         if segment.is_damaged() || self.stale.overlaps(&info.offsets) {
             return Ok(None);

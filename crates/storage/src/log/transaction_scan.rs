@@ -94,7 +94,10 @@ impl Log {
 
     fn scan_of(&self, segments: Range<usize>, snapshots: &[Offset]) -> Result<TransactionScan, DiskError> {
         let offsets = self.segments[segments.start].base..self.segments[segments.end - 1].next;
-        let (from, producers) = self.load_snapshot(snapshots, offsets.start, &mut Vec::new())?.unwrap_or_default();
+        let (from, producers) = self.load_snapshot(snapshots, offsets.start, &mut Vec::new())?.unwrap_or_else(|| {
+            self.note_no_snapshot(offsets.end);
+            Default::default()
+        });
         let part = |segment: &Segment| Part {
             view: segment.view(from),
             file: segment.open_file(),

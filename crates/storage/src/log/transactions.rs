@@ -27,7 +27,7 @@ const FILE_MAX: u64 = 1 << 30;
 #[derive(Debug, Default)]
 pub(super) struct StaleState {
     /// Those that wait for a repair. A range without an end includes the producer state.
-    offsets: Mutex<Option<OffsetRange>>,
+    pub(super) offsets: Mutex<Option<OffsetRange>>,
     /// Those that wait for a [deferred scan](super::transaction_scan), oldest request first.
     pub(super) deferred: Mutex<Vec<OffsetRange>>,
 }
@@ -137,6 +137,9 @@ impl Log {
     /// [`ReadError::Offline`], or [`ReadError::Damaged`] if [the commit of some is unknown](super::undecided).
     pub fn aborted_between(&self, base: Offset, bound: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
         let (aborted, reach) = self.on_disk(self.collect_aborted(base, bound))?;
+        if self.missing_snapshot().is_some() {
+            return self.on_disk(Err(self.being_rebuilt(0)));
+        }
         match self.on_disk(self.first_undecided(&(base..reach)))? {
             Some((start, damage)) if start < bound => Err(ReadError::Damaged(Box::new(damage))),
             _ => Ok(aborted),
@@ -301,7 +304,11 @@ impl Log {
 
     /// Rebuilds the [stale](StaleState) transaction state. It stays stale if there are still holes in the way.
     pub(super) fn rebuild_stale(&mut self) -> Result<(), DiskError> {
+        let lacks_snapshot = self.missing_snapshot().is_some();
         let Some(stale) = self.stale.offsets.lock().take() else { return Ok(()) };
+        if lacks_snapshot {
+            self.stale.add(stale.clone());
+        }
         self.sync.list_changed = true;
         self.rebuild_transactions(&stale).inspect_err(|_| self.stale.add(stale))
     }

@@ -3,12 +3,14 @@
 //! A transaction may begin long before its marker. So the records are applied to the last intact producer snapshot
 //! before them, usually that of the previous segment. The result stays in memory: objects in the store never change.
 
+use protocol::types::{Now, Offset};
 use storage::{CopyEnd, RemoteSegment, epochs::LeaderEpochs, producer_state::ProducerStates};
 
 use super::{
     RemoteLogManager,
     store::{CopyName, RemoteStore, StoreError},
 };
+use crate::replicas::partition::Partition;
 
 impl RemoteLogManager {
     /// Opens a copy, and rebuilds its transaction index if necessary. If that is impossible, the segment has none.
@@ -30,17 +32,51 @@ impl RemoteLogManager {
         if let Some(end) = store.end(copy)? {
             return Ok(end);
         }
-        let producers = match store.producers(copy)? {
-            Some(producers) => producers,
-            None => {
-                let mut producers = self.producers_before(store, copy)?;
-                store.open(copy)?.replay(copy.end, &mut producers)?;
-                producers
-            }
-        };
+        let producers = self.producers_at(store, copy, copy.end)?;
         let end = CopyEnd::parse(copy.end, &self.epochs_after(store, copy)?.to_bytes(), &producers.to_snapshot());
         tracing::warn!(%copy, "rebuilt the missing or corrupt producer snapshot or leader epochs of a remote segment");
         end.ok_or_else(|| store.damaged(copy))
+    }
+
+    /// Gives a local log the [producer snapshot that it has lost](storage::Log::missing_snapshot).
+    pub(super) fn restore_snapshot(&self, partition: &Partition, now: Now) -> Result<(), String> {
+        let Ok(Some(offset)) = partition.with_log(|log| Ok(log.missing_snapshot())) else { return Ok(()) };
+        let store = self.store.as_ref().ok_or("this node has no remote storage; set milena.remote.storage")?;
+        let (key, epochs) = (partition.key(), partition.view().epochs);
+        let is_up_to_date = self.progress.lock().is_up_to_date(now.mono);
+        let copy = {
+            let cache = self.metadata_cache.lock();
+            if !cache.is_loaded(key) || !is_up_to_date {
+                return Err("the remote log metadata is still loading".to_owned());
+            }
+            let serving = cache.copies.get(&key).and_then(|copies| copies.serving(&epochs, offset.plus(-1)));
+            serving.map(|serving| cache.name(key, serving.copy))
+        };
+        let producers = match copy.map(|copy| self.producers_at(store, &copy, offset)) {
+            Some(Ok(producers)) => producers,
+            Some(Err(error)) if !error.is_loss() => return Err(error.to_string()),
+            Some(Err(_)) | None => {
+                tracing::error!(
+                    ?partition, %offset,
+                    "the producer snapshot at this offset is lost locally and in remote storage; transactions that \
+                     span it may appear committed"
+                );
+                ProducerStates::default()
+            }
+        };
+        partition.with_log(|log| log.restore_snapshot(offset, &producers)).map_err(|error| error.to_string())
+    }
+
+    /// The producers at `offset`, which is inside a copy or at its end.
+    fn producers_at(&self, store: &RemoteStore, copy: &CopyName, offset: Offset) -> Result<ProducerStates, StoreError> {
+        if offset == copy.end
+            && let Some(producers) = store.producers(copy)?
+        {
+            return Ok(producers);
+        }
+        let mut producers = self.producers_before(store, copy)?;
+        store.open(copy)?.replay(offset, &mut producers)?;
+        Ok(producers)
     }
 
     fn epochs_after(&self, store: &RemoteStore, copy: &CopyName) -> Result<LeaderEpochs, StoreError> {

@@ -48,7 +48,9 @@ pub(super) struct TierStates {
     wanted: SortedMap<PartitionKey, TierState>,
     /// The leaders that have to abort transactions first.
     aborting: SortedSet<PartitionKey>,
-    /// Why they cannot. Each reason is logged once.
+    /// The replicas that have lost the producer snapshot at their first local segment.
+    restoring: SortedSet<PartitionKey>,
+    /// Why they cannot continue. Each reason is logged once.
     stuck: SortedMap<PartitionKey, String>,
 }
 
@@ -62,6 +64,13 @@ impl RemoteLogManager {
     /// Lets a leader abort the transactions that are open in its copies.
     pub(in crate::replicas) fn abort_soon(&self, key: PartitionKey) {
         if self.tier_states.lock().aborting.insert(key) {
+            self.opening.notify_one();
+        }
+    }
+
+    /// Requests the producer snapshot that a replica has lost. Its repair repeats the request.
+    pub(in crate::replicas) fn restore_snapshot_soon(&self, key: PartitionKey) {
+        if self.tier_states.lock().restoring.insert(key) {
             self.opening.notify_one();
         }
     }
@@ -132,6 +141,11 @@ impl RemoteLogManager {
             }
             return true;
         }
+        let restoring = self.tier_states.lock().restoring.pop_first();
+        if let Some(key) = restoring {
+            replicas.held(key).inspect(|partition| self.restore(partition, now));
+            return true;
+        }
         let Some((key, state)) = self.tier_states.lock().wanted.pop_first() else { return false };
         let Some(partition) = replicas.held(key) else { return true };
         let begun = self.end_of_copy(key, &state).and_then(|end| {
@@ -162,6 +176,19 @@ impl RemoteLogManager {
             }
         }
         true
+    }
+
+    fn restore(&self, partition: &Partition, now: Now) {
+        let restored = self.restore_snapshot(partition, now);
+        let stuck = &mut self.tier_states.lock().stuck;
+        match restored {
+            Ok(()) => _ = stuck.remove(&partition.key()),
+            Err(reason) if stuck.get(&partition.key()) == Some(&reason) => {}
+            Err(reason) => {
+                tracing::warn!(?partition, "cannot restore a producer snapshot from remote storage yet: {reason}");
+                stuck.insert(partition.key(), reason);
+            }
+        }
     }
 
     fn abort(&self, replicas: &Replicas, partition: &Arc<Partition>, now: Now) {

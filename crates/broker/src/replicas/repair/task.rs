@@ -418,6 +418,9 @@ impl Task {
     fn end_round(&mut self, mut round: Round, cx: &Context<'_>) -> bool {
         let (replicas, partition) = (cx.replicas, &self.partition);
         self.save_list();
+        if let Ok(Some(_)) = partition.with_log(|log| Ok(log.missing_snapshot())) {
+            replicas.remote.restore_snapshot_soon(partition.key());
+        }
         // A repair may have added leader epochs.
         if !round.lacks_files {
             replicas.ask_for_sync(partition);

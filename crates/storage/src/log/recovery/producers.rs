@@ -59,12 +59,15 @@ impl Log {
         let own = own.filter(|own| Some(own.lineage) == lineage && (first..=self.end).contains(&own.end));
         let usable = own.is_some();
         let young = absent && lineage.is_some();
-        let (from, states) = match own {
-            Some(own) => (own.end, own.producers),
-            None => self
-                .load_snapshot(snapshots, if young { first } else { stored_end }, warnings)?
-                .unwrap_or((first, ProducerStates::default())),
+        let has_first = first == Offset::ZERO || snapshots.contains(&first);
+        let saved = match own {
+            Some(own) => Some((own.end, own.producers)),
+            None => self.load_snapshot(snapshots, if young && has_first { first } else { stored_end }, warnings)?,
         };
+        let (from, states) = saved.unwrap_or_else(|| {
+            self.note_no_snapshot(Offset(i64::MAX));
+            (first, ProducerStates::default())
+        });
         // Before a truncation, this is all that the log knew.
         let known = std::mem::replace(&mut self.producers, states);
         self.producers.recall_earlier_batches(&known);

@@ -395,6 +395,29 @@ fn restored_segments_know_their_open_transactions_in_their_copies_and_once_earli
 }
 
 #[test]
+fn a_tiered_log_waits_for_its_first_snapshot_before_it_lists_remote_transactions() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), tiers::tiered());
+    let mut log = node.open(config);
+    append(&mut log, &transactional(1, 0)).unwrap();
+    let producers = log.producers().clone();
+    append(&mut log, &marker(1, ControlRecordType::Abort)).unwrap();
+    append(&mut log, &batch(1)).unwrap();
+    sync(&mut log, SyncScope::Checkpoint);
+    log.set_copied(Offset(1));
+    log.set_found(Offset(1));
+    log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();
+    node.stop(log);
+    unlink(&node, |name| name.ends_with(".snapshot") || name.ends_with(".txnindex"));
+
+    let mut log = node.open(config);
+    assert!(log.aborted_between(Offset(0), Offset(1)).is_err());
+    assert!(log.next_to_copy(log.end(), NOW).unwrap().is_none());
+    assert_eq!(log.missing_snapshot(), Some(Offset(1)));
+    log.restore_snapshot(Offset(1), &producers).unwrap();
+    assert_eq!(log.aborted_between(Offset(0), Offset(1)).unwrap().len(), 1);
+}
+
+#[test]
 fn a_deferred_scan_keeps_the_transactions_that_are_aborted_meanwhile() {
     let mut node = Node::new(&FaultDisk::new(1));
     let mut log = node.open(LogConfig::default());
