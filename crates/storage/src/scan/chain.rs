@@ -314,9 +314,9 @@ impl<'a> Chain<'a> {
         (!gaps || is_truncated) && limit <= mark && self.next < limit
     }
 
-    /// Whether the file ends below the mark with a corrupt batch, whose header must not decide where the log ends.
+    /// Whether the file ends below the mark with a corrupt batch, whose header must not decide where a gap begins.
     fn is_short_by_corruption(&mut self) -> Result<bool, DiskError> {
-        let last = self.held.filter(|_| self.next < self.known.mark && self.known.mark < self.known.limit);
+        let last = self.held.filter(|_| self.next < self.known.mark.min(self.known.limit));
         last.map_or(Ok(false), |last| Ok(!self.walk.crc_is_valid(&last.found)?))
     }
 

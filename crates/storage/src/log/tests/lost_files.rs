@@ -156,3 +156,16 @@ fn a_log_without_segments_survives_the_deletion_of_its_directory() {
     node.stop(log);
     assert_eq!(node.open(small()).end(), Offset(3));
 }
+
+#[test]
+fn a_corrupt_last_header_does_not_split_a_hole() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config) = (Node::new(&disk), LogConfig { segment_bytes: 1, ..config(true) });
+    let mut log = node.open(config);
+    (0..2).for_each(|_| _ = append(&mut log, &batch(4)).unwrap());
+    sync(&mut log, SyncScope::Checkpoint);
+    node.stop(log);
+    disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), protocol::records::batch::LAST_OFFSET_DELTA_AT + 3, 1);
+    unlink(&node, |name| name == FILE_NAME);
+    assert_eq!(holes(&open_replicated(&mut node, config)), [(Offset(0), Offset(4))]);
+}

@@ -113,7 +113,8 @@ impl Chain<'_> {
 
     /// Follows the headers from `first` to the next anchor, or until one is out of order.
     fn follow(&mut self, first: Found, order: Order) -> Result<Run, DiskError> {
-        let (bound, Expected { limit, mark, gaps, reaches_mark, is_truncated, .. }) = (self.bound(), self.known);
+        let (bound, Expected { limit, mark, gaps, contiguous, reaches_mark, is_truncated, .. }) =
+            (self.bound(), self.known);
         let (mut walk, mut last) = (Walk::headers(self.file, first.end(), bound.position), first);
         let is_unsealed = mark < limit;
         // Another program's recovery point is no anchor, and neither is the end of a compacted segment.
@@ -140,7 +141,9 @@ impl Chain<'_> {
             if order == Order::Contiguous && !is_adjacent {
                 break has_passed_mark;
             }
-            has_passed_mark |= is_unsealed && (next >= mark || is_adjacent && found.header.next_offset() == mark);
+            let agrees =
+                next >= mark && !contiguous || is_adjacent && (next >= mark || found.header.next_offset() == mark);
+            has_passed_mark |= is_unsealed && agrees;
             last = found;
         };
         Ok(Run { last, is_anchored })
