@@ -43,7 +43,11 @@ impl Log {
         let Some(at) = self.segment_of(read.base) else { return Ok(None) };
         let scrub =
             self.on_disk(self.scrub_of(&self.segments[at], Cursor { position: read.range.position, next: read.base }))?;
-        Ok(Some(Scrub { until: Some(read.range.position + read.range.len), ..scrub }))
+        let until = read.range.position + read.range.len;
+        // A scrub skips known holes, and the search for aborted transactions may have found one since the read.
+        let is_read = |hole: &Hole| hole.positions.start < until && hole.positions.end > read.range.position;
+        let found = scrub.view.holes.iter().filter(|hole| is_read(hole)).cloned().collect();
+        Ok(Some(Scrub { until: Some(until), found, ..scrub }))
     }
 
     /// The next part of the log to scrub, from `after` on; `None` if there is no more. New records have to wait for the
@@ -172,7 +176,9 @@ impl Scrub {
 
     /// Verifies the bytes of a read, and returns whether they may be used.
     pub fn verify(&mut self) -> bool {
-        self.verify_batches(u64::MAX);
+        if self.is_clean() {
+            self.verify_batches(u64::MAX);
+        }
         self.is_clean() && !self.has_failed
     }
 

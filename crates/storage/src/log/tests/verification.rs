@@ -167,3 +167,16 @@ fn known_bugs_are_seen() {
         ("later-batch-overtakes", no_batch_overtakes_one_that_may_be_sent_again),
     ]);
 }
+
+#[test]
+fn a_read_is_rejected_if_its_hole_is_found_before_the_verification() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(LogConfig::default());
+    (0..3).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+    (0..2).for_each(|_| log.age_tail());
+    disk.flip_bit(&node.path("00000000000000000000.log"), 2 * batch(1).len() - 1, 0);
+    let read = log.read(Offset::ZERO, 1 << 20, log.end(), true).unwrap().unwrap();
+    scrub_all(&log);
+    assert!(!log.verification(&read).unwrap().unwrap().verify());
+}
