@@ -91,6 +91,7 @@ impl Log {
         if listing.deferred_list.is_none() && listing.bases.windows(2).any(is_overdue) {
             (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
             // The list is still right about the records of the backup.
+            expected.listed.cleaned = Some(found.cleaned.unwrap_or_default());
             if found.epochs.latest().is_some() {
                 (self.epochs, self.epoch_trust, self.sync.epochs_changed) =
                     (found.epochs.clone(), found.epoch_trust, true);
