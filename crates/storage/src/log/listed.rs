@@ -372,7 +372,10 @@ impl Log {
             }
             return Ok(());
         }
-        match segment.locate(&self.shared, &self.dir, hole.offsets.start)? {
+        // Missing offsets at the end are the anchor of the batches before them, so no search may come first.
+        let is_at_end = hole.positions.start == segment.size && hole.offsets.end == segment.next;
+        let place = if is_at_end { None } else { segment.locate(&self.shared, &self.dir, hole.offsets.start)? };
+        match place {
             None if hole.positions.end >= segment.size && !hole.offsets.is_empty() => {
                 let positions = segment.size..segment.size;
                 segment.add_hole(&self.shared, &self.dir, Hole { positions, ..hole.clone() });
