@@ -11,7 +11,7 @@ use std::{
 
 use broker::replicas::partition::Partition;
 use metadata::topic_name::REMOTE_LOG_METADATA;
-use protocol::types::LeaderEpoch;
+use protocol::types::{LeaderEpoch, Offset};
 
 use crate::{
     history::{Hole, Topic},
@@ -108,7 +108,7 @@ impl World {
         if start > high_watermark || high_watermark > end {
             return Err(format!("it is not true that {start} <= {high_watermark} <= {end}"));
         }
-        self.learn_committed(host, log, high_watermark.0)?;
+        self.learn_committed(host, log, partition)?;
         let (committed, copies) = (&mut self.history.ledger.logs[log], &mut self.replicas[log]);
         if committed.name == REMOTE_LOG_METADATA && partition.check_leader(LeaderEpoch::NONE).is_ok() {
             // Its leader trims the events of remote segments that are gone, and no client asks for that.
@@ -129,7 +129,8 @@ impl World {
 
     /// Adds the batches below a replica's high watermark to the ledger. If its directory was deleted, the next replica
     /// provides them.
-    fn learn_committed(&mut self, host: usize, log: usize, high_watermark: i64) -> Result<(), String> {
+    fn learn_committed(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
+        let high_watermark = partition.high_watermark().0;
         loop {
             let committed = &mut self.history.ledger.logs[log];
             if committed.end() >= high_watermark {
@@ -140,7 +141,13 @@ impl World {
                 let batch = segment.batches.iter().rfind(|batch| batch.offsets.start == committed.end())?;
                 Some(segment.parse(batch))
             });
-            if found.as_ref().is_none_or(|batch| batch.record_count == 0) && committed.skip_abandoned() {
+            // The broker may have rejected the discard, and then it still has a hole there or has lost more files.
+            let is_gap = || {
+                let mut batches = self.replicas[log].hosts[host].segments.iter().flat_map(|segment| &segment.batches);
+                batches.any(|batch| batch.offsets.end > committed.end())
+                    && !partition.damage().iter().any(|hole| hole.offsets.contains(&Offset(committed.end())))
+            };
+            if found.as_ref().is_none_or(|batch| batch.record_count == 0) && is_gap() && committed.skip_abandoned() {
                 continue;
             }
             let Some(batch) = found.filter(|batch| batch.next_offset().0 <= high_watermark) else { return Ok(()) };

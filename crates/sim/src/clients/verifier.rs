@@ -106,7 +106,9 @@ pub(crate) struct Lookup(Timestamp);
 
 impl Lookup {
     pub(crate) fn draw(log: &CommittedLog, rng: &mut Rng) -> Option<Self> {
-        rng.choice(0..log.end() as usize).map(|offset| Self(log.record(offset as i64).timestamp))
+        let timestamp = log.record(rng.choice(0..log.end() as usize)? as i64).timestamp;
+        // An abandoned offset has none, and -1 would ask for the end of the log.
+        (timestamp != Timestamp::NONE).then_some(Self(timestamp))
     }
 
     pub(crate) fn request(&self, log: &CommittedLog) -> ListOffsetsRequest<'static> {
