@@ -39,16 +39,22 @@ pub(crate) struct Operator {
     links: Links<Action>,
     /// The log directories of each node.
     log_dirs: Vec<Vec<String>>,
+    /// Such a broker cannot show that it has trimmed a log. If it alone knows of a trim, the operator repeats that.
+    has_old_peer: bool,
 }
 
 impl Operator {
-    pub(crate) fn new(log_dirs: Vec<Vec<String>>) -> Self {
-        Self { links: Links::new("operator".to_owned()), log_dirs }
+    pub(crate) fn new(log_dirs: Vec<Vec<String>>, has_old_peer: bool) -> Self {
+        Self { links: Links::new("operator".to_owned()), log_dirs, has_old_peer }
     }
 
     fn act(&mut self, cx: &mut Cx<'_>) {
         let ledger = &cx.history.ledger;
         let log = cx.rng.usize(..ledger.logs.len());
+        let is_trimmed = |hole: &Hole| hole.log == log && hole.offsets.start < ledger.logs[log].trim_requested;
+        if cx.is_ending && self.has_old_peer && ledger.holes.iter().any(is_trimmed) {
+            return self.trim(log, cx);
+        }
         let is_uncommitted = |hole: &Hole| hole.offsets.start >= ledger.logs[hole.log].end();
         let holes = ledger.holes.iter().filter(|hole| {
             !cx.is_ending || is_uncommitted(hole) || ledger.has_lost_records(&ledger.logs[hole.log].name)
@@ -68,7 +74,7 @@ impl Operator {
             return;
         }
         let (topic, start) = (committed.topic, committed.trim_requested);
-        let before = cx.rng.i64(start..=start + (committed.end() - start) / 2);
+        let before = if cx.is_ending { start } else { cx.rng.i64(start..=start + (committed.end() - start) / 2) };
         let Some(leader) = self.links.leader(cx, topic, 0).filter(|to| self.links.reach(cx, *to)) else { return };
         cx.history.ledger.logs[log].trim_requested = before;
         cx.note(format_args!(

@@ -76,7 +76,8 @@ impl World {
             self.old_peer = Some(pick(rng, &self.nodes));
         }
         clients.push(Box::new(Verifier::new(pick(rng, &[50_000, 200_000, 2_000_000]))));
-        clients.push(Box::new(Operator::new(self.hosts.iter().map(|host| host.config.log_dirs.clone()).collect())));
+        let log_dirs = self.hosts.iter().map(|host| host.config.log_dirs.clone()).collect();
+        clients.push(Box::new(Operator::new(log_dirs, self.old_peer.is_some())));
         Ok(clients)
     }
 

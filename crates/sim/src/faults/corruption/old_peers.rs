@@ -2,6 +2,7 @@
 
 use broker::outbox::{Destination, Purpose};
 use protocol::{
+    ErrorCode,
     api::{self, Api, ApiKey, FRAME_SIZE_LEN},
     codec::Writer,
     messages::fetch::FetchRequest,
@@ -20,6 +21,9 @@ impl World {
         let decoded = api::decode_response::<FetchRequest<'_>>(&frame[FRAME_SIZE_LEN..], version);
         let (correlation_id, mut response) = decoded.expect("repairs send only Fetch");
         for data in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            if data.is_trimmed || data.hole_end == Offset(i64::MAX) {
+                data.error_code = ErrorCode::OFFSET_OUT_OF_RANGE;
+            }
             (data.hole_end, data.cleaned_offset, data.purged_offset) = (Offset::NONE, Offset::NONE, Offset::NONE);
             data.is_trimmed = false;
         }
