@@ -159,8 +159,10 @@ impl World {
             let mut starts = segment.batches.iter().map(|batch| batch.bytes.start);
             starts.any(|start| overlap(&written, &(start + field.start..start + field.end)))
         };
-        faults.needs_list |= is_overwritten && (hits(LEADER_EPOCH) || has_gaps && hits(BASE_OFFSET));
-        if faults.needs_list && replica.newer_than_list.contains(&inode) {
+        let may_move = is_overwritten && has_gaps && hits(BASE_OFFSET);
+        faults.needs_list |= may_move || is_overwritten && hits(LEADER_EPOCH);
+        // The last segment of a backup is newer than its list too.
+        if faults.needs_list && replica.newer_than_list.contains(&inode) || may_move && faults.has_lost_end {
             return;
         }
         let is_in_payload = batch.bytes.start + HEADER_SIZE <= written.start && written.end <= batch.bytes.end;
@@ -171,6 +173,11 @@ impl World {
         let path = dir.join(&*segment.file.name);
 
         let last_copies = self.last_copies(host, log, offsets.clone());
+        let committed = &mut self.history.ledger.logs[log];
+        let around = segment.base..replica.segments.get(i + 1).map_or(committed.end(), |next| next.base);
+        if !committed.keeps_salvage_exact(may_move.then_some(around), &last_copies) {
+            return;
+        }
         if !last_copies.is_empty() {
             // Without a marker, its transaction has another outcome. Without the end, offsets are assigned again.
             let has_marker = last_copies.iter().any(|offset| self.history.ledger.logs[log].record(*offset).is_marker);

@@ -44,6 +44,8 @@ pub(crate) struct CommittedLog {
     pub(crate) discarded: Vec<Range<i64>>,
     /// Those of them that were never committed, and of which the simulator has destroyed the only copy.
     pub(crate) abandoned: Vec<Range<i64>>,
+    /// The offsets of the compacted segments in which a base offset was corrupted.
+    misplaced: Vec<Range<i64>>,
     /// By offset.
     records: Vec<Record>,
     /// The offset of the newest record of each key.
@@ -220,6 +222,17 @@ impl CommittedLog {
     /// A discard keeps whatever any replica has of the lost offsets, even if another has purged its tombstone.
     fn was_salvaged(&self, offset: i64) -> bool {
         self.record(offset).may_be_lost && self.discarded.iter().any(|offsets| offsets.contains(&offset))
+    }
+
+    /// Whether a fault may corrupt a base offset in the segment with the offsets `misplaced`, and destroy the last
+    /// copies of `lost`. The two must not meet: rather than drop a whole compacted segment without anchors, a discard
+    /// keeps its intact batches where their headers place them.
+    pub(crate) fn keeps_salvage_exact(&mut self, misplaced: Option<Range<i64>>, lost: &[i64]) -> bool {
+        let misplaced = misplaced.filter(|_| self.is_compacted);
+        let is_lost = |offset| lost.contains(&offset) || offset < self.end() && self.record(offset).may_be_lost;
+        let is_exact = !self.misplaced.iter().chain(&misplaced).cloned().flatten().any(is_lost);
+        self.misplaced.extend(misplaced.filter(|_| is_exact));
+        is_exact
     }
 
     pub(crate) fn allow_loss(&mut self, offset: i64) {
