@@ -116,9 +116,13 @@ impl RemoteSegment {
     /// are none, a changed base offset overlaps a neighbor.
     fn fits(&self, found: &Found, cursor: &VerifyCursor, reference: &Reference<'_>) -> bool {
         let Found { header, is_legacy, .. } = found;
-        let base = header.base_offset;
-        let epoch = reference.epoch_of(base).filter(|_| !is_legacy && reference.shared.contains(&base));
-        self.belongs(found, cursor.next) && epoch.is_none_or(|epoch| epoch == header.partition_leader_epoch)
+        if !self.belongs(found, cursor.next) {
+            return false;
+        }
+        // The log start may be inside this batch.
+        let last = header.last_offset();
+        let epoch = reference.epoch_of(last).filter(|_| !is_legacy && reference.shared.contains(&last));
+        epoch.is_none_or(|epoch| epoch == header.partition_leader_epoch)
     }
 
     /// Whether the index entries that lead to this batch let no search skip an earlier one that it wants.
