@@ -288,7 +288,11 @@ impl Log {
         }
         let is_unknown = |segment: &Segment| matches!(segment.aborted, Aborted::Unknown);
         let Some(first) = self.segments.iter().position(is_unknown) else { return Ok(()) };
-        let has_markers = |segment: &Segment| segment.has_markers || segment.is_resumed || segment.is_damaged();
+        // Below the recovery point only headers were read, and a corrupt one may hide a marker.
+        let is_transactional = self.producers.producers().values().any(|it| it.coordinator_epoch >= 0);
+        let has_markers = |segment: &Segment| {
+            segment.has_markers || segment.is_resumed || segment.is_damaged() || is_transactional && segment.size > 0
+        };
         let mut followed = if self.segments[first..].iter().any(|segment| is_unknown(segment) && has_markers(segment)) {
             self.follow_transactions(first..self.segments.len(), snapshots, u64::MAX)?.expect("it has no limit")
         } else {
