@@ -105,7 +105,10 @@ impl Listed {
     pub(crate) fn split_missing(&mut self, base: Offset) {
         let Some((&before, &seal)) = self.segments.range(..base).next_back() else { return };
         let is_around = |(of, hole): &&mut (Offset, Hole)| {
-            *of == before && hole.positions.start == seal.size && hole.offsets.contains(&base)
+            *of == before
+                && hole.positions.is_empty()
+                && hole.positions.start >= seal.size
+                && hole.offsets.contains(&base)
         };
         let Some((_, hole)) = self.holes.iter_mut().find(is_around) else { return };
         hole.offsets.end = base;
