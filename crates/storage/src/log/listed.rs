@@ -77,7 +77,8 @@ impl Log {
         let first = bounds.map(|bounds| bounds.first);
         let found = if is_ignored { Found::Nothing } else { self.read_list(listing, first.is_some(), warnings)? };
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
-        let listed = Listed { purged: bounds.map_or(cleaned, |bounds| bounds.purged), ..Listed::default() };
+        let purged = bounds.map_or(cleaned, |bounds| bounds.purged);
+        let listed = Listed { purged, ..Listed::default() };
         let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
         let Found::List(found) = found else {
             match first {
@@ -114,7 +115,7 @@ impl Log {
         // The list may be older than the last retention.
         listed.retire(first.min(listing.bases.first().copied()).max(listing.deferred_list).unwrap_or_default());
         if listing.deferred_list.is_some() {
-            (listed.epochs, listed.active, listed.purged) = (LeaderEpochs::default(), None, listed.purged.max(cleaned));
+            (listed.epochs, listed.active, listed.purged) = (LeaderEpochs::default(), None, listed.purged.max(purged));
             (listed.cleaned, expected.is_complete) = (None, false);
         } else {
             expected.saved = Some(*found);
