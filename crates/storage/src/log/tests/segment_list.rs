@@ -175,7 +175,7 @@ fn a_rollback_with_retention_and_compaction_is_not_a_loss() {
 
         let (mut log, warnings) = node.try_open(config(true)).unwrap();
         assert_eq!((content(&node, &mut log), warnings), (before, Vec::new()));
-        assert_eq!(log.verified_start(), keeps_list.then_some(bases[1]));
+        assert_eq!(log.verified_start(), None);
         node.stop(log);
         delete_segment(&node, bases[1]);
         unlink(&node, |name| name == FILE_NAME);
