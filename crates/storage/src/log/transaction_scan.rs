@@ -62,11 +62,8 @@ impl TransactionScan {
     pub fn step(&mut self) -> Result<bool, DiskError> {
         let Some(Part { view, file, aborted, holes }) = self.parts.get_mut(self.parts_done) else { return Ok(true) };
         let open = || self.shared.open_segment(&Kind::Log.path(&self.dir, view.known.base));
-        let mut file = file.take().map_or_else(open, Ok)?;
-        if !view.holes.is_empty() {
-            file = Arc::new(TolerantFile(file));
-        }
-        let chain = view.chain(&self.shared, &self.dir, &*file, view.start())?;
+        let file = TolerantFile(file.take().map_or_else(open, Ok)?);
+        let chain = view.chain(&self.shared, &self.dir, &file, view.start())?;
         *aborted = replay(chain, self.from, &mut self.producers, |hole| holes.push(hole))?;
         self.parts_done += 1;
         Ok(self.parts_done == self.parts.len())

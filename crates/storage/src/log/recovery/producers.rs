@@ -1,12 +1,15 @@
 //! Rebuilds the state of producers when a log is opened or truncated.
 
+use std::sync::Arc;
+
 use super::{DiskError, Log, OpenWarning, SMALL_FILE_MAX};
 use crate::{
-    disk::{read_file, replace_file},
+    disk::{TolerantFile, read_file, replace_file},
     log::snapshots::replay,
+    log_dir::is_metadata,
     names::Kind,
     producer_state::{OWN_FILE_NAME, OwnFile, ProducerStates},
-    scan::chain::Expected,
+    scan::chain::{Cursor, Expected},
     segment::Segment,
 };
 use protocol::{
@@ -96,6 +99,7 @@ impl Log {
         let begin = self.segment_of(from).unwrap_or(0);
         // After another program, this can be the whole active segment of every log, and the start would take too long.
         let checked_from = if self.shared.books.lock().trusted { from } else { Expected::HEADERS_ONLY };
+        let is_repairable = !is_metadata(&self.partition);
         let Self { shared, dir, segments, producers, sync, stale, start, .. } = self;
         let (mut at_boundary, mut replayed) = (ProducerStates::default(), 0);
         // Once the segment is deleted, the snapshot at its end may be all that is left of some producers.
@@ -106,10 +110,18 @@ impl Log {
             if segment.base == boundary {
                 at_boundary.clone_from(producers);
             }
-            if let Some(place) = segment.locate(shared, dir, from)? {
-                let file = segment.file(shared, dir)?;
-                let view = segment.view(checked_from);
-                let chain = view.chain(shared, dir, &*file, place.into())?;
+            let view = segment.view(checked_from);
+            let place = match from <= segment.base {
+                true => Some(view.start()).filter(|_| segment.size > 0),
+                false => segment.locate(shared, dir, from)?.map(Cursor::from),
+            };
+            if let Some(place) = place {
+                let mut file = segment.file(shared, dir)?;
+                if is_repairable {
+                    // A truncation cannot stop halfway, so bad sectors have to become holes.
+                    file = Arc::new(TolerantFile(file));
+                }
+                let chain = view.chain(shared, dir, &*file, place)?;
                 replay(chain, from, producers, |hole| _ = segment.add_hole(shared, dir, hole))?;
                 replayed += segment.size - place.position;
             }

@@ -169,3 +169,13 @@ fn a_corrupt_last_header_does_not_split_a_hole() {
     unlink(&node, |name| name == FILE_NAME);
     assert_eq!(holes(&open_replicated(&mut node, config)), [(Offset(0), Offset(4))]);
 }
+
+#[test]
+fn a_truncation_survives_bad_sectors_in_an_earlier_segment() {
+    let disk = FaultDisk::new(1);
+    let (node, mut log) = filled(&disk, false);
+    unlink(&node, |name| name.ends_with(".snapshot"));
+    disk.add_bad_sectors(&node.path(&segment_name(Offset::ZERO)), 100..200);
+    log.truncate_to(log.end().plus(-1)).unwrap();
+    assert!(log.needs_repair() && log.has_stale_producers());
+}
