@@ -308,12 +308,12 @@ impl Log {
         self.load_producers(&snapshots, input.lineage, warnings)?;
         self.load_aborted(&snapshots)?;
         if is_stale {
-            self.rebuild_stale()?;
+            self.reload_stale()?;
         }
         self.remove_legacy_files(&listing)?;
         self.shared.take_damage_of(&self.partition);
         warnings.extend(self.damage().into_iter().map(OpenWarning::Damaged));
-        if self.needs_repair() {
+        if self.needs_repair() || self.stale.get().is_some() {
             self.shared.suspect(&self.dir, None);
         }
         self.producers.remove_expired(input.now, self.config.producer_id_expiration_ms);

@@ -118,7 +118,7 @@ impl Log {
     }
 
     fn next_reindex(&mut self) -> Result<Option<Reindex>, DiskError> {
-        if !self.needs_repair() && self.missing_snapshot().is_none() {
+        if !self.must_stay_stale() {
             // Retention or a truncation may have removed the hole.
             self.rebuild_stale()?;
         }

@@ -306,6 +306,22 @@ impl Log {
         Ok(())
     }
 
+    /// Whether a rebuild would leave the state stale, because records or a snapshot are still missing.
+    pub(super) fn must_stay_stale(&self) -> bool {
+        let is_in_the_way =
+            |segment: &Segment| self.must_rewrite(segment) && self.stale.overlaps(&(segment.base..segment.next));
+        self.missing_snapshot().is_some() || self.segments.iter().any(is_in_the_way)
+    }
+
+    /// Rebuilds what an earlier run has left stale. The files of repaired segments may lack aborted transactions, so
+    /// their lists cannot wait for the remaining repairs.
+    pub(super) fn reload_stale(&mut self) -> Result<(), DiskError> {
+        match self.stale.get().filter(|_| self.must_stay_stale()) {
+            Some(stale) => self.rebuild_lists(self.segments_with(&stale), &self.list_snapshots()?),
+            None => self.rebuild_stale(),
+        }
+    }
+
     /// Rebuilds the [stale](StaleState) transaction state. It stays stale if there are still holes in the way.
     pub(super) fn rebuild_stale(&mut self) -> Result<(), DiskError> {
         let lacks_snapshot = self.missing_snapshot().is_some();
@@ -334,7 +350,11 @@ impl Log {
                 .try_for_each(|path| pass_missing(self.shared.disk.unlink(&path)))?;
             self.load_producers(&snapshots, None, &mut Vec::new())?;
         }
-        let lists = self.follow_transactions(segments.clone(), &snapshots, INLINE_BYTES_MAX)?;
+        self.rebuild_lists(segments, &snapshots)
+    }
+
+    fn rebuild_lists(&mut self, segments: Range<usize>, snapshots: &[Offset]) -> Result<(), DiskError> {
+        let lists = self.follow_transactions(segments.clone(), snapshots, INLINE_BYTES_MAX)?;
         segments.zip(lists.into_iter().flatten()).for_each(|(at, list)| self.replace_aborted(at, list));
         Ok(())
     }
