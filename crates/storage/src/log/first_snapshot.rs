@@ -43,15 +43,18 @@ impl Log {
         self.after_remote().filter(|first| stale.start < *first && *first < stale.end)
     }
 
-    /// Takes the producer state at `offset` from the remote store, unless it is no longer missing.
+    /// Takes the producer state at `offset` from the remote store, unless it is no longer missing. If the store has
+    /// lost it too, the log continues with what it has.
     ///
     /// # Errors
     /// [`AppendError::Offline`], or a reason to try again later.
-    pub fn restore_snapshot(&mut self, offset: Offset, producers: &ProducerStates) -> Result<(), AppendError> {
+    pub fn restore_snapshot(&mut self, offset: Offset, producers: Option<ProducerStates>) -> Result<(), AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         if self.missing_snapshot() != Some(offset) {
             return Ok(());
         }
+        let local = || Some(self.load_snapshot(&[offset], offset, &mut Vec::new()).ok()??.1);
+        let producers = producers.or_else(local).unwrap_or_default();
         let saved = replace_file(&*self.shared.disk, &Kind::Snapshot.path(&self.dir, offset), &producers.to_snapshot());
         let rebuilt = saved.and_then(|()| {
             self.stale.offsets.get_mut().iter_mut().for_each(|stale| stale.start = offset);

@@ -194,7 +194,8 @@ impl Log {
     }
 
     fn next_step(&self, future: &mut FutureLog, bytes_max: u32) -> Result<What, ReadError> {
-        if self.cleaning.swap.is_some() {
+        // The copy rebuilds its transaction indexes from the first snapshot, and takes over the producers.
+        if self.cleaning.swap.is_some() || self.missing_snapshot().is_some() {
             return Ok(What::Wait);
         }
         if self.segments.is_empty() && future.end() == self.end {
@@ -203,7 +204,8 @@ impl Log {
         let base = self.segments.first().map_or(self.start, |first| first.base);
         // A start offset that was not saved goes back if the node dies.
         if future.log.segments.is_empty() || future.end() < base || future.log.start > self.local_start() {
-            return Ok(self.restart_copy());
+            self.on_disk(self.check_snapshot(base))?;
+            return Ok(if self.missing_snapshot().is_some() { What::Wait } else { self.restart_copy() });
         }
         if !future.is_known
             && let Some(what) = self.compare(future)?
@@ -297,7 +299,10 @@ impl Log {
         future.log.epochs.clone_from(&self.epochs);
         (future.log.epoch_trust, future.log.purged) = (self.epoch_trust, self.purged);
         future.log.sync.epochs_changed = true;
-        future.log.producers.clone_from(&self.producers);
+        // The copy has seen every batch, so its own state is better than a stale one.
+        if !self.has_stale_producers() {
+            future.log.producers.clone_from(&self.producers);
+        }
         future.log.sync.producers_lag = None;
         future.log.begin_below(self.start);
         Ok(true)

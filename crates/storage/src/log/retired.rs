@@ -44,6 +44,8 @@ struct Files {
     bases: Vec<Offset>,
     /// The first segment that is left, if the log is tiered. Its start is below that, and only a checkpoint knows it.
     tiered_from: Option<Offset>,
+    /// Whether the snapshot there has to come from the remote store, and must not be rebuilt from these files.
+    lacks_snapshot: bool,
     /// The list that has to change first, and the first segment that is left. A swap changes the list itself.
     list: Option<(Arc<SegmentList>, Offset)>,
     /// Whether they are renamed, or must not be any more. It is locked during the rename.
@@ -85,7 +87,7 @@ impl Log {
     ) -> RetiredSegments {
         let files = Files::new(self.shared.clone(), self.dir.clone(), bases);
         let list = self.segments.first().map(|first| (Arc::clone(&self.list), first.base));
-        let files = Arc::new(Files { tiered_from, list, ..files });
+        let files = Arc::new(Files { tiered_from, lacks_snapshot: self.missing_snapshot().is_some(), list, ..files });
         self.retiring = Retiring(Arc::downgrade(&files));
         RetiredSegments { files, delay_ms: self.config.file_delete_delay_ms, reasons }
     }
@@ -138,7 +140,7 @@ impl RetiredSegments {
 
 impl Files {
     fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>) -> Self {
-        Self { shared, dir, bases, tiered_from: None, list: None, is_settled: Mutex::new(false) }
+        Self { shared, dir, bases, tiered_from: None, lacks_snapshot: false, list: None, is_settled: Mutex::new(false) }
     }
 
     fn rename(&self) -> Result<(), DiskError> {
@@ -150,7 +152,8 @@ impl Files {
         let _waiting = wait_in_shortage();
         if let Some(first) = self.tiered_from {
             // Segments that cannot be read have to go, too.
-            if snapshots::read(&self.shared, &self.dir, first).is_ok_and(|snapshot| snapshot.is_none())
+            if !self.lacks_snapshot
+                && snapshots::read(&self.shared, &self.dir, first).is_ok_and(|snapshot| snapshot.is_none())
                 && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, first)
             {
                 snapshots::save(&self.shared, &self.dir, first, &snapshot)?;

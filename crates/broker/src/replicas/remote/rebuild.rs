@@ -52,19 +52,21 @@ impl RemoteLogManager {
             let serving = cache.copies.get(&key).and_then(|copies| copies.serving(&epochs, offset.plus(-1)));
             serving.map(|serving| cache.name(key, serving.copy))
         };
-        let producers = match copy.map(|copy| self.producers_at(store, &copy, offset)) {
-            Some(Ok(producers)) => producers,
-            Some(Err(error)) if !error.is_loss() => return Err(error.to_string()),
-            Some(Err(_)) | None => {
+        // The next attempt may find a second copy, or a mount that has caught up.
+        let is_final = |copy| store.is_current(&self.expected_content(now.mono)) && !self.set_missing(copy, true);
+        let producers = match copy.as_ref().map(|copy| (copy, self.producers_at(store, copy, offset))) {
+            Some((_, Ok(producers))) => Some(producers),
+            Some((copy, Err(error))) if !error.is_loss() || !is_final(copy) => return Err(error.to_string()),
+            Some(_) | None => {
                 tracing::error!(
                     ?partition, %offset,
-                    "the producer snapshot at this offset is lost locally and in remote storage; transactions that \
-                     span it may appear committed"
+                    "the producer snapshot at this offset is lost in remote storage too; transactions that span it \
+                     may appear committed"
                 );
-                ProducerStates::default()
+                None
             }
         };
-        partition.with_log(|log| log.restore_snapshot(offset, &producers)).map_err(|error| error.to_string())
+        partition.with_log(|log| log.restore_snapshot(offset, producers)).map_err(|error| error.to_string())
     }
 
     /// The producers at `offset`, which is inside a copy or at its end.

@@ -413,7 +413,7 @@ fn a_tiered_log_waits_for_its_first_snapshot_before_it_lists_remote_transactions
     assert!(log.aborted_between(Offset(0), Offset(1)).is_err());
     assert!(log.next_to_copy(log.end(), NOW).unwrap().is_none());
     assert_eq!(log.missing_snapshot(), Some(Offset(1)));
-    log.restore_snapshot(Offset(1), &producers).unwrap();
+    log.restore_snapshot(Offset(1), Some(producers)).unwrap();
     assert_eq!(log.aborted_between(Offset(0), Offset(1)).unwrap().len(), 1);
 }
 
