@@ -328,7 +328,8 @@ impl Log {
         let is_saved = saved.as_ref() == Some(&listed);
         // A log with one segment gets its list with its next leader epoch. A first start stays cheap that way.
         self.sync.list_changed |= !is_saved && (saved.is_some() || is_complete || self.segments.len() > 1);
-        if let Some(saved) = &saved {
+        // The manifest must not get ahead of the list.
+        if let Some(saved) = saved.filter(|saved| saved.unverified_start == listed.unverified_start) {
             self.shared.set_list_bounds(&self.partition, saved.bounds().and(listed.bounds()))?;
         }
         self.list = Arc::new(SegmentList::new(self.partition.clone(), listed, is_saved, listing.deferred_list));
@@ -397,6 +398,7 @@ impl Log {
             list: Arc::clone(&self.list),
             segments: self.segments.first()?.base..self.segments.last()?.base,
             purged: self.purged,
+            unverified_start: self.unverified_start,
             cleaned: Some(self.first_dirty())
                 .filter(|to| *to > self.start && *to >= self.purged && self.future.is_none()),
             epochs: self.epochs.clone(),
@@ -464,6 +466,7 @@ pub(super) struct ListSync {
     /// From the base offset of the first segment to that of the active one.
     segments: OffsetRange,
     purged: Offset,
+    unverified_start: Option<Offset>,
     /// For a list that has no such offset yet, because the log was copied or moved here.
     cleaned: Option<Offset>,
     epochs: LeaderEpochs,
@@ -497,6 +500,7 @@ impl ListSync {
         listed.sealed_to = listed.sealed_to.max(self.segments.end);
         listed.purged = listed.purged.max(self.purged);
         listed.cleaned = listed.cleaned.or(self.cleaned);
+        listed.unverified_start = self.unverified_start;
         (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         listed.stale = union(listed.stale.take(), self.stale.clone());
     }

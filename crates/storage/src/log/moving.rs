@@ -298,7 +298,7 @@ impl Log {
         }
         future.log.epochs.clone_from(&self.epochs);
         (future.log.epoch_trust, future.log.purged) = (self.epoch_trust, self.purged);
-        future.log.sync.epochs_changed = true;
+        (future.log.unverified_start, future.log.sync.epochs_changed) = (self.unverified_start, true);
         // The copy has seen every batch, so its own state is better than a stale one.
         if !self.has_stale_producers() {
             future.log.producers.clone_from(&self.producers);
@@ -359,7 +359,7 @@ impl Log {
         let FutureLog { mut log, .. } = future;
         log.shared.set_checkpoint(Checkpoint::Cleaner, &log.partition, cleaned);
         (log.config, log.copied, log.found) = (self.config, self.copied, self.found);
-        log.unverified_start = self.unverified_start;
+
         log.verifications = mem::take(&mut self.verifications);
         log.refused = mem::take(&mut self.refused);
         log.moving = MoveState { holds_syncs: true, ..MoveState::new(true) };
