@@ -9,7 +9,7 @@
 //! - generation:<id> 0 <crc>
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
-//! - list:4711,5000:orders 0 <crc>      it has a segment list, with this first and this purged offset
+//! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds`
 //! - orders 0 <crc>                     it was deleted on purpose
 //! ```
 //!
@@ -65,12 +65,19 @@ pub struct ListBounds {
     pub first: Offset,
     /// See [`Log::purged`](crate::Log::purged). An estimate would keep a repair from using the other replicas.
     pub purged: Offset,
+    /// How often the log was truncated. A list with a lower count is from a backup that may have truncated records.
+    pub truncations: u64,
 }
 
 impl ListBounds {
     fn parse(text: &str) -> Option<Self> {
-        let (first, purged) = text.split_once(',')?;
-        Some(Self { first: Offset(first.parse().ok()?), purged: Offset(purged.parse().ok()?) })
+        let (first, rest) = text.split_once(',')?;
+        let (purged, truncations) = rest.split_once(',').unwrap_or((rest, "0"));
+        Some(Self {
+            first: Offset(first.parse().ok()?),
+            purged: Offset(purged.parse().ok()?),
+            truncations: truncations.parse().ok()?,
+        })
     }
 }
 
@@ -115,7 +122,10 @@ impl Change<'_> {
 }
 
 pub(crate) fn list_bounds_line(partition: &TopicPartition, bounds: Option<ListBounds>) -> String {
-    let bounds = bounds.map_or_else(|| "none".to_owned(), |ListBounds { first, purged }| format!("{first},{purged}"));
+    let bounds = bounds.map_or_else(
+        || "none".to_owned(),
+        |ListBounds { first, purged, truncations }| format!("{first},{purged},{truncations}"),
+    );
     with_checksum(&format!("- {LIST_BOUNDS_PREFIX}{bounds}:{} {}", partition.topic, partition.partition))
 }
 

@@ -11,7 +11,8 @@
 //! hole <base> <from byte> <to byte> <from offset> <to offset> [replaced]
 //! hole 9223372036854775807 0 0 0 0 old|new <base> …   a segment on either side of a swap in progress
 //! hole 9223372036854775807 0 0 0 0 cleaned <offset>   how far these segments are compacted
-//! hole 9223372036854775807 0 0 0 0 unverified <offset>   a log start that may hide a loss
+//! hole 9223372036854775807 0 0 0 0 unverified <start> a log start that may hide a loss
+//! hole 9223372036854775807 0 0 0 0 truncated <count>  how often the log was truncated
 //! stale <from offset> <to offset>                     transaction state that has to be rebuilt
 //! end <checksum of everything above>
 //! ```
@@ -73,6 +74,8 @@ pub(crate) struct Listed {
     pub(crate) cleaned: Option<Offset>,
     /// See [`Log::verified_start`](crate::Log::verified_start).
     pub(crate) unverified_start: Option<Offset>,
+    /// See [`ListBounds::truncations`].
+    pub(crate) truncations: u64,
     pub(crate) epochs: LeaderEpochs,
     pub(crate) epoch_trust: EpochTrust,
     /// The sealed segments, by base offset.
@@ -127,7 +130,7 @@ impl Listed {
     /// What the manifest has to record; `None` until a sync has begun the list.
     pub(crate) fn bounds(&self) -> Option<ListBounds> {
         let is_begun = self.sealed_to > Offset::ZERO || self.epochs.latest().is_some();
-        is_begun.then_some(ListBounds { first: self.first, purged: self.purged })
+        is_begun.then_some(ListBounds { first: self.first, purged: self.purged, truncations: self.truncations })
     }
 
     /// Prepares the removal of the segments below `first`.
@@ -144,6 +147,7 @@ impl Listed {
         self.segments.retain(|base, _| *base < unsealed);
         self.holes.retain(|(_, hole)| hole.offsets.start < to);
         self.active = None;
+        self.truncations += 1;
         self.sealed_to = self.sealed_to.min(unsealed).max(self.first);
         self.purged = self.purged.min(to);
         self.cleaned = self.cleaned.min(Some(to));
@@ -180,6 +184,9 @@ impl Listed {
         }
         if let Some(start) = self.unverified_start {
             _ = write!(text, "\n{EXTENSION_PREFIX}unverified {start}");
+        }
+        if self.truncations > 0 {
+            _ = write!(text, "\n{EXTENSION_PREFIX}truncated {}", self.truncations);
         }
         if let Some(stale) = &self.stale {
             _ = write!(text, "\nstale {} {}", stale.start, stale.end);
@@ -220,6 +227,7 @@ impl Listed {
                 }
                 ["cleaned", to] => listed.cleaned = Some(offset(to)?),
                 ["unverified", start] => listed.unverified_start = Some(offset(start)?),
+                ["truncated", count] => listed.truncations = count.parse().ok()?,
                 ["stale", from, to] => listed.stale = Some(offset(from)?..offset(to)?),
                 ["old", base, ref seal @ ..] => _ = listed.swap.old.insert(offset(base)?, parse_seal(seal)?),
                 ["new", base, ref seal @ ..] => _ = listed.swap.new.insert(offset(base)?, parse_seal(seal)?),

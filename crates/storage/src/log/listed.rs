@@ -78,7 +78,8 @@ impl Log {
         let found = if is_ignored { Found::Nothing } else { self.read_list(listing, first.is_some(), warnings)? };
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
         let purged = bounds.map_or(cleaned, |bounds| bounds.purged);
-        let listed = Listed { purged, ..Listed::default() };
+        let truncations = bounds.map_or(0, |bounds| bounds.truncations);
+        let listed = Listed { purged, truncations, ..Listed::default() };
         let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
         let Found::List(found) = found else {
             match first {
@@ -87,8 +88,10 @@ impl Log {
             }
             return Ok(expected);
         };
-        // A segment is listed before the recovery point passes its end.
-        let is_overdue = |pair: &[Offset]| pair[0] >= found.sealed_to && pair[1] < input.recovery_point;
+        // A segment is listed before the recovery point passes its end. And a list from before a truncation describes
+        // another log than the one that later segments continue.
+        let listed_below = if found.truncations < truncations { Offset(i64::MAX) } else { input.recovery_point };
+        let is_overdue = |pair: &[Offset]| pair[0] >= found.sealed_to && pair[1] < listed_below;
         if listing.deferred_list.is_none() && listing.bases.windows(2).any(is_overdue) {
             (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
             // The list is still right about the records of the backup.
@@ -107,7 +110,7 @@ impl Log {
             }
             return Ok(expected);
         }
-        expected.listed = (*found).clone();
+        expected.listed = Listed { truncations: truncations.max(found.truncations), ..(*found).clone() };
         let listed = &mut expected.listed;
         for (base, seal) in std::mem::take(&mut listed.swap).resolve(&self.shared, &self.dir, &listing.bases)? {
             listed.add(base, seal);
@@ -329,7 +332,9 @@ impl Log {
         // A log with one segment gets its list with its next leader epoch. A first start stays cheap that way.
         self.sync.list_changed |= !is_saved && (saved.is_some() || is_complete || self.segments.len() > 1);
         // The manifest must not get ahead of the list.
-        if let Some(saved) = saved.filter(|saved| saved.unverified_start == listed.unverified_start) {
+        if let Some(saved) = saved.filter(|saved| {
+            (saved.unverified_start, saved.truncations) == (listed.unverified_start, listed.truncations)
+        }) {
             self.shared.set_list_bounds(&self.partition, saved.bounds().and(listed.bounds()))?;
         }
         self.list = Arc::new(SegmentList::new(self.partition.clone(), listed, is_saved, listing.deferred_list));

@@ -179,3 +179,21 @@ fn a_truncation_survives_bad_sectors_in_an_earlier_segment() {
     log.truncate_to(log.end().plus(-1)).unwrap();
     assert!(log.needs_repair() && log.has_stale_producers());
 }
+
+#[test]
+fn truncated_records_do_not_return_with_a_backup() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig::default());
+    let mut log = node.open(config);
+    (0..2).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+    sync(&mut log, SyncScope::Checkpoint);
+    let backup: Vec<_> = node.files().iter().map(|name| (node.path(name), node.file(name))).collect();
+    log.truncate_to(Offset(1)).unwrap();
+    log.begin_epoch(LeaderEpoch(9));
+    append(&mut log, &batch(1)).unwrap();
+    log.roll(Offset(2), NOW).unwrap();
+    sync(&mut log, SyncScope::Checkpoint);
+    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+    drop(log);
+    backup.iter().for_each(|(path, bytes)| drop(write_file(&*node.disk, path, bytes).unwrap()));
+    assert_eq!(holes(&open_replicated(&mut node, config)), [(Offset(0), Offset(2))]);
+}
