@@ -52,6 +52,8 @@ pub(super) struct Expectation {
     pub(super) restored_to: Option<Offset>,
     /// Whether all sealed segments should have been listed, so that a gap after an unlisted one may be a loss.
     is_complete: bool,
+    /// Whether the list is from a backup that was made before the last truncation.
+    pub(super) predates_truncation: bool,
 }
 
 impl Expectation {
@@ -110,6 +112,7 @@ impl Log {
             }
             return Ok(expected);
         }
+        expected.predates_truncation = found.truncations < truncations && !input.is_shortened;
         expected.listed = Listed { truncations: truncations.max(found.truncations), ..(*found).clone() };
         let listed = &mut expected.listed;
         for (base, seal) in std::mem::take(&mut listed.swap).resolve(&self.shared, &self.dir, &listing.bases)? {
@@ -257,7 +260,7 @@ impl Log {
         listing: &Listing,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<(), DiskError> {
-        let Expectation { mut listed, saved, restored_to, is_complete } = expected;
+        let Expectation { mut listed, saved, restored_to, is_complete, .. } = expected;
         let EpochTrust { bounded_from, exact_from } = self.epoch_trust;
         self.epoch_trust =
             EpochTrust { bounded_from: bounded_from.min(self.end), exact_from: exact_from.min(self.end) };
@@ -291,9 +294,7 @@ impl Log {
         let sealed_to = saved.as_ref().map_or(listed.sealed_to, |saved| saved.sealed_to);
         listed.forget(&(active.base..Offset(i64::MAX)));
         listed.sealed_to = listed.sealed_to.min(active.base);
-        let must_save = sealed_to > listed.sealed_to
-            || restored_to.is_some()
-            || input.is_shortened && listing.deferred_list.is_some();
+        let must_save = sealed_to > listed.sealed_to || restored_to.is_some() || input.is_shortened;
         for segment in sealed.iter().filter(|segment| segment.is_stored()) {
             let is_listed =
                 |seal: &Seal| seal.next == segment.next && (seal.size == segment.size || segment.is_damaged());

@@ -10,6 +10,7 @@ use protocol::types::{LeaderEpoch, Offset};
 
 use super::{
     Damage, Log, OpenError, OpenInput,
+    listed::Expectation,
     preserve::{copy_out, corrupt_path},
 };
 use crate::{
@@ -53,6 +54,20 @@ impl Log {
         let has_grown = end > expected && expected > Offset::ZERO && is_ours && input.clean;
         let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
         (is_short || has_grown).then_some(LostEnd { end, epoch, expected, was_synced: true })
+    }
+
+    /// After a crash, the journal may have written newer batches after those that a backup has brought back from before
+    /// a truncation. The last leader epoch would then hide from the leader that the log diverges.
+    pub(super) fn find_mixed_end(&self, input: &OpenInput, expected: &Expectation) -> Option<LostEnd> {
+        let end = self.segments.last()?.base;
+        let has_newer_epoch = self.epochs.latest() > expected.listed.epochs.latest();
+        let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
+        (expected.predates_truncation && has_newer_epoch && end < input.recovery_point).then_some(LostEnd {
+            end,
+            epoch,
+            expected: input.recovery_point,
+            was_synced: true,
+        })
     }
 
     /// Checks the invalid bytes that follow the intact part of an unsynced `segment`, up to the file's `size`. They

@@ -238,7 +238,8 @@ impl Log {
         if !input.clean {
             self.restore_earlier_epochs()?;
         }
-        if let Some(lost) = self.find_lost_end(input).filter(|_| input.is_replicated) {
+        let lost = self.find_lost_end(input).or_else(|| self.find_mixed_end(input, &expected));
+        if let Some(lost) = lost.filter(|_| input.is_replicated) {
             return Err(OpenError::LostEnd(lost));
         }
         if input.has_corrupt_tail {
