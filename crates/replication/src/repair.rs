@@ -238,8 +238,11 @@ impl Search {
             // An epoch that the log only knows from the batch after the hole may have begun inside the hole.
             let is_possible = epochs.allows(first, epoch)
                 || (epochs.recorded(first)..=epochs.recorded(hole.end)).contains(&Some(epoch));
+            // Then a replica that is out of sync may have truncated batches of the epoch before.
+            let may_have_ended =
+                epochs.recorded(hole.end).is_some_and(|later| later > epoch && epochs.allows(first, later));
             let has_epoch = batch.is_legacy
-                || epochs.recorded(first) == Some(epoch)
+                || epochs.recorded(first) == Some(epoch) && !may_have_ended
                 || is_committed && (offsets.start >= hole.end || is_possible)
                 || bugs::on("repair-ignores-epochs");
             if !batch.is_intact || !is_placed || offsets.start < pieces.last().map_or(hole.start, |it| it.offsets.end) {

@@ -199,3 +199,27 @@ fn a_hole_is_not_trimmed_while_a_source_may_have_it() {
         assert_eq!(search.trimmed(), expected);
     }
 }
+
+#[test]
+fn an_epoch_that_may_have_ended_in_the_hole_needs_an_in_sync_source() {
+    /// Rebuilt from the batches around the hole.
+    struct Rebuilt;
+
+    impl Epochs for Rebuilt {
+        fn recorded(&self, offset: Offset) -> Option<LeaderEpoch> {
+            Some(if offset < Offset(4) { EPOCH } else { LeaderEpoch(5) })
+        }
+
+        fn allows(&self, _: Offset, _: LeaderEpoch) -> bool {
+            true
+        }
+    }
+
+    for is_in_sync in [false, true] {
+        let holes = std::iter::once(Offset(2)..Offset(4)).collect();
+        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None };
+        let mut search = Search::new(wanted, Mode::Merge, vec![Source::Replica { id: BrokerId(0), is_in_sync }]);
+        search.take(Response::Batches { bytes: &batch(2, EPOCH), compaction: None }, &Rebuilt);
+        assert_eq!((search.missing().is_empty(), search.unavailable().is_empty()), (is_in_sync, is_in_sync));
+    }
+}

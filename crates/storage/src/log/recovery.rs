@@ -230,7 +230,7 @@ impl Log {
             self.list.reset(&self.shared, &self.dir)?;
             return Ok(self.remove_legacy_files(&listing)?);
         };
-        let stored_epochs = self.epochs.clone();
+        let (stored_epochs, lacked_epochs) = (self.epochs.clone(), self.epochs.latest().is_none());
         let loaded = self.load_segments(input, &listing.bases, &expected, warnings)?;
         if !is_metadata(&self.partition) && expected.restored_to.is_none() {
             self.complete_epochs(stored_epochs, input)?;
@@ -254,7 +254,7 @@ impl Log {
             self.note_missing(recovery_point);
         }
         if expected.has_lost_list() {
-            self.confirm_epochs()?;
+            self.confirm_epochs(lacked_epochs)?;
         }
         self.compare_with_list(expected, input, &listing, warnings)?;
         let first = self.segments[0].base;

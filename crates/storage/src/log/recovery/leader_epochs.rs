@@ -93,8 +93,8 @@ impl Log {
 
     /// Compares the epochs with all headers after the segment list was lost. From the last disagreement on, they verify
     /// batches again. Otherwise a later fault in an epoch would go unnoticed, and a repair would make it permanent.
-    pub(super) fn confirm_epochs(&mut self) -> Result<(), OpenError> {
-        let mut exact_from = self.segments[0].base;
+    pub(super) fn confirm_epochs(&mut self, are_rebuilt: bool) -> Result<(), OpenError> {
+        let (mut exact_from, mut next) = (self.segments[0].base, self.segments[0].base);
         for segment in &self.segments {
             let (file, view) = (segment.file(&self.shared, &self.dir)?, segment.view(Expected::HEADERS_ONLY));
             let mut chain = view.chain(&self.shared, &self.dir, &*file, view.start())?;
@@ -104,6 +104,11 @@ impl Log {
                     Link::Hole(_) => continue,
                     Link::End | Link::Torn { .. } => break,
                 };
+                // An epoch that is only known from this batch may have begun among the missing offsets before it.
+                if are_rebuilt && self.epochs.epoch_of(next).is_some_and(|it| it < header.partition_leader_epoch) {
+                    exact_from = header.base_offset;
+                }
+                next = header.next_offset();
                 if self.epochs.epoch_of(header.last_offset()).is_some_and(|it| it != header.partition_leader_epoch) {
                     exact_from = header.next_offset();
                 }
