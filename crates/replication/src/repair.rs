@@ -117,6 +117,7 @@ pub struct Search {
     unavailable: Vec<Source>,
     incompatible: Vec<Source>,
     trimmed_to: Option<(BrokerId, Offset)>,
+    is_leader: bool,
 }
 
 impl Search {
@@ -133,7 +134,14 @@ impl Search {
             unavailable: Vec::new(),
             incompatible: Vec::new(),
             trimmed_to: None,
+            is_leader: false,
         }
+    }
+
+    /// A leader cannot wait for its sources to be in sync, because they cannot pass its hole.
+    #[must_use]
+    pub fn on_leader(self, is_leader: bool) -> Self {
+        Self { is_leader, ..self }
     }
 
     /// Which source to ask for which offset; `None` once the round is over.
@@ -241,8 +249,13 @@ impl Search {
             // Then a replica that is out of sync may have truncated batches of the epoch before.
             let may_have_ended =
                 epochs.recorded(hole.end).is_some_and(|later| later > epoch && epochs.allows(first, later));
+            let is_last_resort = self.is_leader && self.unavailable.is_empty();
+            let is_recorded = match epochs.recorded(first) {
+                Some(recorded) => recorded == epoch && (!may_have_ended || is_last_resort),
+                None => is_possible && is_last_resort,
+            };
             let has_epoch = batch.is_legacy
-                || epochs.recorded(first) == Some(epoch) && !may_have_ended
+                || is_recorded
                 || is_committed && (offsets.start >= hole.end || is_possible)
                 || bugs::on("repair-ignores-epochs");
             if !batch.is_intact || !is_placed || offsets.start < pieces.last().map_or(hole.start, |it| it.offsets.end) {
