@@ -93,8 +93,8 @@ impl Log {
         // A segment is listed before the recovery point passes its end. And a list from before a truncation describes
         // another log than the one that later segments continue.
         let listed_below = if found.truncations < truncations { Offset(i64::MAX) } else { input.recovery_point };
-        let is_overdue = |pair: &[Offset]| pair[0] >= found.sealed_to && pair[1] < listed_below;
-        if listing.deferred_list.is_none() && listing.bases.windows(2).any(is_overdue) {
+        let is_overdue = |base: &Offset| found.sealed_to < *base && *base < listed_below;
+        if listing.deferred_list.is_none() && listing.bases.iter().any(is_overdue) {
             (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
             // The list is still right about the records of the backup.
             expected.listed.cleaned = Some(found.cleaned.unwrap_or_default());
