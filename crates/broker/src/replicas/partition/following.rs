@@ -319,6 +319,10 @@ impl Partition {
         }
         let next = match follower::out_of_range(asked, start, end) {
             cut @ Next::Truncate(_) => follower::begin_again(asked, inner.log.start(), start).unwrap_or(cut),
+            // No leader has had that epoch yet, so it is from a corrupt header, and the leader can never compare it.
+            Next::BackOff if asked.last_epoch > asked.epoch => {
+                inner.log.epochs().entries().last().map_or(Next::BackOff, |last| Next::Truncate(last.start))
+            }
             next => next,
         };
         self.truncate_fetched(&mut inner, next, ErrorCode::OFFSET_OUT_OF_RANGE, now)
