@@ -245,7 +245,7 @@ impl FutureLog {
             // Without records, no sync has made the directory's name durable.
             self.on_disk(self.log.shared.disk.sync_dir(&self.log.shared.root))?;
         }
-        for kind in [Checkpoint::RecoveryPoint, Checkpoint::LogStart] {
+        for kind in [Checkpoint::RecoveryPoint, Checkpoint::LogStart, Checkpoint::Cleaner] {
             self.on_disk(self.log.shared.save(kind))?;
         }
         self.settled = Some(self.log.start);

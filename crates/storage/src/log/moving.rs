@@ -296,6 +296,8 @@ impl Log {
                 break;
             }
         }
+        let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
+        future.log.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, cleaned);
         future.log.epochs.clone_from(&self.epochs);
         (future.log.epoch_trust, future.log.purged) = (self.epoch_trust, self.purged);
         (future.log.unverified_start, future.log.sync.epochs_changed) = (self.unverified_start, true);
@@ -344,7 +346,6 @@ impl Log {
         }
         assert!(future.log.durable() >= self.durable(), "what was promised to be durable stays so");
         let unique = future.log.future.expect("a copy has its id");
-        let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
         let old = match self.yield_to_copy(unique) {
             Ok(old) => old,
             Err(AppendError::Offline(reason)) => {
@@ -357,7 +358,7 @@ impl Log {
             }
         };
         let FutureLog { mut log, .. } = future;
-        log.shared.set_checkpoint(Checkpoint::Cleaner, &log.partition, cleaned);
+
         (log.config, log.copied, log.found) = (self.config, self.copied, self.found);
 
         log.verifications = mem::take(&mut self.verifications);
