@@ -11,7 +11,7 @@ use std::{
 
 use protocol::{
     bugs,
-    types::{Offset, OffsetRange},
+    types::{LeaderEpoch, Offset, OffsetRange},
 };
 
 use super::{
@@ -52,11 +52,17 @@ pub(super) struct Expectation {
     pub(super) restored_to: Option<Offset>,
     /// Whether all sealed segments should have been listed, so that a gap after an unlisted one may be a loss.
     is_complete: bool,
-    /// Whether the list is from a backup that was made before the last truncation.
-    pub(super) predates_truncation: bool,
+    /// Set if the list is from a backup that was made before the last truncation: its last leader epoch.
+    truncated_epoch: Option<LeaderEpoch>,
 }
 
 impl Expectation {
+    /// The offset of the last record that such a backup has brought back, if newer records follow it.
+    pub(super) fn last_truncated(&self, epochs: &LeaderEpochs) -> Option<Offset> {
+        let epoch = self.truncated_epoch?;
+        epochs.entries().iter().find(|entry| entry.epoch > epoch).map(|newer| newer.start.plus(-1))
+    }
+
     pub(super) fn has_lost_list(&self) -> bool {
         self.is_complete && self.saved.is_none()
     }
@@ -90,6 +96,8 @@ impl Log {
             }
             return Ok(expected);
         };
+        expected.truncated_epoch =
+            found.epochs.latest().filter(|_| found.truncations < truncations && !input.is_shortened);
         // A segment is listed before the recovery point passes its end. And a list from before a truncation describes
         // another log than the one that later segments continue.
         let listed_below = if found.truncations < truncations { Offset(i64::MAX) } else { input.recovery_point };
@@ -112,7 +120,7 @@ impl Log {
             }
             return Ok(expected);
         }
-        expected.predates_truncation = found.truncations < truncations && !input.is_shortened;
+
         expected.listed = Listed { truncations: truncations.max(found.truncations), ..(*found).clone() };
         let listed = &mut expected.listed;
         for (base, seal) in std::mem::take(&mut listed.swap).resolve(&self.shared, &self.dir, &listing.bases)? {
@@ -260,6 +268,8 @@ impl Log {
         listing: &Listing,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<(), DiskError> {
+        let truncated =
+            expected.last_truncated(&self.epochs).and_then(|last| Some(self.segments[self.segment_of(last)?].base));
         let Expectation { mut listed, saved, restored_to, is_complete, .. } = expected;
         let EpochTrust { bounded_from, exact_from } = self.epoch_trust;
         self.epoch_trust =
@@ -275,7 +285,7 @@ impl Log {
                 // later.
                 None if segment.size > 0
                     && (segment.gaps && restored_to >= Some(segment.base)
-                        || input.is_replicated && restored_to == Some(segment.base)) =>
+                        || input.is_replicated && [restored_to, truncated].contains(&Some(segment.base))) =>
                 {
                     self.add_replaced(segment)
                 }

@@ -60,12 +60,12 @@ impl Log {
     /// a truncation. The last leader epoch would then hide from the leader that the log diverges.
     pub(super) fn find_mixed_end(&self, input: &OpenInput, expected: &Expectation) -> Option<LostEnd> {
         let end = self.segments.last()?.base;
-        let has_newer_epoch = self.epochs.latest() > expected.listed.epochs.latest();
+        let is_mixed = (end..self.end.plus(-1)).contains(&expected.last_truncated(&self.epochs)?);
         let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
-        (expected.predates_truncation && has_newer_epoch && end < input.recovery_point).then_some(LostEnd {
+        (is_mixed && end <= input.recovery_point).then_some(LostEnd {
             end,
             epoch,
-            expected: input.recovery_point,
+            expected: self.end,
             was_synced: true,
         })
     }
