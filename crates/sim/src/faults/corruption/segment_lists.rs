@@ -58,7 +58,14 @@ impl World {
         let (may_corrupt, committed) = (self.may_corrupt(host, log), &self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let segments = &replica.segments;
-        if segments.iter().any(|segment| replica.faults_of(segment).is_harmed()) {
+        // After a partial repair, only the list may anchor the batches between trimmed offsets and a hole.
+        let is_detached = |pair: &[Segment]| {
+            let ends = pair[0].batches.first().zip(pair[0].batches.last());
+            ends.is_some_and(|(first, last)| first.offsets.start > pair[0].base && last.offsets.end < pair[1].base)
+        };
+        if segments.iter().any(|segment| replica.faults_of(segment).is_harmed())
+            || !committed.is_compacted && segments.windows(2).any(is_detached)
+        {
             return None;
         }
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, committed);
