@@ -27,6 +27,7 @@ use crate::{
     disk::{Open, pass_missing, read_file},
     epochs::{EpochTrust, LeaderEpochs},
     log_dir::is_metadata,
+    manifest::ListBounds,
     names::{Kind, START_PREFIX},
     scan::{
         Flaw,
@@ -342,11 +343,11 @@ impl Log {
         let is_saved = saved.as_ref() == Some(&listed);
         // A log with one segment gets its list with its next leader epoch. A first start stays cheap that way.
         self.sync.list_changed |= !is_saved && (saved.is_some() || is_complete || self.segments.len() > 1);
-        // The manifest must not get ahead of the list.
-        if let Some(saved) = saved.filter(|saved| {
-            (saved.unverified_start, saved.truncations) == (listed.unverified_start, listed.truncations)
-        }) {
-            self.shared.set_list_bounds(&self.partition, saved.bounds().and(listed.bounds()))?;
+        // The manifest must not get ahead of the list, which may be only in the page cache after a kill.
+        if let Some(saved) = saved.filter(|saved| saved.unverified_start == listed.unverified_start) {
+            let truncations = self.shared.list_bounds(&self.partition).map_or(0, |known| known.truncations);
+            let bounds = saved.bounds().and(listed.bounds()).map(|bounds| ListBounds { truncations, ..bounds });
+            self.shared.set_list_bounds(&self.partition, bounds)?;
         }
         self.list = Arc::new(SegmentList::new(self.partition.clone(), listed, is_saved, listing.deferred_list));
         if must_save { self.list.revoke(&self.shared, &self.dir, |_| {}) } else { Ok(()) }
