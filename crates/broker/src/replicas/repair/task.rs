@@ -220,6 +220,8 @@ impl Task {
                 Ok(false)
             }
             NextRepair::AfterSync => {
+                // No sync succeeds if the directory was deleted since the round began.
+                partition.with_log(|log| log.restore_files(cx.now.wall))?;
                 cx.replicas.ask_for_sync(partition);
                 Err(Pause::Busy)
             }
