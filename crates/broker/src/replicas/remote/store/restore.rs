@@ -337,10 +337,12 @@ impl Restorable {
                 make_dirs(disk, &home)?;
                 replace_file(disk, &home.join(PARTITION_METADATA), &partition_metadata(topic.id))?;
                 replace_file(disk, &home.join(epochs::FILE_NAME), &partition.epochs.to_bytes())?;
-                if !bugs::on("restore-forgets-transactions") {
-                    let open = snapshot_bytes(partition.open.iter().copied());
-                    replace_file(disk, &home.join(format!("{:020}.snapshot", end.0)), &open)?;
-                }
+                let open = if bugs::on("restore-forgets-transactions") { &[][..] } else { &partition.open };
+                replace_file(
+                    disk,
+                    &home.join(format!("{:020}.snapshot", end.0)),
+                    &snapshot_bytes(open.iter().copied()),
+                )?;
                 replace_file(disk, &home.join(format!("{:020}.log", end.0)), b"")?;
                 starts.insert(TopicPartition::new(name.as_str(), index), start);
             }
