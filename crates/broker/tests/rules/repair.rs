@@ -14,10 +14,10 @@ use protocol::{
 use storage::disk::Disk;
 
 use crate::{
-    batches::{only_header, values},
+    batches::{only_header, sequenced, values},
     cluster::{Cluster, is_agreed},
     following::{TOPIC, are_equal, create, leader, produce, replica},
-    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched},
+    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
 };
 
 const VALUES: [&str; 5] = ["zero", "one", "two", "three", "four"];
@@ -199,4 +199,31 @@ pub(crate) fn the_oldest_segment_comes_back_instead_of_moving_the_log_start() {
     cluster.pass(5000);
     assert_eq!(replica(&cluster, 1).log_start(), Offset(0));
     assert!(are_equal(&cluster, &VALUES));
+}
+
+#[test]
+fn a_retry_of_a_corrupt_batch_waits_for_the_repair() {
+    let mut cluster = filled();
+    let send = |cluster: &mut Cluster, at| {
+        let produced = only_produced(cluster.ask(at, 9, &produce_request(-1, &[(TOPIC, 0, sequenced(7, 0, 0, 1))])));
+        (produced.error_code, produced.base_offset)
+    };
+    assert_eq!(send(&mut cluster, 0), (ErrorCode::NONE, Offset(5)));
+    let last_byte = cluster.members[0].disk.size(&segment()).expect("a segment") as usize - 1;
+    // Enough to keep the corrupt batch from being the end of the log.
+    assert_eq!(produce(&mut cluster, 0, -1, &["x".repeat(5000).as_str()]), ErrorCode::NONE);
+    assert_eq!(produce(&mut cluster, 0, -1, &["last"]), ErrorCode::NONE);
+    (0..3).rev().for_each(|at| _ = cluster.stop(at));
+    for at in 0..2 {
+        let disk = &cluster.members[at].disk;
+        disk.flip_bit(&segment(), last_byte, 0);
+        disk.unlink(&segment().with_file_name("milena.producers")).expect("a clean stop writes it");
+        cluster.start(at);
+    }
+    cluster.pass(30_000);
+    let at = leader(&cluster).expect("a leader");
+    assert_eq!(send(&mut cluster, at).0, ErrorCode::KAFKA_STORAGE_ERROR);
+    cluster.start(2);
+    cluster.until("the repair", |cluster| state(cluster, at).is_none());
+    assert_eq!(send(&mut cluster, at), (ErrorCode::NONE, Offset(5)));
 }
