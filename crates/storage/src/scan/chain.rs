@@ -270,6 +270,9 @@ impl<'a> Chain<'a> {
             if found.reaches_back() {
                 self.reach_back(&mut found.header);
             }
+            if found.header.base_offset > self.next && self.is_gap_by_corruption(found.position)? {
+                return self.broken(from, Flaw::Crc);
+            }
             if let Some(flaw) = self.flaw_of(&found)? {
                 return self.broken(from, flaw);
             }
@@ -318,6 +321,14 @@ impl<'a> Chain<'a> {
     fn is_short_by_corruption(&mut self) -> Result<bool, DiskError> {
         let last = self.held.filter(|_| self.next < self.known.mark.min(self.known.limit));
         last.map_or(Ok(false), |last| Ok(!self.walk.crc_is_valid(&last.found)?))
+    }
+
+    /// Whether the gap at `position` only exists because the held batch has a corrupt last offset. The anchor of the
+    /// next batch cannot show that.
+    fn is_gap_by_corruption(&mut self, position: u64) -> Result<bool, DiskError> {
+        let Some(Held { found, .. }) = self.held.filter(|held| held.found.end() == position) else { return Ok(false) };
+        let is_checked = found.header.base_offset >= self.known.checked_from;
+        Ok(!is_checked && self.matches_anchor(&found)?.is_none() && !self.walk.crc_is_valid(&found)?)
     }
 
     /// The first anchor from `position` on, if the index is known to have one at every gap.

@@ -198,3 +198,15 @@ fn a_search_by_time_does_not_skip_a_hole_that_a_gap_follows() {
 fn known_bugs_are_seen() {
     bugs::are_noticed(&[("offsets-are-not-anchored", a_wrong_base_offset_costs_only_its_own_batch)]);
 }
+
+#[test]
+fn a_batch_whose_header_lost_offsets_does_not_pass_for_a_gap() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(LogConfig { compact: true, ..LogConfig::default() });
+    append(&mut log, &batch(3)).unwrap();
+    // The real gap gives the batch at 3 an anchor.
+    [3].into_iter().chain(9..100).for_each(|offset| append_at(&mut log, offset));
+    disk.flip_bit(&node.path(FILE), protocol::records::batch::LAST_OFFSET_DELTA_AT + 3, 1);
+    assert!(matches!(log.read(Offset(1), 1000, log.end(), true), Err(ReadError::Damaged(_))));
+}
