@@ -134,7 +134,11 @@ impl Chain<'_> {
                 Step::Batch(found) => break has_passed_mark && found.header.base_offset <= self.next,
                 Step::Flaw(_) => break has_passed_mark,
                 Step::End => {
-                    break has_passed_mark || may_end_anywhere || !is_truncated && next == bound.next.min(mark);
+                    // In a log without gaps, a lone batch after one has more likely moved to the end of a short file.
+                    let is_lone = contiguous && order == Order::Increasing && last.position == first.position;
+                    break has_passed_mark
+                        || may_end_anywhere
+                        || !is_truncated && !is_lone && next == bound.next.min(mark);
                 }
             };
             let is_adjacent = found.header.base_offset == next || found.reaches_back();
