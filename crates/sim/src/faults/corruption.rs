@@ -105,7 +105,8 @@ impl World {
                 let faults = replica.segments.iter().map(|it| (it.file.name.to_string(), replica.faults_of(it)));
                 replica.backup_faults = faults.collect();
                 // A backup without its checksums could bring back corruption that nothing reveals.
-                replica.backup = readable.filter(|_| !replica.lacks_checksums() && replica.newer_than_list.is_empty());
+                let listed = readable.filter(|files| files.iter().any(|file| &*file.name == segment_lists::LIST));
+                replica.backup = listed.filter(|_| !replica.lacks_checksums() && replica.newer_than_list.is_empty());
             }
         }
     }
@@ -280,14 +281,15 @@ impl World {
         };
         self.hosts[host].disk.copy_into(&dir, &files);
         let (committed, replica) = (&self.history.ledger.logs[log], &mut self.replicas[log].hosts[host]);
-        let last = replica.backup_faults.keys().next_back();
+        // The list may not have had the last sealed segment yet.
+        let unlisted: Vec<_> = replica.backup_faults.keys().rev().take(2).collect();
         for file in self.hosts[host].disk.view(&dir).unwrap_or_default() {
             let faults = replica.faults.entry(file.inode).or_default();
             match replica.backup_faults.get(&*file.name) {
                 Some(earlier) => *faults = earlier.clone(),
                 None => faults.has_lost_index = true,
             }
-            faults.has_lost_end |= last.is_some_and(|last| **last == *file.name);
+            faults.has_lost_end |= unlisted.iter().any(|name| ***name == *file.name);
             faults.is_outdated |= faults.has_lost_end && !newer.is_empty();
             faults.is_outdated |=
                 committed.is_compacted || !committed.discarded.is_empty() && committed.may_have_gaps();

@@ -8,7 +8,7 @@ use std::{ops::Range, path::Path};
 use super::draw_small_harm;
 use crate::{segments::Segment, world::World};
 
-const LIST: &str = "milena.segments";
+pub(super) const LIST: &str = "milena.segments";
 
 impl World {
     pub(super) fn corrupt_segment_list(&mut self, host: usize, log: usize, dir: &Path) {
@@ -27,7 +27,11 @@ impl World {
         let replica = &mut self.replicas[log].hosts[host];
         let inodes: Vec<_> = replica.segments.iter().map(|segment| segment.file.inode).collect();
         replica.unlisted.extend(&inodes);
-        inodes.iter().for_each(|inode| replica.faults.entry(*inode).or_default().has_lost_index = true);
+        for inode in &inodes {
+            // Nothing records where a segment ends if the next one is deleted too.
+            let faults = replica.faults.entry(*inode).or_default();
+            (faults.has_lost_index, faults.has_lost_end) = (true, true);
+        }
         for file in &files {
             let is_hint = file.name.ends_with("index") || &*file.name == "leader-epoch-checkpoint";
             let base = file.name.get(..20).and_then(|digits| digits.parse::<i64>().ok());
@@ -58,13 +62,10 @@ impl World {
         let (may_corrupt, committed) = (self.may_corrupt(host, log), &self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let segments = &replica.segments;
-        // After a partial repair, only the list may anchor the batches between trimmed offsets and a hole.
-        let is_detached = |pair: &[Segment]| {
-            let ends = pair[0].batches.first().zip(pair[0].batches.last());
-            ends.is_some_and(|(first, last)| first.offsets.start > pair[0].base && last.offsets.end < pair[1].base)
-        };
+        // A repair that skips trimmed offsets leaves a gap, and only the list anchors the batches after it.
+        let is_detached = |segment: &Segment| segment.batches.first().is_some_and(|it| it.offsets.start > segment.base);
         if segments.iter().any(|segment| replica.faults_of(segment).is_harmed())
-            || !committed.is_compacted && segments.windows(2).any(is_detached)
+            || !committed.is_compacted && segments.iter().any(is_detached)
         {
             return None;
         }
