@@ -347,7 +347,7 @@ impl<'a> Chain<'a> {
         let (header, Expected { mark, gaps, contiguous, reaches_mark, .. }) = (&found.header, self.known);
         // The mark is the end of a batch, and the next batch got the offset after it.
         let is_across = header.base_offset < mark && header.next_offset() > mark;
-        let is_beyond = self.next < mark && header.base_offset > mark && (reaches_mark || !gaps);
+        let is_beyond = self.next < mark && header.base_offset >= mark && (reaches_mark || !gaps);
         if !self.can_be(header, self.next) || found.end() > self.bound().position || is_across || is_beyond {
             return Ok(false);
         }
