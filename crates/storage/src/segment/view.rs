@@ -14,7 +14,7 @@ use crate::{
     disk::{DiskError, DiskFile},
     index::{PageSource, PagedIndex},
     scan::{
-        Flaw,
+        Flaw, Found, Step, Walk,
         anchors::{Anchors, Layout},
         chain::{Chain, Cursor, Expected, Hole, Link},
     },
@@ -147,24 +147,31 @@ impl SegmentView {
         file: &dyn DiskFile,
     ) -> Result<Arc<PagedIndex>, DiskError> {
         self.flags.want_reindex(shared, dir);
-        let is_contiguous = self.layout == Layout::Contiguous;
-        let digest = self.digest().filter(|_| self.known.gaps);
-        if digest.is_some() && Digest::of(file, self.size)? != digest {
-            self.flags.is_unverifiable.store(true, Ordering::Relaxed);
-        }
-        let layout = if is_contiguous { Layout::Contiguous } else { Layout::Unknown };
+        let layout = if self.layout == Layout::Contiguous { Layout::Contiguous } else { Layout::Unknown };
         let known = Expected { checked_from: Expected::HEADERS_ONLY, ..self.known };
-        let mut chain = Chain::new(file, self.start(), self.size, known, Anchors::none(layout)).around(&self.holes);
         let mut rebuilt = Segment::found(known.base, Timestamp::NONE);
         rebuilt.gaps = known.gaps;
-        loop {
-            match chain.step()? {
-                Link::Batch(found) => {
-                    rebuilt.size = found.position;
-                    rebuilt.note(&found.header, LogConfig::default().index_interval_bytes);
+        let mut note = |found: Found| {
+            rebuilt.size = found.position;
+            rebuilt.note(&found.header, LogConfig::default().index_interval_bytes);
+        };
+        let digest = self.digest().filter(|_| known.gaps);
+        let is_confirmed = digest.is_some() && Digest::of(file, self.size)? == digest;
+        if is_confirmed {
+            // The digest covers the offsets of batches with corrupt records too, and these anchor their neighbors.
+            let mut walk = Walk::headers(file, 0, self.size);
+            while let Step::Batch(found) = walk.step()? {
+                note(found);
+            }
+        } else {
+            self.flags.is_unverifiable.fetch_or(digest.is_some(), Ordering::Relaxed);
+            let mut chain = Chain::new(file, self.start(), self.size, known, Anchors::none(layout)).around(&self.holes);
+            loop {
+                match chain.step()? {
+                    Link::Batch(found) => note(found),
+                    Link::Hole(_) => _ = shared.suspect(dir, Some(known.base)),
+                    Link::End | Link::Torn { .. } => break,
                 }
-                Link::Hole(_) => _ = shared.suspect(dir, Some(known.base)),
-                Link::End | Link::Torn { .. } => break,
             }
         }
         rebuilt.end_at(known.limit);

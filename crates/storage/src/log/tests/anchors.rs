@@ -210,3 +210,32 @@ fn a_batch_whose_header_lost_offsets_does_not_pass_for_a_gap() {
     disk.flip_bit(&node.path(FILE), protocol::records::batch::LAST_OFFSET_DELTA_AT + 3, 1);
     assert!(matches!(log.read(Offset(1), 1000, log.end(), true), Err(ReadError::Damaged(_))));
 }
+
+#[test]
+fn no_batch_begins_at_the_recovery_point_unless_one_ends_there() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config) = (Node::new(&disk), LogConfig { compact: true, ..LogConfig::default() });
+    let mut log = node.open(config);
+    (0..2).for_each(|offset| append_at(&mut log, offset));
+    sync(&mut log, SyncScope::Records);
+    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+    disk.flip_bit(&node.path(FILE), 7, 1);
+    disk.flip_bit(&node.path(FILE), log.size() as usize / 2 + 7, 3);
+    drop(log);
+    let mut log = node.open(config);
+    assert_eq!((served(&node, &mut log), log.end()), (vec![], Offset(2)));
+}
+
+#[test]
+fn the_digest_anchors_the_batches_around_corrupt_records_if_the_index_is_lost() {
+    for corrupt in 0..COMPACTED.len() {
+        let disk = FaultDisk::new(1);
+        let (mut node, config, size) = sealed(&disk);
+        unlink(&node, |name| name.ends_with(".index"));
+        disk.flip_bit(&node.path(FILE), corrupt * size + 70, 0);
+        let mut log = node.open(config);
+        let mut expected = COMPACTED.to_vec();
+        expected.remove(corrupt);
+        assert_eq!(served(&node, &mut log), expected);
+    }
+}
