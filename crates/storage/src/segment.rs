@@ -530,6 +530,17 @@ impl Segment {
         self.examined.lock().holes.clone()
     }
 
+    /// The holes whose timestamps may exceed the segment's largest one, because it has never seen their batches.
+    pub(crate) fn undated_holes(&self) -> Vec<Hole> {
+        let (digest, largest) = match &self.index {
+            Index::Held { largest, .. } => (self.digest(), *largest),
+            Index::Stored { .. } => self.checksums.map_or((None, None), |it| (it.digest, it.largest)),
+        };
+        // An empty file stands for a deleted one, and can only have its largest timestamp from there.
+        let was_seen = |hole: &Hole| !hole.positions.is_empty() || self.size == 0 && largest.is_some();
+        self.holes().into_iter().filter(|hole| digest.is_none() || !was_seen(hole)).collect()
+    }
+
     /// The first known damage in these offsets.
     pub(crate) fn hole_in(&self, offsets: &OffsetRange) -> Option<Hole> {
         let overlaps = |hole: &&Hole| hole.offsets.start.max(offsets.start) < hole.offsets.end.min(offsets.end);

@@ -247,8 +247,8 @@ impl Log {
     /// Finds the first record with `timestamp` or a later one, also within batches.
     ///
     /// # Errors
-    /// [`ReadError::Corrupt`] if the batch that should have it cannot be read. [`ReadError::Damaged`] if the record
-    /// before the answer is lost: it may be the right one, and callers skip or delete all before the answer.
+    /// [`ReadError::Corrupt`] if the batch that should have it cannot be read. [`ReadError::Damaged`] if an
+    /// earlier hole may have the right record, because callers skip or delete everything before the result.
     ///
     /// Source: Kafka `LogSegment.findOffsetByTimestamp`; KIP-79.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
@@ -260,12 +260,13 @@ impl Log {
         if segment.next == behind {
             self.on_disk(segment.check_end(&self.shared, &self.dir))?;
         }
-        let Some(hole) = self.damage().into_iter().rfind(|hole| hole.offsets.start < behind) else { return Ok(found) };
-        // Compaction may have removed the records between the hole and the answer.
-        let batch_of = |offset| self.find(offset, 1, self.end, true, Reader::Other).map(|read| read.map(|it| it.base));
-        let is_adjacent =
-            hole.offsets.end >= behind || segment.gaps && batch_of(hole.offsets.end)? == batch_of(behind)?;
-        if is_adjacent { Err(ReadError::Damaged(Box::new(hole))) } else { Ok(found) }
+        for segment in self.segments[..=at].iter().filter(|segment| segment.is_damaged()) {
+            let is_skipped = |hole: &Hole| hole.offsets.start.max(self.start) < hole.offsets.end.min(behind);
+            if let Some(hole) = segment.undated_holes().into_iter().find(is_skipped) {
+                return Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole))));
+            }
+        }
+        Ok(found)
     }
 
     fn first_intact_since(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
@@ -305,7 +306,9 @@ impl Log {
     /// Verifies the batches on which a search by time has relied, from where the index led it up to `place`.
     fn verify_search(&self, segment: &Segment, timestamp: Timestamp, place: Option<Place>) -> Result<(), ReadError> {
         let from = self.on_disk(segment.offset_before(&self.shared, &self.dir, timestamp))?.max(self.start);
-        let passed = from..place.map_or(segment.next, |place| place.base.plus(1));
+        // An index that was rebuilt around a hole lacks its timestamps.
+        let ruled_out = if segment.needs_reindex() { self.start } else { from };
+        let passed = ruled_out..place.map_or(segment.next, |place| place.base.plus(1));
         // A search that ends at the first batch is the common case, and must not read megabytes in each partition.
         let first = self.on_disk(segment.locate(&self.shared, &self.dir, from))?.filter(|first| Some(*first) != place);
         if let Some(first) = first {
