@@ -155,13 +155,13 @@ impl GroupWriter {
 
     /// Leaves a hole. It ends its segment, so that the files show it even without the segment list.
     pub(crate) fn skip(&mut self, offsets: OffsetRange, largest: Option<Timestamp>) -> Result<(), CleanError> {
-        if self.made.last().is_none_or(|last| last.segment.is_damaged()) {
+        if self.made.is_empty() {
             self.begin(self.next())?;
         }
-        let segment = &mut self.made.last_mut().expect("one was begun").segment;
+        let (segment, end) = (&mut self.made.last_mut().expect("one was begun").segment, offsets.end);
         segment.note_hole(Hole { positions: segment.size..segment.size, offsets, flaw: Flaw::Missing });
         largest.into_iter().for_each(|timestamp| segment.note_largest_in_hole(timestamp));
-        Ok(())
+        if self.sources.last().is_some_and(|last| end < last.next) { self.begin(end) } else { Ok(()) }
     }
 
     /// The offset after what was written.
@@ -195,12 +195,11 @@ impl GroupWriter {
     fn must_begin(&self, header: &BatchHeader) -> bool {
         let Some(last) = self.made.last() else { return true };
         let segment = &last.segment;
-        segment.is_damaged()
-            || segment.size > 0
-                && (segment.size + header.size() as u64 > u64::from(self.config.segment_bytes)
-                    && !bugs::on("cleaned-segment-unbounded")
-                    || relative(segment.base, header.last_offset()).is_none()
-                    || segment.is_index_full(0, self.config.index_bytes_max))
+        segment.size > 0
+            && (segment.size + header.size() as u64 > u64::from(self.config.segment_bytes)
+                && !bugs::on("cleaned-segment-unbounded")
+                || relative(segment.base, header.last_offset()).is_none()
+                || segment.is_index_full(0, self.config.index_bytes_max))
     }
 
     fn begin(&mut self, base: Offset) -> Result<(), CleanError> {

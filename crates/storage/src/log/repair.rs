@@ -75,7 +75,7 @@ pub struct Repair {
     may_have_aborted: bool,
     /// Where the added batches begin whose leader epochs the log had not recorded there.
     new_epochs: SortedMap<LeaderEpoch, Offset>,
-    /// The largest timestamp that the segment had.
+    /// The largest timestamp that the segment had, if that is known.
     largest: Option<Timestamp>,
     /// How far the log is compacted afterward, at most.
     cleaned: Offset,
@@ -242,11 +242,6 @@ impl Repair {
         self.unfilled_from(hole, hole.offsets.start.max(self.log_start))
     }
 
-    /// What stays of `hole` in the new segment. It may begin below the log start, as the batch that fills it may.
-    fn left_of(&self, hole: &Hole) -> impl Iterator<Item = OffsetRange> {
-        self.unfilled_from(hole, hole.offsets.start).into_iter().filter(|offsets| offsets.end > self.log_start)
-    }
-
     fn unfilled_from(&self, hole: &Hole, mut at: Offset) -> Vec<OffsetRange> {
         let mut unfilled = Vec::new();
         let end = [(hole.offsets.end, hole.offsets.end)];
@@ -308,7 +303,8 @@ impl Log {
         let mut repair = self.repair_of(at..at + 1, segment.holes());
         repair.local = Some(segment.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?);
         repair.is_unlinked = segment.is_unlinked;
-        repair.largest = segment.largest(&self.shared, &self.dir).ok().flatten().map(|(timestamp, _)| timestamp);
+        let largest = segment.largest(&self.shared, &self.dir).ok().flatten();
+        repair.largest = largest.filter(|_| segment.undated_holes().is_empty()).map(|(timestamp, _)| timestamp);
         if repair.is_unlinked && repair.check_space(0).is_err() {
             // Closing the file frees its space, which is probably why it was deleted.
             self.lose_file(at);

@@ -86,9 +86,10 @@ impl Merge<'_> {
 
     fn fill(&mut self, hole: &Hole) -> Result<(), CleanError> {
         let repair = self.repair;
-        let mut unfilled = repair.left_of(hole).peekable();
+        // Offsets below the log start stay a hole too, because a crash can move the start back.
+        let mut unfilled = repair.unfilled_from(hole, hole.offsets.start).into_iter().peekable();
         let is_given_up = repair.given_up.iter().any(|offsets| hole.offsets.contains(&offsets.start));
-        if unfilled.peek().is_some() || is_given_up {
+        if !repair.unfilled(hole).is_empty() || is_given_up {
             self.keep_corrupt_bytes(hole)?;
         }
         for (start, piece) in repair.pieces.range(hole.offsets.clone()) {
