@@ -98,7 +98,8 @@ impl Log {
         let (shared, dir) = (&self.shared.clone(), &self.dir.clone());
         match shared.disk.create_dir(dir) {
             Err(error) if error.source.kind() != ErrorKind::AlreadyExists => return Err(error),
-            _ => {}
+            // The repaired segments must not be lost with the directory's name.
+            _ => shared.disk.sync_dir(&shared.root)?,
         }
         let topic_id = dir.join(crate::PARTITION_METADATA);
         if !self.topic_id.is_zero() && shared.disk.size(&topic_id).is_err() {
