@@ -13,6 +13,10 @@ use protocol::types::{LeaderEpoch, Offset, OffsetRange};
 
 use crate::checkpoint::{CheckpointError, format_lines, parse_lines};
 
+mod history;
+
+pub(crate) use history::{EpochHistory, SyncedEpochs};
+
 /// The file's name.
 pub const FILE_NAME: &str = "leader-epoch-checkpoint";
 
@@ -140,6 +144,32 @@ impl LeaderEpochs {
     pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.0.partition_point(|entry| entry.start <= offset);
         after.checked_sub(1).map(|last| self.0[last].epoch)
+    }
+
+    /// The epochs of these offsets, each with its first offset among them.
+    pub fn within(&self, offsets: OffsetRange) -> impl DoubleEndedIterator<Item = EpochEntry> {
+        let first = self.0.partition_point(|entry| entry.start <= offsets.start).saturating_sub(1);
+        let end = if offsets.is_empty() { first } else { self.0.partition_point(|entry| entry.start < offsets.end) };
+        self.0[first..end].iter().map(move |entry| EpochEntry { start: entry.start.max(offsets.start), ..*entry })
+    }
+
+    /// The first of these offsets for which `other` has no epoch or another one. Only the offsets with a known epoch
+    /// are compared.
+    pub(crate) fn first_difference(&self, other: &Self, offsets: OffsetRange) -> Option<Offset> {
+        let offsets = offsets.start.max(self.0.first()?.start)..offsets.end;
+        let (mut ours, mut theirs) = (self.within(offsets.clone()), other.within(offsets));
+        loop {
+            match (ours.next(), theirs.next()) {
+                (Some(our), Some(their)) if our == their => {}
+                (our, their) => return our.into_iter().chain(their).map(|entry| entry.start).min(),
+            }
+        }
+    }
+
+    /// Replaces the epochs from the offset `from` on.
+    pub(crate) fn replace_from(&mut self, from: Offset, entries: impl IntoIterator<Item = EpochEntry>) {
+        self.truncate_end(from);
+        entries.into_iter().for_each(|entry| _ = self.assign(entry.epoch, entry.start));
     }
 
     /// Removes epochs that began at `end` or later, because the log now ends there. Returns whether anything changed.

@@ -277,6 +277,8 @@ impl Log {
 
     /// Moves the start of the log to `to`, which is above it.
     fn raise_start(&mut self, to: Offset) {
+        // A crash can undo this, and the log then needs the earlier epochs again.
+        self.record_epochs(to.max(self.sync.durable));
         self.start = to;
         self.sync.epochs_changed |= self.epochs.truncate_start(to);
     }

@@ -622,6 +622,7 @@ impl LogDir {
         if !exists {
             // These may come from an earlier topic with the same name.
             self.shared.set_list_bounds(partition, None)?;
+            self.shared.forget_epochs(partition);
             for kind in Checkpoint::ALL.into_iter().filter(|kind| self.checkpoint(*kind, partition).is_some()) {
                 self.shared.set_checkpoint(kind, partition, None);
                 self.shared.save(kind)?;
@@ -738,11 +739,9 @@ impl LogDir {
     pub fn check_writable(&self) -> Result<(), DiskError> {
         let (disk, path) = (&*self.shared.disk, self.shared.root.join("milena.probe.tmp"));
         let written = write_file(disk, &path, b"\n").and_then(|file| file.sync());
-        written.and(crate::disk::pass_missing(disk.unlink(&path))).inspect_err(|error| {
-            if !error.is_full() && !error.is_shortage() {
-                self.shared.fail(error);
-            }
-        })
+        written
+            .and(crate::disk::pass_missing(disk.unlink(&path)))
+            .inspect_err(|error| self.shared.fail_unless_temporary(error))
     }
 
     /// Writes the file of a checkpoint even if nothing has changed.

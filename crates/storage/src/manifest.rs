@@ -10,6 +10,7 @@
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
 //! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds`
+//! - epochs:0,0,90,7@90:orders 0 <crc>  its `EpochHistory` from offset 90 on
 //! - orders 0 <crc>                     it was deleted on purpose
 //! ```
 //!
@@ -31,20 +32,25 @@
 //! Earlier releases continue the lineage, but do not maintain [segment lists](crate::segment_list). The *generation*
 //! therefore identifies an unbroken series of starts that did. Its line looks like the removal of an impossible
 //! partition, because those releases reject a manifest with other lines. They drop it when they write their own. The
-//! lines about lists have the same form, so they never outlive a rollback to a release that does not update them.
+//! lines about lists and epochs have the same form, so they never outlive a rollback to a release that does not update
+//! them.
 
 use protocol::{
     sorted::SortedMap,
     types::{Offset, TopicPartition, Uuid},
 };
 
-use crate::checksummed::{verified_lines, with_checksum};
+use crate::{
+    checksummed::{verified_lines, with_checksum},
+    epochs::EpochHistory,
+};
 
 /// The file's name in a log directory.
 pub const FILE_NAME: &str = "milena.manifest";
 
 const GENERATION_PREFIX: &str = "generation:";
 const LIST_BOUNDS_PREFIX: &str = "list:";
+const EPOCHS_PREFIX: &str = "epochs:";
 
 /// How many ids are listed. It is rare that more starts in a row end before they see their registration.
 const REGISTERED_MAX: usize = 64;
@@ -97,6 +103,8 @@ pub struct Manifest {
     pub partitions: SortedMap<TopicPartition, ManifestEntry>,
     /// For each log with a segment list, including future logs.
     pub list_bounds: SortedMap<TopicPartition, ListBounds>,
+    /// For each log with synced records, including future logs.
+    pub(crate) epochs: SortedMap<TopicPartition, EpochHistory>,
     /// Only in a file that was read: partitions whose directory was deleted, with the ids of their topics. The line may
     /// have reached the disk although the deletion did not.
     pub removed: SortedMap<TopicPartition, Uuid>,
@@ -129,6 +137,11 @@ pub(crate) fn list_bounds_line(partition: &TopicPartition, bounds: Option<ListBo
     with_checksum(&format!("- {LIST_BOUNDS_PREFIX}{bounds}:{} {}", partition.topic, partition.partition))
 }
 
+/// The line that replaces a log's epochs from the offset `from` on.
+pub(crate) fn epochs_line(partition: &TopicPartition, history: &EpochHistory, from: Offset) -> String {
+    with_checksum(&format!("- {EPOCHS_PREFIX}{}:{} {}", history.text_from(from), partition.topic, partition.partition))
+}
+
 impl Manifest {
     pub(crate) fn set_list_bounds(&mut self, partition: &TopicPartition, bounds: Option<ListBounds>) {
         match bounds {
@@ -150,6 +163,7 @@ impl Manifest {
             Change::Removed(partition) => {
                 self.partitions.remove(partition);
                 self.list_bounds.remove(partition);
+                self.epochs.remove(partition);
             }
         }
     }
@@ -187,6 +201,7 @@ impl Manifest {
             }
         }
         text.extend(self.list_bounds.iter().map(|(partition, bounds)| list_bounds_line(partition, Some(*bounds))));
+        text.extend(self.epochs.iter().map(|(partition, history)| epochs_line(partition, history, Offset::ZERO)));
         text.into_bytes()
     }
 
@@ -216,6 +231,12 @@ impl Manifest {
                     let (bounds, topic) = rest.split_once(':')?;
                     let partition = TopicPartition::new(topic, partition.partition);
                     manifest.set_list_bounds(&partition, ListBounds::parse(bounds));
+                    continue;
+                }
+                ["-", name, _] if let Some(rest) = name.strip_prefix(EPOCHS_PREFIX) => {
+                    let (text, topic) = rest.split_once(':')?;
+                    let partition = TopicPartition::new(topic, partition.partition);
+                    manifest.epochs.entry(partition).or_default().apply_text(text)?;
                     continue;
                 }
                 ["-", _, _] => {

@@ -32,6 +32,7 @@ use crate::{
     txn_index::AbortedTxn,
 };
 
+mod epoch_histories;
 mod list_bounds;
 mod manifest_rewrite;
 
@@ -143,9 +144,12 @@ pub(crate) struct Books {
     pub(crate) has_begun: bool,
     /// The manifest's file and size, once this start has written its own.
     pub(crate) manifest_file: Option<(Arc<dyn DiskFile>, u64)>,
-    /// How many deleted partitions and superseded first offsets still have lines in the manifest's file.
+    /// About how many lines of the manifest's file a rewrite would save.
     obsolete: usize,
-    has_unsynced_list_bounds: bool,
+    /// For each log, the offset from which the manifest's file lacks its current epochs.
+    unsaved_epochs: SortedMap<TopicPartition, Offset>,
+    /// Whether the manifest's file has lines that must be on disk before the next recovery points.
+    is_manifest_sync_due: bool,
     /// Whether no other program has used the directory since the files with the lineage were written.
     pub(crate) trusted: bool,
     /// Whether the recovery points are those that we left, although the directory is not trusted. It is then a copy
@@ -538,17 +542,21 @@ impl Shared {
     /// Writes the file of a checkpoint if it has changed. Afterwards it is on disk, even if another thread wrote it.
     pub(crate) fn save(&self, kind: Checkpoint) -> Result<(), DiskError> {
         let _saving = self.saving.lock();
-        if kind == Checkpoint::RecoveryPoint {
-            self.sync_list_bounds()?;
-        }
-        let (bytes, has_begun) = {
+        let (bytes, has_begun, needs_manifest) = {
             let mut books = self.books.lock();
-            let has_changed = books.saved_offsets.remove(&kind).is_some();
-            if !books.unsaved.remove(&kind) && !has_changed {
-                return Ok(());
+            if kind == Checkpoint::RecoveryPoint {
+                self.write_epochs(&mut books).inspect_err(|error| self.fail_unless_temporary(error))?;
             }
-            (format_offsets(books.checkpoints.entry(kind).or_default()), books.has_begun)
+            let needs_manifest = kind == Checkpoint::RecoveryPoint && std::mem::take(&mut books.is_manifest_sync_due);
+            let has_changed = books.saved_offsets.remove(&kind).is_some();
+            let has_changed = books.unsaved.remove(&kind) || has_changed;
+            let bytes = has_changed.then(|| format_offsets(books.checkpoints.entry(kind).or_default()));
+            (bytes, books.has_begun, needs_manifest)
         };
+        if needs_manifest {
+            self.sync_manifest().inspect_err(|error| _ = self.fail(error))?;
+        }
+        let Some(bytes) = bytes else { return Ok(()) };
         let path = self.root.join(kind.file_name());
         let copy = kind.copy_name().filter(|_| has_begun).map(|name| (self.root.join(name), seal_copy(&bytes)));
         let saved = self.with_reserve(|| {
@@ -563,10 +571,15 @@ impl Shared {
         });
         if let Err(error) = &saved {
             self.books.lock().unsaved.insert(kind);
-            if !error.is_full() && !error.is_shortage() {
-                self.fail(error);
-            }
+            self.fail_unless_temporary(error);
         }
         saved
+    }
+
+    /// Takes the directory offline, unless only space or a descriptor was missing.
+    pub(crate) fn fail_unless_temporary(&self, error: &DiskError) {
+        if !error.is_full() && !error.is_shortage() {
+            self.fail(error);
+        }
     }
 }

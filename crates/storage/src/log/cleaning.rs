@@ -193,7 +193,7 @@ impl Log {
         self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(what.first_dirty));
         // All segments below the bound are on disk, and above the recovery point a gap would count as a loss.
         self.sync.durable = self.sync.durable.max(what.bound);
-        self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));
+        self.set_recovery_point(self.sync.durable);
         let input = JobInput {
             shared: Arc::clone(&self.shared),
             partition: self.partition.clone(),

@@ -11,14 +11,14 @@ use std::{
 
 use protocol::{
     bugs,
-    types::{LeaderEpoch, Offset, OffsetRange},
+    types::{Offset, OffsetRange},
 };
 
 use super::{
     DiskError, Log, OpenInput, OpenWarning,
     holes::holes_of,
     preserve::corrupt_path,
-    recovery::{Listing, SMALL_FILE_MAX},
+    recovery::{EpochConflict, Listing, SMALL_FILE_MAX},
     transactions::union,
 };
 use crate::{
@@ -50,23 +50,10 @@ pub(super) struct Expectation {
     /// The content of the file, if it is valid and current.
     saved: Option<Listed>,
     /// Set if a backup was copied over the directory: the base offset of the last segment in it.
-    pub(super) restored_to: Option<Offset>,
+    restored_to: Option<Offset>,
     /// Whether all sealed segments should have been listed, so that a gap after an unlisted one may be a loss.
     is_complete: bool,
-    /// Set if the list is from a backup that was made before the last truncation: its last leader epoch.
-    truncated_epoch: Option<LeaderEpoch>,
-}
-
-impl Expectation {
-    /// The offset of the last record that such a backup has brought back, if newer records follow it.
-    pub(super) fn last_truncated(&self, epochs: &LeaderEpochs) -> Option<Offset> {
-        let epoch = self.truncated_epoch?;
-        epochs.entries().iter().find(|entry| entry.epoch > epoch).map(|newer| newer.start.plus(-1))
-    }
-
-    pub(super) fn has_lost_list(&self) -> bool {
-        self.is_complete && self.saved.is_none()
-    }
+    pub(super) conflict: EpochConflict,
 }
 
 impl Log {
@@ -90,28 +77,28 @@ impl Log {
         let truncations = bounds.map_or(0, |bounds| bounds.truncations);
         let listed = Listed { purged, truncations, ..Listed::default() };
         let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
+        let oldest = listing.bases.first().copied().unwrap_or_default();
         let Found::List(found) = found else {
+            expected.conflict = self.choose_epochs(None, true, oldest, input);
             match first {
                 Some(first) => self.restore_first_segment(first, input, &mut listing.bases)?,
                 None => self.read_legacy_files(input, listing, &mut expected.listed)?,
             }
             return Ok(expected);
         };
-        expected.truncated_epoch =
-            found.epochs.latest().filter(|_| found.truncations < truncations && !input.is_shortened);
         // A segment is listed before the recovery point passes its end. And a list from before a truncation describes
         // another log than the one that later segments continue.
         let listed_below = if found.truncations < truncations { Offset(i64::MAX) } else { input.recovery_point };
         let is_overdue = |base: &Offset| found.sealed_to < *base && *base < listed_below;
-        if listing.deferred_list.is_none() && listing.bases.iter().any(is_overdue) {
+        let is_deferred = listing.deferred_list.is_some();
+        let lacks_segments = !is_deferred && listing.bases.iter().any(is_overdue);
+        // A deferred list is only known to have the right epochs for its own segments.
+        let with_epochs = Some(&*found).filter(|found| !is_deferred || found.sealed_to > input.recovery_point);
+        expected.conflict = self.choose_epochs(with_epochs, lacks_segments, oldest, input);
+        if lacks_segments {
             (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
             // The list is still right about the records of the backup.
             expected.listed.cleaned = Some(found.cleaned.unwrap_or_default());
-            if found.epochs.latest().is_some() {
-                (self.epochs, self.epoch_trust, self.sync.epochs_changed) =
-                    (found.epochs.clone(), found.epoch_trust, true);
-                self.epochs.truncate_end(listing.bases[listing.bases.partition_point(|base| *base <= found.sealed_to)]);
-            }
             if !self.may_have_gaps() {
                 let restored = found.segments.range(listing.bases[0]..);
                 restored.for_each(|(base, seal)| expected.listed.add(*base, *seal));
@@ -129,26 +116,19 @@ impl Log {
         }
         // The list may be older than the last retention.
         listed.retire(first.min(listing.bases.first().copied()).max(listing.deferred_list).unwrap_or_default());
-        if listing.deferred_list.is_some() {
-            (listed.epochs, listed.active, listed.purged) = (LeaderEpochs::default(), None, listed.purged.max(purged));
+        if listed.epochs.latest().is_some() {
+            (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
+        }
+        if is_deferred {
+            (listed.active, listed.purged) = (None, listed.purged.max(purged));
             (listed.cleaned, expected.is_complete) = (None, false);
         } else {
             expected.saved = Some(*found);
         }
         if input.is_shortened && listed.sealed_to > input.recovery_point {
             listed.truncate(input.recovery_point);
-        } else if !input.checks_everything && listed.sealed_to > input.recovery_point {
-            input.recovery_point = listed.sealed_to;
-        }
-        if listed.epochs.latest().is_some() {
-            self.sync.epochs_changed |= self.epochs != listed.epochs;
-            self.epoch_trust = listed.epoch_trust;
-            match self.epochs.entries().strip_prefix(listed.epochs.entries()) {
-                // An epoch is listed before the recovery point passes its start, so the list is older than the
-                // checkpoint.
-                Some([unlisted, ..]) if unlisted.start < input.recovery_point => {}
-                _ => self.epochs = listed.epochs.clone(),
-            }
+        } else if !input.checks_everything && !expected.conflict.is_divergent {
+            input.recovery_point = input.recovery_point.max(listed.sealed_to);
         }
         self.match_files(listed, &mut listing.bases)?;
         Ok(expected)
@@ -269,8 +249,6 @@ impl Log {
         listing: &Listing,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<(), DiskError> {
-        let truncated =
-            expected.last_truncated(&self.epochs).and_then(|last| Some(self.segments[self.segment_of(last)?].base));
         let Expectation { mut listed, saved, restored_to, is_complete, .. } = expected;
         let EpochTrust { bounded_from, exact_from } = self.epoch_trust;
         self.epoch_trust =
@@ -279,24 +257,27 @@ impl Log {
             return Ok(());
         }
         let (active, sealed) = self.segments.split_last().expect("a log was loaded");
+        // A backup may have values whose tombstones are gone, also in segments that were too new for its list.
+        let is_outdated = |segment: &Segment| {
+            restored_to.is_some_and(|last| segment.base <= last || input.is_replicated && segment.base < listed.purged)
+        };
         for segment in sealed {
             match listed.segments.get(&segment.base).filter(|seal| seal.next == segment.next) {
                 Some(seal) => self.compare_segment(segment, seal)?,
-                // A backup may have values whose tombstones are gone, and may end with records that were truncated
-                // later.
-                None if segment.size > 0
-                    && (segment.gaps && restored_to >= Some(segment.base)
-                        || input.is_replicated && [restored_to, truncated].contains(&Some(segment.base))) =>
-                {
-                    self.add_replaced(segment)
-                }
+                None if segment.size > 0 && segment.gaps && is_outdated(segment) => self.add_replaced(segment),
                 None if is_complete || listed.segments.contains_key(&segment.base) => {
                     self.verify_unlisted(segment, input, warnings)?
                 }
                 None => {}
             }
         }
-        for (base, hole) in &listed.holes {
+        if restored_to.is_some() && active.gaps {
+            // The outdated segments are holes now, so they no longer keep the log from being clean.
+            let first_valid = sealed.iter().find(|segment| !is_outdated(segment)).unwrap_or(active);
+            listed.cleaned = listed.cleaned.max(Some(first_valid.base));
+        }
+        // Missing offsets at the end of a segment are the anchor of the batches before them, so they come first.
+        for (base, hole) in listed.holes.iter().rev() {
             let segment = self.segment_of(*base).map(|at| &self.segments[at]);
             if let Some(segment) = segment.filter(|it| it.base == *base && hole.offsets.end <= it.next) {
                 self.verify_listed_hole(segment, hole)?;
@@ -391,7 +372,7 @@ impl Log {
             }
             return Ok(());
         }
-        // Missing offsets at the end are the anchor of the batches before them, so no search may come first.
+        // A search would lack this hole as its anchor.
         let is_at_end = hole.positions.start == segment.size && hole.offsets.end == segment.next;
         let place = if is_at_end { None } else { segment.locate(&self.shared, &self.dir, hole.offsets.start)? };
         match place {

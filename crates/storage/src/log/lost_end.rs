@@ -10,7 +10,6 @@ use protocol::types::{LeaderEpoch, Offset};
 
 use super::{
     Damage, Log, OpenError, OpenInput,
-    listed::Expectation,
     preserve::{copy_out, corrupt_path},
 };
 use crate::{
@@ -28,7 +27,8 @@ pub struct LostEnd {
     pub end: Offset,
     /// The leader epoch of that batch; -1 if there is none.
     pub epoch: LeaderEpoch,
-    /// The recovery point. It is below `end` if a backup brought back records that had been truncated.
+    /// The recovery point, or the end of the unverifiable records above it. It is below `end` if a backup brought back
+    /// records that had been truncated.
     pub expected: Offset,
     /// Whether the lost records were synced. If not, `expected` is the saved high watermark instead.
     pub was_synced: bool,
@@ -43,31 +43,24 @@ impl fmt::Display for LostEnd {
 
 impl Log {
     /// Compares the segments that were just loaded with the recovery point.
-    pub(super) fn find_lost_end(&self, input: &OpenInput) -> Option<LostEnd> {
+    ///
+    /// Nothing verifies the epochs above it. If the files `may_diverge`, those records count as lost: the journal may
+    /// have put newer batches after the truncated ones of a backup, which would hide the divergence from the leader.
+    pub(super) fn find_lost_end(&self, input: &OpenInput, may_diverge: bool) -> Option<LostEnd> {
+        let (valid_to, expected) = match input.recovery_point {
+            synced if may_diverge && synced < self.end => (synced, self.end),
+            synced => (self.end, synced),
+        };
         let holes = self.segments.iter().rev().flat_map(|segment| segment.holes().into_iter().rev());
         let holes = holes.filter(|hole| hole.flaw != Flaw::Replaced);
         let end =
-            holes.fold(self.end, |end, hole| if hole.offsets.end >= end { end.min(hole.offsets.start) } else { end });
-        let (expected, is_ours) = (input.recovery_point, input.lineage.is_some());
+            holes.fold(valid_to, |end, hole| if hole.offsets.end >= end { end.min(hole.offsets.start) } else { end });
+        let is_ours = input.lineage.is_some();
         // Apache Kafka lowers the recovery point after it truncates, so after its crash a short log proves nothing.
         let is_short = end < expected && (is_ours || input.clean);
         let has_grown = end > expected && expected > Offset::ZERO && is_ours && input.clean;
         let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
         (is_short || has_grown).then_some(LostEnd { end, epoch, expected, was_synced: true })
-    }
-
-    /// After a crash, the journal may have written newer batches after those that a backup has brought back from before
-    /// a truncation. The last leader epoch would then hide from the leader that the log diverges.
-    pub(super) fn find_mixed_end(&self, input: &OpenInput, expected: &Expectation) -> Option<LostEnd> {
-        let end = self.segments.last()?.base;
-        let is_mixed = (end..self.end.plus(-1)).contains(&expected.last_truncated(&self.epochs)?);
-        let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
-        (is_mixed && end <= input.recovery_point).then_some(LostEnd {
-            end,
-            epoch,
-            expected: self.end,
-            was_synced: true,
-        })
     }
 
     /// Checks the invalid bytes that follow the intact part of an unsynced `segment`, up to the file's `size`. They

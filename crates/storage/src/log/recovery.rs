@@ -41,7 +41,6 @@ use protocol::{
 use super::{
     AppendError, DiskError, Log, TruncateError,
     cleaning::CleaningState,
-    listed::Expectation,
     moving::MoveState,
     sync::{Sealed, SyncState},
 };
@@ -71,6 +70,7 @@ mod leader_epochs;
 mod producers;
 
 pub use error::{OpenError, OpenWarning};
+pub(super) use leader_epochs::EpochConflict;
 
 /// The largest small file of Kafka's or ours that is read.
 pub(super) const SMALL_FILE_MAX: u64 = 256 << 20;
@@ -227,18 +227,20 @@ impl Log {
                 (self.epochs, self.sync.epochs_changed) = (LeaderEpochs::default(), true);
             }
             self.epoch_trust = EpochTrust::default();
+            self.shared.forget_epochs(&self.partition);
             self.list.reset(&self.shared, &self.dir)?;
             return Ok(self.remove_legacy_files(&listing)?);
         };
-        let (stored_epochs, lacked_epochs) = (self.epochs.clone(), self.epochs.latest().is_none());
-        let loaded = self.load_segments(input, &listing.bases, &expected, warnings)?;
-        if !is_metadata(&self.partition) && expected.restored_to.is_none() {
+        let stored_epochs = self.epochs.clone();
+        let loaded = self.load_segments(input, &listing.bases, &expected.listed, warnings)?;
+        if !is_metadata(&self.partition) {
             self.complete_epochs(stored_epochs, input)?;
         }
         if !input.clean {
             self.restore_earlier_epochs()?;
         }
-        let lost = self.find_lost_end(input).or_else(|| self.find_mixed_end(input, &expected));
+        self.resolve_conflict(&expected.conflict, input)?;
+        let lost = self.find_lost_end(input, expected.conflict.is_divergent);
         if let Some(lost) = lost.filter(|_| input.is_replicated) {
             return Err(OpenError::LostEnd(lost));
         }
@@ -252,9 +254,6 @@ impl Log {
         }
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
-        }
-        if expected.has_lost_list() {
-            self.confirm_epochs(lacked_epochs)?;
         }
         self.compare_with_list(expected, input, &listing, warnings)?;
         let first = self.segments[0].base;
@@ -272,9 +271,10 @@ impl Log {
             }
         }
         self.sync.durable = recovery_point.clamp(first, self.end);
+        self.record_epochs(self.sync.durable.max(self.start));
         if self.shared.checkpoint(Checkpoint::RecoveryPoint, &self.partition).unwrap_or_default() < recovery_point {
             // The segment list has raised it.
-            self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));
+            self.set_recovery_point(self.sync.durable);
         }
         if self.start > self.end {
             // The remaining records had been deleted before the rest of the log was lost.
@@ -400,17 +400,12 @@ impl Log {
         &mut self,
         input: &OpenInput,
         bases: &[Offset],
-        expected: &Expectation,
+        listed: &Listed,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<Loaded, OpenError> {
         let disk = self.shared.disk.clone();
         let (recovery_point, mut loaded) = (input.recovery_point, Loaded::default());
-        let all_epochs = self.epochs.entries().is_empty();
-        if all_epochs {
-            self.epoch_trust.exact_from = Offset(i64::MAX);
-        }
-        let lacks_epochs = |base| all_epochs || expected.restored_to.is_some_and(|last| base > last);
-        let listed = &expected.listed;
+        let lacks_epochs = self.epochs.entries().is_empty();
         let scan_from = if input.clean {
             bases.len() - 1
         } else {
@@ -427,7 +422,7 @@ impl Log {
             segment.gaps = self.may_have_gaps();
             let seal = listed.segments.get(&base).filter(|seal| seal.next == next);
             seal.and_then(|seal| seal.checksums).into_iter().for_each(|checksums| segment.set_checksums(checksums));
-            if lacks_epochs(base) {
+            if lacks_epochs {
                 self.note_epochs(&segment, next)?;
             }
             self.segments.push(segment);
@@ -446,7 +441,7 @@ impl Log {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
                 Scanned { segment: Segment::found(base, input.now), next: self.end, flaw, stale_files: Vec::new() }
             } else {
-                self.scan(base, size, bases.get(at + 1).copied(), lacks_epochs(base), input, listed)?
+                self.scan(base, size, bases.get(at + 1).copied(), lacks_epochs, input, listed)?
             };
             loaded.stale_files.extend(scanned.stale_files);
             let (next, position) = (scanned.next, scanned.segment.size);
@@ -590,6 +585,10 @@ impl Log {
                         self.sync.epochs_changed |= self.epochs.truncate_end(end);
                         if self.epochs.latest().is_none_or(|latest| latest < epoch) {
                             self.assign_epoch(epoch, base);
+                            if segment.hole_in(&(end.plus(-1)..end)).is_some() {
+                                // The epoch may have begun in the hole.
+                                self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(base);
+                            }
                         }
                     }
                     if self.epochs.epoch_of(base).is_some_and(|known| known != epoch) {

@@ -463,6 +463,7 @@ impl Log {
         (self.sync.durable, self.sync.journaled) = (at, at);
         self.producers = ProducerStates::default();
         self.epochs.truncate_end(Offset::ZERO);
+        self.shared.forget_epochs(&self.partition);
         (self.epoch_trust, self.stale) = (EpochTrust::default(), Default::default());
         self.sync.epochs_changed = true;
         Ok(())
@@ -585,7 +586,7 @@ impl Log {
         if is_behind_gap || self.segments.last().is_some_and(|active| active.entries_to_last_gap > 0) {
             return self.sync_at_once();
         }
-        self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));
+        self.set_recovery_point(self.sync.durable);
         Ok(())
     }
 

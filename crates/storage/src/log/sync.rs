@@ -33,9 +33,10 @@ use crate::{
     cache::Slot,
     checkpoint::Checkpoint,
     disk::{Disk, DiskError, DiskFile, Open, pass_missing, replace_file, temporary_path, wait_in_shortage, write_file},
-    epochs,
+    epochs::{self, SyncedEpochs},
     index::PagedIndex,
     journal::{TAIL_BYTES_MAX, Tail},
+    log_dir::is_metadata,
     manifest::{Change, ListBounds},
     names::Kind,
     producer_state::{OWN_FILE_NAME, OwnFile},
@@ -560,9 +561,25 @@ impl Log {
                     self.segments[at].index_stored();
                 }
             }
-            self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));
+            self.set_recovery_point(self.sync.durable);
         }
         Ok(self.durable())
+    }
+
+    /// Sets the recovery point for the next save of the checkpoint.
+    pub(super) fn set_recovery_point(&self, to: Offset) {
+        self.record_epochs(to);
+        self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(to));
+    }
+
+    /// Copies the leader epochs below `end` to the manifest.
+    pub(super) fn record_epochs(&self, end: Offset) {
+        let first = self.segments.first().map_or(self.start, |first| first.base.min(self.start));
+        if !is_metadata(&self.partition) && first < end {
+            let epochs =
+                SyncedEpochs { epochs: &self.epochs, trust: self.epoch_trust, start: self.start, offsets: first..end };
+            self.shared.record_epochs(&self.partition, &epochs);
+        }
     }
 
     /// Returns the work of a job to the next one.
@@ -646,6 +663,7 @@ impl Log {
         if let Some(retired) = self.end_cleaning()? {
             retired.remove()?;
         }
+        self.record_epochs(self.end);
         let mut stopped = StoppedLog {
             partition: self.partition.clone(),
             start: self.start,

@@ -125,7 +125,8 @@ fn run_earlier_release(node: &Node) {
     write_file(
         &*node.disk,
         &path,
-        &Manifest { generation: None, list_bounds: Default::default(), ..manifest }.to_bytes(),
+        &Manifest { generation: None, list_bounds: Default::default(), epochs: Default::default(), ..manifest }
+            .to_bytes(),
     )
     .unwrap();
 }

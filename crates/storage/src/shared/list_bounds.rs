@@ -40,16 +40,11 @@ impl Shared {
         *size += line.len() as u64;
         books.manifest.set_list_bounds(partition, bounds);
         if before.is_none() {
-            books.has_unsynced_list_bounds = true;
+            books.is_manifest_sync_due = true;
             return Ok(());
         }
         books.obsolete += 1;
         drop(books);
         self.sync_manifest().inspect_err(|error| _ = self.fail(error))
-    }
-
-    pub(super) fn sync_list_bounds(&self) -> Result<(), DiskError> {
-        let is_needed = std::mem::take(&mut self.books.lock().has_unsynced_list_bounds);
-        if is_needed { self.sync_manifest().inspect_err(|error| _ = self.fail(error)) } else { Ok(()) }
     }
 }

@@ -20,7 +20,7 @@ use crate::{
 impl Log {
     /// Creates an empty segment at `first` if the oldest ones are missing. The gap after it then becomes a hole.
     pub(super) fn restore_first_segment(
-        &self,
+        &mut self,
         first: Offset,
         input: &mut OpenInput,
         bases: &mut Vec<Offset>,
@@ -32,9 +32,11 @@ impl Log {
         // Above the recovery point, the gap would count as a torn write, and all later segments would be deleted.
         if let [oldest, next, ..] = bases[..]
             && !input.is_shortened
+            && input.recovery_point < next
             && self.shared.disk.size(&Kind::Log.path(&self.dir, oldest))? == 0
         {
-            input.recovery_point = input.recovery_point.max(next);
+            input.recovery_point = next;
+            self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(next);
         }
         Ok(())
     }

@@ -1,4 +1,7 @@
-//! Loads the leader epochs of a log, and completes them from its batches where the segment list does not have them.
+//! Loads the leader epochs of a log.
+//!
+//! They come from the segment list or, if that is missing or outdated, from the [manifest](EpochHistory). Both have
+//! checksums. A log that another program wrote has neither, so it relies on Kafka's checkpoint and on its batches.
 
 use std::sync::Arc;
 
@@ -6,13 +9,96 @@ use protocol::types::{LeaderEpoch, Offset};
 
 use super::{Log, OpenError, OpenInput, OpenWarning, SMALL_FILE_MAX};
 use crate::{
+    Checkpoint,
     disk::read_file,
-    epochs::{self, LeaderEpochs},
+    epochs::{self, EpochCheck, EpochEntry, EpochHistory, EpochTrust, LeaderEpochs},
     scan::chain::{Expected, Link},
     segment::Segment,
+    segment_list::Listed,
 };
 
+/// How the files in a partition's directory disagree with the manifest. They may come from a backup.
+#[derive(Debug, Default)]
+pub(in crate::log) struct EpochConflict {
+    /// The offset from which the batches may have other epochs than the log, and what verifies them.
+    unverified: Option<(Offset, EpochCheck)>,
+    /// Whether the files are from before a truncation, so that they may have records that the log has removed.
+    pub(in crate::log) is_divergent: bool,
+}
+
 impl Log {
+    /// Replaces the epochs of the checkpoint with better ones, if there are any. See the [module](self).
+    ///
+    /// # Arguments
+    /// - `is_incomplete`: whether the list may lack segments, and their epochs.
+    /// - `first`: the base offset of the first segment.
+    pub(in crate::log) fn choose_epochs(
+        &mut self,
+        list: Option<&Listed>,
+        is_incomplete: bool,
+        first: Offset,
+        input: &OpenInput,
+    ) -> EpochConflict {
+        let (bounds, history) = (self.shared.list_bounds(&self.partition), self.shared.epoch_history(&self.partition));
+        let predates_truncation = list.zip(bounds).is_some_and(|(list, bounds)| list.truncations < bounds.truncations);
+        let list = list.filter(|list| list.epochs.latest().is_some());
+        // The list is saved before the manifest, so it is the better source unless it lacks something.
+        let is_current = |list: &&Listed| match history.as_ref().and_then(|history| history.epochs.entries().last()) {
+            _ if predates_truncation => false,
+            _ if list.sealed_to > input.recovery_point => true,
+            Some(last) => {
+                last.start < list.epoch_trust.exact_from
+                    || list.epochs.epoch_of(last.start).is_none_or(|epoch| epoch == last.epoch)
+            }
+            None => !is_incomplete,
+        };
+        if let Some(list) = list.filter(is_current) {
+            self.set_epochs(list.epochs.clone(), list.epoch_trust);
+            return EpochConflict::default();
+        }
+        let Some(EpochHistory { epochs, trust }) = history else {
+            if bounds.is_some() && !input.clean {
+                // Recovery reads every batch above the recovery point.
+                self.epoch_trust = EpochTrust { bounded_from: input.recovery_point, exact_from: input.recovery_point };
+            }
+            return EpochConflict { unverified: None, is_divergent: predates_truncation };
+        };
+        let claimed = list.map_or(&self.epochs, |list| &list.epochs);
+        let synced = claimed.entries().first().map_or(first, |entry| entry.start.max(first))..input.recovery_point;
+        let is_removed = |entry: EpochEntry| epochs.epoch_of(entry.start).is_some_and(|epoch| epoch != entry.epoch);
+        let is_divergent = predates_truncation || claimed.within(synced.clone()).any(is_removed);
+        let differs_from = epochs.first_difference(claimed, synced);
+        self.set_epochs(epochs, trust);
+        let unverified = differs_from.map(|from| (from, self.epoch_check(&(from..input.recovery_point))));
+        EpochConflict { unverified, is_divergent }
+    }
+
+    fn set_epochs(&mut self, epochs: LeaderEpochs, trust: EpochTrust) {
+        self.sync.epochs_changed |= self.epochs != epochs;
+        (self.epochs, self.epoch_trust) = (epochs, trust);
+    }
+
+    /// Turns the synced batches that have other epochs than the log into holes.
+    pub(super) fn resolve_conflict(&self, conflict: &EpochConflict, input: &OpenInput) -> Result<(), OpenError> {
+        let Some((from, epochs)) = &conflict.unverified else { return Ok(()) };
+        for segment in &self.segments[self.segments_with(&(*from..input.recovery_point))] {
+            let (file, view) = (segment.file(&self.shared, &self.dir)?, segment.view(Expected::HEADERS_ONLY));
+            let mut chain = view.chain(&self.shared, &self.dir, &*file, view.start())?.with_epochs(epochs);
+            while chain.cursor().next < input.recovery_point {
+                match chain.step()? {
+                    Link::Batch(_) => {}
+                    Link::Hole(hole) => _ = segment.add_hole(&self.shared, &self.dir, hole),
+                    Link::End | Link::Torn { .. } => break,
+                }
+            }
+            // The producer snapshots of the backup include the removed records.
+            if let Some(hole) = segment.hole_in(&(*from..segment.next)).filter(|_| conflict.is_divergent) {
+                self.stale.add(hole.offsets.start..Offset(i64::MAX));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn load_epochs(&mut self, warnings: &mut Vec<OpenWarning>) -> Result<LeaderEpochs, OpenError> {
         let path = self.dir.join(epochs::FILE_NAME);
         match read_file(&*self.shared.disk, &path, SMALL_FILE_MAX) {
@@ -28,13 +114,20 @@ impl Log {
         Ok(LeaderEpochs::default())
     }
 
-    /// Reads the epochs below the first known one from the batches. If a crash has lost a new log start offset, the
-    /// start moves back, but the epochs may already have been truncated.
+    /// Finds the epochs below the first known one. If a crash has lost a new log start offset, the start moves back,
+    /// but the epochs may already have been truncated.
     pub(super) fn restore_earlier_epochs(&mut self) -> Result<(), OpenError> {
         let start = self.segments[0].base.max(self.start);
-        let Some(first) = self.epochs.entries().first().copied().filter(|first| first.start > start) else {
-            return Ok(());
-        };
+        let first_known = |log: &Self| log.epochs.entries().first().copied().filter(|first| first.start > start);
+        if let Some(first) = first_known(self)
+            && let Some(history) = self.shared.epoch_history(&self.partition)
+            && self.shared.checkpoint(Checkpoint::RecoveryPoint, &self.partition) >= Some(first.start)
+        {
+            for entry in history.epochs.within(start..first.start).rev() {
+                self.sync.epochs_changed |= self.epochs.insert(entry.epoch, entry.start);
+            }
+        }
+        let Some(first) = first_known(self) else { return Ok(()) };
         let later = std::mem::take(&mut self.epochs);
         let (segments, was_changed) = (std::mem::take(&mut self.segments), self.sync.epochs_changed);
         let noted = segments.iter().try_for_each(|segment| self.note_epochs(segment, first.start));
@@ -89,32 +182,5 @@ impl Log {
         let result = later.try_for_each(|segment| self.note_epochs(segment, segment.next));
         self.segments = segments;
         result
-    }
-
-    /// Compares the epochs with all headers after the segment list was lost. From the last disagreement on, they verify
-    /// batches again. Otherwise a later fault in an epoch would go unnoticed, and a repair would make it permanent.
-    pub(super) fn confirm_epochs(&mut self, are_rebuilt: bool) -> Result<(), OpenError> {
-        let (mut exact_from, mut next) = (self.segments[0].base, self.segments[0].base);
-        for segment in &self.segments {
-            let (file, view) = (segment.file(&self.shared, &self.dir)?, segment.view(Expected::HEADERS_ONLY));
-            let mut chain = view.chain(&self.shared, &self.dir, &*file, view.start())?;
-            loop {
-                let header = match chain.step()? {
-                    Link::Batch(found) => found.header,
-                    Link::Hole(_) => continue,
-                    Link::End | Link::Torn { .. } => break,
-                };
-                // An epoch that is only known from this batch may have begun among the missing offsets before it.
-                if are_rebuilt && self.epochs.epoch_of(next).is_some_and(|it| it < header.partition_leader_epoch) {
-                    exact_from = header.base_offset;
-                }
-                next = header.next_offset();
-                if self.epochs.epoch_of(header.last_offset()).is_some_and(|it| it != header.partition_leader_epoch) {
-                    exact_from = header.next_offset();
-                }
-            }
-        }
-        self.epoch_trust.exact_from = self.epoch_trust.exact_from.min(exact_from);
-        Ok(())
     }
 }

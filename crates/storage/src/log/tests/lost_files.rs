@@ -1,14 +1,14 @@
 //! What happens to a log between the loss of its files and the end of the repair.
 
 use super::{
-    repair::{append_rounds, config, content, filled},
+    repair::{Batches, append_rounds, config, content, filled},
     segment_list::{delete_segment, holes, open_replicated},
     transactions::listed,
     *,
 };
-use crate::{Checkpoint, LostEnd, segment_list::FILE_NAME};
+use crate::{LostEnd, segment_list::FILE_NAME};
 
-fn segment_name(base: Offset) -> String {
+pub(super) fn segment_name(base: Offset) -> String {
     format!("{:020}.log", base.0)
 }
 
@@ -20,7 +20,7 @@ fn lost_end(node: &mut Node, config: LogConfig) -> LostEnd {
     }
 }
 
-fn accept(node: &Node, lost: LostEnd) {
+pub(super) fn accept(node: &Node, lost: LostEnd) {
     node.dir.as_ref().unwrap().accept_lost_end(&partition(), lost, false, TOPIC_ID).unwrap();
 }
 
@@ -58,15 +58,8 @@ fn a_restart_during_a_repair_forgets_no_aborted_transaction() {
     bases[..3].iter().for_each(|base| delete_segment(&node, *base));
     unlink(&node, |name| name == FILE_NAME);
     let mut log = open_replicated(&mut node, small());
-    let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };
-    for (offsets, bytes) in before.batches.iter().filter(|(offsets, _)| offsets.end <= bases[2]) {
-        repair.add(offsets.clone(), bytes, (Offset::ZERO, Offset::ZERO)).unwrap();
-    }
-    assert!(log.begin_repair(&mut repair).unwrap());
-    let group = repair.write(&mut |_| true).unwrap();
-    let Installed::Swap(swap) = log.install_repair(&repair, group) else { panic!("no swap") };
-    _ = swap.run().unwrap();
-    drop((repair, log));
+    repair_part(&mut log, &before.batches, Offset::ZERO..bases[2]);
+    drop(log);
     let log = open_replicated(&mut node, small());
     assert_eq!(holes(&log), [(bases[2], bases[3])]);
     let aborted = log.aborted_between(Offset(first.1), Offset(first.1 + 1)).unwrap();
@@ -180,20 +173,71 @@ fn a_truncation_survives_bad_sectors_in_an_earlier_segment() {
     assert!(log.needs_repair() && log.has_stale_producers());
 }
 
+/// Fills the first hole with the batches of `copy` that are among `offsets`.
+fn repair_part(log: &mut Log, copy: &Batches, offsets: OffsetRange) {
+    let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };
+    for (offsets, bytes) in copy.iter().filter(|(batch, _)| offsets.contains(&batch.start)) {
+        repair.add(offsets.clone(), bytes, (Offset::ZERO, Offset::ZERO)).unwrap();
+    }
+    assert!(log.begin_repair(&mut repair).unwrap());
+    let group = repair.write(&mut |_| true).unwrap();
+    let Installed::Swap(swap) = log.install_repair(&repair, group) else { panic!("no swap") };
+    _ = swap.run().unwrap();
+    log.swapped(&swap, Ok(())).unwrap();
+}
+
+/// A stopped log with two segments of four batches, whose first segment is deleted. Also returns its batches.
+fn without_first_segment(disk: &FaultDisk, timestamps: [i64; 8]) -> (Node, Batches) {
+    let mut node = Node::new(disk);
+    let mut log = node.open(LogConfig::default());
+    for segment in timestamps.chunks(4) {
+        segment.iter().for_each(|timestamp| _ = append(&mut log, &batch_at(&[*timestamp])).unwrap());
+        log.roll(log.end(), NOW).unwrap();
+    }
+    sync(&mut log, SyncScope::Checkpoint);
+    let batches = content(&node, &mut log).batches;
+    node.stop(log);
+    delete_segment(&node, Offset::ZERO);
+    (node, batches)
+}
+
 #[test]
-fn truncated_records_do_not_return_with_a_backup() {
-    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig::default());
-    let mut log = node.open(config);
-    (0..2).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
-    sync(&mut log, SyncScope::Checkpoint);
-    let backup: Vec<_> = node.files().iter().map(|name| (node.path(name), node.file(name))).collect();
-    log.truncate_to(Offset(1)).unwrap();
-    log.begin_epoch(LeaderEpoch(9));
-    append(&mut log, &batch(1)).unwrap();
-    log.roll(Offset(2), NOW).unwrap();
-    sync(&mut log, SyncScope::Checkpoint);
-    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+fn the_hole_that_a_repair_leaves_anchors_the_batches_before_it_after_every_restart() {
+    let disk = FaultDisk::new(1);
+    let (mut node, batches) = without_first_segment(&disk, [1; 8]);
+    let mut log = open_replicated(&mut node, LogConfig::default());
+    repair_part(&mut log, &batches, Offset(0)..Offset(3));
+    node.stop(log);
+    disk.overwrite(&node.path(&segment_name(Offset::ZERO)), 8, &[0; 16]);
+    for _ in 0..2 {
+        let mut log = open_replicated(&mut node, LogConfig::default());
+        assert_eq!(content(&node, &mut log).holes, [Offset(0)..Offset(1), Offset(3)..Offset(4)]);
+        log.list_update().save().unwrap();
+    }
+}
+
+#[test]
+fn trimmed_offsets_that_a_repair_skips_are_a_hole_again_if_the_start_moves_back() {
+    let (mut node, batches) = without_first_segment(&FaultDisk::new(1), [1; 8]);
+    let mut log = open_replicated(&mut node, LogConfig::default());
+    log.advance_start(Offset(2)).unwrap();
+    repair_part(&mut log, &batches, Offset(2)..Offset(4));
+    assert!(!log.needs_repair());
     drop(log);
-    backup.iter().for_each(|(path, bytes)| drop(write_file(&*node.disk, path, bytes).unwrap()));
-    assert_eq!(holes(&open_replicated(&mut node, config)), [(Offset(0), Offset(2))]);
+    assert_eq!(holes(&open_replicated(&mut node, LogConfig::default())), [(Offset(0), Offset(2))]);
+}
+
+#[test]
+fn a_search_by_time_passes_a_hole_only_if_its_timestamps_are_known_to_be_earlier() {
+    for (loses_list, is_repaired_in_part) in [(false, false), (true, false), (false, true), (true, true)] {
+        let (mut node, batches) = without_first_segment(&FaultDisk::new(1), [1, 2, 3, 50, 5, 6, 60, 70]);
+        unlink(&node, |name| loses_list && name == FILE_NAME);
+        let mut log = open_replicated(&mut node, LogConfig::default());
+        if is_repaired_in_part {
+            repair_part(&mut log, &batches, Offset(0)..Offset(2));
+        }
+        let search = |timestamp| log.offset_for_timestamp(Timestamp(timestamp)).map(|found| found.unwrap().offset);
+        assert!(matches!(search(50), Err(ReadError::Damaged(_))), "{loses_list} {is_repaired_in_part}");
+        assert_eq!(search(65).ok(), (!loses_list && !is_repaired_in_part).then_some(Offset(7)));
+    }
 }
