@@ -239,13 +239,7 @@ impl Search {
         if partition.has_lost_end() && (epoch.is_some() || !self.replicas.is_withdrawal_ignored(&partition)) {
             let is_current = epoch.is_none_or(|epoch| partition.with_assigned(|term| term.epoch == epoch));
             let end = self.replicas.reportable_end(&partition).filter(|_| is_current);
-            let end = end.ok_or(ErrorCode::REPLICA_NOT_AVAILABLE)?;
-            return Ok(ListOffsetsPartitionResponse {
-                offset: end.offset,
-                leader_epoch: end.epoch,
-                committed_offset: end.committed.unwrap_or(Offset::NONE),
-                ..Default::default()
-            });
+            return end.map(Into::into).ok_or(ErrorCode::REPLICA_NOT_AVAILABLE);
         }
         // The controller must learn of a failed directory first, because it waits for such a replica.
         let is_unreported = || partition.dir().is_some_and(|dir| self.replicas.is_failure_unreported(&dir));
@@ -296,7 +290,7 @@ fn find(
         -1 if replica_id == DEBUGGING && asked.current_leader_epoch < LeaderEpoch(0) && partition.is_beginning() => {
             return Err(ErrorCode::REPLICA_NOT_AVAILABLE);
         }
-        -1 if replica_id == DEBUGGING => end(partition.last_record()),
+        -1 if replica_id == DEBUGGING => partition.reported_end().into(),
         -1 => match partition.last_offset(isolation) {
             (last, true) => end((last, partition.leader_epoch())),
             (_, false) => return Err(not_yet),

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use metadata::{
-    controller::unclean_recovery::LogEnd,
+    controller::unclean_recovery::{LogEnd, LostCommit},
     image::{LeaderRecoveryState, directory},
 };
 use parking_lot::Mutex;
@@ -121,14 +121,14 @@ impl Replicas {
         let image = self.published.image();
         let superseded = &image.topics.by_id(topic_id)?.partitions.get(&index)?.superseded_replicas;
         let is_superseded = superseded.contains(&self.published.broker_id());
-        let committed = partition.dir()?.log_dir.committed_before(&partition.name(), lost);
-        let committed = (lost.end < committed && !is_superseded).then_some(committed);
-        let local = LogEnd { epoch: lost.epoch, offset: lost.end, committed };
+        let (epoch, offset) = partition.dir()?.log_dir.committed_before(&partition.name(), lost);
+        let lost_commit = (lost.end < offset && !is_superseded).then_some(LostCommit { epoch, offset });
+        let local = LogEnd { lost_commit, ..LogEnd::new(lost.epoch, lost.end) };
         let config = partition.config();
-        let Some((remote, committed)) = config.remote.as_ref().zip(committed) else { return Some(local) };
+        let Some((remote, commit)) = config.remote.as_ref().zip(lost_commit) else { return Some(local) };
         // As the leader, this replica would continue after the remote segments, which may have all that it lost.
         let (epoch, offset) = remote.remote_end(key)?;
-        Some(if epoch >= lost.epoch && offset >= committed { LogEnd { epoch, offset, ..local } } else { local })
+        Some(if epoch >= lost.epoch && offset >= commit.offset { LogEnd { epoch, offset, ..local } } else { local })
     }
 
     /// Whether the controller still relies on a replica that has withdrawn, so that an operator has to step in.

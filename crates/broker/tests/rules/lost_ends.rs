@@ -282,3 +282,14 @@ fn corrupt_length_fields_are_repaired_after_a_crash() {
     }
     cluster.until("the repairs", |cluster| has_isr(cluster, 3) && are_equal(cluster, &VALUES));
 }
+
+#[test]
+fn a_replica_reports_the_epochs_of_its_uncommitted_records() {
+    let mut cluster = crate::following::replicated(&[]);
+    assert_eq!(produce(&mut cluster, 0, -1, &VALUES[..1]), ErrorCode::NONE);
+    assert_eq!(replica(&cluster, 0).reported_end().uncommitted, []);
+    (1..3).for_each(|at| cluster.pause(at, true));
+    assert_eq!(produce(&mut cluster, 0, 1, &VALUES[1..]), ErrorCode::NONE);
+    let end = replica(&cluster, 0).reported_end();
+    assert_eq!((end.offset, end.uncommitted), (Offset(4), vec![(end.epoch, Offset(1))]));
+}

@@ -10,10 +10,10 @@
 //! 3 ╡ no records                                has a new disk
 //! ```
 //!
-//! A log with a later epoch counts as longer: its leader had everything that was committed before.
+//! [`LogEnd`] defines which log is the longest.
 //!
-//! A replica that lost the end of its log also reports how much of it was committed. If the longest log ends
-//! below that, nobody is elected until the records are restored, or an unclean election accepts the loss. Crashes and
+//! A replica that lost the end of its log also reports its last committed record. If the longest log lacks that
+//! record, nobody is elected until the records are restored, or an unclean election accepts the loss. Crashes and
 //! power failures never cause such a report, because their torn writes do not count as a lost end.
 //!
 //! The partition waits for each replica that was in sync ([`PartitionImage::last_known_elr`]), because only that one
@@ -51,7 +51,6 @@ use std::{cmp::Reverse, ops::Bound, sync::Arc};
 
 use protocol::{
     bugs,
-    messages::list_offsets::ListOffsetsPartitionResponse,
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Monotonic, Offset, OffsetRange, Uuid},
 };
@@ -66,6 +65,10 @@ use crate::{
     Image, MetadataRecord,
     image::{BrokerRegistration, Condition, LeaderRecoveryState, PartitionImage, directory},
 };
+
+mod log_end;
+
+pub use log_end::{LogEnd, LostCommit};
 
 /// After this time, even unsynced records are on the disk. Every 5 s, Linux writes what has been in memory for 30 s,
 /// and a broker may have got its last records after its last heartbeat.
@@ -89,53 +92,8 @@ pub struct Question {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// Where the log of a replica ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogEnd {
-    /// The leader epoch of its last record; negative if the broker does not know it.
-    pub epoch: LeaderEpoch,
-    /// One past its last record.
-    pub offset: Offset,
-    /// One past the last record that the replica knew to be committed, if it has lost that record.
-    pub committed: Option<Offset>,
-}
-
-impl From<&ListOffsetsPartitionResponse> for LogEnd {
-    fn from(response: &ListOffsetsPartitionResponse) -> Self {
-        let committed = Some(response.committed_offset).filter(|offset| *offset != Offset::NONE);
-        Self { epoch: response.leader_epoch, offset: response.offset, committed }
-    }
-}
-
-impl LogEnd {
-    /// The key by which the logs of a partition in `leader_epoch` are compared.
-    ///
-    /// Apache Kafka responds with the partition's epoch, which is above that of any record. And if all records of a log
-    /// have been deleted, their epoch is unknown. Both replicas were most likely in sync with the others, so only the
-    /// offset counts.
-    pub fn length_among(
-        all: &[(BrokerId, Self)],
-        leader_epoch: LeaderEpoch,
-    ) -> impl Fn(&Self) -> (Option<LeaderEpoch>, Offset) + use<> {
-        let is_known = move |epoch: &LeaderEpoch| (LeaderEpoch(0)..leader_epoch).contains(epoch);
-        let latest = all.iter().map(|(_, end)| end.epoch).filter(is_known).max();
-        move |end| match end.offset {
-            Offset::ZERO => (None, end.offset),
-            offset if is_known(&end.epoch) => (Some(end.epoch), offset),
-            offset => (latest.or(Some(LeaderEpoch(0))), offset),
-        }
-    }
-
-    /// The committed offsets that would be lost if this replica became the leader of `all`.
-    #[must_use]
-    pub fn lost_offsets(&self, all: &[(BrokerId, Self)]) -> Option<OffsetRange> {
-        let committed = all.iter().filter_map(|(_, end)| end.committed).max()?;
-        (self.offset < committed).then_some(self.offset..committed)
-    }
-}
-
 /// Where a log ends.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Answer {
     /// The broker epoch in which the broker was asked.
     epoch: i64,
@@ -355,12 +313,12 @@ impl Controller {
     /// # Arguments
     /// - `epoch`: the broker epoch in which it was asked.
     pub fn note_log_ends(&mut self, broker: BrokerId, epoch: i64, ends: &[(Question, Option<LogEnd>)]) {
-        for &(question, end) in ends {
+        for (question, end) in ends {
             // The partition may have had a leader since the question.
             if let Some(leaderless) = self.recovery.leaderless.get_mut(&question.key)
                 && leaderless.leader_epoch <= question.leader_epoch
             {
-                leaderless.answers.insert(broker, Answer { epoch, end });
+                leaderless.answers.insert(broker, Answer { epoch, end: end.clone() });
             }
         }
     }
@@ -482,22 +440,29 @@ impl Controller {
     fn ranked_ends(&self, key: PartitionKey, partition: &PartitionImage) -> Vec<(BrokerId, LogEnd)> {
         let Some(Leaderless { answers, .. }) = self.recovery.leaderless.get(&key) else { return Vec::new() };
         let brokers = partition.replicas.iter().filter_map(|id| self.image().cluster.broker(*id));
-        let ends = brokers.filter_map(|broker| Some((broker.id, log_end(answers, broker)?)));
-        let mut ends: Vec<(BrokerId, LogEnd)> = ends.collect();
+        let ends = brokers.filter_map(|broker| Some((broker.id, log_end(answers, broker)?.clone())));
+        let ends: Vec<(BrokerId, LogEnd)> = ends.collect();
         let length = LogEnd::length_among(&ends, partition.leader_epoch);
+        let was_in_sync = |broker| partition.last_known_elr.contains(&broker) || partition.isr.contains(&broker);
+        let in_sync = ends.iter().filter(|(broker, _)| was_in_sync(*broker)).map(|(_, end)| end);
+        let longest_in_sync = in_sync.max_by_key(|end| length(end));
+        let agrees = |end: &LogEnd| {
+            end.agrees_with_commits(&ends) && longest_in_sync.is_none_or(|it| !end.diverges_from(it.epoch, it.offset))
+        };
         // Without the epochs, a replica that had fallen behind may seem longer, with records of an earlier leader.
         // Without eligible replicas, the ISR may only stand in for a replica whose disk is gone, so it does not count.
         let has_kafka = ends.iter().any(|(_, end)| end.epoch >= partition.leader_epoch);
-        let was_in_sync =
+        let is_safer =
             |broker, end: &LogEnd| has_kafka && end.offset > Offset::ZERO && partition.last_known_elr.contains(&broker);
-        // Among equals, prefer one that can lead now.
         let can_lead =
             |broker| !self.doubted.contains_key(&broker) && self.image().cluster.is_online(broker, partition);
-        // One that was away may have missed a deletion of records, and would serve them again.
-        let was_there = |broker| partition.last_known_elr.contains(&broker) || partition.isr.contains(&broker);
+        // Among equal logs, prefer one that can lead now, and then one that cannot have missed a deletion of records.
         // The sort is stable, so the order of the replicas decides the rest.
-        ends.sort_by_key(|&(id, end)| Reverse((was_in_sync(id, &end), length(&end), can_lead(id), was_there(id))));
-        ends
+        let mut ranked = ends.clone();
+        ranked.sort_by_key(|(id, end)| {
+            Reverse((is_safer(*id, end), agrees(end), length(end), can_lead(*id), was_in_sync(*id)))
+        });
+        ranked
     }
 }
 
@@ -507,11 +472,11 @@ fn may_have_log(broker: &BrokerRegistration, partition: &PartitionImage) -> bool
 }
 
 /// Where the log of a broker ends, if that is known.
-fn log_end(answers: &Answers, broker: &BrokerRegistration) -> Option<LogEnd> {
-    answer(answers, broker)?.end
+fn log_end<'a>(answers: &'a Answers, broker: &BrokerRegistration) -> Option<&'a LogEnd> {
+    answer(answers, broker)?.end.as_ref()
 }
 
 /// What the current incarnation of a broker has answered.
-fn answer(answers: &Answers, broker: &BrokerRegistration) -> Option<Answer> {
-    answers.get(&broker.id).copied().filter(|answer| answer.epoch == broker.epoch && broker.is_active())
+fn answer<'a>(answers: &'a Answers, broker: &BrokerRegistration) -> Option<&'a Answer> {
+    answers.get(&broker.id).filter(|answer| answer.epoch == broker.epoch && broker.is_active())
 }

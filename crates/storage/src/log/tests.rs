@@ -15,6 +15,7 @@ use crate::{
 };
 
 mod anchors;
+mod backups;
 mod compaction;
 mod files;
 mod indexes;

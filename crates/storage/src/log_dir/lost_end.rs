@@ -33,10 +33,15 @@ impl LogDir {
         })
     }
 
-    /// How far a log is known to have been committed before it lost its end. After a crash, both checkpoints lag.
+    /// How far a log is known to have been committed before it lost its end, and the leader epoch of the last such
+    /// record, or -1. After a crash, the checkpoints lag.
     #[must_use]
-    pub fn committed_before(&self, partition: &TopicPartition, lost: LostEnd) -> Offset {
-        self.checkpoint(Checkpoint::HighWatermark, partition).unwrap_or_default().min(lost.expected)
+    pub fn committed_before(&self, partition: &TopicPartition, lost: LostEnd) -> (LeaderEpoch, Offset) {
+        let end = self.checkpoint(Checkpoint::HighWatermark, partition).unwrap_or_default().min(lost.expected);
+        let is_synced = self.checkpoint(Checkpoint::RecoveryPoint, partition) >= Some(end);
+        let history = self.shared.epoch_history(partition).filter(|_| is_synced);
+        let epoch = history.and_then(|history| history.exact_epoch_of(end.plus(-1)));
+        (epoch.unwrap_or(LeaderEpoch::NONE), end)
     }
 
     /// Lets a log open at its real end.

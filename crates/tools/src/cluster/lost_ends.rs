@@ -43,10 +43,10 @@ pub(crate) async fn find(
     let lost = offline.into_iter().filter_map(|(name, partition)| {
         let end_on = |id| Some((id, LogEnd::from(responses.get(&id)?.get(&name)?)));
         let ends = available(partition).into_iter().map(end_on).collect::<Option<Vec<_>>>()?;
-        let longest =
-            ends.iter().map(|(_, end)| *end).max_by_key(LogEnd::length_among(&ends, partition.leader_epoch))?;
-        let brokers = ends.iter().filter(|(_, end)| end.committed.is_some()).map(|(id, _)| *id).collect();
-        Some((name, LostEnd { offsets: longest.lost_offsets(&ends)?, brokers }))
+        let length = LogEnd::length_among(&ends, partition.leader_epoch);
+        let best = ends.iter().map(|(_, end)| end).max_by_key(|end| (end.agrees_with_commits(&ends), length(end)))?;
+        let brokers = ends.iter().filter(|(_, end)| end.lost_commit.is_some()).map(|(id, _)| *id).collect();
+        Some((name, LostEnd { offsets: best.lost_offsets(&ends)?, brokers }))
     });
     lost.collect()
 }

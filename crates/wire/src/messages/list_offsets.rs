@@ -92,6 +92,21 @@ pub struct ListOffsetsPartitionResponse {
     /// Milena extension: where the committed records ended, if the replica has lost some of them; otherwise -1.
     #[field(versions = "6+", default = Offset(-1), tag = 20002, ignorable)]
     pub committed_offset: Offset,
+    /// Milena extension: the leader epoch of the record before `committed_offset`; -1 if unknown.
+    #[field(versions = "6+", default = LeaderEpoch(-1), tag = 20003, ignorable)]
+    pub committed_epoch: LeaderEpoch,
+    /// Milena extension, with the end of a replica's log: the leader epochs of its records above its high watermark.
+    #[field(versions = "6+", tag = 20004, ignorable)]
+    pub uncommitted_epochs: Vec<UncommittedEpoch>,
+}
+
+/// A leader epoch with records that a replica does not know to be committed.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct UncommittedEpoch {
+    /// The epoch.
+    pub epoch: LeaderEpoch,
+    /// The offset of the first such record.
+    pub start_offset: Offset,
 }
 
 /// The partitions of one topic.

@@ -4,6 +4,7 @@
 
 use std::{fmt, sync::Arc};
 
+use metadata::controller::unclean_recovery::LogEnd;
 use protocol::{
     ErrorCode, bugs,
     records::{BatchHeader, RecordBatch, TimestampType, batch::HEADER_SIZE},
@@ -231,6 +232,9 @@ const MARKERS_MAX: usize = 10;
 /// How often a read is repeated because it keeps finding new holes.
 const VERIFICATIONS_MAX: usize = 4;
 
+/// Without its saved high watermark, a replica considers all of its epochs uncommitted.
+const UNCOMMITTED_EPOCHS_MAX: usize = 16;
+
 /// Bounds the reads of [`Partition::data_end`].
 const TRAILING_MARKERS_MAX: usize = 100;
 
@@ -385,12 +389,16 @@ impl Partition {
         }
     }
 
-    /// The end of the log, committed or not, and the leader epoch of the last record; -1 if that is not known.
+    /// The end of the log, committed or not, as unclean recovery compares it.
     #[must_use]
-    pub fn last_record(&self) -> (Offset, LeaderEpoch) {
+    pub fn reported_end(&self) -> LogEnd {
         let inner = self.inner();
-        let end = inner.log.end();
-        (end, inner.log.epochs().epoch_of(Offset(end.0 - 1)).unwrap_or(LeaderEpoch::NONE))
+        let (epochs, end) = (inner.log.epochs(), inner.log.end());
+        let uncommitted = epochs.within(inner.role.high_watermark()..end).rev().take(UNCOMMITTED_EPOCHS_MAX);
+        LogEnd {
+            uncommitted: uncommitted.map(|entry| (entry.epoch, entry.start)).collect(),
+            ..LogEnd::new(epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE), end)
+        }
     }
 
     /// One past the last record that a reader may see, and whether that is certain. A new leader has yet to learn what

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     controller::{
         brokers::EMPTY_DISK_EPOCH,
-        unclean_recovery::{LogEnd, PartitionKey, Question},
+        unclean_recovery::{LogEnd, LostCommit, PartitionKey, Question},
     },
     image::{LeaderRecoveryState, directory},
 };
@@ -62,10 +62,13 @@ fn assign(world: &mut World, id: i32, directory: Uuid) {
 
 /// A broker that is asked says where its log ends, and the controller decides.
 fn answer(world: &mut World, id: i32, epoch: i32, offset: i64) {
+    report(world, id, LogEnd::new(LeaderEpoch(epoch), Offset(offset)));
+}
+
+fn report(world: &mut World, id: i32, end: LogEnd) {
     let wanted = world.controller.logs_to_compare(BrokerId(id), None, 10);
     let [(question, name)] = &wanted[..] else { panic!("broker {id} is not asked: {wanted:?}") };
     assert_eq!(&**name, "t");
-    let end = LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(offset), committed: None };
     world.controller.note_log_ends(BrokerId(id), world.epoch(id), &[(*question, Some(end))]);
     decide(world, question.key);
 }
@@ -339,7 +342,7 @@ fn an_answer_from_before_the_last_leader_does_not_count() {
     answer(&mut world, 2, 0, 90);
     assert_eq!(leader(&world), Some(1));
     restart(&mut world, 1);
-    let end = LogEnd { epoch: LeaderEpoch(0), offset: Offset(90), committed: None };
+    let end = LogEnd::new(LeaderEpoch(0), Offset(90));
     world.controller.note_log_ends(BrokerId(2), world.epoch(2), &[(early, Some(end))]);
     answer(&mut world, 1, 0, 95);
     assert_eq!(leader(&world), None, "broker 2 may have fetched more since");
@@ -428,7 +431,7 @@ fn the_answer_of_a_replica_does_not_outlive_its_log() {
     for is_late in [false, true] {
         let mut world = moving(&[1, 2], &[3, 4]);
         let question = world.controller.logs_to_compare(BrokerId(3), None, 10)[0].0;
-        let ends = [(question, Some(LogEnd { epoch: LeaderEpoch(0), offset: Offset(300), committed: None }))];
+        let ends = [(question, Some(LogEnd::new(LeaderEpoch(0), Offset(300))))];
         for wanted in [None, Some(&[3, 4][..])] {
             if is_late == wanted.is_some() {
                 world.controller.note_log_ends(BrokerId(3), world.epoch(3), &ends);
@@ -729,4 +732,48 @@ fn an_unclean_election_supersedes_the_other_replicas_until_they_rejoin_the_isr()
     assert_eq!(agree(&mut world, &[1, 2]).superseded_replicas, ids(&[3]));
     let record = agree(&mut world, &[1]).to_record(Uuid::ZERO, 0, world.controller.image().metadata_version());
     assert_eq!(record.superseded_replicas, ids(&[3]));
+}
+
+/// Broker 2 has left the ISR, and the others stop uncleanly. Returns the leader once all have reported their logs.
+fn recover_with(in_sync: &LogEnd, earlier_leader: &LogEnd) -> Option<i32> {
+    let mut world = three("2");
+    // Gives the partition the epochs that the logs have.
+    for id in [1, 2, 3, 1, 2, 3] {
+        restart(&mut world, id);
+        agree(&mut world, &[1, 2, 3]);
+    }
+    agree(&mut world, &[1, 3]);
+    [1, 2, 3].into_iter().for_each(|id| restart(&mut world, id));
+    for (id, end) in [(2, earlier_leader), (1, in_sync), (3, in_sync)] {
+        report(&mut world, id, end.clone());
+    }
+    leader(&world)
+}
+
+#[test]
+fn a_later_epoch_wins_unless_its_uncommitted_records_replace_those_of_the_in_sync_replicas() {
+    let in_sync = LogEnd::new(LeaderEpoch(1), Offset(49));
+    for (uncommitted, expected) in [
+        (&[(2, 48)][..], 1),
+        (&[(3, 50), (2, 48)], 1),
+        // The in-sync replicas have lost unsynced records.
+        (&[(2, 49), (1, 40)], 2),
+        // They were restored from a backup, with a record that they had truncated later.
+        (&[], 2),
+    ] {
+        let uncommitted = uncommitted.iter().map(|&(epoch, start)| (LeaderEpoch(epoch), Offset(start))).collect();
+        let earlier_leader = LogEnd { uncommitted, ..LogEnd::new(LeaderEpoch(3), Offset(52)) };
+        assert_eq!(recover_with(&in_sync, &earlier_leader), Some(expected), "{earlier_leader:?}");
+    }
+}
+
+#[test]
+fn a_long_log_with_other_records_does_not_hide_a_lost_commit() {
+    let lost_commit = Some(LostCommit { epoch: LeaderEpoch(2), offset: Offset(55) });
+    let in_sync = LogEnd { lost_commit, ..LogEnd::new(LeaderEpoch(1), Offset(40)) };
+    for (epoch, uncommitted_from, expected) in [(1, 50, None), (3, 50, None), (2, 50, Some(2)), (3, 55, Some(2))] {
+        let uncommitted = vec![(LeaderEpoch(epoch), Offset(uncommitted_from))];
+        let other = LogEnd { uncommitted, ..LogEnd::new(LeaderEpoch(epoch), Offset(60)) };
+        assert_eq!(recover_with(&in_sync, &other), expected, "{other:?}");
+    }
 }

@@ -1,0 +1,219 @@
+//! Restores a partition's directory from a backup, or loses the files that record its leader epochs.
+
+use protocol::records::batch::patch_placement;
+
+use super::{
+    lost_files::{accept, segment_name},
+    repair::{append_rounds, compact, config, content, filled},
+    segment_list::{delete_segment, holes, open_replicated},
+    *,
+};
+use crate::{epochs, segment_list};
+
+type Backup = Vec<(PathBuf, Vec<u8>)>;
+
+fn back_up(node: &Node) -> Backup {
+    node.files().iter().map(|name| (node.path(name), node.file(name))).collect()
+}
+
+fn restore(node: &Node, backup: &Backup) {
+    backup.iter().for_each(|(path, bytes)| drop(write_file(&*node.disk, path, bytes).unwrap()));
+}
+
+/// Appends one batch of each epoch, as a follower does.
+fn fetch(log: &mut Log, epochs: &[i32]) {
+    for epoch in epochs {
+        let mut bytes = batch(1);
+        patch_placement(&mut bytes, log.end(), LeaderEpoch(*epoch));
+        log.append_placed(&bytes, NOW).unwrap();
+    }
+    sync(log, SyncScope::Checkpoint);
+}
+
+fn save_recovery_point(node: &Node) {
+    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+}
+
+fn open_accepting_loss(node: &mut Node, config: LogConfig) -> Log {
+    node.dir = None;
+    let open = |dir: &LogDir| dir.open_replicated_log(&partition(), TOPIC_ID, config, NOW);
+    match open(node.start()) {
+        Err(OpenError::LostEnd(lost)) => {
+            accept(node, lost);
+            open(node.dir.as_ref().unwrap()).unwrap().0
+        }
+        opened => opened.unwrap().0,
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Ending {
+    Stop,
+    KillAfterCheckpoint,
+    KillBeforeCheckpoint,
+}
+
+#[test]
+fn truncated_records_do_not_return_with_a_backup() {
+    let size = batch(1).len() as u32;
+    // The records that replace them may have a lower epoch, and may be fewer or more.
+    for replacement in [&[1][..], &[1, 1, 1, 1, 1], &[4], &[4, 4, 4, 4, 4]] {
+        for ending in [Ending::Stop, Ending::KillAfterCheckpoint, Ending::KillBeforeCheckpoint] {
+            for (per_segment, is_copied_over) in [(2, false), (2, true), (100, false), (100, true)] {
+                let case = format!("{replacement:?}, {ending:?}, {per_segment} batches, copied over: {is_copied_over}");
+                let config = LogConfig { segment_bytes: per_segment * size, ..LogConfig::default() };
+                let mut node = Node::new(&FaultDisk::new(1));
+                let mut log = node.open(config);
+                fetch(&mut log, &[1, 1, 1, 3, 3, 3]);
+                let backup = back_up(&node);
+                log.truncate_to(Offset(3)).unwrap();
+                fetch(&mut log, replacement);
+                let current = content(&node, &mut log).batches;
+                match ending {
+                    Ending::Stop => node.stop(log),
+                    Ending::KillAfterCheckpoint => save_recovery_point(&node),
+                    Ending::KillBeforeCheckpoint => {}
+                }
+                unlink(&node, |_| !is_copied_over);
+                restore(&node, &backup);
+
+                for _ in 0..2 {
+                    let mut log = open_accepting_loss(&mut node, config);
+                    let served = content(&node, &mut log).batches;
+                    assert!(served.starts_with(&current[..3]), "{case}");
+                    assert!(served.iter().all(|batch| current.contains(batch)), "{case}");
+                    assert_ne!(log.epochs().latest(), Some(LeaderEpoch(3)), "{case}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn leader_epochs_survive_the_loss_of_their_files_together_with_their_batches() {
+    for is_clean in [false, true] {
+        let disk = FaultDisk::new(1);
+        let (mut node, config) = (Node::new(&disk), LogConfig { segment_bytes: 1, ..LogConfig::default() });
+        let mut log = node.open(config);
+        fetch(&mut log, &[1, 2, 2, 4, 5, 5, 5]);
+        let expected = log.epochs().clone();
+        if is_clean {
+            node.stop(log)
+        } else {
+            save_recovery_point(&node)
+        }
+        (1..4).for_each(|base| delete_segment(&node, Offset(base)));
+        unlink(&node, |name| [segment_list::FILE_NAME, epochs::FILE_NAME].contains(&name));
+        disk.flip_bit(&node.path(&segment_name(Offset(4))), 15, 0);
+
+        let log = open_replicated(&mut node, config);
+        assert_eq!(log.epochs(), &expected);
+        assert_eq!(holes(&log), [(Offset(1), Offset(4)), (Offset(4), Offset(5))]);
+    }
+}
+
+#[test]
+fn a_manifest_that_is_older_than_the_list_invents_no_holes() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig::default());
+    let mut log = node.open(config);
+    fetch(&mut log, &[1, 1]);
+    save_recovery_point(&node);
+    let path = node.root.join(crate::manifest::FILE_NAME);
+    let manifest = read_file(&*node.disk, &path, u64::MAX).unwrap();
+    fetch(&mut log, &[2, 2]);
+    save_recovery_point(&node);
+    drop(log);
+    // A file-by-file copy of a running node.
+    write_file(&*node.disk, &path, &manifest).unwrap();
+    let mut log = open_replicated(&mut node, config);
+    assert_eq!(content(&node, &mut log).batches.len(), 4);
+}
+
+#[test]
+fn a_lost_end_knows_the_epoch_of_its_last_committed_record() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig::default());
+    let mut log = node.open(config);
+    fetch(&mut log, &[1, 2, 3]);
+    node.dir.as_ref().unwrap().set_checkpoint(Checkpoint::HighWatermark, &partition(), Offset(2));
+    node.stop(log);
+    unlink(&node, |_| true);
+    let dir = node.start();
+    let Err(OpenError::LostEnd(lost)) = dir.open_replicated_log(&partition(), TOPIC_ID, config, NOW) else { panic!() };
+    assert_eq!(dir.committed_before(&partition(), lost), (LeaderEpoch(2), Offset(2)));
+}
+
+#[test]
+fn an_outdated_compacted_log_stays_clean_enough_to_exchange_records() {
+    let (mut node, mut log) = filled(&FaultDisk::new(1), true);
+    let list = node.file(segment_list::FILE_NAME);
+    append_rounds(&mut log, 14..22);
+    compact(&mut log);
+    log.note_purged(log.first_dirty());
+    node.stop(log);
+    write_file(&*node.disk, &node.path(segment_list::FILE_NAME), &list).unwrap();
+    let mut log = open_replicated(&mut node, config(true));
+    assert!(log.first_dirty() >= log.purged());
+    assert!(content(&node, &mut log).batches.iter().all(|(offsets, _)| offsets.start >= log.purged()));
+}
+
+#[test]
+fn epochs_above_the_saved_recovery_point_survive_a_crash() {
+    // A full disk defers the update of the list, and restoring the metadata lowers the epochs.
+    for (is_deferred, later_epoch) in [(true, 7), (false, 3), (true, 3)] {
+        let disk = FaultDisk::new(1);
+        let (mut node, config) = (Node::new(&disk), LogConfig { segment_bytes: 1, ..LogConfig::default() });
+        let mut log = node.open(config);
+        fetch(&mut log, &[2, 2, 5]);
+        save_recovery_point(&node);
+        log.begin_epoch(LeaderEpoch(later_epoch));
+        fetch(&mut log, &[later_epoch; 3]);
+        if is_deferred {
+            log.advance_start(Offset(1)).unwrap();
+            let retired = log.retire_segments(NOW, log.end()).unwrap().unwrap();
+            disk.fill_after(0, 2);
+            retired.rename().unwrap();
+            assert!(!node.files().contains(&segment_list::FILE_NAME.to_owned()));
+        }
+        let (before, epochs) = (content(&node, &mut log), log.epochs().clone());
+        drop(log);
+        let mut log = open_replicated(&mut node, config);
+        assert_eq!((content(&node, &mut log), log.epochs()), (before, &epochs), "{is_deferred} {later_epoch}");
+    }
+}
+
+#[test]
+fn a_start_that_moves_back_finds_the_epochs_that_began_since_the_last_checkpoint() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig::default());
+    let mut log = node.open(config);
+    fetch(&mut log, &[1]);
+    log.begin_epoch(LeaderEpoch(2));
+    (0..3).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+    let before = content(&node, &mut log);
+    log.advance_start(Offset(3)).unwrap();
+    sync(&mut log, SyncScope::Checkpoint);
+    save_recovery_point(&node);
+    drop(log);
+    let mut log = open_replicated(&mut node, config);
+    assert_eq!(content(&node, &mut log), before);
+}
+
+#[test]
+fn a_deferred_list_does_not_bring_back_truncated_epochs() {
+    for replacement in [1, 3] {
+        let disk = FaultDisk::new(1);
+        let (mut node, config) = (Node::new(&disk), LogConfig::default());
+        let mut log = node.open(config);
+        fetch(&mut log, &[1, 1, 2]);
+        log.truncate_to(Offset(2 - i64::from(replacement == 3))).unwrap();
+        let list = node.file(segment_list::FILE_NAME);
+        fetch(&mut log, &[replacement; 2]);
+        save_recovery_point(&node);
+        append(&mut log, &batch(1)).unwrap();
+        let before = content(&node, &mut log);
+        drop(log);
+        unlink(&node, |name| name == segment_list::FILE_NAME);
+        write_file(&disk, &segment_list::path(&node.path(""), Some(Offset::ZERO)), &list).unwrap();
+        let mut log = open_replicated(&mut node, config);
+        assert_eq!(content(&node, &mut log), before, "epoch {replacement}");
+    }
+}
