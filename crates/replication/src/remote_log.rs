@@ -486,17 +486,8 @@ impl Copies {
     #[must_use]
     pub fn last_before(&self, epoch: LeaderEpoch, offset: Offset) -> Option<&Copy> {
         let last = offset.plus(-1);
-        let of_epoch = |epoch| {
-            let serving = self.around(last).filter(|copy| copy.serves(&[(epoch, Offset::ZERO)], last));
-            serving.min_by_key(|copy| (self.is_missing(copy), copy.offsets.end))
-        };
-        of_epoch(epoch).or_else(|| {
-            // A leader that has lost its epoch checkpoint knows only the epochs of its local records. If the
-            // copy is of another log, the follower's first fetch diverges.
-            let serving = self.around(last).filter(|copy| copy.serves(&[], last));
-            let mut epochs = serving.filter_map(|copy| epoch_at(&copy.epochs, last));
-            of_epoch(epochs.next().filter(|first| epochs.all(|other| other == *first))?)
-        })
+        let serving = self.around(last).filter(|copy| copy.serves(&[(epoch, Offset::ZERO)], last));
+        serving.min_by_key(|copy| (self.is_missing(copy), copy.offsets.end))
     }
 
     /// The copies that may have the record before `copy` in a log with these epochs, the healthy ones first. Without

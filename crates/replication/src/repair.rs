@@ -94,6 +94,15 @@ enum Trust {
     Gaps,
 }
 
+/// How the leader epoch of a source's batch compares with that of the missing one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EpochMatch {
+    Same,
+    /// The log is not sure of its epoch there, so only a committed batch will do.
+    Possible,
+    Other,
+}
+
 /// What a search may assume about differences in compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -117,7 +126,6 @@ pub struct Search {
     unavailable: Vec<Source>,
     incompatible: Vec<Source>,
     trimmed_to: Option<(BrokerId, Offset)>,
-    is_leader: bool,
 }
 
 impl Search {
@@ -134,14 +142,7 @@ impl Search {
             unavailable: Vec::new(),
             incompatible: Vec::new(),
             trimmed_to: None,
-            is_leader: false,
         }
-    }
-
-    /// A leader cannot wait for its sources to be in sync, because they cannot pass its hole.
-    #[must_use]
-    pub fn on_leader(self, is_leader: bool) -> Self {
-        Self { is_leader, ..self }
     }
 
     /// Which source to ask for which offset; `None` once the round is over.
@@ -240,30 +241,18 @@ impl Search {
                 || compaction.is_some()
                 || next == Some(offsets.end)
                 || trust == Trust::Gaps && next.is_none_or(|next| next >= offsets.end);
-            let epoch = header.partition_leader_epoch;
-            // The log forgets the epochs below its start, which may be inside this batch.
-            let first = offsets.start.max(self.wanted.log_start);
-            // An epoch that the log only knows from the batch after the hole may have begun inside the hole.
-            let is_possible = epochs.allows(first, epoch)
-                || (epochs.recorded(first)..=epochs.recorded(hole.end)).contains(&Some(epoch));
-            // Then a replica that is out of sync may have truncated batches of the epoch before.
-            let may_have_ended =
-                epochs.recorded(hole.end).is_some_and(|later| later > epoch && epochs.allows(first, later));
-            let is_last_resort = self.is_leader && self.unavailable.is_empty();
-            let is_recorded = match epochs.recorded(first) {
-                Some(recorded) => recorded == epoch && (!may_have_ended || is_last_resort),
-                None => is_possible && is_last_resort,
-            };
+            let epoch_match = self.match_epoch(epochs, &hole, offsets.start, header.partition_leader_epoch);
             let has_epoch = batch.is_legacy
-                || is_recorded
-                || is_committed && (offsets.start >= hole.end || is_possible)
+                || epoch_match == EpochMatch::Same
+                || is_committed && (offsets.start >= hole.end || epoch_match == EpochMatch::Possible)
                 || bugs::on("repair-ignores-epochs");
             if !batch.is_intact || !is_placed || offsets.start < pieces.last().map_or(hole.start, |it| it.offsets.end) {
                 shown = None;
                 continue;
             }
-            // The record of this log may be wrong. Once the source is in sync, its batch settles that.
-            if !has_epoch && offsets.start < hole.end && is_possible && !self.unavailable.contains(&source) {
+            // Once the source is in sync, its batch settles the question.
+            let is_undecided = !has_epoch && offsets.start < hole.end && epoch_match == EpochMatch::Possible;
+            if is_undecided && !self.unavailable.contains(&source) {
                 self.unavailable.push(source);
             }
             self.cursor = self.cursor.max(offsets.end.min(hole.end));
@@ -292,6 +281,21 @@ impl Search {
             self.incompatible.push(source);
         }
         pieces
+    }
+
+    fn match_epoch(&self, epochs: &impl Epochs, hole: &OffsetRange, base: Offset, epoch: LeaderEpoch) -> EpochMatch {
+        // The log forgets the epochs below its start, which may be inside this batch.
+        let first = base.max(self.wanted.log_start);
+        let (recorded, after_hole) = (epochs.recorded(first), epochs.recorded(hole.end));
+        // Epochs that were rebuilt around the hole do not show where in it the next one began.
+        let may_have_ended = after_hole.is_some_and(|later| later > epoch && epochs.allows(first, later));
+        // A copy of a compacted log only learns of an epoch with its first remaining batch.
+        let may_have_begun = self.wanted.compaction.is_some() && (recorded..=after_hole).contains(&Some(epoch));
+        match () {
+            () if recorded == Some(epoch) && !may_have_ended => EpochMatch::Same,
+            () if epochs.allows(first, epoch) || may_have_begun => EpochMatch::Possible,
+            () => EpochMatch::Other,
+        }
     }
 
     fn trust(&self, hole: &OffsetRange, source: Option<Compaction>) -> Trust {

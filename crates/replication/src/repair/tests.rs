@@ -215,12 +215,11 @@ fn an_epoch_that_may_have_ended_in_the_hole_needs_an_in_sync_source() {
         }
     }
 
-    for (is_in_sync, is_leader) in [(false, false), (true, false), (false, true)] {
+    for is_in_sync in [false, true] {
         let holes = std::iter::once(Offset(2)..Offset(4)).collect();
         let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None };
-        let mut search = Search::new(wanted, Mode::Merge, vec![Source::Replica { id: BrokerId(0), is_in_sync }])
-            .on_leader(is_leader);
+        let mut search = Search::new(wanted, Mode::Merge, vec![Source::Replica { id: BrokerId(0), is_in_sync }]);
         search.take(Response::Batches { bytes: &batch(2, EPOCH), compaction: None }, &Rebuilt);
-        assert_eq!([search.missing().is_empty(), search.unavailable().is_empty()], [is_in_sync || is_leader; 2]);
+        assert_eq!([search.missing().is_empty(), search.unavailable().is_empty()], [is_in_sync; 2]);
     }
 }

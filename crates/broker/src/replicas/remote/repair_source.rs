@@ -34,10 +34,7 @@ impl RemoteLogManager {
             if !cache.is_loaded(key) {
                 return StoreRead::Unavailable;
             }
-            // Rebuilt epochs may be wrong inside a hole. The repair checks the epoch of each batch itself.
-            let copies = cache.copies.get(&key);
-            let serving =
-                copies.and_then(|copies| copies.serving(&view.epochs, offset).or_else(|| copies.serving(&[], offset)));
+            let serving = cache.copies.get(&key).and_then(|copies| copies.serving(&view.epochs, offset));
             serving.map(|serving| (cache.name(key, serving.copy), serving.until))
         };
         let lacks = |end| match self.progress.lock().is_up_to_date(now.mono) {

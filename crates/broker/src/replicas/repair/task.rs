@@ -259,9 +259,7 @@ impl Task {
     fn attempt(&self, repair: Box<Repair>, mode: Mode, sources: Vec<Source>, replacing: Option<Replacing>) -> Attempt {
         let compaction = repair.has_gaps().then(|| self.partition.compaction());
         let wanted = Wanted { holes: repair.holes(), log_start: repair.log_start(), compaction };
-        let search =
-            Search::new(wanted, mode, sources).on_leader(self.partition.is_led() && self.sources.fenced.is_empty());
-        Attempt { repair, search, request: None, replacing }
+        Attempt { repair, search: Search::new(wanted, mode, sources), request: None, replacing }
     }
 
     /// Sends the next request, or takes its response. Returns whether the search is over.
