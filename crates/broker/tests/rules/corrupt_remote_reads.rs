@@ -19,7 +19,7 @@ use crate::{
     following::{TOPIC, create, leader, replica},
     node::TestNode,
     requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched, set_configs},
-    restores::{CUT, Leader, node_with},
+    restores::{CUT, Leader, Step, node_with},
     tiered_clusters::{self, is_in_sync, local_start, reassign, replicas, send, write},
     tiers::{SETTINGS, TIERED, changed_configs, copy_at, numbers, read, settle},
 };
@@ -193,6 +193,22 @@ fn transactional_records_fail_if_the_transaction_index_cannot_be_rebuilt() {
     node.disk.flip_bit(&copy_at(&node, 5), 66, 0);
     let codes = [2, 4].map(|offset| node.fetch_committed(offset).error_code);
     assert_eq!(codes, [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NONE]);
+}
+
+#[test]
+fn an_abort_is_not_forgotten_with_a_snapshot_that_is_lost_both_locally_and_remotely() {
+    let node =
+        node_with(&[Step::Write(1, 0, 0, "aborted"), Step::Plain("intact"), Step::Plain("lost"), Step::Abort(1, 1)]);
+    let lost = copy_at(&node, 2);
+    [lost.with_extension("snapshot"), lost].iter().for_each(|path| node.disk.flip_bit(path, 16, 0));
+    let is_state = |name: &String| name.ends_with(".snapshot") || name == "milena.producers";
+    let state: Vec<_> = node.files(TOPIC).into_iter().filter(is_state).collect();
+    state.iter().for_each(|name| node.disk.delete(&node.path(&format!("{TOPIC}-0/{name}"))));
+    let mut node = node.kill();
+    node.node.replicas.open_logs();
+    settle(&node);
+    let aborted = node.fetch_committed(0).aborted_transactions.unwrap_or_default();
+    assert_eq!(aborted.iter().map(|entry| entry.first_offset).collect::<Vec<_>>(), [Offset(0)]);
 }
 
 #[test]

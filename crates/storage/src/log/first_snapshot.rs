@@ -43,8 +43,8 @@ impl Log {
         self.after_remote().filter(|first| stale.start < *first && *first < stale.end)
     }
 
-    /// Takes the producer state at `offset` from the remote store, unless it is no longer missing. If the store has
-    /// lost it too, the log continues with what it has.
+    /// Takes the producer state at `offset` from the remote store, unless it is no longer missing. If no remote
+    /// segment precedes it, the log continues with what it has.
     ///
     /// # Errors
     /// [`AppendError::Offline`], or a reason to try again later.

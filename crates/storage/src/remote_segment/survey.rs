@@ -56,7 +56,7 @@ impl RemoteSegment {
     /// Surveys the segment, and applies its batches before `until` to `producers`. Returns the aborted transactions.
     ///
     /// # Errors
-    /// The store failed, or one of these batches is corrupt.
+    /// The store failed. Or some of these batches are corrupt, and only the others were applied.
     pub fn replay(
         &mut self,
         until: Offset,

@@ -12,12 +12,30 @@ use super::{
 };
 use crate::replicas::partition::Partition;
 
+/// What a replay does at records that are missing or corrupt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Losses {
+    Fail,
+    /// A transaction whose marker is lost stays open, so the producer's next abort covers its records too.
+    Skip,
+}
+
+impl Losses {
+    /// Passes on an error, unless it is a loss that may be skipped.
+    fn allow<T: Default>(self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        match result {
+            Err(error) if self == Self::Skip && error.is_loss() => Ok(T::default()),
+            result => result,
+        }
+    }
+}
+
 impl RemoteLogManager {
     /// Opens a copy, and rebuilds its transaction index if necessary. If that is impossible, the segment has none.
     pub(super) fn open_rebuilt(&self, store: &RemoteStore, copy: &CopyName) -> Result<RemoteSegment, StoreError> {
         let mut segment = store.open(copy)?;
         if segment.aborted().is_none() {
-            let producers = self.producers_before(store, copy);
+            let producers = self.producers_before(store, copy, Losses::Fail);
             match producers.and_then(|producers| Ok(segment.rebuild_aborted(producers)?)) {
                 Ok(()) => tracing::warn!(%copy, "rebuilt the missing or corrupt transaction index of a remote segment"),
                 Err(error) if error.is_loss() => {}
@@ -32,7 +50,7 @@ impl RemoteLogManager {
         if let Some(end) = store.end(copy)? {
             return Ok(end);
         }
-        let producers = self.producers_at(store, copy, copy.end)?;
+        let producers = self.producers_at(store, copy, copy.end, Losses::Fail)?;
         let end = CopyEnd::parse(copy.end, &self.epochs_after(store, copy)?.to_bytes(), &producers.to_snapshot());
         tracing::warn!(%copy, "rebuilt the missing or corrupt producer snapshot or leader epochs of a remote segment");
         end.ok_or_else(|| store.damaged(copy))
@@ -42,42 +60,48 @@ impl RemoteLogManager {
     pub(super) fn restore_snapshot(&self, partition: &Partition, now: Now) -> Result<(), String> {
         let Ok(Some(offset)) = partition.with_log(|log| Ok(log.missing_snapshot())) else { return Ok(()) };
         let store = self.store.as_ref().ok_or("this node has no remote storage; set milena.remote.storage")?;
-        let (key, epochs) = (partition.key(), partition.view().epochs);
         let is_up_to_date = self.progress.lock().is_up_to_date(now.mono);
-        let copy = {
+        let copies: Vec<_> = {
+            let (key, epochs) = (partition.key(), partition.view().epochs);
             let cache = self.metadata_cache.lock();
             if !cache.is_loaded(key) || !is_up_to_date {
                 return Err("the remote log metadata is still loading".to_owned());
             }
-            let serving = cache.copies.get(&key).and_then(|copies| copies.serving(&epochs, offset.plus(-1)));
-            serving.map(|serving| cache.name(key, serving.copy))
+            let serving =
+                cache.copies.get(&key).into_iter().flat_map(|all| all.overlapping(&epochs, offset.plus(-1)..offset));
+            serving.map(|(copy, _)| cache.name(key, copy)).collect()
         };
-        // The next attempt may find a second copy, or a mount that has caught up.
-        let is_final = |copy| store.is_current(&self.expected_content(now.mono)) && !self.set_missing(copy, true);
-        let producers = match copy.as_ref().map(|copy| (copy, self.producers_at(store, copy, offset))) {
-            Some((_, Ok(producers))) => Some(producers),
-            Some((copy, Err(error))) if !error.is_loss() || !is_final(copy) => return Err(error.to_string()),
-            Some(_) | None => {
-                tracing::error!(
-                    ?partition, %offset,
-                    "the producer snapshot at this offset is lost in remote storage too; transactions that span it \
-                     may appear committed"
-                );
-                None
+        let mut results = copies.iter().map(|copy| self.producers_at(store, copy, offset, Losses::Fail));
+        let producers = results.find(|result| !result.as_ref().is_err_and(StoreError::is_loss));
+        let producers = match (producers, copies.first()) {
+            (None, Some(_)) if !store.is_current(&self.expected_content(now.mono)) => {
+                return Err("remote storage lacks the snapshot, and may be outdated".to_owned());
             }
+            (None, Some(copy)) => {
+                tracing::warn!(?partition, %offset, "rebuilding a producer snapshot without the lost remote records");
+                Some(self.producers_at(store, copy, offset, Losses::Skip))
+            }
+            (producers, _) => producers,
         };
+        let producers = producers.transpose().map_err(|error| error.to_string())?;
         partition.with_log(|log| log.restore_snapshot(offset, producers)).map_err(|error| error.to_string())
     }
 
     /// The producers at `offset`, which is inside a copy or at its end.
-    fn producers_at(&self, store: &RemoteStore, copy: &CopyName, offset: Offset) -> Result<ProducerStates, StoreError> {
+    fn producers_at(
+        &self,
+        store: &RemoteStore,
+        copy: &CopyName,
+        offset: Offset,
+        losses: Losses,
+    ) -> Result<ProducerStates, StoreError> {
         if offset == copy.end
             && let Some(producers) = store.producers(copy)?
         {
             return Ok(producers);
         }
-        let mut producers = self.producers_before(store, copy)?;
-        store.open(copy)?.replay(offset, &mut producers)?;
+        let mut producers = self.producers_before(store, copy, losses)?;
+        losses.allow(replay(store, copy, offset, &mut producers))?;
         Ok(producers)
     }
 
@@ -98,12 +122,19 @@ impl RemoteLogManager {
         Ok(epochs)
     }
 
-    fn producers_before(&self, store: &RemoteStore, copy: &CopyName) -> Result<ProducerStates, StoreError> {
-        let epochs = self.epochs_after(store, copy)?;
+    fn producers_before(
+        &self,
+        store: &RemoteStore,
+        copy: &CopyName,
+        losses: Losses,
+    ) -> Result<ProducerStates, StoreError> {
+        let epochs = losses.allow(self.epochs_after(store, copy))?;
         let (mut at, mut replayed) = (copy.clone(), Vec::new());
         let mut producers = loop {
             // Nobody can read the records before the first copy.
-            let Some(before) = self.predecessor(store, &at, &epochs)? else { break ProducerStates::default() };
+            let Some(before) = losses.allow(self.predecessor(store, &at, &epochs))? else {
+                break ProducerStates::default();
+            };
             if before.end == at.base
                 && let Some(producers) = store.producers(&before)?
             {
@@ -113,7 +144,7 @@ impl RemoteLogManager {
             at = before;
         };
         for (copy, until) in replayed.into_iter().rev() {
-            store.open(&copy)?.replay(until, &mut producers)?;
+            losses.allow(replay(store, &copy, until, &mut producers))?;
         }
         Ok(producers)
     }
@@ -139,4 +170,15 @@ impl RemoteLogManager {
             _ => Err(store.damaged(copy)),
         }
     }
+}
+
+/// Applies the batches of a copy before `until` to `producers`.
+fn replay(
+    store: &RemoteStore,
+    copy: &CopyName,
+    until: Offset,
+    producers: &mut ProducerStates,
+) -> Result<(), StoreError> {
+    store.open(copy)?.replay(until, producers)?;
+    Ok(())
 }
