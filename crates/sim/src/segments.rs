@@ -56,7 +56,7 @@ pub(crate) struct Replica {
     pub(crate) corrupt_indexes: Vec<(PathBuf, Arc<Vec<u8>>)>,
     /// By the inode of the segment.
     pub(crate) faults: SortedMap<u64, SegmentFaults>,
-    /// The inodes of the segments whose checksums were lost with the segment list.
+    /// The inodes of the segments whose checksums were lost with the segment list, or are newer than a restored one.
     pub(crate) unlisted: Vec<u64>,
     /// Whether an index or the leader epoch checkpoint was ever corrupted.
     pub(crate) has_corrupt_hints: bool,
@@ -64,8 +64,6 @@ pub(crate) struct Replica {
     pub(crate) backup: Option<Vec<FileView>>,
     /// The faults that the segments of the backup had, by file name.
     pub(crate) backup_faults: SortedMap<String, SegmentFaults>,
-    /// The inodes of segments that are newer than a restored segment list, until the node has opened the log.
-    pub(crate) newer_than_list: Vec<u64>,
 }
 
 #[derive(Debug)]
@@ -221,6 +219,11 @@ impl Replica {
     /// Whether any segment may be without checksums, because the segment list was lost.
     pub(crate) fn lacks_checksums(&self) -> bool {
         self.segments.iter().any(|segment| self.unlisted.contains(&segment.file.inode))
+    }
+
+    /// Whether other files are about to take the place of some segments.
+    pub(crate) fn is_being_replaced(&self) -> bool {
+        !self.replacements.is_empty()
     }
 
     pub(crate) fn faults_of(&self, segment: &Segment) -> SegmentFaults {

@@ -118,7 +118,6 @@ impl World {
             copies.uploaded = copies.uploaded.max(partition.copied().0);
         }
         let replica = &mut copies.hosts[host];
-        replica.newer_than_list.clear();
         let mut skipped = replica.checked_start..start.0.min(committed.end());
         if let Some(offset) = skipped.find(|offset| !committed.may_be_skipped(*offset)) {
             return Err(format!("the log starts at {start}, although offset {offset} was not deleted"));

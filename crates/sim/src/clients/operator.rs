@@ -52,7 +52,10 @@ impl Operator {
         let ledger = &cx.history.ledger;
         let log = cx.rng.usize(..ledger.logs.len());
         let is_trimmed = |hole: &Hole| hole.log == log && hole.offsets.start < ledger.logs[log].trim_requested;
-        if cx.is_ending && self.has_old_peer && ledger.holes.iter().any(is_trimmed) {
+        // The leader may have deleted remote segments for a failed trim, and then lost its own record of it.
+        let has_failed =
+            ledger.logs[log].is_tiered && ledger.logs[log].trim_acknowledged < ledger.logs[log].trim_requested;
+        if cx.is_ending && (self.has_old_peer || has_failed) && ledger.holes.iter().any(is_trimmed) {
             return self.trim(log, cx);
         }
         let is_uncommitted = |hole: &Hole| hole.offsets.start >= ledger.logs[hole.log].end();

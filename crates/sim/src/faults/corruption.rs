@@ -93,7 +93,7 @@ impl World {
         match self.faults.u8(..23) {
             _ if victim.is_some() => self.corrupt_segment(host, log, &dir, victim),
             0..12 => self.corrupt_segment(host, log, &dir, None),
-            12..=16 if self.replicas[log].hosts[host].lacks_checksums() => {}
+            12..16 if self.replicas[log].hosts[host].lacks_checksums() => {}
             12..16 => self.corrupt_index(host, log, &dir),
             16 => self.corrupt_epochs(host, log, &dir),
             17 if self.faults.bool() => self.delete_directory(host, log, &dir),
@@ -106,7 +106,7 @@ impl World {
                 replica.backup_faults = faults.collect();
                 // A backup without its checksums could bring back corruption that nothing reveals.
                 let listed = readable.filter(|files| files.iter().any(|file| &*file.name == segment_lists::LIST));
-                replica.backup = listed.filter(|_| !replica.lacks_checksums() && replica.newer_than_list.is_empty());
+                replica.backup = listed.filter(|_| !replica.lacks_checksums());
             }
         }
     }
@@ -145,27 +145,24 @@ impl World {
             Harm::BadSectors(bytes) => bytes.start / PAGE * PAGE..bytes.end.next_multiple_of(PAGE),
             harm => harm.bytes(),
         };
-        let hits_header = |batch: &Batch| overlap(&written, &(batch.bytes.start..batch.bytes.start + LEADER_EPOCH.end));
-        let is_overwritten = matches!(harm, Harm::Flip { .. } | Harm::Zero(_));
-        if is_overwritten && replica.lacks_checksums() && segment.batches.iter().any(hits_header) {
+        let hits_base_offset =
+            |batch: &Batch| overlap(&written, &(batch.bytes.start..batch.bytes.start + BASE_OFFSET.end));
+        let moves_batch =
+            matches!(harm, Harm::Flip { .. } | Harm::Zero(_)) && segment.batches.iter().any(hits_base_offset);
+        if moves_batch && replica.unlisted.contains(&segment.file.inode) || joins_moved_neighbor(segment, batch, &harm)
+        {
             return;
         }
         if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
             return;
         }
         let (mut faults, inode) = (replica.faults_of(segment), segment.file.inode);
-        // Only the segment list records leader epochs and offset gaps.
-        let has_gaps = self.history.ledger.logs[log].may_have_gaps();
-        let hits = |field: Range<usize>| {
-            let mut starts = segment.batches.iter().map(|batch| batch.bytes.start);
-            starts.any(|start| overlap(&written, &(start + field.start..start + field.end)))
-        };
-        let may_move = is_overwritten && has_gaps && hits(BASE_OFFSET);
-        faults.needs_list |= may_move || is_overwritten && hits(LEADER_EPOCH);
-        // The last segment of a backup is newer than its list too.
-        if faults.needs_list && replica.newer_than_list.contains(&inode) || may_move && faults.has_lost_end {
+        // Only the segment list records offset gaps, and the last segments of a backup may be newer than its list.
+        let may_move = moves_batch && self.history.ledger.logs[log].may_have_gaps();
+        if may_move && faults.has_lost_end {
             return;
         }
+        faults.needs_list |= may_move;
         let is_in_payload = batch.bytes.start + HEADER_SIZE <= written.start && written.end <= batch.bytes.end;
         faults.add(&harm.bytes(), !is_in_payload);
         let lost = [harm.bytes(), faults.unverifiable(&self.history.ledger.logs[log])];
@@ -294,7 +291,8 @@ impl World {
             faults.is_outdated |=
                 committed.is_compacted || !committed.discarded.is_empty() && committed.may_have_gaps();
         }
-        (replica.has_lost_end, replica.newer_than_list) = (true, newer);
+        replica.has_lost_end = true;
+        replica.unlisted.extend(newer);
         self.note_corruption(host, log, what, format_args!("{}", dir.display()));
     }
 
@@ -336,6 +334,19 @@ fn hole_around(replica: &Replica, segment: &Segment, lost: &[Range<usize>]) -> O
     let before = replica.intact().map(|batch| batch.offsets.end).rfind(|end| *end <= first.offsets.start);
     let after = replica.intact().map(|batch| batch.offsets.start).find(|start| *start >= last.offsets.end);
     Some(before.unwrap_or(replica.segments[0].base)..after.unwrap_or(last.offsets.end))
+}
+
+/// Whether a flip would move a batch exactly as far as an earlier one has moved its neighbor. The two would confirm
+/// each other, and after a crash they could pass for unsynced batches, which nothing else verifies.
+fn joins_moved_neighbor(segment: &Segment, batch: &Batch, harm: &Harm) -> bool {
+    let &Harm::Flip { byte, bit } = harm else { return false };
+    let Some(significance) = (batch.bytes.start + BASE_OFFSET.end).checked_sub(byte + 1) else { return false };
+    let start = batch.offsets.start ^ (1 << (8 * significance + usize::from(bit)));
+    let end = start.wrapping_add(batch.offsets.end - batch.offsets.start);
+    segment.batches.iter().any(|other| {
+        (other.bytes.end, other.offsets.end) == (batch.bytes.start, start)
+            || (other.bytes.start, other.offsets.start) == (batch.bytes.end, end)
+    })
 }
 
 /// A fault that hits this batch, and perhaps others.

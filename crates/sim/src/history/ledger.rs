@@ -190,9 +190,9 @@ impl CommittedLog {
         Ok(found)
     }
 
-    /// Compaction and discards leave offset gaps, and so does a repair that skips trimmed records.
+    /// Compaction and discards leave offset gaps.
     pub(crate) fn may_have_gaps(&self) -> bool {
-        self.is_compacted || self.trim_requested > 0 || self.records.iter().any(|record| record.may_be_lost)
+        self.is_compacted || self.records.iter().any(|record| record.may_be_lost)
     }
 
     /// Whether the marker of a record's transaction has yet to be committed.

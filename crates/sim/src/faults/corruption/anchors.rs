@@ -19,7 +19,7 @@ pub(crate) struct SegmentFaults {
     pub(super) has_lost_index: bool,
     /// Whether the file may have been longer, so that its end is no anchor.
     pub(super) has_lost_end: bool,
-    /// Whether a fault changed a field that no CRC covers, and left the batch looking intact.
+    /// Whether a fault may have moved a batch into an offset gap, and left it looking intact.
     pub(super) needs_list: bool,
     /// Whether it may be an earlier version of a compacted segment.
     pub(super) is_outdated: bool,

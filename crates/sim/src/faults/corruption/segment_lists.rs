@@ -1,7 +1,7 @@
 //! Deletes, corrupts and outdates `milena.segments`, and deletes segments with it.
 //!
-//! The list has the only checksums of base offsets, leader epochs and indexes. Nothing can reveal corruption there
-//! without it, so a replica never suffers both.
+//! The list has the only checksums of base offsets and indexes. Nothing can reveal corruption there without it, so a
+//! replica never suffers both.
 
 use std::{ops::Range, path::Path};
 
@@ -62,11 +62,7 @@ impl World {
         let (may_corrupt, committed) = (self.may_corrupt(host, log), &self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let segments = &replica.segments;
-        // A repair that skips trimmed offsets leaves a gap, and only the list anchors the batches after it.
-        let is_detached = |segment: &Segment| segment.batches.first().is_some_and(|it| it.offsets.start > segment.base);
-        if segments.iter().any(|segment| replica.faults_of(segment).is_harmed())
-            || !committed.is_compacted && segments.iter().any(is_detached)
-        {
+        if segments.iter().any(|segment| replica.faults_of(segment).is_harmed()) {
             return None;
         }
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, committed);

@@ -42,6 +42,10 @@ impl World {
 
     fn provided_by_host(&self, host: usize, log: usize) -> Vec<Range<i64>> {
         let replica = &self.replicas[log].hosts[host];
+        if replica.is_being_replaced() {
+            // After a power failure, the files that will count may have faults that the visible ones lack.
+            return Vec::new();
+        }
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
         let (mut provided, mut offset) = (Vec::new(), None);
         for segment in replica.segments.iter().filter(|segment| segment.file.bad_sectors.is_empty()) {
