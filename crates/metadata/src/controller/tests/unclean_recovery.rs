@@ -777,3 +777,13 @@ fn a_long_log_with_other_records_does_not_hide_a_lost_commit() {
         assert_eq!(recover_with(&in_sync, &other), expected, "{other:?}");
     }
 }
+
+#[test]
+fn only_the_offsets_beyond_the_longest_log_are_lost_if_all_replicas_lose_the_same_commit() {
+    let lost_commit = Some(LostCommit { epoch: LeaderEpoch(2), offset: Offset(55) });
+    for epoch in [1, 2] {
+        let end = |offset| LogEnd { lost_commit, ..LogEnd::new(LeaderEpoch(epoch), Offset(offset)) };
+        let ends = [(BrokerId(1), end(40)), (BrokerId(2), end(30))];
+        assert_eq!(ends[0].1.lost_offsets(&ends), Some(Offset(40)..Offset(55)), "epoch {epoch}");
+    }
+}

@@ -80,7 +80,10 @@ impl LogEnd {
     pub fn lost_offsets(&self, all: &[(BrokerId, Self)]) -> Option<OffsetRange> {
         let lost = all.iter().filter_map(|(_, other)| {
             let LostCommit { epoch, offset } = other.lost_commit?;
-            let has_other_records = (LeaderEpoch(0)..epoch).contains(&self.epoch) || self.diverges_from(epoch, offset);
+            // A log that has lost such a commit itself had nothing but committed records before it.
+            let is_prefix = self.lost_commit.is_some_and(|own| own.epoch >= epoch);
+            let is_outdated = (LeaderEpoch(0)..epoch).contains(&self.epoch) && !is_prefix;
+            let has_other_records = is_outdated || self.diverges_from(epoch, offset);
             let start = if has_other_records { self.offset.min(other.offset) } else { self.offset };
             (start < offset).then_some(start..offset)
         });
