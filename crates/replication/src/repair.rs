@@ -252,7 +252,9 @@ impl Search {
             }
             // Once the source is in sync, its batch settles the question.
             let is_undecided = !has_epoch && offsets.start < hole.end && epoch_match == EpochMatch::Possible;
-            if is_undecided && !self.unavailable.contains(&source) {
+            // A batch that extends beyond the hole cannot be used, but shows that its records are not lost.
+            let is_across = is_committed && has_epoch && offsets.start < hole.end && hole.end < offsets.end;
+            if (is_undecided || is_across) && !self.unavailable.contains(&source) {
                 self.unavailable.push(source);
             }
             self.cursor = self.cursor.max(offsets.end.min(hole.end));

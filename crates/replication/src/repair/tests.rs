@@ -223,3 +223,15 @@ fn an_epoch_that_may_have_ended_in_the_hole_needs_an_in_sync_source() {
         assert_eq!([search.missing().is_empty(), search.unavailable().is_empty()], [is_in_sync; 2]);
     }
 }
+
+#[test]
+fn records_are_not_lost_while_a_batch_that_extends_beyond_the_hole_has_them() {
+    let holes = std::iter::once(Offset(2)..Offset(5)).collect();
+    let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None };
+    let mut search = Search::new(wanted, Mode::Merge, vec![replica(0)]);
+    while let Some((_, offset)) = search.next_request() {
+        search.take(Response::Batches { bytes: &respond(&with(0, Stored::Intact), offset), compaction: None }, &Exact);
+    }
+    assert_eq!(search.missing(), [Offset(4)..Offset(5)]);
+    assert_eq!(search.unavailable(), [replica(0)]);
+}
