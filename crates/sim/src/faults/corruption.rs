@@ -168,6 +168,11 @@ impl World {
         let lost = [harm.bytes(), faults.unverifiable(&self.history.ledger.logs[log])];
         let offsets = hole_around(replica, segment, &lost).unwrap_or(batch.offsets.clone());
         let is_at_end = replica.intact().all(|batch| batch.offsets.start < offsets.end);
+        // Without its list, a log that has lost its end may as well be a backup from before the last compaction. Its
+        // other records then no longer count as sources.
+        if is_at_end && replica.lacks_checksums() && self.history.ledger.logs[log].is_compacted {
+            return;
+        }
         let path = dir.join(&*segment.file.name);
 
         let last_copies = self.last_copies(host, log, offsets.clone());
