@@ -9,7 +9,7 @@
 //! - generation:<id> 0 <crc>
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
-//! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds`
+//! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds` (and `stale`, if set)
 //! - epochs:0,0,90,7@90:orders 0 <crc>  its `EpochHistory` from offset 90 on
 //! - orders 0 <crc>                     it was deleted on purpose
 //! ```
@@ -73,17 +73,25 @@ pub struct ListBounds {
     pub purged: Offset,
     /// How often the log was truncated. A list with a lower count is from a backup that may have truncated records.
     pub truncations: u64,
+    /// The start and end of the offsets whose transaction indexes have to be rebuilt, although they look intact.
+    pub stale: Option<(Offset, Offset)>,
 }
 
 impl ListBounds {
     fn parse(text: &str) -> Option<Self> {
-        let (first, rest) = text.split_once(',')?;
-        let (purged, truncations) = rest.split_once(',').unwrap_or((rest, "0"));
+        let numbers = text.split(',').map(|word| word.parse().ok()).collect::<Option<Vec<i64>>>()?;
+        let [first, purged, truncations, ref stale @ ..] = numbers[..] else { return None };
         Some(Self {
-            first: Offset(first.parse().ok()?),
-            purged: Offset(purged.parse().ok()?),
-            truncations: truncations.parse().ok()?,
+            first: Offset(first),
+            purged: Offset(purged),
+            truncations: truncations.try_into().ok()?,
+            stale: stale.first_chunk().map(|&[start, end]| (Offset(start), Offset(end))),
         })
+    }
+
+    fn to_text(self) -> String {
+        let stale = self.stale.map(|(start, end)| format!(",{start},{end}")).unwrap_or_default();
+        format!("{},{},{}{stale}", self.first, self.purged, self.truncations)
     }
 }
 
@@ -130,10 +138,7 @@ impl Change<'_> {
 }
 
 pub(crate) fn list_bounds_line(partition: &TopicPartition, bounds: Option<ListBounds>) -> String {
-    let bounds = bounds.map_or_else(
-        || "none".to_owned(),
-        |ListBounds { first, purged, truncations }| format!("{first},{purged},{truncations}"),
-    );
+    let bounds = bounds.map_or_else(|| "none".to_owned(), ListBounds::to_text);
     with_checksum(&format!("- {LIST_BOUNDS_PREFIX}{bounds}:{} {}", partition.topic, partition.partition))
 }
 

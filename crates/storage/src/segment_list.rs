@@ -130,7 +130,8 @@ impl Listed {
     /// What the manifest has to record; `None` until a sync has begun the list.
     pub(crate) fn bounds(&self) -> Option<ListBounds> {
         let is_begun = self.sealed_to > Offset::ZERO || self.epochs.latest().is_some();
-        is_begun.then_some(ListBounds { first: self.first, purged: self.purged, truncations: self.truncations })
+        let stale = self.stale.as_ref().map(|stale| (stale.start, stale.end));
+        is_begun.then_some(ListBounds { first: self.first, purged: self.purged, truncations: self.truncations, stale })
     }
 
     /// Prepares the removal of the segments below `first`.

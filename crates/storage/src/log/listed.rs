@@ -75,7 +75,8 @@ impl Log {
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
         let purged = bounds.map_or(cleaned, |bounds| bounds.purged);
         let truncations = bounds.map_or(0, |bounds| bounds.truncations);
-        let listed = Listed { purged, truncations, ..Listed::default() };
+        let stale = bounds.and_then(|bounds| bounds.stale).map(|(start, end)| start..end);
+        let listed = Listed { purged, truncations, stale: stale.clone(), ..Listed::default() };
         let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
         let oldest = listing.bases.first().copied().unwrap_or_default();
         let Found::List(found) = found else {
@@ -99,9 +100,11 @@ impl Log {
             (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
             // The list is still right about the records of the backup.
             expected.listed.cleaned = Some(found.cleaned.unwrap_or_default());
+            expected.listed.stale = union(stale, found.stale.clone());
             if !self.may_have_gaps() {
                 let restored = found.segments.range(listing.bases[0]..);
-                restored.for_each(|(base, seal)| expected.listed.add(*base, *seal));
+                let valid = restored.filter(|(_, seal)| diverges_at.is_none_or(|at| seal.next <= at));
+                valid.for_each(|(base, seal)| expected.listed.add(*base, *seal));
             }
             if let Some(first) = first.or(self.config.tiers.is_none().then(|| found.first.max(self.start))) {
                 self.restore_first_segment(first, input, &mut listing.bases)?;
@@ -111,6 +114,9 @@ impl Log {
 
         expected.listed = Listed { truncations: truncations.max(found.truncations), ..(*found).clone() };
         let listed = &mut expected.listed;
+        if is_deferred {
+            listed.stale = union(listed.stale.take(), stale);
+        }
         for (base, seal) in std::mem::take(&mut listed.swap).resolve(&self.shared, &self.dir, &listing.bases)? {
             listed.add(base, seal);
         }
