@@ -44,6 +44,13 @@ pub(crate) struct EpochTrust {
     pub(crate) exact_from: Offset,
 }
 
+impl EpochTrust {
+    /// Allows for unrecorded epochs below `offset`.
+    pub(crate) fn doubt_below(&mut self, offset: Offset) {
+        *self = Self { bounded_from: self.bounded_from.max(offset), exact_from: self.exact_from.max(offset) };
+    }
+}
+
 /// The most by which the epochs of a log are assumed to have been lowered.
 const LOWERED_MAX: i32 = 1 << 16;
 

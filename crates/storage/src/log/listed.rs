@@ -301,6 +301,13 @@ impl Log {
             }
         }
         listed.holes = self.holes().collect();
+        if let Some(end) =
+            listed.holes.last().map(|(_, hole)| hole.offsets.end).filter(|end| *end > input.recovery_point)
+        {
+            // Epochs may have begun in that hole, before any file had them.
+            self.epoch_trust.doubt_below(end);
+            self.sync.epochs_changed = true;
+        }
         if saved.is_none() {
             listed.first = self.segments[0].base;
             listed.sealed_to = listed.sealed_to.max(listed.first);

@@ -585,10 +585,6 @@ impl Log {
                         self.sync.epochs_changed |= self.epochs.truncate_end(end);
                         if self.epochs.latest().is_none_or(|latest| latest < epoch) {
                             self.assign_epoch(epoch, base);
-                            if segment.hole_in(&(end.plus(-1)..end)).is_some() {
-                                // The epoch may have begun in the hole.
-                                self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(base);
-                            }
                         }
                     }
                     if self.epochs.epoch_of(base).is_some_and(|known| known != epoch) {

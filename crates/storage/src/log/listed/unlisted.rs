@@ -36,7 +36,7 @@ impl Log {
             && self.shared.disk.size(&Kind::Log.path(&self.dir, oldest))? == 0
         {
             input.recovery_point = next;
-            self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(next);
+            self.epoch_trust.doubt_below(next);
         }
         Ok(())
     }
