@@ -47,10 +47,9 @@ impl Log {
     /// Nothing verifies the epochs above it. If the files `may_diverge`, those records count as lost: the journal may
     /// have put newer batches after the truncated ones of a backup, which would hide the divergence from the leader.
     pub(super) fn find_lost_end(&self, input: &OpenInput, may_diverge: bool) -> Option<LostEnd> {
-        let (valid_to, expected) = match input.recovery_point {
-            synced if may_diverge && synced < self.end => (synced, self.end),
-            synced => (self.end, synced),
-        };
+        let synced = input.recovery_point.max(self.segments[0].base);
+        let (valid_to, expected) =
+            if may_diverge && synced < self.end { (synced, self.end) } else { (self.end, input.recovery_point) };
         let holes = self.segments.iter().rev().flat_map(|segment| segment.holes().into_iter().rev());
         let holes = holes.filter(|hole| hole.flaw != Flaw::Replaced);
         let end =

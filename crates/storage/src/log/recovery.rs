@@ -436,7 +436,8 @@ impl Log {
             let is_gap = base > self.end && at > scan_from && self.end >= recovery_point;
             let hole = is_gap && is_gap_a_loss();
             loaded.keeps_gap |= is_gap && !hole;
-            let misplaced = base < self.end || hole;
+            let misplaced =
+                base < self.end || hole || input.has_corrupt_tail && at > scan_from && base > recovery_point;
             let scanned = if misplaced {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
                 Scanned { segment: Segment::found(base, input.now), next: self.end, flaw, stale_files: Vec::new() }
