@@ -287,6 +287,12 @@ impl Log {
             let segment = self.segment_of(*base).map(|at| &self.segments[at]);
             if let Some(segment) = segment.filter(|it| it.base == *base && hole.offsets.end <= it.next) {
                 self.verify_listed_hole(segment, hole)?;
+                // The batches of a compacted segment do not show whether the hole also stood for a deleted segment.
+                let has_digest = listed.segments.get(base).is_some_and(|seal| seal.digest().is_some());
+                let is_restored = has_digest && !segment.is_damaged();
+                if segment.gaps && segment.base < active.base && hole.offsets.end == segment.next && !is_restored {
+                    self.verify_unlisted(segment, input, warnings)?;
+                }
             }
         }
         let sealed_to = saved.as_ref().map_or(listed.sealed_to, |saved| saved.sealed_to);
@@ -349,7 +355,7 @@ impl Log {
 
     fn compare_segment(&self, segment: &Segment, seal: &Seal) -> Result<(), DiskError> {
         if segment.size == seal.size {
-            let digests = segment.digest().zip(seal.checksums.and_then(|checksums| checksums.digest));
+            let digests = segment.digest().zip(seal.digest());
             if digests.is_some_and(|(found, listed)| found != listed) {
                 self.add_replaced(segment);
             }

@@ -25,6 +25,12 @@ pub(crate) struct Seal {
     pub(crate) checksums: Option<Checksums>,
 }
 
+impl Seal {
+    pub(crate) fn digest(&self) -> Option<u64> {
+        self.checksums?.digest
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Checksums {
     /// The CRC-32C of each index file. A missing file counts as empty.

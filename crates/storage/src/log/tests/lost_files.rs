@@ -241,3 +241,43 @@ fn a_search_by_time_passes_a_hole_only_if_its_timestamps_are_known_to_be_earlier
         assert_eq!(search(65).ok(), (!loses_list && !is_repaired_in_part).then_some(Offset(7)));
     }
 }
+
+#[test]
+fn a_transaction_index_that_a_repair_left_stale_is_rebuilt_without_the_list() {
+    let (mut node, mut log) = filled(&FaultDisk::new(1), false);
+    let (before, second) = (content(&node, &mut log), log.segment_bases().nth(1).unwrap());
+    node.stop(log);
+    delete_segment(&node, Offset::ZERO);
+    let mut log = open_replicated(&mut node, small());
+    repair_part(&mut log, &before.batches, Offset::ZERO..second);
+    drop(log);
+    unlink(&node, |name| name == FILE_NAME);
+    let mut log = open_replicated(&mut node, small());
+    assert_eq!(content(&node, &mut log), before);
+}
+
+#[test]
+fn a_deleted_segment_after_corrupt_batches_of_a_compacted_log_stays_a_hole() {
+    let config = LogConfig { segment_bytes: 4 * batch(1).len() as u32, compact: true, ..LogConfig::default() };
+    let size = batch(1).len();
+    // A leader epoch, a length and a payload in every combination of the first three batches.
+    for faults in (0..27).map(|case| [case % 3, case / 3 % 3, case / 9].map(|kind| [15, 11, size - 1][kind])) {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(config);
+        (0..13).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+        sync(&mut log, SyncScope::Checkpoint);
+        node.stop(log);
+        delete_segment(&node, Offset(4));
+        unlink(&node, |name| name == FILE_NAME || name.ends_with("index"));
+        for (at, byte) in faults.into_iter().enumerate() {
+            disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), at * size + byte, 2);
+        }
+        for start in 0..3 {
+            let log = open_replicated(&mut node, config);
+            let is_missing = |&(from, to): &(Offset, Offset)| from <= Offset(4) && to == Offset(8);
+            assert!(holes(&log).iter().any(is_missing), "{faults:?}, start {start}: {:?}", holes(&log));
+            node.stop(log);
+        }
+    }
+}
