@@ -79,7 +79,12 @@ impl Chain<'_> {
             if found.position > from.position
                 && let Some(found) = self.intact_at(found.position, from.next.plus(1))?
             {
-                let is_ordered = self.ordered.is_some_and(|run| run.is_anchored && found.position <= run.last.position);
+                // Without an index, the order would be all that verifies this gap if the batches before were intact.
+                let is_unrecorded_gap = self.known.gaps
+                    && found.header.base_offset > next
+                    && self.anchors.layout_at(found.position) == Layout::Unknown;
+                let is_ordered = self.ordered.is_some_and(|run| run.is_anchored && found.position <= run.last.position)
+                    || is_unrecorded_gap && self.is_ordered_from(&found)?;
                 let may_skip = is_ordered || from.next >= self.known.mark && !self.known.contiguous;
                 let is_placed = self.matches_anchor(&found)? != Some(false) && found.header.base_offset == next;
                 return Ok((is_placed || may_skip).then_some(found));
