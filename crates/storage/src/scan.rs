@@ -20,7 +20,10 @@ use protocol::{
     types::{LeaderEpoch, Offset},
 };
 
-use crate::disk::{self, DiskError, DiskFile};
+use crate::{
+    disk::{self, DiskError, DiskFile},
+    epochs::EpochCheck,
+};
 
 pub(crate) mod anchors;
 pub(crate) mod chain;
@@ -81,6 +84,12 @@ pub(crate) struct Found {
 }
 
 impl Found {
+    /// Whether the batch may belong to a log with these epochs.
+    pub(crate) fn has_epoch_of(&self, epochs: &EpochCheck) -> bool {
+        // The log forgets the epochs below its start, which may be inside this batch.
+        self.is_legacy || epochs.allows(self.header.last_offset(), self.header.partition_leader_epoch)
+    }
+
     /// The batch whose header is at the start of `bytes`.
     pub(crate) fn read(position: u64, bytes: &[u8]) -> Result<Self, BatchError> {
         match BatchHeader::read(bytes) {

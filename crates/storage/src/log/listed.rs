@@ -81,6 +81,7 @@ impl Log {
         let oldest = listing.bases.first().copied().unwrap_or_default();
         let Found::List(found) = found else {
             expected.conflict = self.choose_epochs(None, true, oldest, input);
+            expected.is_complete |= self.set_truncated_aside(&expected.conflict, input, &mut listing.bases)?;
             match first {
                 Some(first) => self.restore_first_segment(first, input, &mut listing.bases)?,
                 None => self.read_legacy_files(input, listing, &mut expected.listed)?,
@@ -96,7 +97,9 @@ impl Log {
         // A deferred list is only known to have the right epochs for its own segments.
         let with_epochs = Some(&*found).filter(|found| !is_deferred || found.sealed_to > input.recovery_point);
         expected.conflict = self.choose_epochs(with_epochs, lacks_segments, oldest, input);
-        if lacks_segments {
+        let diverges_at = expected.conflict.diverges_at();
+        if lacks_segments || diverges_at.is_some() {
+            self.set_truncated_aside(&expected.conflict, input, &mut listing.bases)?;
             (expected.restored_to, expected.is_complete) = (Some(found.sealed_to), true);
             // The list is still right about the records of the backup.
             expected.listed.cleaned = Some(found.cleaned.unwrap_or_default());

@@ -239,8 +239,8 @@ impl Log {
         if !input.clean {
             self.restore_earlier_epochs()?;
         }
-        self.resolve_conflict(&expected.conflict, input)?;
-        let lost = self.find_lost_end(input, expected.conflict.is_divergent);
+        let may_diverge = self.resolve_conflict(&expected.conflict, input)?;
+        let lost = self.find_lost_end(input, may_diverge);
         if let Some(lost) = lost.filter(|_| input.is_replicated) {
             return Err(OpenError::LostEnd(lost));
         }

@@ -361,7 +361,7 @@ impl<'a> Chain<'a> {
     }
 
     fn flaw_of(&mut self, found: &Found) -> Result<Option<Flaw>, DiskError> {
-        let (header, Expected { mark, checked_from, .. }) = (&found.header, self.known);
+        let (header, checked_from) = (&found.header, self.known.checked_from);
         if !self.is_placed(found)? {
             return Ok(Some(Flaw::Offsets { base: header.base_offset, expected: self.next }));
         }
@@ -375,10 +375,11 @@ impl<'a> Chain<'a> {
                 return Ok(Some(Flaw::Crc));
             }
         }
-        let epoch = header.partition_leader_epoch;
-        // The log forgets the epochs below its start, which may be inside this batch.
-        let is_wrong = |epochs: &EpochCheck| !found.is_legacy && !epochs.allows(header.last_offset(), epoch);
-        Ok((header.base_offset < mark && self.epochs.is_some_and(is_wrong)).then_some(Flaw::Epoch(epoch)))
+        Ok(self.has_wrong_epoch(found).then_some(Flaw::Epoch(header.partition_leader_epoch)))
+    }
+
+    fn has_wrong_epoch(&self, found: &Found) -> bool {
+        found.header.base_offset < self.known.mark && self.epochs.is_some_and(|epochs| !found.has_epoch_of(epochs))
     }
 
     /// Handles a flaw at `from`. The held batch comes first, if it is verified without its successor.
@@ -401,7 +402,12 @@ impl<'a> Chain<'a> {
         if !is_synced && self.unsynced == Unsynced::Torn || bugs::on("rot-is-torn-tail") {
             return Ok(Link::Torn { flaw });
         }
-        let to = match self.find_verified(from)? {
+        let mut verified = self.find_verified(from)?;
+        // A batch that the log has truncated must not end the hole: it may begin inside one that took its place.
+        while let Some(found) = verified.filter(|found| is_synced && self.has_wrong_epoch(found)) {
+            verified = self.find_verified(found.into())?;
+        }
+        let to = match verified {
             Some(found) if is_synced || !may_be_torn(self.file, from, found.position)? => found.into(),
             None if is_synced => Cursor { next: self.bound().next.min(mark).max(from.next), ..self.bound() },
             _ => return Ok(Link::Torn { flaw }),

@@ -3,16 +3,21 @@
 //! They come from the segment list or, if that is missing or outdated, from the [manifest](EpochHistory). Both have
 //! checksums. A log that another program wrote has neither, so it relies on Kafka's checkpoint and on its batches.
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
 use protocol::types::{LeaderEpoch, Offset};
 
 use super::{Log, OpenError, OpenInput, OpenWarning, SMALL_FILE_MAX};
 use crate::{
     Checkpoint,
-    disk::read_file,
+    disk::{DiskError, DiskFile, Open, TolerantFile, read_file},
     epochs::{self, EpochCheck, EpochEntry, EpochHistory, EpochTrust, LeaderEpochs},
-    scan::chain::{Expected, Link},
+    log::preserve::corrupt_path,
+    names::Kind,
+    scan::{
+        Flaw, Step, Walk,
+        chain::{Expected, Link},
+    },
     segment::Segment,
     segment_list::Listed,
 };
@@ -22,8 +27,18 @@ use crate::{
 pub(in crate::log) struct EpochConflict {
     /// The offset from which the batches may have other epochs than the log, and what verifies them.
     unverified: Option<(Offset, EpochCheck)>,
-    /// Whether the files are from before a truncation, so that they may have records that the log has removed.
+    /// Whether the list is from before a truncation, so that the files may have records that the log has removed.
     pub(in crate::log) is_divergent: bool,
+    /// Where the files claim that an epoch begins which the log does not have. Kafka's checkpoint has no checksum, so
+    /// only the batches can tell whether it is corrupt or from a backup.
+    unknown_epoch_at: Option<Offset>,
+}
+
+impl EpochConflict {
+    /// The offset from which the list describes records that the log has removed.
+    pub(in crate::log) fn diverges_at(&self) -> Option<Offset> {
+        self.unverified.as_ref().map(|(from, _)| *from).filter(|_| self.is_divergent)
+    }
 }
 
 impl Log {
@@ -61,16 +76,17 @@ impl Log {
                 // Recovery reads every batch above the recovery point.
                 self.epoch_trust = EpochTrust { bounded_from: input.recovery_point, exact_from: input.recovery_point };
             }
-            return EpochConflict { unverified: None, is_divergent: predates_truncation };
+            return EpochConflict { is_divergent: predates_truncation, ..EpochConflict::default() };
         };
         let claimed = list.map_or(&self.epochs, |list| &list.epochs);
         let synced = claimed.entries().first().map_or(first, |entry| entry.start.max(first))..input.recovery_point;
-        let is_removed = |entry: EpochEntry| epochs.epoch_of(entry.start).is_some_and(|epoch| epoch != entry.epoch);
-        let is_divergent = predates_truncation || claimed.within(synced.clone()).any(is_removed);
+        let is_removed = |entry: &EpochEntry| epochs.epoch_of(entry.start).is_some_and(|epoch| epoch != entry.epoch);
+        let unknown_epoch_at = claimed.within(synced.clone()).find(is_removed).map(|entry| entry.start);
+        let is_divergent = predates_truncation || list.is_some() && unknown_epoch_at.is_some();
         let differs_from = epochs.first_difference(claimed, synced);
         self.set_epochs(epochs, trust);
         let unverified = differs_from.map(|from| (from, self.epoch_check(&(from..input.recovery_point))));
-        EpochConflict { unverified, is_divergent }
+        EpochConflict { unverified, is_divergent, unknown_epoch_at }
     }
 
     fn set_epochs(&mut self, epochs: LeaderEpochs, trust: EpochTrust) {
@@ -78,9 +94,55 @@ impl Log {
         (self.epochs, self.epoch_trust) = (epochs, trust);
     }
 
+    /// Takes the segments out of the log that a backup has brought back after they were truncated. Their base offsets
+    /// may lie inside the batches that took their place, so no repair could fill them.
+    ///
+    /// # Returns
+    /// Whether there were any.
+    pub(in crate::log) fn set_truncated_aside(
+        &self,
+        conflict: &EpochConflict,
+        input: &OpenInput,
+        bases: &mut Vec<Offset>,
+    ) -> Result<bool, DiskError> {
+        let Some((from, epochs)) = &conflict.unverified else { return Ok(false) };
+        let (disk, count) = (&*self.shared.disk, bases.len());
+        for base in std::mem::take(bases) {
+            let path = Kind::Log.path(&self.dir, base);
+            let is_suspect = !bases.is_empty() && *from < base && base < input.recovery_point;
+            if is_suspect && self.has_only_other_epochs(&path, epochs)?.unwrap_or(conflict.is_divergent) {
+                disk.rename(&path, &corrupt_path(&self.dir, base))?;
+            } else {
+                bases.push(base);
+            }
+        }
+        if bases.len() < count {
+            disk.sync_dir(&self.dir)?;
+        }
+        Ok(bases.len() < count)
+    }
+
+    /// `None` if the segment is empty.
+    fn has_only_other_epochs(&self, path: &Path, epochs: &EpochCheck) -> Result<Option<bool>, DiskError> {
+        let file = TolerantFile(self.shared.disk.open(path, Open::ReadOnly)?);
+        let (mut walk, mut has_batches) = (Walk::headers(&file, 0, file.size()?), false);
+        loop {
+            match walk.step()? {
+                Step::Batch(found) if found.has_epoch_of(epochs) => return Ok(Some(false)),
+                Step::Batch(_) => has_batches = true,
+                Step::End => return Ok(has_batches.then_some(true)),
+                Step::Flaw(_) => return Ok(Some(has_batches)),
+            }
+        }
+    }
+
     /// Turns the synced batches that have other epochs than the log into holes.
-    pub(super) fn resolve_conflict(&self, conflict: &EpochConflict, input: &OpenInput) -> Result<(), OpenError> {
-        let Some((from, epochs)) = &conflict.unverified else { return Ok(()) };
+    ///
+    /// # Returns
+    /// Whether the files may have records that the log has removed.
+    pub(super) fn resolve_conflict(&self, conflict: &EpochConflict, input: &OpenInput) -> Result<bool, OpenError> {
+        let Some((from, epochs)) = &conflict.unverified else { return Ok(conflict.is_divergent) };
+        let mut holes = Vec::new();
         for segment in &self.segments[self.segments_with(&(*from..input.recovery_point))] {
             let (file, view) = (segment.file(&self.shared, &self.dir)?, segment.view(Expected::HEADERS_ONLY));
             let mut chain = view.chain(&self.shared, &self.dir, &*file, view.start())?.with_epochs(epochs);
@@ -91,12 +153,16 @@ impl Log {
                     Link::End | Link::Torn { .. } => break,
                 }
             }
-            // The producer snapshots of the backup include the removed records.
-            if let Some(hole) = segment.hole_in(&(*from..segment.next)).filter(|_| conflict.is_divergent) {
-                self.stale.add(hole.offsets.start..Offset(i64::MAX));
-            }
+            holes.extend(segment.holes().into_iter().filter(|hole| hole.offsets.end > *from));
         }
-        Ok(())
+        let supports_claim =
+            |at| holes.iter().any(|hole| hole.offsets.contains(&at) || matches!(hole.flaw, Flaw::Epoch(_)));
+        let is_divergent = conflict.is_divergent || conflict.unknown_epoch_at.is_some_and(supports_claim);
+        if let Some(hole) = holes.first().filter(|_| is_divergent) {
+            // The producer snapshots of the backup include the removed records.
+            self.stale.add(hole.offsets.start..Offset(i64::MAX));
+        }
+        Ok(is_divergent)
     }
 
     pub(super) fn load_epochs(&mut self, warnings: &mut Vec<OpenWarning>) -> Result<LeaderEpochs, OpenError> {

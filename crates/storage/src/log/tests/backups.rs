@@ -4,7 +4,7 @@ use protocol::records::batch::patch_placement;
 
 use super::{
     lost_files::{accept, segment_name},
-    repair::{append_rounds, compact, config, content, filled},
+    repair::{append_rounds, compact, config, content, filled, repair},
     segment_list::{delete_segment, holes, open_replicated},
     *,
 };
@@ -22,8 +22,12 @@ fn restore(node: &Node, backup: &Backup) {
 
 /// Appends one batch of each epoch, as a follower does.
 fn fetch(log: &mut Log, epochs: &[i32]) {
+    fetch_batches(log, epochs, &batch(1));
+}
+
+fn fetch_batches(log: &mut Log, epochs: &[i32], batch: &[u8]) {
     for epoch in epochs {
-        let mut bytes = batch(1);
+        let mut bytes = batch.to_vec();
         patch_placement(&mut bytes, log.end(), LeaderEpoch(*epoch));
         log.append_placed(&bytes, NOW).unwrap();
     }
@@ -37,13 +41,15 @@ fn save_recovery_point(node: &Node) {
 fn open_accepting_loss(node: &mut Node, config: LogConfig) -> Log {
     node.dir = None;
     let open = |dir: &LogDir| dir.open_replicated_log(&partition(), TOPIC_ID, config, NOW);
-    match open(node.start()) {
-        Err(OpenError::LostEnd(lost)) => {
+    let mut opened = open(node.start());
+    // Removing the end can uncover a hole before it.
+    for _ in 0..2 {
+        if let Err(OpenError::LostEnd(lost)) = opened {
             accept(node, lost);
-            open(node.dir.as_ref().unwrap()).unwrap().0
+            opened = open(node.dir.as_ref().unwrap());
         }
-        opened => opened.unwrap().0,
     }
+    opened.unwrap().0
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -90,6 +96,49 @@ fn truncated_records_do_not_return_with_a_backup() {
 }
 
 #[test]
+fn truncated_batches_of_a_backup_are_repaired_although_they_have_other_boundaries() {
+    let is_list = |name: &str| name == segment_list::FILE_NAME;
+    for (truncated, replacing) in [(2, 3), (3, 2), (5, 2)] {
+        for (count, loses_list, compact) in (0..8).map(|it| ([3, 12][it & 1], it & 2 > 0, it & 4 > 0)) {
+            let case = format!("{truncated} and {count} × {replacing} records, {loses_list}, {compact}");
+            let config = LogConfig { segment_bytes: 2 * batch(5).len() as u32, compact, ..LogConfig::default() };
+            let mut node = Node::new(&FaultDisk::new(1));
+            let mut log = node.open(config);
+            fetch(&mut log, &[1; 3]);
+            fetch_batches(&mut log, &[3; 7], &batch(truncated));
+            let backup = back_up(&node);
+            log.truncate_to(Offset(3)).unwrap();
+            fetch_batches(&mut log, &vec![4; count], &batch(replacing));
+            let current = content(&node, &mut log).batches;
+            node.stop(log);
+            restore(&node, &backup);
+            unlink(&node, |name| loses_list && is_list(name));
+
+            drop(open_accepting_loss(&mut node, config));
+            let mut log = open_accepting_loss(&mut node, config);
+            repair(&mut log, &current, &(Offset::ZERO..Offset::ZERO), false);
+            let expected = current.iter().filter(|(offsets, _)| offsets.start < log.end());
+            assert_eq!(expected.cloned().collect::<Vec<_>>(), content(&node, &mut log).batches, "{case}");
+            assert!(!log.needs_repair(), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_corrupt_epoch_checkpoint_does_not_pass_for_a_backup() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { segment_bytes: 1, ..LogConfig::default() });
+    let mut log = node.open(config);
+    fetch(&mut log, &[1; 6]);
+    log.set_recovery_point(Offset(3));
+    save_recovery_point(&node);
+    drop(log);
+    unlink(&node, |name| name == segment_list::FILE_NAME);
+    write_file(&*node.disk, &node.path(epochs::FILE_NAME), b"0\n1\n5 0\n").unwrap();
+    let log = open_replicated(&mut node, config);
+    assert_eq!((log.end(), holes(&log)), (Offset(6), Vec::new()));
+}
+
+#[test]
 fn leader_epochs_survive_the_loss_of_their_files_together_with_their_batches() {
     for is_clean in [false, true] {
         let disk = FaultDisk::new(1);
@@ -108,7 +157,7 @@ fn leader_epochs_survive_the_loss_of_their_files_together_with_their_batches() {
 
         let log = open_replicated(&mut node, config);
         assert_eq!(log.epochs(), &expected);
-        assert_eq!(holes(&log), [(Offset(1), Offset(4)), (Offset(4), Offset(5))]);
+        assert_eq!(holes(&log), [(Offset(1), Offset(5))]);
     }
 }
 
@@ -215,5 +264,28 @@ fn a_deferred_list_does_not_bring_back_truncated_epochs() {
         write_file(&disk, &segment_list::path(&node.path(""), Some(Offset::ZERO)), &list).unwrap();
         let mut log = open_replicated(&mut node, config);
         assert_eq!(content(&node, &mut log), before, "epoch {replacement}");
+    }
+}
+
+#[test]
+fn an_unverifiable_end_is_removed_wherever_the_recovery_point_is() {
+    for (recovery_point, emptied) in (1..6).flat_map(|point| [(point, None), (point, Some(point / 2 * 2))]) {
+        let config = LogConfig { segment_bytes: 2 * batch(1).len() as u32, ..LogConfig::default() };
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(config);
+        fetch(&mut log, &[1; 6]);
+        log.roll(log.end(), NOW).unwrap();
+        log.set_recovery_point(Offset(recovery_point));
+        save_recovery_point(&node);
+        drop(log);
+        unlink(&node, |name| name == segment_list::FILE_NAME);
+        write_file(&*node.disk, &node.path(epochs::FILE_NAME), b"0\n1\n5 0\n").unwrap();
+        disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), 15, 2);
+        emptied.inspect(|base| drop(write_file(&*node.disk, &node.path(&segment_name(Offset(*base))), b"").unwrap()));
+        let log = open_accepting_loss(&mut node, config);
+        // The first batch has the wrong epoch.
+        let end = Some(emptied.unwrap_or(recovery_point)).filter(|end| *end > 1).unwrap_or_default();
+        assert_eq!(log.end(), Offset(end), "{recovery_point} {emptied:?}");
     }
 }
