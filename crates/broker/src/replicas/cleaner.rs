@@ -41,6 +41,9 @@ pub const NAME: &str = "cleaner";
 /// How long to skip a log whose new segments did not fit, if no more space is free. Its keys may repeat by then.
 const TOO_LARGE_MS: u64 = 600_000;
 
+/// How long a worker pauses when compactions are aborted one after another.
+const ABORTED_PAUSE_MS: u64 = 100;
+
 /// The settings of the cleaner. All of them can change while it runs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CleanerConfig {
@@ -253,6 +256,8 @@ pub(crate) struct Worker {
     index: usize,
     running: Option<Running>,
     rests_until: Monotonic,
+    /// Whether its last compaction was aborted.
+    was_aborted: bool,
     /// The last number of [hurries](Cleaner::hurry) and the last `log.cleaner.backoff.ms` that it has seen.
     seen: (u64, u64),
     /// The log directories in which it has compacted logs in this round. Their checkpoints list all logs, so they are
@@ -271,6 +276,11 @@ impl Worker {
         let name = format!("{}-{}", partition.topic(), partition.index());
         let overdue_ms = job.what().overdue_ms;
         let mut failure = None;
+        let is_aborted = matches!(outcome, Err(CleanError::Aborted));
+        // The cause may persist, as when files were deleted and the log has not noticed yet.
+        if std::mem::replace(&mut self.was_aborted, is_aborted) && is_aborted {
+            self.rests_until = now.mono.plus_ms(ABORTED_PAUSE_MS);
+        }
         match outcome {
             Ok(()) => {
                 let cleaned = partition.clean_done(job);
