@@ -117,9 +117,7 @@ impl Log {
 
         expected.listed = Listed { truncations: truncations.max(found.truncations), ..(*found).clone() };
         let listed = &mut expected.listed;
-        if is_deferred {
-            listed.stale = union(listed.stale.take(), stale);
-        }
+        listed.stale = union(listed.stale.take(), stale);
         for (base, seal) in std::mem::take(&mut listed.swap).resolve(&self.shared, &self.dir, &listing.bases)? {
             listed.add(base, seal);
         }

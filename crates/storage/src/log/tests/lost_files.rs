@@ -243,17 +243,23 @@ fn a_search_by_time_passes_a_hole_only_if_its_timestamps_are_known_to_be_earlier
 }
 
 #[test]
-fn a_transaction_index_that_a_repair_left_stale_is_rebuilt_without_the_list() {
-    let (mut node, mut log) = filled(&FaultDisk::new(1), false);
-    let (before, second) = (content(&node, &mut log), log.segment_bases().nth(1).unwrap());
-    node.stop(log);
-    delete_segment(&node, Offset::ZERO);
-    let mut log = open_replicated(&mut node, small());
-    repair_part(&mut log, &before.batches, Offset::ZERO..second);
-    drop(log);
-    unlink(&node, |name| name == FILE_NAME);
-    let mut log = open_replicated(&mut node, small());
-    assert_eq!(content(&node, &mut log), before);
+fn a_transaction_index_that_a_repair_left_stale_is_rebuilt_without_the_current_list() {
+    for is_restored in [false, true] {
+        let (mut node, mut log) = filled(&FaultDisk::new(1), false);
+        let (before, second) = (content(&node, &mut log), log.segment_bases().nth(1).unwrap());
+        node.stop(log);
+        let backup = node.file(FILE_NAME);
+        delete_segment(&node, Offset::ZERO);
+        let mut log = open_replicated(&mut node, small());
+        repair_part(&mut log, &before.batches, Offset::ZERO..second);
+        drop(log);
+        unlink(&node, |name| name == FILE_NAME);
+        if is_restored {
+            write_file(&*node.disk, &node.path(FILE_NAME), &backup).unwrap();
+        }
+        let mut log = open_replicated(&mut node, small());
+        assert_eq!(content(&node, &mut log), before, "restored: {is_restored}");
+    }
 }
 
 #[test]
