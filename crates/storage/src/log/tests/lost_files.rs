@@ -287,3 +287,24 @@ fn a_deleted_segment_after_corrupt_batches_of_a_compacted_log_stays_a_hole() {
         }
     }
 }
+
+#[test]
+fn a_batch_that_has_moved_to_the_recovery_point_does_not_end_a_hole() {
+    let (config, size) = (LogConfig { compact: true, ..LogConfig::default() }, batch(1).len());
+    // The payload or the leader epoch of the first batch.
+    for byte in [size - 1, 15] {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(config);
+        (0..3).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+        sync(&mut log, SyncScope::Checkpoint);
+        node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+        drop(log);
+        unlink(&node, |name| name.ends_with("index"));
+        // The other two batches move to the offsets 3 and 34.
+        for (byte, bit) in [(byte, 2), (size + 7, 1), (2 * size + 7, 5)] {
+            disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), byte, bit);
+        }
+        assert!(lost_end(&mut node, config).end <= Offset(1), "byte {byte}");
+    }
+}

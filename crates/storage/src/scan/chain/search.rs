@@ -81,7 +81,7 @@ impl Chain<'_> {
             {
                 // Without an index, the order would be all that verifies this gap if the batches before were intact.
                 let is_unrecorded_gap = self.known.gaps
-                    && found.header.base_offset > next
+                    && (next.plus(1)..self.known.mark).contains(&found.header.base_offset)
                     && self.anchors.layout_at(found.position) == Layout::Unknown;
                 let is_ordered = self.ordered.is_some_and(|run| run.is_anchored && found.position <= run.last.position)
                     || is_unrecorded_gap && self.is_ordered_from(&found)?;
