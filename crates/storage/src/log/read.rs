@@ -244,6 +244,18 @@ impl Log {
         Ok(position(until)?.saturating_sub(position(from)?))
     }
 
+    /// The header of the first batch that ends at `offset` or later; `None` if there is none, or it cannot be read.
+    #[must_use]
+    pub fn header_from(&self, offset: Offset) -> Option<BatchHeader> {
+        self.check_open().ok()?;
+        let (segment, place) = self.segments[self.segment_of(offset)?..]
+            .iter()
+            .find_map(|segment| Some((segment, segment.locate(&self.shared, &self.dir, offset).ok()??)))?;
+        let mut header = [0; HEADER_SIZE];
+        read_exact(&*segment.file(&self.shared, &self.dir).ok()?, place.position, &mut header).ok()?;
+        BatchHeader::read(&header).ok()
+    }
+
     /// Finds the first record with `timestamp` or a later one, also within batches.
     ///
     /// # Errors

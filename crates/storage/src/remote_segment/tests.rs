@@ -4,7 +4,7 @@ use std::{io::IoSlice, os::fd::BorrowedFd, path::Path};
 
 use parking_lot::Mutex;
 use protocol::{
-    records::{BatchBuilder, Compression},
+    records::{BatchBuilder, BatchHeader, Compression},
     types::{LeaderEpoch, ProducerId},
 };
 
@@ -168,7 +168,7 @@ fn a_consumer_that_asks_for_more_than_the_cache_holds_gets_what_is_here() {
 }
 
 fn reference<'a>(end: i64, epochs: &'a [(LeaderEpoch, Offset)], aborted: &'a [AbortedTxn]) -> Reference<'a> {
-    Reference { log_start: Offset(0), shared: Offset(0)..Offset(end), epochs, aborted }
+    Reference { log_start: Offset(0), shared: Offset(0)..Offset(end), epochs, aborted, header_from: &|_| None }
 }
 
 #[test]
@@ -230,6 +230,27 @@ fn batches(offsets: impl IntoIterator<Item = i64>, value: &[u8]) -> Vec<u8> {
         batch.build()
     };
     offsets.into_iter().flat_map(batch).collect()
+}
+
+#[test]
+fn a_batch_that_has_moved_into_a_gap_is_detected() {
+    let local = [1, 4, 6].map(|offset| batches([offset], b"value"));
+    let headers = local.each_ref().map(|bytes| BatchHeader::read(bytes).unwrap());
+    let header_from = &|offset| headers.into_iter().find(|header| header.last_offset() >= offset);
+    let verify = |bytes: Vec<u8>| {
+        let listing = listing(9, bytes.len(), &[]);
+        let file = Arc::new(FarFile { bytes, fetched: Mutex::default() });
+        let copy = RemoteSegment::open(listing, file, &[], &[], Some(&[])).unwrap();
+        copy.verify(&Reference { header_from, ..reference(9, &[], &[]) }, &mut VerifyCursor::default(), u64::MAX)
+    };
+    for (at, base) in (0..3).flat_map(|at| (0..9).map(move |base| (at, base))) {
+        let mut remote = local.clone();
+        remote[at][7] = base;
+        let is_intact = verify(remote.concat()).unwrap() == Verification::Intact;
+        assert_eq!(is_intact, remote == local, "batch {at} at offset {base}");
+    }
+    // Another replica may have compacted further.
+    assert_eq!(verify(batches([1, 6], b"value")).unwrap(), Verification::Intact);
 }
 
 /// What a broker gets at each offset: it surveys the segment when a read asks for that.

@@ -3,7 +3,10 @@
 //! A batch's CRC leaves out its base offset and leader epoch, and the indexes have no checksum at all. Those are
 //! checked against the batches and the local log. Files are never compared, because replicas roll at different offsets.
 
-use protocol::types::{LeaderEpoch, Offset, OffsetRange, Timestamp};
+use protocol::{
+    records::BatchHeader,
+    types::{LeaderEpoch, Offset, OffsetRange, Timestamp},
+};
 
 use super::{FETCHED_MAX, RemoteSegment};
 use crate::{
@@ -13,7 +16,7 @@ use crate::{
 };
 
 /// What the local log says about the records of a remote segment.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Reference<'a> {
     pub log_start: Offset,
     /// The offsets that are both in the remote segment and on the local disk.
@@ -22,6 +25,8 @@ pub struct Reference<'a> {
     pub epochs: &'a [(LeaderEpoch, Offset)],
     /// The aborted transactions that overlap with `shared`, ordered by their markers.
     pub aborted: &'a [AbortedTxn],
+    /// See [`Log::header_from`](crate::Log::header_from).
+    pub header_from: &'a dyn Fn(Offset) -> Option<BatchHeader>,
 }
 
 /// How far a segment has been verified.
@@ -32,6 +37,8 @@ pub struct VerifyCursor {
     next: Offset,
     /// The largest timestamp before `position`.
     newest: Option<Timestamp>,
+    /// The CRC of the batch before `position`.
+    crc: Option<u32>,
 }
 
 /// The result of [`RemoteSegment::verify`].
@@ -60,6 +67,14 @@ impl Reference<'_> {
         let after = self.epochs.partition_point(|(_, start)| *start <= offset);
         after.checked_sub(1).map(|last| self.epochs[last].0)
     }
+
+    /// Whether one of the batches around a `gap` in the remote segment belongs into it. Other local records there
+    /// prove nothing, because the replicas may have compacted to different offsets.
+    fn has_in_gap(&self, gap: OffsetRange, neighbors: [Option<u32>; 2]) -> bool {
+        let gap = gap.start.max(self.shared.start)..gap.end.min(self.shared.end);
+        let is_neighbor = |local: BatchHeader| local.base_offset < gap.end && neighbors.contains(&Some(local.crc));
+        !gap.is_empty() && (self.header_from)(gap.start).is_some_and(is_neighbor)
+    }
 }
 
 impl VerifyCursor {
@@ -79,7 +94,13 @@ impl RemoteSegment {
         if self.size < self.listing.size {
             return Ok(Verification::Corrupt(Corruption::Batch(self.size)));
         }
-        let nothing = Reference { log_start: self.base(), shared: OffsetRange::default(), epochs: &[], aborted: &[] };
+        let nothing = Reference {
+            log_start: self.base(),
+            shared: OffsetRange::default(),
+            epochs: &[],
+            aborted: &[],
+            header_from: &|_| None,
+        };
         self.verify(&nothing, cursor, budget)
     }
 
@@ -99,6 +120,9 @@ impl RemoteSegment {
             let found = match walk.step()? {
                 Step::Batch(found) if self.fits(&found, cursor, reference) && walk.crc_is_valid(&found)? => found,
                 Step::Batch(_) | Step::Flaw(_) => return Ok(Verification::Corrupt(Corruption::Batch(cursor.position))),
+                Step::End if reference.has_in_gap(cursor.next..self.listing.offsets.end, [cursor.crc, None]) => {
+                    return Ok(Verification::Corrupt(Corruption::Batch(cursor.position)));
+                }
                 Step::End if !self.is_time_index_safe(cursor) => return Ok(Verification::Corrupt(Corruption::Index)),
                 Step::End if self.lists_aborted(reference) => return Ok(Verification::Intact),
                 Step::End => return Ok(Verification::Corrupt(Corruption::TransactionIndex)),
@@ -106,17 +130,18 @@ impl RemoteSegment {
             if !self.is_indexed_safely(&found, cursor) {
                 return Ok(Verification::Corrupt(Corruption::Index));
             }
-            let newest = cursor.newest.max(Some(found.header.max_timestamp));
-            *cursor = VerifyCursor { position: found.end(), next: found.header.next_offset(), newest };
+            let (newest, crc) = (cursor.newest.max(Some(found.header.max_timestamp)), Some(found.header.crc));
+            *cursor = VerifyCursor { position: found.end(), next: found.header.next_offset(), newest, crc };
         }
         Ok(Verification::Unfinished)
     }
 
-    /// Checks the fields outside the CRC. Gaps are allowed, because the topic may have been compacted once. Where there
-    /// are none, a changed base offset overlaps a neighbor.
+    /// Checks the fields outside the CRC. A changed base offset either overlaps a neighbor or leaves a gap, which
+    /// compaction or discarded offsets can also explain.
     fn fits(&self, found: &Found, cursor: &VerifyCursor, reference: &Reference<'_>) -> bool {
         let Found { header, is_legacy, .. } = found;
-        if !self.belongs(found, cursor.next) {
+        let gap = cursor.next.max(self.base())..header.base_offset;
+        if !self.belongs(found, cursor.next) || reference.has_in_gap(gap, [cursor.crc, Some(header.crc)]) {
             return false;
         }
         // The log start may be inside this batch.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use protocol::{
     bugs,
+    records::BatchHeader,
     types::{LeaderEpoch, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{PartitionKey, Retention, Segment};
@@ -243,6 +244,11 @@ impl Partition {
             return Ok(None);
         }
         Ok(Some(log.aborted_between(records.start, records.end)?))
+    }
+
+    /// See [`Log::header_from`].
+    pub(crate) fn header_on_disk(&self, offset: Offset) -> Option<BatchHeader> {
+        self.inner().log.header_from(offset)
     }
 
     /// Lets all readers look again.

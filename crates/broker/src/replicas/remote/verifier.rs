@@ -135,7 +135,9 @@ impl RemoteLogManager {
             Err(_) => Vec::new(),
         };
         let shared = shared.clone();
-        let reference = Reference { log_start: view.start, shared, epochs: &view.epochs, aborted: &aborted };
+        let header_from = &|offset| partition.header_on_disk(offset);
+        let reference =
+            Reference { log_start: view.start, shared, epochs: &view.epochs, aborted: &aborted, header_from };
         let verification = store.verify(copy, &reference, &mut cursor, STEP_BYTES);
         let status = match verification {
             Ok(Verification::Intact) => Status::Intact,
