@@ -394,10 +394,13 @@ impl Quorum {
         replica.raft.is_sole_voter() && !replica.raft.is_founding()
     }
 
-    /// Whether this node has everything that was committed when it began to follow, or to lead.
+    /// The offset up to which this node has to apply the log to have everything that was committed when it began to
+    /// follow, or to lead; `None` until it knows.
+    ///
+    /// The high watermark in [`Status`] may still be lower, because another thread carries out Raft's effects.
     #[must_use]
-    pub fn has_caught_up(&self) -> bool {
-        self.replica.lock().raft.has_caught_up()
+    pub fn caught_up_high_watermark(&self) -> Option<Offset> {
+        self.replica.lock().raft.caught_up_high_watermark()
     }
 
     /// The voters that this controller has to hear from before it counts; `None` unless it began with an empty disk and

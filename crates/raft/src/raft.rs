@@ -501,13 +501,14 @@ impl Raft {
         }
     }
 
-    /// Whether this replica has everything that was committed when it began to follow its leader, or to lead.
+    /// The high watermark, once it covers everything that was committed when this replica began to follow its leader,
+    /// or to lead.
     #[must_use]
-    pub fn has_caught_up(&self) -> bool {
+    pub fn caught_up_high_watermark(&self) -> Option<Offset> {
         match &self.role {
-            Role::Leader(leader) => leader.high_watermark.is_some(),
-            Role::Follower(follower) => follower.has_caught_up,
-            _ => false,
+            Role::Leader(leader) => leader.high_watermark,
+            Role::Follower(follower) if follower.has_caught_up => self.high_watermark,
+            _ => None,
         }
     }
 

@@ -41,7 +41,7 @@ impl Node {
         let raft_inputs = || (self.quorum.status().log_end, self.publisher.applied(), self.talks());
         let before = raft_inputs();
         // Read this first: Raft keeps committing, so a starting node might never reach the latest high watermark.
-        let committed = self.quorum.has_caught_up().then(|| self.quorum.status().high_watermark);
+        let committed = self.quorum.caught_up_high_watermark();
         self.follow_quorum(now);
         self.go_on_starting(committed, now);
         let has_responded = self.talk(now) | self.controller.decide_heartbeats(&self.metrics);
