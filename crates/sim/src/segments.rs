@@ -144,6 +144,15 @@ impl Segment {
         RecordBatch::new(&self.file.content[batch.bytes.clone()]).expect("it was parsed before")
     }
 
+    /// A read fails for a whole page, so a bad sector also hides batches that were appended next to it.
+    pub(crate) fn is_readable(&self) -> bool {
+        self.file.bad_sectors.is_empty()
+    }
+
+    pub(crate) fn mark_records(&self, is_present: &mut [bool]) {
+        self.batches.iter().flat_map(Batch::records).for_each(|offset| is_present[*offset as usize] = true);
+    }
+
     /// The first byte that is in no intact batch. Batches that were deleted with DeleteRecords need no repair.
     pub(crate) fn first_flaw(&self, log: &CommittedLog) -> Option<usize> {
         let mut position = 0;
@@ -237,8 +246,11 @@ impl Replica {
 
     /// Marks the offsets of which it has an intact record.
     pub(crate) fn mark_records(&self, is_present: &mut [bool]) {
-        let batches = self.segments.iter().chain(&self.replacements).flat_map(|segment| &segment.batches);
-        batches.flat_map(Batch::records).for_each(|offset| is_present[*offset as usize] = true);
+        self.segments_and_replacements().for_each(|segment| segment.mark_records(is_present));
+    }
+
+    pub(crate) fn segments_and_replacements(&self) -> impl Iterator<Item = &Segment> {
+        self.segments.iter().chain(&self.replacements)
     }
 
     /// The recovery point that the node will find after any kind of death.

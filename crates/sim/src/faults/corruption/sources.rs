@@ -34,7 +34,8 @@ impl World {
             |other: &usize| self.replicas[log].hosts[*other].saved_recovery_point(&self.hosts[*other].disk, committed);
         let tail = others.iter().map(recovery_point).max().unwrap_or(0);
         let mut is_present = vec![false; committed.end() as usize];
-        others.iter().for_each(|other| self.replicas[log].hosts[*other].mark_records(&mut is_present));
+        let segments = others.iter().flat_map(|other| self.replicas[log].hosts[*other].segments_and_replacements());
+        segments.filter(|segment| segment.is_readable()).for_each(|segment| segment.mark_records(&mut is_present));
         self.last_copies(host, log, 0..committed.end())
             .iter()
             .all(|offset| *offset >= tail && is_present[*offset as usize])
@@ -48,7 +49,7 @@ impl World {
         }
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
         let (mut provided, mut offset) = (Vec::new(), None);
-        for segment in replica.segments.iter().filter(|segment| segment.file.bad_sectors.is_empty()) {
+        for segment in replica.segments.iter().filter(|segment| segment.is_readable()) {
             let unverifiable = replica.faults_of(segment).unverifiable(&self.history.ledger.logs[log]);
             let batches = segment.batches.iter().filter(|batch| !overlap(&batch.bytes, &unverifiable));
             // The offsets before a segment may have been in a file that was deleted.
