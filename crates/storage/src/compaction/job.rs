@@ -177,7 +177,7 @@ impl CleanJob {
         for source in &self.input.sources {
             self.go_on(pace, 0)?;
             // Segments after the bound are only read for the markers of open transactions.
-            if source.base >= bound && producers.first_unstable(Offset(i64::MAX)).is_none() {
+            if source.base >= bound && producers.first_unstable(Offset(i64::MAX), Offset::ZERO).is_none() {
                 break;
             }
             let file = self.open(source)?;

@@ -57,7 +57,8 @@ impl Log {
     /// log treats every transaction with a marker below it as complete.
     #[must_use]
     pub fn last_stable_offset(&mut self, high_watermark: Offset) -> Offset {
-        self.producers.first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark))
+        let first_unstable = self.producers.first_unstable(high_watermark, self.start);
+        first_unstable.map_or(high_watermark, |first| first.min(high_watermark))
     }
 
     /// Whether the producer state has missed batches that a repair may bring back. Retries are not recognized then.

@@ -123,14 +123,14 @@ fn readers_of_committed_data_wait_for_the_marker_and_for_its_replication() {
     let mut states = ProducerStates::default();
     states.apply(&at(10, transactional(batch(1, 0, 0, 2))), None);
     states.apply(&at(12, transactional(batch(2, 0, 0, 1))), None);
-    assert_eq!(states.first_unstable(Offset(13)), Some(Offset(10)));
+    assert_eq!(states.first_unstable(Offset(13), Offset::ZERO), Some(Offset(10)));
     assert!(matches!(check(&states, batch(1, 0, 2, 1)), Err(SequenceError::OpenTransaction { .. })));
     states.apply(&at(13, marker(1, 0)), COMMIT);
-    assert_eq!(states.first_unstable(Offset(13)), Some(Offset(10)), "the marker is not replicated");
-    assert_eq!(states.first_unstable(Offset(14)), Some(Offset(12)));
+    assert_eq!(states.first_unstable(Offset(13), Offset::ZERO), Some(Offset(10)), "the marker is not replicated");
+    assert_eq!(states.first_unstable(Offset(14), Offset::ZERO), Some(Offset(12)));
     assert_eq!(check(&states, batch(1, 0, 2, 1)), Ok(None), "a marker of the same epoch keeps the sequence");
     states.apply(&at(14, marker(2, 1)), COMMIT);
-    assert_eq!(states.first_unstable(Offset(15)), None);
+    assert_eq!(states.first_unstable(Offset(15), Offset::ZERO), None);
     assert!(check(&states, batch(2, 1, 1, 1)).is_err(), "a marker with a new epoch restarts the sequence");
     assert_eq!(check(&states, batch(2, 1, 0, 1)), Ok(None));
     assert_eq!(states.producers()[&ProducerId(2)].coordinator_epoch, 3);
@@ -167,7 +167,7 @@ fn a_snapshot_keeps_the_last_batch_and_our_file_keeps_all() {
     assert_eq!(loaded.to_snapshot(), bytes);
     assert_eq!(check(&loaded, batch(1, 2, 16, 3)), Ok(Some(Offset(106))));
     assert!(check(&loaded, batch(1, 2, 15, 1)).is_err());
-    assert_eq!(loaded.first_unstable(Offset(111)), Some(Offset(109)));
+    assert_eq!(loaded.first_unstable(Offset(111), Offset::ZERO), Some(Offset(109)));
     assert_eq!(loaded.producers()[&ProducerId(6)].batches(), []);
     let entries = read_snapshot(&bytes).unwrap();
     assert_eq!((entries[2].last.last_sequence, entries[2].last.last_offset), (-1, Offset(-1)), "after a marker");

@@ -306,6 +306,34 @@ fn no_record_is_served_as_committed_whose_marker_was_in_a_deleted_segment() {
 }
 
 #[test]
+fn a_marker_that_is_deleted_before_its_repair_does_not_block_consumers() {
+    for lost in 1..SCRIPT.len() - 1 {
+        let disk = FaultDisk::new(1);
+        let mut node = scripted(&disk, one_batch_each());
+        let has_producers = |name: &str| name.ends_with(".snapshot") || name == crate::producer_state::OWN_FILE_NAME;
+        unlink(&node, |name| name.starts_with(&format!("{lost:020}")) || has_producers(name));
+        let mut log = node.open(one_batch_each());
+        log.advance_start(Offset(lost as i64 + 1)).unwrap();
+        assert_eq!(log.last_stable_offset(log.end()), log.end(), "without segment {lost}");
+    }
+}
+
+#[test]
+fn an_open_transaction_blocks_consumers_while_any_of_its_records_is_left() {
+    let disk = FaultDisk::new(1);
+    let mut log = Node::new(&disk).open(small());
+    for bytes in [transactional(1, 0), transactional(1, 1), batch(1)] {
+        append(&mut log, &bytes).unwrap();
+    }
+    for (start, stable) in [(1, 0), (2, 3)] {
+        log.advance_start(Offset(start)).unwrap();
+        assert_eq!(log.last_stable_offset(log.end()), Offset(stable));
+    }
+    append(&mut log, &transactional(1, 2)).unwrap();
+    assert!(log.last_stable_offset(log.end()) <= Offset(3));
+}
+
+#[test]
 fn no_record_is_served_as_committed_whose_marker_is_damaged_in_a_restored_segment() {
     let abort = marker(1, ControlRecordType::Abort);
     for byte in protocol::records::HEADER_SIZE..abort.len() {
