@@ -255,3 +255,24 @@ pub(crate) fn output_of(command: &mut Command) -> Result<String> {
     ensure!(output.status.success(), "{command:?}: {}: {}", output.status, said.trim());
     Ok(String::from_utf8(output.stdout)?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn has_bug_switches(selection: &[&str]) -> bool {
+        let tree = ["tree", "--locked", "--edges=normal,build", "--prefix=none", "--format={lib} {f}"];
+        let tree = output_of(cargo().args(tree).args(selection)).unwrap();
+        let mut features = tree.lines().filter_map(|line| line.strip_prefix("milena_protocol "));
+        features.any(|features| features.split([',', ' ']).any(|feature| feature == "bugs"))
+    }
+
+    /// The programs that the suite runs do have them, so no other check would notice.
+    #[test]
+    fn packaged_programs_have_no_bug_switches() {
+        assert!(has_bug_switches(&["--package=milena-sim"]));
+        for (name, features) in PROGRAMS {
+            assert!(!has_bug_switches(&["--package", name, "--features", features]), "{name}");
+        }
+    }
+}
