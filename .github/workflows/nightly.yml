@@ -24,6 +24,26 @@ jobs:
           init-shell: none
       - run: micromamba run --name deny cargo deny --locked check advisories
 
+  # CI tests a build with assertions and test-only features. This job tests the programs that ship.
+  dist:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+      # The tests mount file systems, create namespaces, and need killed processes to be reaped.
+      options: --privileged --init
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: .ci/run --dist
+      - if: failure() || cancelled()
+        uses: actions/upload-artifact@v6
+        with:
+          name: test-logs-dist
+          path: target/test-logs
+
   explore:
     runs-on: ubuntu-24.04
     container:

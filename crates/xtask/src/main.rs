@@ -98,16 +98,20 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("crates/xtask is two below the root").to_owned()
 }
 
-/// Cargo's target directory.
-fn target_directory() -> Result<PathBuf> {
-    static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
-    if let Some(directory) = DIRECTORY.get() {
-        return Ok(directory.clone());
+/// Cargo's description of the workspace, without its dependencies.
+fn metadata() -> Result<&'static serde_json::Value> {
+    static METADATA: OnceLock<serde_json::Value> = OnceLock::new();
+    if let Some(metadata) = METADATA.get() {
+        return Ok(metadata);
     }
     let text = package::output_of(cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
-    let metadata: serde_json::Value = serde_json::from_str(&text)?;
-    let directory = metadata["target_directory"].as_str().context("cargo metadata names no target directory")?;
-    Ok(DIRECTORY.get_or_init(|| directory.into()).clone())
+    let metadata = serde_json::from_str(&text)?;
+    Ok(METADATA.get_or_init(|| metadata))
+}
+
+/// Cargo's target directory.
+fn target_directory() -> Result<PathBuf> {
+    Ok(metadata()?["target_directory"].as_str().context("cargo metadata names no target directory")?.into())
 }
 
 /// A cargo command in the root of the repository.

@@ -119,13 +119,13 @@ fn run_job(job: &Job, options: checks::Options, scratch: PathBuf) -> Result<Exit
     let home = scratch.join(&job.name);
     fs::create_dir_all(&home)?;
     let target = target_directory()?;
-    let program = |profile: &str, name: &str| target.join(if options.dist { "dist" } else { profile }).join(name);
+    let programs = target.join(if options.dist { "dist" } else { "ci" });
     let mut cx = Context {
         name: job.name.clone(),
-        milena: program("release", "milena"),
-        lake: program("debug", "milena-lake"),
-        kerberos: program("debug", "milena-kerberos"),
-        fault_disk: target.join("debug/fault-disk"),
+        milena: programs.join("milena"),
+        lake: programs.join("milena-lake"),
+        kerberos: programs.join("milena-kerberos"),
+        fault_disk: target.join("ci/fault-disk"),
         options,
         home,
         scratch,

@@ -1,7 +1,8 @@
 //! The builds that the checks share.
 //!
-//! Debug builds run Clippy while they compile, which costs a third of a separate pass. Its findings never stop a build:
-//! they are reported as a case of their own.
+//! They are parts of one build: each selects other targets of the same packages, with the same profile and features, so
+//! no crate compiles twice. They run Clippy while they compile, which costs a third of a separate pass. Its findings
+//! never stop a build: they are reported as a case of their own.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,26 +17,21 @@ use serde_json::Value;
 
 use super::{is_ci, log_directory};
 use crate::package::{self, output_of};
-use crate::{build_milena, cargo, root, run};
+use crate::{cargo, metadata, root, run};
 
-/// All crates but the other two programs. Their libraries would enable features in those of `milena` that no release
-/// has, and Kerberos needs system packages.
-pub(super) const WORKSPACE: [&str; 3] = ["--workspace", "--exclude=milena-lake", "--exclude=milena-kerberos"];
+/// The packages and features of every build. Kerberos is built alone, because it needs system packages.
+pub(super) const WORKSPACE: [&str; 4] = [PROFILE, "--workspace", "--exclude=milena-kerberos", "--features=milena/full"];
+const PROFILE: &str = "--profile=ci";
 
-/// The feature that the packages ship.
-pub(super) const FULL: &str = "--features=milena/full";
+/// Cargo enables the features of dev-dependencies only if a test is selected. This one is small.
+const WITH_TEST_FEATURES: &str = "--test=profiles";
 
-/// At the dev profile's level 1, these crates call the unoptimized copies of generic functions in their dependencies.
-/// Level 2 compiles too slowly for editing, but pays off when all simulations run.
-pub(super) const SIMULATED: [&str; 4] = [
-    "--config=profile.dev.package.milena-broker.opt-level=2",
-    "--config=profile.dev.package.milena-protocol.opt-level=2",
-    "--config=profile.dev.package.milena-sim.opt-level=2",
-    "--config=profile.dev.package.milena-storage.opt-level=2",
-];
+/// Its dependencies take long to compile, so only the checks that need it wait for them.
+pub(super) const LAKE: &str = "--bin=milena-lake";
 
 /// `--quick` builds no simulator, object stores or test tools, and so gains little from optimization.
 const QUICK: &[&str] = &[
+    "--workspace",
     "--config=profile.dev.package.milena-broker.opt-level=0",
     "--config=profile.dev.package.milena-protocol.opt-level=0",
     "--config=profile.dev.package.milena-storage.opt-level=0",
@@ -43,6 +39,8 @@ const QUICK: &[&str] = &[
     "--exclude=milena-conformance",
     "--exclude=milena-fault-disk",
     "--exclude=milena-fuzz",
+    "--exclude=milena-kerberos",
+    "--exclude=milena-lake",
     "--exclude=milena-objects",
     "--exclude=milena-sim",
     "--lib",
@@ -71,12 +69,13 @@ pub(super) fn milena(cx: &mut Context) -> Result<()> {
     if cx.options.dist {
         return dist(cx, "milena");
     }
-    build_milena()?;
-    cx.record("compiles", Ok(String::new()));
+    let mut build = Build::default();
+    build.program("--bin=milena")?;
+    build.record(cx);
     Ok(())
 }
 
-/// Plain `cargo build` and `cargo test` lack the features that `full` and other crates enable in our other builds.
+/// Plain `cargo build` and `cargo test` lack the features that `full` and other crates enable in the other builds.
 pub(super) fn default_features(cx: &mut Context) -> Result<()> {
     for targets in ["--bins", "--tests"] {
         run(cargo().args(["check", "--locked", "--release", targets]))?;
@@ -86,24 +85,41 @@ pub(super) fn default_features(cx: &mut Context) -> Result<()> {
 }
 
 pub(super) fn tests(cx: &mut Context) -> Result<()> {
-    let args = match cx.options.quick {
-        true => [&["test", "--no-run"][..], &WORKSPACE, QUICK].concat(),
-        false => [&["build", "--tests", "--bin=fault-disk", FULL][..], &WORKSPACE, &SIMULATED].concat(),
-    };
-    let artifacts = debug_build(cx, &args)?;
+    let mut build = Build::default();
+    if cx.options.quick {
+        build.cargo(&[&["test", "--no-run"], QUICK].concat())?;
+    } else {
+        build.program("--bin=fault-disk")?;
+        let programs = tested_programs()?;
+        let programs: Vec<_> = programs.iter().map(String::as_str).collect();
+        build.tests(&[&["--lib", "--test=*"], &programs[..]].concat())?;
+    }
+    build.record(cx);
     // CI does not run `--quick`, so this is where a renamed target shows.
     for name in QUICK.iter().filter_map(|arg| arg.strip_prefix("--test=")) {
-        ensure!(artifacts.iter().any(|test| test["target"]["name"] == name), "--quick names the missing test {name}");
+        ensure!(build.tests.iter().any(|test| test["target"]["name"] == name), "--quick names the missing test {name}");
     }
-    Ok(fs::write(test_list()?, Value::from(artifacts).to_string())?)
+    Ok(fs::write(test_list()?, Value::from(build.tests).to_string())?)
 }
 
-/// Optimizing it would take four times as long.
+/// A `--bin` option for each program that has unit tests, except those with a build of their own.
+fn tested_programs() -> Result<Vec<String>> {
+    let packages = metadata()?["packages"].as_array().context("cargo metadata lists no packages")?;
+    let targets = packages.iter().filter_map(|package| package["targets"].as_array()).flatten();
+    let programs = targets.filter(|target| target["kind"][0] == "bin" && target["test"] == true);
+    let options = programs.filter_map(|target| Some(format!("--bin={}", target["name"].as_str()?)));
+    Ok(options.filter(|option| option != LAKE && option != "--bin=milena-kerberos").collect())
+}
+
 pub(super) fn lake(cx: &mut Context) -> Result<()> {
     if cx.options.dist {
         return dist(cx, "milena-lake");
     }
-    debug_build(cx, &["build", "--package=milena-lake", "--bins", "--tests"]).map(drop)
+    let mut build = Build::default();
+    build.program(LAKE)?;
+    build.tests(&[LAKE])?;
+    build.record(cx);
+    Ok(())
 }
 
 pub(super) fn kerberos(cx: &mut Context) -> Result<()> {
@@ -111,7 +127,10 @@ pub(super) fn kerberos(cx: &mut Context) -> Result<()> {
     if cx.options.dist {
         return dist(cx, "milena-kerberos");
     }
-    debug_build(cx, &["build", "--package=milena-kerberos"]).map(drop)
+    let mut build = Build::default();
+    build.cargo(&["build", PROFILE, "--package=milena-kerberos"])?;
+    build.record(cx);
+    Ok(())
 }
 
 fn dist(cx: &mut Context, program: &str) -> Result<()> {
@@ -119,10 +138,10 @@ fn dist(cx: &mut Context, program: &str) -> Result<()> {
     Ok(())
 }
 
-/// Cargo with the settings of all debug builds, which only share their output if these agree.
-pub(super) fn debug_cargo() -> Command {
+/// Cargo with the settings of all builds, which only share their output if these agree.
+pub(super) fn linting_cargo() -> Command {
     let mut cargo = cargo();
-    // Debug information makes the build slower, and a panic names its line without it.
+    // For `--quick`. Debug information makes the build slower, and a panic names its line without it.
     cargo.arg("--locked").env("CARGO_PROFILE_DEV_DEBUG", "false");
     if clippy_version().is_some() {
         cargo.env("RUSTC_WORKSPACE_WRAPPER", root().join("lints/rustc"));
@@ -130,24 +149,48 @@ pub(super) fn debug_cargo() -> Command {
     cargo
 }
 
-/// Returns cargo's messages about the test executables.
-fn debug_build(cx: &mut Context, args: &[&str]) -> Result<Vec<Value>> {
-    let mut cargo = debug_cargo().args(args).arg("--message-format=json").stdout(Stdio::piped()).spawn()?;
-    let (mut artifacts, mut diagnostics) = (Vec::new(), BTreeSet::new());
-    for line in BufReader::new(cargo.stdout.take().context("no standard output")?).lines() {
-        let message: Value = serde_json::from_str(&line?)?;
-        if let Some(text) = message["message"]["rendered"].as_str() {
-            diagnostics.insert(text.to_owned());
-        } else if message["profile"]["test"] == true {
-            artifacts.push(message);
-        }
+/// What one or more cargo commands have reported.
+#[derive(Default)]
+struct Build {
+    /// Cargo's messages about the test executables.
+    tests: Vec<Value>,
+    /// Each command repeats those of the crates that it shares with an earlier one.
+    diagnostics: BTreeSet<String>,
+}
+
+impl Build {
+    fn program(&mut self, target: &str) -> Result<()> {
+        self.cargo(&[&["build", target, WITH_TEST_FEATURES][..], &WORKSPACE].concat())
     }
-    let status = cargo.wait()?;
-    diagnostics.iter().for_each(|text| print!("{text}"));
-    ensure!(status.success(), "the build failed");
-    cx.record("compiles", Ok(String::new()));
-    cx.record("clippy", lint_result(clippy_version().as_deref(), diagnostics.len(), is_ci()));
-    Ok(artifacts)
+
+    fn tests(&mut self, targets: &[&str]) -> Result<()> {
+        self.cargo(&[&["test", "--no-run"], targets, &WORKSPACE].concat())
+    }
+
+    fn cargo(&mut self, args: &[&str]) -> Result<()> {
+        let mut cargo = linting_cargo().args(args).arg("--message-format=json").stdout(Stdio::piped()).spawn()?;
+        for line in BufReader::new(cargo.stdout.take().context("no standard output")?).lines() {
+            let message: Value = serde_json::from_str(&line?)?;
+            if let Some(text) = message["message"]["rendered"].as_str() {
+                if self.diagnostics.insert(text.to_owned()) {
+                    print!("{text}");
+                }
+            } else if message["profile"]["test"] == true && !self.has_test(&message["executable"]) {
+                self.tests.push(message);
+            }
+        }
+        ensure!(cargo.wait()?.success(), "the build failed");
+        Ok(())
+    }
+
+    fn has_test(&self, executable: &Value) -> bool {
+        self.tests.iter().any(|test| test["executable"] == *executable)
+    }
+
+    fn record(&self, cx: &mut Context) {
+        cx.record("compiles", Ok(String::new()));
+        cx.record("clippy", lint_result(clippy_version().as_deref(), self.diagnostics.len(), is_ci()));
+    }
 }
 
 /// The version of the compiler inside Clippy, if that is installed.

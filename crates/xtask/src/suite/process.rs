@@ -34,7 +34,7 @@ impl<'a> Process<'a> {
         let log = log_directory()?.join(format!("{}.log", job.name));
         let output = File::create(&log)?;
         File::create(results_file(job)?)?;
-        // Not `current_exe`, because the build of the tests replaces that file.
+        // Not `current_exe`, because the build of `--quick` replaces that file.
         let mut command = Command::new("/proc/self/exe");
         command.arg0("xtask").args(env::args_os().skip(1)).args(["--job", &job.name, "--scratch"]).arg(scratch);
         command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).process_group(0);
@@ -49,7 +49,7 @@ impl<'a> Process<'a> {
             Load::Slots(_) | Load::Last => wall > CHECK_TIMEOUT,
             // It may have to wait that long for CPU time.
             Load::Background => wall > 2 * CHECK_TIMEOUT,
-            Load::ReleaseBuild | Load::DebugBuild | Load::Download => false,
+            Load::Build | Load::Download => false,
         };
         if is_overdue {
             self.signal_group(Signal::TERM);

@@ -11,7 +11,7 @@ use conformance::checks::Context;
 use conformance::process::there_is;
 use conformance::report::{Outcome, Skip};
 
-use super::builds::{self, FULL, SIMULATED, TestBinary, WORKSPACE};
+use super::builds::{self, LAKE, TestBinary, WORKSPACE};
 
 /// The command tests of `--quick`, besides those at the top level. They need one node and wait for no timer.
 const QUICK_COMMANDS: &[&str] = &[
@@ -69,16 +69,16 @@ pub(super) fn full_disks(cx: &mut Context) -> Result<()> {
 }
 
 pub(super) fn lake(cx: &mut Context) -> Result<()> {
-    run_commands(cx, [cargo_test(&["--package=milena-lake"])])
+    run_commands(cx, [cargo_test(LAKE)])
 }
 
 pub(super) fn doctests(cx: &mut Context) -> Result<()> {
-    run_commands(cx, [cargo_test(&[&["--doc", FULL][..], &WORKSPACE, &SIMULATED].concat())])
+    run_commands(cx, [cargo_test("--doc")])
 }
 
-fn cargo_test(args: &[&str]) -> Command {
-    let mut cargo = builds::debug_cargo();
-    cargo.args(["test", "--no-fail-fast"]).args(args);
+fn cargo_test(target: &str) -> Command {
+    let mut cargo = builds::linting_cargo();
+    cargo.args(["test", "--no-fail-fast", target]).args(WORKSPACE);
     cargo
 }
 

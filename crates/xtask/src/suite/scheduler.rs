@@ -10,10 +10,8 @@ use super::table::Job;
 /// The resource that a job occupies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
-    /// Most checks wait for it, so it has normal priority.
-    ReleaseBuild,
     /// One at a time, because cargo locks the build directory.
-    DebugBuild,
+    Build,
     Download,
     /// A check with timeouts. A slot stands for about one busy process.
     Slots(usize),
@@ -26,8 +24,8 @@ pub(super) enum Load {
 impl Load {
     pub(super) fn niceness(self) -> i32 {
         match self {
-            Load::ReleaseBuild | Load::Download | Load::Slots(_) | Load::Last => 0,
-            Load::DebugBuild => 7,
+            Load::Download | Load::Slots(_) | Load::Last => 0,
+            Load::Build => 7,
             Load::Background => 19,
         }
     }
@@ -38,7 +36,7 @@ impl Load {
 
     fn capacity(self, cores: usize) -> usize {
         match self {
-            Load::ReleaseBuild | Load::DebugBuild | Load::Last => 1,
+            Load::Build | Load::Last => 1,
             Load::Download => 3,
             // Beyond that, memory and the disk become the limit.
             Load::Slots(_) => (cores + 1).min(8),

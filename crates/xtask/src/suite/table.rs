@@ -6,7 +6,7 @@ use conformance::clients::CLIENTS;
 use conformance::clusters::Scene;
 use conformance::dependencies::*;
 
-use super::scheduler::Load::{self, Background, DebugBuild, Download, Last, ReleaseBuild, Slots};
+use super::scheduler::Load::{self, Background, Build, Download, Last, Slots};
 use super::{builds, lints, packages, rust};
 
 const MILENA: &str = "build";
@@ -27,12 +27,12 @@ const GROUPS: [&str; 4] = [RUST, LINT, DUMP_LOG, THIRD_PARTY];
 /// Rows that are ready start in this order, so long checks come before short ones.
 #[rustfmt::skip]
 const CHECKS: &[Check] = &[
-    check(MILENA, ReleaseBuild, builds::milena),
-    check(KERBEROS, DebugBuild, builds::kerberos).groups(&[LINT]),
-    check(TESTS, DebugBuild, builds::tests).groups(&[LINT]),
-    check(LAKE, DebugBuild, builds::lake).groups(&[LINT]),
-    check("lake", DebugBuild, rust::lake),
-    check("doctests", DebugBuild, rust::doctests).groups(&[RUST]),
+    check(MILENA, Build, builds::milena).groups(&[LINT]),
+    check(KERBEROS, Build, builds::kerberos).groups(&[LINT]),
+    check(LAKE, Build, builds::lake).groups(&[LINT]),
+    check(TESTS, Build, builds::tests).groups(&[LINT]),
+    check("lake", Build, rust::lake),
+    check("doctests", Build, rust::doctests).groups(&[RUST]),
 
     check("fmt", Slots(1), lints::format).groups(&[QUICK]),
     check("commands", Slots(2), rust::commands).needs(&[TESTS]).groups(&[RUST, QUICK]),
@@ -81,7 +81,7 @@ const CHECKS: &[Check] = &[
     check("alerts", Slots(1), lints::alerts).uses(&[PROMTOOL]),
     check("dependencies", Slots(1), lints::dependencies).uses(&[CARGO_DENY]),
 
-    check("default-features", Background, builds::default_features).needs(&[MILENA]),
+    check("default-features", Background, builds::default_features),
     check("broker", Background, rust::run).needs(&[TESTS]).groups(&[RUST]),
     check("simulator", Background, rust::run).needs(&[TESTS]).groups(&[RUST]),
     check("storage", Background, rust::run).needs(&[TESTS]).groups(&[RUST]),
@@ -246,7 +246,7 @@ pub(super) mod tests {
     fn a_check_brings_what_it_needs_and_nothing_else() {
         assert_eq!(names("--only coordinators"), [TESTS, "deterministic", "install-kafka", "coordinators"]);
         assert_eq!(names("--only moves --against kafka"), ["install-kafka", "moves"]);
-        assert!(jobs("--quick").unwrap().iter().all(|job| job.load != Download && job.load != ReleaseBuild));
+        assert!(jobs("--quick").unwrap().iter().all(|job| job.load != Download && job.name != MILENA));
     }
 
     #[test]
