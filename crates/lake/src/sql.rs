@@ -10,6 +10,7 @@
 //! - `dialect`: decimals, casts, the case of names, and PostgreSQL's rules.
 //! - [`follow`]: a query on each range of new records.
 //! - `exact`: Milena's dialect, and guards against wrong results. `workaround` names those that DataFusion's bugs need.
+//! - [`walk`]: traverses a statement.
 //! - `memory`: the share of each operator. `yielding`: their turns.
 
 mod answer;
@@ -37,6 +38,7 @@ mod stored;
 mod tests;
 mod topics;
 mod user;
+pub(crate) mod walk;
 mod workaround;
 mod yielding;
 

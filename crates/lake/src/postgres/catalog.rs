@@ -35,7 +35,7 @@ use tokio::task::JoinHandle;
 
 use self::{functions::Objects, system::System, tables::Tables};
 use super::settings::Settings;
-use crate::sql::{self, Answer, DATABASE, SqlError, User, statement::only_reads};
+use crate::sql::{self, Answer, DATABASE, SqlError, User, statement::only_reads, walk};
 
 const PG_CATALOG: &str = "pg_catalog";
 const INFORMATION_SCHEMA: &str = "information_schema";
@@ -67,7 +67,7 @@ fn of_catalog(name: &ObjectName) -> Option<(&'static str, String)> {
 
 fn tables_in(query: &ast::Statement) -> BTreeSet<(&'static str, String)> {
     let mut tables = BTreeSet::new();
-    _ = ast::visit_relations(query, |name| {
+    _ = walk::relations(query, |name| {
         tables.extend(of_catalog(name));
         ControlFlow::<()>::Continue(())
     });
@@ -96,9 +96,9 @@ impl Shared {
             }
             _ => false,
         };
-        let has_tables = || ast::visit_relations(query, |_| ControlFlow::Break(())).is_break();
+        let has_tables = || walk::relations(query, |_| ControlFlow::Break(())).is_break();
         let calls = || {
-            ast::visit_expressions(query, |expr| {
+            walk::expressions(query, |expr| {
                 if is_of_postgres(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })
         };
@@ -184,7 +184,7 @@ impl Catalog {
         let topics = user.topics().await?;
         let wants_columns = tables_in(query).iter().any(|(_, name)| name == "pg_attribute" || name == "columns");
         let mut texts = String::new();
-        _ = ast::visit_expressions(query, |expr| {
+        _ = walk::expressions(query, |expr| {
             if let Expr::Value(value) = expr {
                 texts.extend(value.clone().into_string().map(|text| text.replace('\\', "") + " "));
             }

@@ -12,7 +12,7 @@ use datafusion::{
         tree_node::{TreeNode as _, TreeNodeRecursion},
     },
     logical_expr::{self, ExprSchemable as _, LogicalPlan, lit, utils::merge_schema},
-    sql::sqlparser::ast::{self, Expr, LimitClause, TimezoneInfo, Visit as _, Visitor},
+    sql::sqlparser::ast::{self, Expr, LimitClause, TimezoneInfo, Visitor},
 };
 
 use super::{
@@ -22,6 +22,7 @@ use super::{
     session::Session,
     types::PgType,
 };
+use crate::sql::walk::{self, Walk as _};
 
 /// The arguments of each of these have a common type.
 const UNIFYING_FUNCTIONS: [&str; 4] = ["coalesce", "nullif", "greatest", "least"];
@@ -29,7 +30,7 @@ const UNIFYING_FUNCTIONS: [&str; 4] = ["coalesce", "nullif", "greatest", "least"
 impl Session {
     /// A parameter keeps the oid 0 if nothing determines its type.
     pub(super) async fn infer_parameters(&mut self, tree: &ast::Statement, oids: &mut [i32]) -> Result<(), PgError> {
-        _ = tree.visit(&mut FromSyntax(oids));
+        _ = tree.walk(&mut FromSyntax(oids));
         if !oids.contains(&0) {
             return Ok(());
         }
@@ -66,7 +67,7 @@ impl Session {
 /// parameter therefore stays text. As a timestamp, it would lose its offset, as in PostgreSQL.
 pub(super) fn keep_offsets(tree: &ast::Statement, oids: &mut [i32], is_binary: impl Fn(usize) -> bool) {
     let mut cast_to = oids.to_vec();
-    _ = tree.visit(&mut FromSyntax(&mut cast_to));
+    _ = tree.walk(&mut FromSyntax(&mut cast_to));
     for (index, oid) in oids.iter_mut().enumerate() {
         if *oid == 0 && cast_to[index] == PgType::Timestamp as i32 && !is_binary(index) {
             *oid = PgType::Text as i32;
@@ -79,7 +80,7 @@ pub(super) fn keep_offsets(tree: &ast::Statement, oids: &mut [i32], is_binary: i
 fn prepare_for_planning(query: &mut ast::Statement, oids: &[i32]) -> BTreeSet<usize> {
     let mut arrays = BTreeSet::new();
     parameters::cast_uuids_to_text(query);
-    _ = ast::visit_expressions_mut(query, |expr| {
+    _ = walk::expressions_mut(query, |expr| {
         if let Some(&oid) = parameters::index(expr).and_then(|index| oids.get(index)).filter(|oid| **oid != 0)
             && let Ok(null) = parameters::literal(oid, None, false)
         {
@@ -272,7 +273,7 @@ mod tests {
     #[test]
     fn a_uuid_parameter_is_text() {
         let (mut tree, mut oids) = (parse("SELECT $1::uuid"), [0]);
-        _ = tree.visit(&mut FromSyntax(&mut oids));
+        _ = tree.walk(&mut FromSyntax(&mut oids));
         parameters::substitute(&mut tree, &[parameters::literal(oids[0], Some(&[0xab; 16]), true).unwrap()]).unwrap();
         assert_eq!(tree.to_string(), "SELECT 'abababab-abab-abab-abab-abababababab'::TEXT");
     }

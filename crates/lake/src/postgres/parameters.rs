@@ -3,10 +3,7 @@
 
 use std::{fmt::Write as _, ops::ControlFlow};
 
-use datafusion::sql::sqlparser::ast::{
-    self, Array, DataType, ExactNumberInfo, Expr, Interval, TimezoneInfo, Value, visit_expressions,
-    visit_expressions_mut,
-};
+use datafusion::sql::sqlparser::ast::{self, Array, DataType, ExactNumberInfo, Expr, Interval, TimezoneInfo, Value};
 use schema::Scalar;
 
 use super::{
@@ -16,6 +13,7 @@ use super::{
     types::{EPOCH_DAYS, EPOCH_MICROS, PgType},
 };
 use crate::rows::decode::parse_hex;
+use crate::sql::walk;
 
 /// The oids of other types whose values are text: `"char"`, `name`, `unknown`, `bpchar` and `varchar`.
 const TEXTS: [i32; 5] = [18, 19, 705, 1042, 1043];
@@ -33,7 +31,7 @@ pub(super) fn index(expr: &Expr) -> Option<usize> {
 
 pub(super) fn count(statement: &ast::Statement) -> usize {
     let mut count = 0;
-    _ = visit_expressions(statement, |expr| {
+    _ = walk::expressions(statement, |expr| {
         count = index(expr).map_or(count, |index| count.max(index + 1));
         ControlFlow::<()>::Continue(())
     });
@@ -42,7 +40,7 @@ pub(super) fn count(statement: &ast::Statement) -> usize {
 
 /// The engine has no type for UUIDs, and columns have them as text.
 pub(super) fn cast_uuids_to_text(statement: &mut ast::Statement) {
-    _ = visit_expressions_mut(statement, |expr| {
+    _ = walk::expressions_mut(statement, |expr| {
         if let Expr::Cast { expr: value, data_type: of @ DataType::Uuid, .. } = expr
             && index(without_parentheses(value)).is_some()
         {
@@ -57,7 +55,7 @@ pub(super) fn substitute(statement: &mut ast::Statement, values: &[Expr]) -> Res
     cast_uuids_to_text(statement);
     let sizes = values.iter().map(|value| value.to_string().len()).collect::<Vec<_>>();
     let mut left = 4 * crate::sql::statement::BYTES_MAX;
-    let done = visit_expressions_mut(statement, |expr| {
+    let done = walk::expressions_mut(statement, |expr| {
         if let Some(index) = index(expr).filter(|index| *index < values.len()) {
             let Some(rest) = left.checked_sub(sizes[index]) else { return ControlFlow::Break(()) };
             (*expr, left) = (values[index].clone(), rest);

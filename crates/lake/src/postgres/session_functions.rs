@@ -11,7 +11,7 @@ use super::{
     session::Session,
     settings::VERSION,
 };
-use crate::sql::DATABASE;
+use crate::sql::{DATABASE, walk};
 
 /// Whether a statement is about to run, or is only being described.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl Session {
         query: &mut ast::Statement,
         purpose: Purpose,
     ) -> Result<(), PgError> {
-        let has_tables = ast::visit_relations(&*query, |_| ControlFlow::Break(())).is_break();
+        let has_tables = walk::relations(&*query, |_| ControlFlow::Break(())).is_break();
         let reads_topics = has_tables && !self.server.catalog.is_about(query);
         if let ast::Statement::Query(query) = query
             && let ast::SetExpr::Select(select) = &mut *query.body
@@ -49,7 +49,7 @@ impl Session {
                 *item = SelectItem::ExprWithAlias { expr, alias };
             }
         }
-        let resolved = ast::visit_expressions_mut(query, |expr| {
+        let resolved = walk::expressions_mut(query, |expr| {
             let call = nodes::as_call(expr);
             match call.map_or(Ok(None), |(name, arguments)| self.session_value(&name, &arguments, reads_topics)) {
                 Ok(Some(value)) => *expr = value,

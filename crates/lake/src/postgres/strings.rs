@@ -19,6 +19,7 @@ use super::{
     nodes,
 };
 use crate::rows::decode::parse_hex;
+use crate::sql::walk;
 
 const LIKE_ESCAPE: &str = "like_escape";
 
@@ -31,7 +32,7 @@ pub(super) fn register(state: &mut SessionState) -> Result<()> {
 }
 
 pub(super) fn rewrite(statement: &mut ast::Statement) {
-    _ = ast::visit_expressions_mut(statement, |expr| {
+    _ = walk::expressions_mut(statement, |expr| {
         match expr {
             Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. } => {
                 if let Some(escape) = escape_char.take() {

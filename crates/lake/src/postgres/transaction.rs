@@ -18,7 +18,7 @@ use super::{
     session::Session,
     settings::{DEFAULT_ISOLATION, ISOLATION, REPEATABLE_READ, Settings},
 };
-use crate::sql::{Snapshot, User, View};
+use crate::sql::{Snapshot, User, View, walk};
 
 /// The current transaction. Outside `BEGIN`, it lasts until the server is ready for the next query.
 #[derive(Default)]
@@ -126,7 +126,7 @@ impl Session {
 /// The topics are in lower case, because names without quotes match in any case.
 fn keyed_views(query: &ast::Statement) -> BTreeSet<(View, String)> {
     let mut views = BTreeSet::new();
-    _ = ast::visit_relations(query, |name| {
+    _ = walk::relations(query, |name| {
         let mut parts = name.0.iter().rev().filter_map(|part| part.as_ident());
         if let (Some(table), Some(schema)) = (parts.next(), parts.next())
             && let Some(view @ (View::Latest | View::Debezium)) = View::of(&schema.value)

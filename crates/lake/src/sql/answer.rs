@@ -33,6 +33,7 @@ use super::{
     statement::{Statement, only_reads},
     topics::Table,
     type_name,
+    walk::Walk as _,
 };
 use crate::rows::declared::Typing;
 
@@ -403,7 +404,7 @@ fn is_function(query: &ast::Statement, name: &str) -> bool {
             }
         }
     }
-    ast::Visit::visit(query, &mut Finder(name)).is_continue()
+    query.walk(&mut Finder(name)).is_continue()
 }
 
 /// A table that is registered in the session, as those of tests are, takes the place of a topic.

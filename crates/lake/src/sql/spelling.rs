@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::{
     ast::{
         self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, LimitClause, SetExpr, TableFactor,
-        VisitMut as _, VisitorMut,
+        VisitorMut,
     },
     dialect::GenericDialect,
     parser::Parser,
@@ -21,9 +21,10 @@ pub(super) use self::{
     selects::{by_name, may_miss},
 };
 use super::Workaround;
+use crate::sql::walk::{self, WalkMut as _};
 
 pub(super) fn respell(statement: &mut ast::Statement) {
-    _ = statement.visit(&mut Speller { depth: 0 });
+    _ = statement.walk_mut(&mut Speller { depth: 0 });
 }
 
 /// Makes an expression the first argument of a function.
@@ -327,7 +328,7 @@ fn name_columns_inside(cte: &mut ast::Cte, is_recursive: bool) {
 /// Within `ARRAY[…]`, the engine forgets the queries of `WITH`.
 fn spell_array(array: &mut Expr) {
     let Expr::Array(ast::Array { elem, .. }) = array else { return };
-    let found = ast::visit_expressions(elem, |expr| match expr {
+    let found = walk::expressions(elem, |expr| match expr {
         Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     });

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use datafusion::sql::{
     parser::{self, CopyToSource, CopyToStatement, DFParserBuilder},
     sqlparser::{
-        ast::{self, Expr, ObjectName, Visit as _, Visitor},
+        ast::{self, Expr, ObjectName, Visitor},
         dialect::{Dialect, PostgreSqlDialect},
         keywords::Keyword,
         tokenizer::{Token, TokenWithSpan, Tokenizer},
@@ -15,7 +15,7 @@ use datafusion::sql::{
 };
 
 use self::dialect::Lenient;
-use super::{SqlError, User, Workaround, quoted};
+use super::{SqlError, User, Workaround, quoted, walk::Walk as _};
 
 /// The size of the text of statements.
 pub(crate) const BYTES_MAX: usize = 1 << 20;
@@ -166,7 +166,7 @@ fn classify(statement: parser::Statement) -> Result<Statement, SqlError> {
         }
         parser::Statement::CreateExternalTable(_) => return Err(only_reads()),
     };
-    if statement.visit(&mut Depth::default()).is_break() {
+    if statement.walk(&mut Depth::default()).is_break() {
         return Err(too_long());
     }
     Ok(match statement {

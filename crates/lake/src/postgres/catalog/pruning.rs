@@ -11,15 +11,16 @@ use datafusion::{
     execution::SessionState,
     sql::sqlparser::ast::{
         self, BinaryOperator, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, ObjectName, Query, Select,
-        SelectItem, SetExpr, SetOperator, TableFactor, TableWithJoins, Value, VisitMut as _, Visitor, VisitorMut,
+        SelectItem, SetExpr, SetOperator, TableFactor, TableWithJoins, Value, Visitor, VisitorMut,
     },
 };
 
 use super::{PG_CATALOG, of_catalog, rewriting::column_name, system::ABSENT_TYPE_KINDS, tables::NULL_ARRAYS};
 use crate::postgres::nodes::{self, name_of};
+use crate::sql::walk::{Walk as _, WalkMut as _};
 
 pub(super) fn prune(statement: &mut ast::Statement, empty_tables: &BTreeSet<&str>, state: &SessionState) {
-    _ = statement.visit(&mut Pruner { empty_tables, state, common_tables: Vec::new() });
+    _ = statement.walk_mut(&mut Pruner { empty_tables, state, common_tables: Vec::new() });
 }
 
 struct Pruner<'a> {
@@ -115,7 +116,7 @@ impl Pruner<'_> {
 
 /// Whether an item of a select list calls an aggregate function, outside its subqueries.
 pub(super) fn aggregates(item: &SelectItem, state: &SessionState) -> bool {
-    ast::Visit::visit(item, &mut AggregateFinder { state, open_queries: 0 }).is_break()
+    item.walk(&mut AggregateFinder { state, open_queries: 0 }).is_break()
 }
 
 struct AggregateFinder<'a> {

@@ -8,13 +8,14 @@ use datafusion::{
     execution::SessionState,
     sql::sqlparser::ast::{
         self, AccessExpr, BinaryOperator, DataType, Expr, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr,
-        TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, UnaryOperator, Value, VisitMut as _, VisitorMut,
+        TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, UnaryOperator, Value, VisitorMut,
     },
 };
 use datafusion_pg_catalog::sql::rules::{self, SqlStatementRewriteRule};
 
 use super::{functions::OidAlias, pruning, system::System};
 use crate::postgres::nodes::{self, name_of};
+use crate::sql::walk::WalkMut as _;
 
 /// The engine rejects columns with equal names. Those get this invisible character and their position as a suffix.
 const DUPLICATE: char = '\u{2063}';
@@ -30,7 +31,7 @@ pub(super) fn rewrite(mut statement: ast::Statement, system: &System, state: &Se
     {
         select.projection.iter_mut().for_each(print_oid_alias);
     }
-    _ = statement.visit(&mut Rewriter { state, open_cases: 0 });
+    _ = statement.walk_mut(&mut Rewriter { state, open_cases: 0 });
     // The library's other rules replace queries by their text, or subqueries by null.
     let of_library: [&dyn SqlStatementRewriteRule; 7] = [
         &rules::AliasDuplicatedProjectionRewrite,

@@ -9,6 +9,7 @@ use datafusion::{
 };
 
 use super::{ARRAY_ARGUMENT, mark};
+use crate::sql::walk;
 
 /// How many of the first arguments of a function are a list and its items. The others are positions or counts.
 pub(super) fn list_and_items(function: &str) -> usize {
@@ -24,7 +25,7 @@ pub(super) fn mark_arguments(statement: &mut ast::Statement, state: &SessionStat
     let mark_argument = |argument: &mut Expr| {
         *argument = mark(std::mem::replace(argument, Expr::value(Value::Null)), ARRAY_ARGUMENT);
     };
-    _ = ast::visit_expressions_mut(statement, |expr| {
+    _ = walk::expressions_mut(statement, |expr| {
         match expr {
             Expr::AnyOp { left, right, .. } | Expr::AllOp { left, right, .. }
                 if !matches!(**right, Expr::Subquery(_)) =>

@@ -13,11 +13,13 @@ use datafusion::{
     arrow::datatypes::{DataType, Field, SchemaRef},
     sql::sqlparser::ast::{
         self, AccessExpr, ExcludeSelectItem, Expr, Ident, JoinConstraint, NamedWindowExpr, ObjectName, ObjectNamePart,
-        SelectItem, SelectItemQualifiedWildcardKind, TableAlias, TableFactor, VisitMut, VisitorMut,
-        WildcardAdditionalOptions, WindowType,
+        SelectItem, SelectItemQualifiedWildcardKind, TableAlias, TableFactor, VisitorMut, WildcardAdditionalOptions,
+        WindowType,
     },
 };
 use options::Dialect;
+
+use crate::sql::walk::{self, WalkMut as _};
 
 /// Marks the parts of `a.b[1].c` as respelled. They are visited again as expressions, but are not all columns.
 const TEMPORARY_QUOTE: char = '\0';
@@ -103,7 +105,7 @@ fn alias_of(factor: &mut TableFactor) -> Option<&mut TableAlias> {
 
 /// Spells each reference to a common table expression like its definition. All other relations are then topics.
 pub(in crate::sql) fn match_relations(statement: &mut ast::Statement, dialect: Dialect) {
-    _ = statement.visit(&mut CommonTables(dialect));
+    _ = statement.walk_mut(&mut CommonTables(dialect));
 }
 
 struct CommonTables(Dialect);
@@ -113,7 +115,7 @@ impl VisitorMut for CommonTables {
 
     fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
         fn respell_references(query: &mut ast::Query, visible: &Spellings) {
-            _ = ast::visit_relations_mut(query, |relation| {
+            _ = walk::relations_mut(query, |relation| {
                 if let [name] = &mut identifiers_of(relation)[..] {
                     visible.respell(name);
                 }
@@ -145,12 +147,12 @@ pub(in crate::sql) fn match_columns(statement: &mut ast::Statement, topics: &[(S
             names.add_nested_fields(field, field.data_type());
         }
     }
-    _ = statement.visit(&mut Definitions(&mut names));
+    _ = statement.walk_mut(&mut Definitions(&mut names));
     if dialect == Dialect::Postgres {
         let aliases = names.columns.aliases.values_mut().chain(names.relations.aliases.values_mut());
         aliases.for_each(|alias| alias.make_ascii_lowercase());
     }
-    _ = statement.visit(&mut names);
+    _ = statement.walk_mut(&mut names);
 }
 
 #[derive(Debug, Default)]

@@ -6,20 +6,20 @@ use std::ops::ControlFlow;
 use datafusion::{
     common::ScalarValue,
     sql::sqlparser::ast::{
-        self, BinaryOperator, DataType, Expr, UnaryOperator, Value, VisitMut as _, VisitorMut, WindowFrameBound,
-        WindowType,
+        self, BinaryOperator, DataType, Expr, UnaryOperator, Value, VisitorMut, WindowFrameBound, WindowType,
     },
 };
 use options::Dialect;
 
 use super::{DOUBLE_LITERAL, mark};
+use crate::sql::walk::WalkMut as _;
 
 /// The most digits of a decimal literal, before and after its point.
 const DIGITS_MAX: usize = 76;
 const SCALE_MAX: usize = 38;
 
 pub(super) fn classify_literals(statement: &mut ast::Statement, dialect: Dialect) {
-    _ = statement.visit(&mut Classifier { dialect });
+    _ = statement.walk_mut(&mut Classifier { dialect });
 }
 
 struct Classifier {

@@ -5,14 +5,14 @@ use std::{collections::HashSet, ops::ControlFlow};
 use datafusion::sql::sqlparser::{
     ast::{
         self, AccessExpr, BinaryOperator, CastKind, DataType, DateTimeField, ExactNumberInfo, Expr, Ident, OrderByKind,
-        SelectItem, SetExpr, TableFactor, TimezoneInfo, TrimWhereField, UnaryOperator, Value, VisitMut as _,
-        VisitorMut,
+        SelectItem, SetExpr, TableFactor, TimezoneInfo, TrimWhereField, UnaryOperator, Value, VisitorMut,
     },
     tokenizer::Span,
 };
 
 use super::{POSTGRES_DIVISION, identifiers::fold};
 use crate::sql::names::{first_select, is_single, meant_by, provisional};
+use crate::sql::walk::{self, WalkMut as _};
 
 /// The name of a column that has no better one.
 const UNNAMED: &str = "?column?";
@@ -111,7 +111,7 @@ pub(in crate::sql) fn rewrite(statement: &mut ast::Statement) {
             }
         }
     }
-    _ = statement.visit(&mut Rewriter);
+    _ = statement.walk_mut(&mut Rewriter);
 }
 
 /// Whether an expression consists of integer literals that PostgreSQL reads as `int`, and DataFusion as `bigint`.
@@ -288,7 +288,7 @@ fn expand_average(expr: &mut Expr) {
         return;
     }
     // The call is copied, so nested averages would make the statement grow exponentially.
-    let nested = ast::visit_expressions(average, |inner| match inner {
+    let nested = walk::expressions(average, |inner| match inner {
         Expr::Function(call) if is_average(call) => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     });

@@ -25,7 +25,7 @@ use datafusion::{
 use super::intervals;
 use crate::{
     rows::columns::UTC,
-    sql::{Workaround, spelling::wrap},
+    sql::{Workaround, spelling::wrap, walk},
 };
 
 /// These would give their result the type of their argument, and so lose digits.
@@ -115,7 +115,7 @@ fn shifted(time: Expr, by: Expr, is_later: bool) -> Expr {
 /// Where two timestamps meet, the engine cuts both to the coarser unit. So none gets a coarser one than the columns.
 /// A function whose result may have a fraction gets a double.
 pub(in crate::sql) fn refine_types(statement: &mut ast::Statement) {
-    _ = ast::visit_expressions_mut(statement, |expr| {
+    _ = walk::expressions_mut(statement, |expr| {
         if may_be_coarse(expr) && Workaround::CoarseTimestamps.is_enabled() {
             wrap(expr, Finer::TIME, []);
         }

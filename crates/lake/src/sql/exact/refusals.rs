@@ -13,7 +13,7 @@ use datafusion::{
         BinaryExpr, Cast, Distinct, Expr, ExprSchemable as _, Join, JoinType, LogicalPlan, Operator, Subquery, TryCast,
         utils::{merge_schema, split_conjunction},
     },
-    sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
+    sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visitor},
 };
 
 use super::{AtZone, frames, ignored, json, patterns, recursion};
@@ -21,6 +21,7 @@ use crate::sql::{
     SqlError, Workaround,
     names::{is_single, meant_by},
     spelling::{by_name, may_miss},
+    walk::Walk as _,
 };
 
 /// What is refused, and what to write in its place.
@@ -31,7 +32,7 @@ fn refused((what, instead): Refusal) -> SqlError {
 }
 
 pub(in crate::sql) fn check_statement(statement: &ast::Statement, state: &SessionState) -> Result<(), SqlError> {
-    statement.visit(&mut Clauses(state)).break_value().map_or(Ok(()), |refusal| Err(refused(refusal)))
+    statement.walk(&mut Clauses(state)).break_value().map_or(Ok(()), |refusal| Err(refused(refusal)))
 }
 
 struct Clauses<'a>(&'a SessionState);

@@ -11,10 +11,10 @@ use datafusion::{
     datasource::{cte_worktable::CteWorkTable, provider_as_source, source_as_provider},
     execution::{SendableRecordBatchStream, TaskContext},
     logical_expr::{Distinct, Expr, LogicalPlan, LogicalPlanBuilder, SubqueryAlias},
-    sql::sqlparser::ast::{self, Visit as _},
+    sql::sqlparser::ast,
 };
 
-use crate::sql::Workaround;
+use crate::sql::{Workaround, walk::Walk as _};
 
 pub(super) mod rows;
 
@@ -52,7 +52,7 @@ impl Shared {
     /// The queries that have to run first, in that order.
     pub(in crate::sql) fn find(statement: &ast::Statement, plan: &LogicalPlan) -> Result<Vec<Definition>> {
         let mut names = Names(Vec::new());
-        _ = statement.visit(&mut names);
+        _ = statement.walk(&mut names);
         let is_explain = matches!(statement, ast::Statement::Explain { .. });
         if names.0.is_empty() || is_explain || !Workaround::RepeatedCte.is_enabled() {
             return Ok(Vec::new());

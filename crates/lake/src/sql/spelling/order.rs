@@ -9,10 +9,11 @@ use datafusion::sql::sqlparser::{
 };
 
 use crate::sql::names::{is_single, meant_by, name_of, private, provisional};
+use crate::sql::walk;
 
 /// The names of the columns in a node.
 pub(super) fn names_in(node: &impl Visit, tables: &[Option<String>], names: &mut BTreeSet<String>) {
-    _ = ast::visit_expressions(node, |expr| {
+    _ = walk::expressions(node, |expr| {
         match expr {
             Expr::Identifier(name) => _ = names.insert(name.value.clone()),
             Expr::CompoundIdentifier(parts) => {

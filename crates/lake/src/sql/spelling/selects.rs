@@ -12,6 +12,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::order::{expr_of, names_in, position};
 use crate::sql::names::{is_single, meant_by, name_of, provisional};
+use crate::sql::walk::{self, WalkMut as _};
 
 fn is_plain_wildcard(item: &SelectItem) -> bool {
     matches!(item, SelectItem::Wildcard(options) if options.to_string().is_empty())
@@ -70,7 +71,7 @@ pub(super) fn resolve_windows(select: &mut Select, order: Option<&mut ast::Order
         return;
     }
     fn each(node: &mut impl VisitMut, resolve: &impl Fn(&mut WindowType)) {
-        _ = ast::visit_expressions_mut(node, |expr| {
+        _ = walk::expressions_mut(node, |expr| {
             if let Expr::Function(ast::Function { over: Some(window), .. }) = expr {
                 resolve(window);
             }
@@ -179,7 +180,7 @@ pub(super) fn qualify_keys(select: &mut Select) {
         let table = name_of_table(table).as_ref().and_then(last);
         tables.extend(keys.iter().filter_map(|key| Some((last(key)?.value, table.clone()?))));
     }
-    _ = select.selection.visit(&mut Keys { tables, depth: 0 });
+    _ = select.selection.walk_mut(&mut Keys { tables, depth: 0 });
 }
 
 /// `customer.name` is called `name`, also for `ORDER BY` and for a query around this one.
