@@ -369,10 +369,18 @@ impl Cluster {
         if let Some(topic) = self.state().topics.get(name) {
             return Ok(topic.clone());
         }
-        let mut retry = self.retry();
+        let (mut retry, mut last_code) = (self.retry(), None);
         loop {
+            let previous_code = last_code.take();
             let metadata = match self.metadata(Some(&[name]), create).await {
                 Err(error) if error.is_retriable() && retry.again().await => continue,
+                // One slow response at the deadline must not hide why all earlier attempts failed.
+                Err(error)
+                    if error.is_retriable()
+                        && let Some(code) = previous_code =>
+                {
+                    return Err(ClusterError::Topic { topic: name.to_owned(), code });
+                }
                 metadata => metadata?,
             };
             let Some(topic) = metadata.topics.into_iter().find(|topic| topic.name == name) else {
@@ -393,6 +401,7 @@ impl Cluster {
                     code => Err(ClusterError::Topic { topic: topic.name, code }),
                 };
             }
+            last_code = Some(topic.error).filter(|code| !code.is_none());
         }
     }
 
@@ -606,7 +615,41 @@ fn leader_in(topic: &Topic, of: &TopicPartition) -> Result<BrokerId, ClusterErro
 
 #[cfg(test)]
 mod tests {
+    use protocol::{
+        api::ApiKey,
+        messages::metadata::{MetadataResponse, MetadataResponseBroker, MetadataResponseTopic},
+    };
+
     use super::*;
+    use crate::connection::tests::{frame_of, serve, versions_answer};
+
+    #[tokio::test]
+    async fn a_failure_of_the_last_attempt_does_not_hide_that_a_topic_is_missing() {
+        const RETRY_FOR: Duration = Duration::from_millis(300);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, mut has_reported) = (listener.local_addr().unwrap(), false);
+        serve(listener, move |header, body| {
+            let (version, id) = (header.api_version, header.correlation_id);
+            if header.api_key == ApiKey::API_VERSIONS {
+                return Some(versions_answer(version, id, ErrorCode::NONE, &[(ApiKey::METADATA, 4, 4)]));
+            }
+            if has_reported {
+                std::thread::sleep(RETRY_FOR);
+                return None;
+            }
+            // The request begins with its number of topics.
+            has_reported = body.take(4).unwrap() != [0; 4];
+            let (host, port) = ("127.0.0.1".into(), address.port().into());
+            let brokers = vec![MetadataResponseBroker { host, port, ..Default::default() }];
+            let (name, error_code) = (Some("orders".into()), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            let topics = vec![MetadataResponseTopic { name, error_code, ..Default::default() }];
+            Some(frame_of(ApiKey::METADATA, version, id, &MetadataResponse { brokers, topics, ..Default::default() }))
+        });
+        let mut options = ClusterOptions::bootstrap(&address.to_string()).unwrap();
+        options.retry_for = RETRY_FOR;
+        let error = Cluster::connect(options).await.unwrap().topic("orders", true).await.unwrap_err();
+        assert!(matches!(error, ClusterError::Topic { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }), "{error}");
+    }
 
     #[tokio::test(start_paused = true)]
     async fn trying_again_takes_longer_each_time_and_ends() {
