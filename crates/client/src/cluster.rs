@@ -374,7 +374,7 @@ impl Cluster {
             let previous_code = last_code.take();
             let metadata = match self.metadata(Some(&[name]), create).await {
                 Err(error) if error.is_retriable() && retry.again().await => continue,
-                // One slow response at the deadline must not hide why all earlier attempts failed.
+                // One slow response at the deadline must not hide why the previous attempt failed.
                 Err(error)
                     if error.is_retriable()
                         && let Some(code) = previous_code =>
