@@ -42,12 +42,45 @@ pub(crate) struct EpochTrust {
     /// From here on, each batch has exactly the recorded epoch. The entries below may come from a file without a
     /// checksum.
     pub(crate) exact_from: Offset,
+    /// The start and end of offsets in which unrecorded epochs may begin, because they were a hole before any file had
+    /// their epochs. Neither of the above holds there until the hole is repaired.
+    pub(crate) unrecorded: Option<(Offset, Offset)>,
 }
 
 impl EpochTrust {
-    /// Allows for unrecorded epochs below `offset`.
-    pub(crate) fn doubt_below(&mut self, offset: Offset) {
-        *self = Self { bounded_from: self.bounded_from.max(offset), exact_from: self.exact_from.max(offset) };
+    /// Trusts the epochs from `offset` on.
+    pub(crate) fn starting_at(offset: Offset) -> Self {
+        Self { bounded_from: offset, exact_from: offset, unrecorded: None }
+    }
+
+    /// Allows for unrecorded epochs among `offsets`.
+    pub(crate) fn doubt(&mut self, offsets: OffsetRange) {
+        let (start, end) = self.unrecorded.unwrap_or((offsets.start, offsets.end));
+        self.unrecorded = Some((start.min(offsets.start), end.max(offsets.end)));
+    }
+
+    /// Trusts the epochs of all batches that are appended at `end` or later.
+    pub(crate) fn limit_to(&mut self, end: Offset) {
+        (self.bounded_from, self.exact_from) = (self.bounded_from.min(end), self.exact_from.min(end));
+        self.unrecorded = self.unrecorded.map(|(from, to)| (from, to.min(end))).filter(|(from, to)| from < to);
+    }
+
+    /// The same without [`unrecorded`](Self::unrecorded), which earlier releases do not know.
+    pub(crate) fn widened(self) -> Self {
+        let end = self.unrecorded.map_or(Offset::ZERO, |(_, end)| end);
+        Self { bounded_from: self.bounded_from.max(end), exact_from: self.exact_from.max(end), unrecorded: None }
+    }
+
+    pub(crate) fn is_exact(self, offset: Offset) -> bool {
+        offset >= self.exact_from && !self.is_unrecorded(offset)
+    }
+
+    fn is_bounded(self, offset: Offset) -> bool {
+        offset >= self.bounded_from && !self.is_unrecorded(offset)
+    }
+
+    fn is_unrecorded(self, offset: Offset) -> bool {
+        self.unrecorded.is_some_and(|(start, end)| (start..end).contains(&offset))
     }
 }
 
@@ -79,9 +112,9 @@ impl EpochCheck {
     #[must_use]
     pub fn allows(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
         match self.recorded(offset) {
-            Some(recorded) if offset >= self.trust.exact_from => epoch == recorded,
+            Some(recorded) if self.trust.is_exact(offset) => epoch == recorded,
             _ => {
-                let slack = if offset < self.trust.bounded_from { LOWERED_MAX } else { 0 };
+                let slack = if self.trust.is_bounded(offset) { 0 } else { LOWERED_MAX };
                 epoch >= LeaderEpoch::NONE && self.latest.is_none_or(|latest| epoch.0 <= latest.0.saturating_add(slack))
             }
         }

@@ -262,7 +262,7 @@ impl Log {
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         self.purged = self.purged.min(self.end);
         if self.epochs.latest().is_some_and(|latest| latest > epoch) {
-            self.epoch_trust = EpochTrust { bounded_from: self.end, exact_from: self.end };
+            self.epoch_trust = EpochTrust::starting_at(self.end);
         }
         if self.epochs.latest() != Some(epoch) && self.epochs.assign(epoch, self.end) {
             self.sync.epoch_begun = true;

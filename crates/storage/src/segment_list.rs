@@ -13,6 +13,8 @@
 //! hole 9223372036854775807 0 0 0 0 cleaned <offset>   how far these segments are compacted
 //! hole 9223372036854775807 0 0 0 0 unverified <start> a log start that may hide a loss
 //! hole 9223372036854775807 0 0 0 0 truncated <count>  how often the log was truncated
+//! hole 9223372036854775807 0 0 0 0 trust <bounded from> <exact from> <from> <to>
+//!                                                     replaces the first two numbers of `epochs`, except in that range
 //! stale <from offset> <to offset>                     transaction state that has to be rebuilt
 //! end <checksum of everything above>
 //! ```
@@ -157,7 +159,8 @@ impl Listed {
     fn to_bytes(&self, generation: Uuid) -> Vec<u8> {
         let Self { first, sealed_to, purged, epoch_trust, .. } = self;
         let mut text = format!("milena.segments 1 {generation} {first} {sealed_to} {purged}\n");
-        _ = write!(text, "epochs {} {}", epoch_trust.bounded_from, epoch_trust.exact_from);
+        let widened = epoch_trust.widened();
+        _ = write!(text, "epochs {} {}", widened.bounded_from, widened.exact_from);
         self.epochs.entries().iter().for_each(|entry| _ = write!(text, " {}:{}", entry.epoch, entry.start));
         let sealed = self.segments.iter().map(|(base, seal)| ("segment", base, seal));
         let active = self.active.iter().map(|(base, seal)| ("active", base, seal));
@@ -189,6 +192,9 @@ impl Listed {
         if self.truncations > 0 {
             _ = write!(text, "\n{EXTENSION_PREFIX}truncated {}", self.truncations);
         }
+        if let EpochTrust { bounded_from, exact_from, unrecorded: Some((from, to)) } = epoch_trust {
+            _ = write!(text, "\n{EXTENSION_PREFIX}trust {bounded_from} {exact_from} {from} {to}");
+        }
         if let Some(stale) = &self.stale {
             _ = write!(text, "\nstale {} {}", stale.start, stale.end);
         }
@@ -213,7 +219,7 @@ impl Listed {
                     listed.purged = offset(purged)?;
                 }
                 ["epochs", bounded, exact, ref entries @ ..] => {
-                    listed.epoch_trust = EpochTrust { bounded_from: offset(bounded)?, exact_from: offset(exact)? };
+                    listed.epoch_trust = parse_trust(bounded, exact, None)?;
                     for entry in entries {
                         let (epoch, start) = entry.split_once(':')?;
                         listed.epochs.assign(LeaderEpoch(epoch.parse().ok()?), offset(start)?);
@@ -229,6 +235,9 @@ impl Listed {
                 ["cleaned", to] => listed.cleaned = Some(offset(to)?),
                 ["unverified", start] => listed.unverified_start = Some(offset(start)?),
                 ["truncated", count] => listed.truncations = count.parse().ok()?,
+                ["trust", bounded, exact, from, to] => {
+                    listed.epoch_trust = parse_trust(bounded, exact, Some((offset(from)?, offset(to)?)))?;
+                }
                 ["stale", from, to] => listed.stale = Some(offset(from)?..offset(to)?),
                 ["old", base, ref seal @ ..] => _ = listed.swap.old.insert(offset(base)?, parse_seal(seal)?),
                 ["new", base, ref seal @ ..] => _ = listed.swap.new.insert(offset(base)?, parse_seal(seal)?),
@@ -242,6 +251,10 @@ impl Listed {
 
 fn offset(word: &str) -> Option<Offset> {
     word.parse().ok().filter(|offset| *offset >= 0).map(Offset)
+}
+
+fn parse_trust(bounded: &str, exact: &str, unrecorded: Option<(Offset, Offset)>) -> Option<EpochTrust> {
+    Some(EpochTrust { bounded_from: offset(bounded)?, exact_from: offset(exact)?, unrecorded })
 }
 
 /// A plus sign before an index checksum records the [`Layout`]. The previous release accepts the sign and drops it, so
@@ -546,6 +559,7 @@ mod tests {
             stale: Some(Offset(11)..Offset(i64::MAX)),
             ..Listed::default()
         };
+        listed.epoch_trust.doubt(Offset(11)..Offset(13));
         listed.epochs.assign(LeaderEpoch(3), Offset(0));
         for (base, checksums) in [(0, Some(checksums)), (10, None), (20, None)] {
             listed.add(Offset(base), seal(base + 10, checksums));

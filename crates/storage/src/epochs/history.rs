@@ -51,12 +51,14 @@ impl EpochHistory {
     }
 
     pub(crate) fn exact_epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.epochs.epoch_of(offset).filter(|_| offset >= self.trust.exact_from)
+        self.epochs.epoch_of(offset).filter(|_| self.trust.is_exact(offset))
     }
 
-    /// `<bounded from>,<exact from>,<from>,<epoch>@<start>,…`: the part from the offset `from` on.
+    /// `<bounded from>,<exact from>,[<start>..<end>,]<from>,<epoch>@<start>,…`: the part from the offset `from` on.
     pub(crate) fn text_from(&self, from: Offset) -> String {
-        let mut text = format!("{},{},{from}", self.trust.bounded_from, self.trust.exact_from);
+        let EpochTrust { bounded_from, exact_from, unrecorded } = self.trust;
+        let unrecorded = unrecorded.map(|(start, end)| format!("{start}..{end},")).unwrap_or_default();
+        let mut text = format!("{bounded_from},{exact_from},{unrecorded}{from}");
         for entry in self.epochs.entries().iter().filter(|entry| entry.start >= from) {
             _ = write!(text, ",{}@{}", entry.epoch, entry.start);
         }
@@ -70,8 +72,13 @@ impl EpochHistory {
             let (epoch, start) = word.split_once('@')?;
             Some(EpochEntry { epoch: LeaderEpoch(epoch.parse().ok()?), start: offset(start)? })
         };
-        let mut words = text.split(',');
-        self.trust = EpochTrust { bounded_from: offset(words.next()?)?, exact_from: offset(words.next()?)? };
+        let mut words = text.split(',').peekable();
+        let (bounded_from, exact_from) = (offset(words.next()?)?, offset(words.next()?)?);
+        let unrecorded = match words.next_if(|word| word.contains("..")).and_then(|word| word.split_once("..")) {
+            Some((start, end)) => Some((offset(start)?, offset(end)?)),
+            None => None,
+        };
+        self.trust = EpochTrust { bounded_from, exact_from, unrecorded };
         let from = offset(words.next()?)?;
         self.epochs.replace_from(from, words.map(entry).collect::<Option<Vec<_>>>()?);
         Some(())

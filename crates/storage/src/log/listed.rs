@@ -64,7 +64,7 @@ impl Log {
         listing: &mut Listing,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<Expectation, DiskError> {
-        self.epoch_trust = EpochTrust { bounded_from: Offset(i64::MAX), exact_from: Offset(i64::MAX) };
+        self.epoch_trust = EpochTrust::starting_at(Offset(i64::MAX));
         if is_metadata(&self.partition) {
             return Ok(Expectation::default());
         }
@@ -257,9 +257,7 @@ impl Log {
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<(), DiskError> {
         let Expectation { mut listed, saved, restored_to, is_complete, .. } = expected;
-        let EpochTrust { bounded_from, exact_from } = self.epoch_trust;
-        self.epoch_trust =
-            EpochTrust { bounded_from: bounded_from.min(self.end), exact_from: exact_from.min(self.end) };
+        self.epoch_trust.limit_to(self.end);
         if is_metadata(&self.partition) {
             return Ok(());
         }
@@ -308,11 +306,8 @@ impl Log {
             }
         }
         listed.holes = self.holes().collect();
-        if let Some(end) =
-            listed.holes.last().map(|(_, hole)| hole.offsets.end).filter(|end| *end > input.recovery_point)
-        {
-            // Epochs may have begun in that hole, before any file had them.
-            self.epoch_trust.doubt_below(end);
+        for (_, hole) in listed.holes.iter().filter(|(_, hole)| hole.offsets.end > input.recovery_point) {
+            self.epoch_trust.doubt(hole.offsets.start.max(input.recovery_point)..hole.offsets.end);
             self.sync.epochs_changed = true;
         }
         if saved.is_none() {

@@ -407,6 +407,9 @@ impl Log {
                 self.sync.epochs_changed |= self.epochs.insert(*epoch, *offset);
             }
             self.sync.epochs_changed |= self.epochs.truncate_start(self.start);
+            if self.holes().next().is_none() {
+                self.sync.epochs_changed |= self.epoch_trust.unrecorded.take().is_some();
+            }
             if repair.local.is_none() {
                 self.moving.cut(offsets.start);
             }

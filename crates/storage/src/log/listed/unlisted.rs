@@ -35,8 +35,8 @@ impl Log {
             && input.recovery_point < next
             && self.shared.disk.size(&Kind::Log.path(&self.dir, oldest))? == 0
         {
+            self.epoch_trust.doubt(input.recovery_point..next);
             input.recovery_point = next;
-            self.epoch_trust.doubt_below(next);
         }
         Ok(())
     }

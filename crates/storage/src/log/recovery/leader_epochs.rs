@@ -62,7 +62,7 @@ impl Log {
             _ if predates_truncation => false,
             _ if list.sealed_to > input.recovery_point => true,
             Some(last) => {
-                last.start < list.epoch_trust.exact_from
+                !list.epoch_trust.is_exact(last.start)
                     || list.epochs.epoch_of(last.start).is_none_or(|epoch| epoch == last.epoch)
             }
             None => !is_incomplete,
@@ -74,7 +74,7 @@ impl Log {
         let Some(EpochHistory { epochs, trust }) = history else {
             if bounds.is_some() && !input.clean {
                 // Recovery reads every batch above the recovery point.
-                self.epoch_trust = EpochTrust { bounded_from: input.recovery_point, exact_from: input.recovery_point };
+                self.epoch_trust = EpochTrust::starting_at(input.recovery_point);
             }
             return EpochConflict { is_divergent: predates_truncation, ..EpochConflict::default() };
         };

@@ -4,7 +4,7 @@ use protocol::records::batch::patch_placement;
 
 use super::{
     lost_files::{accept, segment_name},
-    repair::{append_rounds, compact, config, content, filled, repair},
+    repair::{NOTHING, append_rounds, compact, config, content, filled, repair},
     segment_list::{delete_segment, holes, open_replicated},
     *,
 };
@@ -288,4 +288,33 @@ fn an_unverifiable_end_is_removed_wherever_the_recovery_point_is() {
         let end = Some(emptied.unwrap_or(recovery_point)).filter(|end| *end > 1).unwrap_or_default();
         assert_eq!(log.end(), Offset(end), "{recovery_point} {emptied:?}");
     }
+}
+
+#[test]
+fn a_hole_above_the_recovery_point_leaves_the_other_epochs_verified() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config) = (Node::new(&disk), LogConfig::default());
+    let (mut log, size) = (node.open(config), batch(1).len());
+    fetch(&mut log, &[1, 2]);
+    save_recovery_point(&node);
+    for epoch in [2, 3, 4, 4] {
+        let mut bytes = batch(1);
+        patch_placement(&mut bytes, log.end(), LeaderEpoch(epoch));
+        log.append_placed(&bytes, NOW).unwrap();
+    }
+    let before = content(&node, &mut log);
+    drop(log);
+    let path = node.path(&segment_name(Offset::ZERO));
+    // The only batch of an epoch that no file has recorded.
+    disk.flip_bit(&path, 3 * size + 70, 0);
+    let log = open_replicated(&mut node, config);
+    node.stop(log);
+
+    disk.flip_bit(&path, 15, 0);
+    let mut log = open_replicated(&mut node, config);
+    content(&node, &mut log);
+    assert_eq!(holes(&log), [(Offset(0), Offset(1)), (Offset(3), Offset(4))]);
+    repair(&mut log, &before.batches, &NOTHING, false);
+    assert_eq!(content(&node, &mut log), before);
+    assert_eq!(log.epoch_trust, Default::default());
 }
