@@ -129,6 +129,8 @@ pub struct Log {
     end: Offset,
     epochs: LeaderEpochs,
     epoch_trust: EpochTrust,
+    /// From here on, batches were appended without offset gaps.
+    gapless_from: Offset,
     /// Where the records begin that were appended since the second last call of [`Log::age_tail`], and since the last.
     fresh_from: [Offset; 2],
     /// See [`Log::purged`].

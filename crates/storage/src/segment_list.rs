@@ -11,6 +11,7 @@
 //! hole <base> <from byte> <to byte> <from offset> <to offset> [replaced]
 //! hole 9223372036854775807 0 0 0 0 old|new <base> …   a segment on either side of a swap in progress
 //! hole 9223372036854775807 0 0 0 0 cleaned <offset>   how far these segments are compacted
+//! hole 9223372036854775807 0 0 0 0 gapless <offset>   no gap begins between here and the recovery point
 //! hole 9223372036854775807 0 0 0 0 unverified <start> a log start that may hide a loss
 //! hole 9223372036854775807 0 0 0 0 truncated <count>  how often the log was truncated
 //! hole 9223372036854775807 0 0 0 0 trust <bounded from> <exact from> <from> <to>
@@ -74,6 +75,9 @@ pub(crate) struct Listed {
     pub(crate) purged: Offset,
     /// See [`Log::first_dirty`](crate::Log::first_dirty). Unlike the checkpoint, it is restored along with a backup.
     pub(crate) cleaned: Option<Offset>,
+    /// No unsealed segment has a gap between this offset and the recovery point. The list is saved before the recovery
+    /// point passes a new gap, so recovery can verify the offsets after the last index entry.
+    pub(crate) gapless_from: Option<Offset>,
     /// See [`Log::verified_start`](crate::Log::verified_start).
     pub(crate) unverified_start: Option<Offset>,
     /// See [`ListBounds::truncations`].
@@ -149,7 +153,7 @@ impl Listed {
         let unsealed = self.segments.iter().find(|(_, seal)| seal.next > to).map_or(to, |(base, _)| to.min(*base));
         self.segments.retain(|base, _| *base < unsealed);
         self.holes.retain(|(_, hole)| hole.offsets.start < to);
-        self.active = None;
+        (self.active, self.gapless_from) = (None, None);
         self.truncations += 1;
         self.sealed_to = self.sealed_to.min(unsealed).max(self.first);
         self.purged = self.purged.min(to);
@@ -185,6 +189,9 @@ impl Listed {
         }
         if let Some(cleaned) = self.cleaned {
             _ = write!(text, "\n{EXTENSION_PREFIX}cleaned {cleaned}");
+        }
+        if let Some(from) = self.gapless_from {
+            _ = write!(text, "\n{EXTENSION_PREFIX}gapless {from}");
         }
         if let Some(start) = self.unverified_start {
             _ = write!(text, "\n{EXTENSION_PREFIX}unverified {start}");
@@ -233,6 +240,7 @@ impl Listed {
                     listed.holes.push((offset(base)?, Hole { positions, offsets, flaw }));
                 }
                 ["cleaned", to] => listed.cleaned = Some(offset(to)?),
+                ["gapless", from] => listed.gapless_from = Some(offset(from)?),
                 ["unverified", start] => listed.unverified_start = Some(offset(start)?),
                 ["truncated", count] => listed.truncations = count.parse().ok()?,
                 ["trust", bounded, exact, from, to] => {
@@ -551,6 +559,7 @@ mod tests {
         let mut listed = Listed {
             purged: Offset(15),
             cleaned: Some(Offset(20)),
+            gapless_from: Some(Offset(31)),
             active: Some((
                 Offset(30),
                 seal(33, Some(Checksums { digest: None, largest: None, layout: Layout::Contiguous, ..checksums })),

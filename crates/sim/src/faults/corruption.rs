@@ -149,8 +149,7 @@ impl World {
             |batch: &Batch| overlap(&written, &(batch.bytes.start..batch.bytes.start + BASE_OFFSET.end));
         let moves_batch =
             matches!(harm, Harm::Flip { .. } | Harm::Zero(_)) && segment.batches.iter().any(hits_base_offset);
-        if moves_batch && replica.unlisted.contains(&segment.file.inode) || joins_moved_neighbor(segment, batch, &harm)
-        {
+        if moves_batch && replica.unlisted.contains(&segment.file.inode) {
             return;
         }
         if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
@@ -339,19 +338,6 @@ fn hole_around(replica: &Replica, segment: &Segment, lost: &[Range<usize>]) -> O
     let before = replica.intact().map(|batch| batch.offsets.end).rfind(|end| *end <= first.offsets.start);
     let after = replica.intact().map(|batch| batch.offsets.start).find(|start| *start >= last.offsets.end);
     Some(before.unwrap_or(replica.segments[0].base)..after.unwrap_or(last.offsets.end))
-}
-
-/// Whether a flip would move a batch exactly as far as an earlier one has moved its neighbor. The two would confirm
-/// each other, and after a crash they could pass for unsynced batches, which nothing else verifies.
-fn joins_moved_neighbor(segment: &Segment, batch: &Batch, harm: &Harm) -> bool {
-    let &Harm::Flip { byte, bit } = harm else { return false };
-    let Some(significance) = (batch.bytes.start + BASE_OFFSET.end).checked_sub(byte + 1) else { return false };
-    let start = batch.offsets.start ^ (1 << (8 * significance + usize::from(bit)));
-    let end = start.wrapping_add(batch.offsets.end - batch.offsets.start);
-    segment.batches.iter().any(|other| {
-        (other.bytes.end, other.offsets.end) == (batch.bytes.start, start)
-            || (other.bytes.start, other.offsets.start) == (batch.bytes.end, end)
-    })
 }
 
 /// A fault that hits this batch, and perhaps others.

@@ -553,6 +553,9 @@ impl Log {
         written.map_err(|error| self.shared.refusal(&error))?;
         active.touched = now;
         for batch in &group.batches {
+            if batch.header.base_offset > self.end {
+                (self.gapless_from, self.sync.list_changed) = (batch.header.base_offset, true);
+            }
             active.note(&batch.header, self.config.index_interval_bytes);
             if let Some(aborted) = self.producers.apply(&batch.header, batch.marker) {
                 active.note_aborted(aborted);

@@ -126,6 +126,8 @@ impl Log {
         if listed.epochs.latest().is_some() {
             (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         }
+        // Compaction does not update it for the sealed segments.
+        listed.gapless_from = listed.gapless_from.map(|from| from.max(listed.sealed_to)).filter(|_| !is_deferred);
         if is_deferred {
             (listed.active, listed.purged) = (None, listed.purged.max(purged));
             (listed.cleaned, expected.is_complete) = (None, false);
@@ -295,6 +297,11 @@ impl Log {
             }
         }
         let sealed_to = saved.as_ref().map_or(listed.sealed_to, |saved| saved.sealed_to);
+        if self.gapless_from > self.end || active.base < listed.sealed_to || active.is_damaged() {
+            self.gapless_from = self.gapless_tail();
+        }
+        // A log of an earlier release gets this line with its next list. A first start stays cheap that way.
+        listed.gapless_from = listed.gapless_from.and(Some(self.gapless_from));
         listed.forget(&(active.base..Offset(i64::MAX)));
         listed.sealed_to = listed.sealed_to.min(active.base);
         let must_save = sealed_to > listed.sealed_to || restored_to.is_some() || input.is_shortened;
@@ -411,6 +418,7 @@ impl Log {
             list: Arc::clone(&self.list),
             segments: self.segments.first()?.base..self.segments.last()?.base,
             purged: self.purged,
+            gapless_from: self.gapless_from,
             unverified_start: self.unverified_start,
             cleaned: Some(self.first_dirty())
                 .filter(|to| *to > self.start && *to >= self.purged && self.future.is_none()),
@@ -479,6 +487,7 @@ pub(super) struct ListSync {
     /// From the base offset of the first segment to that of the active one.
     segments: OffsetRange,
     purged: Offset,
+    gapless_from: Offset,
     unverified_start: Option<Offset>,
     /// For a list that has no such offset yet, because the log was copied or moved here.
     cleaned: Option<Offset>,
@@ -513,6 +522,7 @@ impl ListSync {
         listed.sealed_to = listed.sealed_to.max(self.segments.end);
         listed.purged = listed.purged.max(self.purged);
         listed.cleaned = listed.cleaned.or(self.cleaned);
+        listed.gapless_from = Some(self.gapless_from.max(listed.sealed_to));
         listed.unverified_start = self.unverified_start;
         (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         listed.stale = union(listed.stale.take(), self.stale.clone());

@@ -164,6 +164,7 @@ impl Log {
             end: start,
             epochs: LeaderEpochs::default(),
             epoch_trust: EpochTrust::default(),
+            gapless_from: start,
             fresh_from: [start; 2],
             purged: Offset::ZERO,
             stale: Default::default(),
@@ -232,6 +233,7 @@ impl Log {
             return Ok(self.remove_legacy_files(&listing)?);
         };
         let stored_epochs = self.epochs.clone();
+        self.gapless_from = expected.listed.gapless_from.unwrap_or(Offset(i64::MAX));
         let loaded = self.load_segments(input, &listing.bases, &expected.listed, warnings)?;
         if !is_metadata(&self.partition) {
             self.complete_epochs(stored_epochs, input)?;
@@ -543,6 +545,7 @@ impl Log {
             gaps: self.may_have_gaps(),
             // Another program may have left gaps.
             contiguous: input.lineage.is_some() && !self.may_have_gaps(),
+            gapless_from: self.gapless_from,
             reaches_mark: input.lineage.is_some(),
             is_truncated: false,
         };
@@ -591,6 +594,9 @@ impl Log {
                     if self.epochs.epoch_of(base).is_some_and(|known| known != epoch) {
                         self.epoch_trust.exact_from = self.epoch_trust.exact_from.max(header.next_offset());
                     }
+                    if base > end {
+                        self.gapless_from = self.gapless_from.max(base);
+                    }
                     segment.note(header, self.config.index_interval_bytes);
                     self.shared.recovered.add(found.end() - looked_at);
                     (looked_at, end) = (found.end(), header.next_offset());
@@ -622,6 +628,13 @@ impl Log {
     /// Whether compaction may have removed batches from the middle.
     pub(super) fn may_have_gaps(&self) -> bool {
         self.config.compact || self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).is_some()
+    }
+
+    /// What the active segment's index shows about [`gapless_from`](Self::gapless_from).
+    pub(super) fn gapless_tail(&self) -> Offset {
+        let active =
+            self.segments.last().filter(|active| active.layout() == Layout::Contiguous && !active.is_damaged());
+        active.map_or(self.end, |active| active.base)
     }
 
     /// Loads the index of the active segment from its files; `None` if they do not fit the log.
@@ -713,6 +726,7 @@ impl Log {
             segment = old;
         }
         self.segments.push(segment);
+        (self.gapless_from, self.sync.list_changed) = (self.gapless_tail(), true);
         if bugs::on("cut-log-keeps-transactions") {
             return Ok(());
         }

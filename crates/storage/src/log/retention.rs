@@ -460,7 +460,7 @@ impl Log {
             self.remove_active()?;
         }
         (self.start, self.end) = (at, if bugs::on("emptied-log-keeps-end") { self.end } else { at });
-        (self.sync.durable, self.sync.journaled) = (at, at);
+        (self.sync.durable, self.sync.journaled, self.gapless_from) = (at, at, at);
         self.producers = ProducerStates::default();
         self.epochs.truncate_end(Offset::ZERO);
         self.shared.forget_epochs(&self.partition);

@@ -71,6 +71,8 @@ pub(crate) struct Expected {
     pub(crate) gaps: bool,
     /// Whether batches above the mark follow each other without gaps.
     pub(crate) contiguous: bool,
+    /// No gap begins between this offset and the mark, even where the index cannot show that.
+    pub(crate) gapless_from: Offset,
     /// Whether a batch ends at the mark even if there are gaps, as in every log that Milena has written.
     pub(crate) reaches_mark: bool,
     /// Whether the file is shorter than it was, so that its end is no anchor.
@@ -90,6 +92,7 @@ impl Expected {
             checked_from: Offset::ZERO,
             gaps,
             contiguous: false,
+            gapless_from: Offset(i64::MAX),
             reaches_mark: false,
             is_truncated: false,
         }
@@ -342,6 +345,11 @@ impl<'a> Chain<'a> {
         Ok(anchor.map(|anchor| anchor.position == found.position && anchor.next == found.header.next_offset()))
     }
 
+    /// Whether a gap without anchors may lie between the offset `from` and `found`.
+    fn may_have_unrecorded_gap(&self, from: Offset, found: &Found) -> bool {
+        from < self.known.gapless_from && self.anchors.layout_at(found.position) == Layout::Unknown
+    }
+
     /// Verifies the offsets of the batch that follows the last link.
     fn is_placed(&mut self, found: &Found) -> Result<bool, DiskError> {
         let (header, Expected { mark, gaps, contiguous, reaches_mark, .. }) = (&found.header, self.known);
@@ -356,7 +364,7 @@ impl<'a> Chain<'a> {
             Some(matches) => matches,
             None if header.base_offset == self.next => true,
             None if self.next >= mark || !self.needs_anchors => !contiguous,
-            None => self.anchors.layout_at(found.position) == Layout::Unknown && self.is_ordered_from(found)?,
+            None => self.may_have_unrecorded_gap(self.next, found) && self.is_ordered_from(found)?,
         })
     }
 

@@ -239,3 +239,27 @@ fn the_digest_anchors_the_batches_around_corrupt_records_if_the_index_is_lost() 
         assert_eq!(served(&node, &mut log), expected);
     }
 }
+
+#[test]
+fn two_moved_batches_do_not_confirm_each_other_after_a_crash() {
+    // The batches after the last gap have no anchors.
+    for offsets in [[0, 1, 2, 3, 4, 5], [0, 1, 3, 4, 5, 6]] {
+        let bits = (0..4).flat_map(|first| (0..8).map(move |second| (first, second)));
+        for (batch, bits) in (0..5).flat_map(|batch| bits.clone().map(move |bits| (batch, bits))) {
+            let disk = FaultDisk::new(1);
+            let (mut node, config) = (Node::new(&disk), LogConfig { compact: true, ..LogConfig::default() });
+            let mut log = node.open(config);
+            offsets.into_iter().for_each(|offset| append_at(&mut log, offset));
+            sync(&mut log, SyncScope::Records);
+            node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+            let before = content(&node, &mut log);
+            drop(log);
+            let size = before.batches[0].1.len();
+            disk.flip_bit(&node.path(FILE), batch * size + 7, bits.0);
+            disk.flip_bit(&node.path(FILE), (batch + 1) * size + 7, bits.1);
+            let mut log = node.open(config);
+            let case = format!("{offsets:?}, batch {batch}, bits {bits:?}");
+            assert_no_silent_change(&before, &content(&node, &mut log), &case);
+        }
+    }
+}

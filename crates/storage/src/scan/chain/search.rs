@@ -82,7 +82,7 @@ impl Chain<'_> {
                 // Without an index, the order would be all that verifies this gap if the batches before were intact.
                 let is_unrecorded_gap = self.known.gaps
                     && (next.plus(1)..self.known.mark).contains(&found.header.base_offset)
-                    && self.anchors.layout_at(found.position) == Layout::Unknown;
+                    && self.may_have_unrecorded_gap(next, &found);
                 let is_ordered = self.ordered.is_some_and(|run| run.is_anchored && found.position <= run.last.position)
                     || is_unrecorded_gap && self.is_ordered_from(&found)?;
                 let may_skip = is_ordered || from.next >= self.known.mark && !self.known.contiguous;
