@@ -300,7 +300,7 @@ impl Log {
         if !segment.is_stored() || !self.has_final_name() {
             return Ok(NextRepair::AfterSync);
         }
-        let mut repair = self.repair_of(at..at + 1, join_after_other_epochs(segment.holes()));
+        let mut repair = self.repair_of(at..at + 1, join_adjacent(segment.holes()));
         repair.local = Some(segment.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?);
         repair.is_unlinked = segment.is_unlinked;
         let largest = segment.largest(&self.shared, &self.dir).ok().flatten();
@@ -422,14 +422,17 @@ impl Log {
     }
 }
 
-/// Batches of another leader epoch may end inside a batch of this log, which then has to fit into one hole.
-fn join_after_other_epochs(mut holes: Vec<Hole>) -> Vec<Hole> {
+/// No verified batch confirms the boundary between adjacent holes, so a missing batch may extend across it.
+fn join_adjacent(mut holes: Vec<Hole>) -> Vec<Hole> {
     holes.dedup_by(|hole, before| {
-        let is_joined = matches!(before.flaw, Flaw::Epoch(_)) && before.offsets.end == hole.offsets.start;
-        if is_joined {
+        let is_adjacent = before.offsets.end == hole.offsets.start;
+        if is_adjacent {
             (before.positions.end, before.offsets.end) = (hole.positions.end, hole.offsets.end);
+            if before.flaw == Flaw::Missing || hole.flaw == Flaw::Replaced {
+                before.flaw = hole.flaw.clone();
+            }
         }
-        is_joined
+        is_adjacent
     });
     holes
 }
