@@ -261,12 +261,14 @@ impl<'a> Chain<'a> {
             return Ok(Link::Hole(hole));
         }
         loop {
+            if self.is_short_by_corruption()? {
+                return self.broken(Cursor { position: self.walk.position(), next: self.next }, Flaw::Crc);
+            }
             self.skip_known_holes();
             let from = Cursor { position: self.walk.position(), next: self.next };
             let mut found = match self.walk.step()? {
                 Step::Batch(found) => found,
                 Step::End if self.is_end_missing() => return self.broken(from, Flaw::Missing),
-                Step::End if self.is_short_by_corruption()? => return self.broken(from, Flaw::Crc),
                 Step::End => return Ok(self.held.take().map_or(Link::End, |held| Link::Batch(held.found))),
                 Step::Flaw(flaw) => return self.broken(from, flaw),
             };
@@ -320,9 +322,12 @@ impl<'a> Chain<'a> {
         (!gaps || is_truncated) && limit <= mark && self.next < limit
     }
 
-    /// Whether the file ends below the mark with a corrupt batch, whose header must not decide where a gap begins.
+    /// Whether the last batch before the [bound](Self::bound) is corrupt, and seems to end earlier. Its header must not
+    /// decide where a gap begins.
     fn is_short_by_corruption(&mut self) -> Result<bool, DiskError> {
-        let last = self.held.filter(|_| self.next < self.known.mark.min(self.known.limit));
+        let bound = self.bound();
+        let last =
+            self.held.filter(|held| held.found.end() == bound.position && self.next < self.known.mark.min(bound.next));
         last.map_or(Ok(false), |last| Ok(!self.walk.crc_is_valid(&last.found)?))
     }
 

@@ -4,6 +4,7 @@ use protocol::{bugs, records::batch::patch_placement};
 
 use super::{
     repair::{Batches, NOTHING, assert_no_silent_change, content, repair},
+    segment_list::{holes, open_replicated},
     *,
 };
 
@@ -262,4 +263,28 @@ fn two_moved_batches_do_not_confirm_each_other_after_a_crash() {
             assert_no_silent_change(&before, &content(&node, &mut log), &case);
         }
     }
+}
+
+#[test]
+fn a_corrupt_last_offset_does_not_move_the_start_of_a_known_hole() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config) = (Node::new(&disk), LogConfig { compact: true, ..LogConfig::default() });
+    let mut log = node.open(config);
+    for _ in 0..3 {
+        append(&mut log, &batch(3)).unwrap();
+        log.roll(log.end(), NOW).unwrap();
+    }
+    let before = content(&node, &mut log);
+    node.stop(log);
+    unlink(&node, |name| name.starts_with("00000000000000000003.") || name == crate::segment_list::FILE_NAME);
+    let log = open_replicated(&mut node, config);
+    node.stop(log);
+
+    disk.flip_bit(&node.path(FILE), protocol::records::batch::LAST_OFFSET_DELTA_AT + 3, 1);
+    let mut log = open_replicated(&mut node, config);
+    content(&node, &mut log);
+    let is_boundary = |offset: Offset| offset.0 % 3 == 0;
+    assert!(holes(&log).iter().all(|(start, end)| is_boundary(*start) && is_boundary(*end)), "{:?}", holes(&log));
+    repair(&mut log, &before.batches, &NOTHING, false);
+    assert_eq!(content(&node, &mut log), before);
 }
