@@ -101,6 +101,25 @@ fn compaction_is_not_retried_on_a_disk_that_filled_up_since_the_last_check() {
 }
 
 #[test]
+fn compaction_pauses_after_its_directory_was_deleted_to_free_space() {
+    let node = TestNode::with(SETTINGS);
+    node.topic("t", 1, &[("cleanup.policy", "compact"), ("internal.segment.bytes", "50000")]);
+    for key in 0..6 {
+        node.produced("t", keyed(&[(Some(&key.max(1).to_string()), &"x".repeat(10_000))]));
+    }
+    node.left_out.set("cleaner");
+    node.pass_ms(15_000);
+    node.disk.delete(&Path::new(DIR).join("t-0"));
+    let bytes_read = || {
+        let before = node.disk.bytes_read();
+        (0..10).for_each(|_| node.work_once());
+        node.disk.bytes_read() - before
+    };
+    assert!(bytes_read() > 0);
+    assert_eq!(bytes_read(), 0);
+}
+
+#[test]
 fn compaction_does_not_write_into_the_last_bytes() {
     let node = TestNode::with(SETTINGS);
     node.topic("t", 1, &[("cleanup.policy", "compact"), ("internal.segment.bytes", "200000")]);
