@@ -136,6 +136,8 @@ pub struct Log {
     /// See [`Log::purged`].
     purged: Offset,
     stale: transactions::StaleState,
+    /// The start of the last hole that a replay of the producers has skipped, or zero.
+    skipped_hole: Offset,
     producers: ProducerStates,
     verifications: Verifications,
     refused: Refused,

@@ -473,14 +473,14 @@ impl ProducerStates {
     /// The start of the oldest transaction without a marker below `high_watermark`. Markers below it are forgotten,
     /// because the high watermark never decreases.
     ///
-    /// An open transaction does not count while all its records are below `log_start`. No consumer can read them, and
-    /// it may never end: its marker may have been in a hole that was deleted before it was repaired.
-    pub fn first_unstable(&mut self, high_watermark: Offset, log_start: Offset) -> Option<Offset> {
+    /// An open transaction does not count if all its records are below `ignored_below`.
+    pub fn first_unstable(&mut self, high_watermark: Offset, ignored_below: Offset) -> Option<Offset> {
         self.decided.retain(|_, marker| *marker >= high_watermark);
-        let is_deleted = |(start, id): &(&Offset, &ProducerId)| {
-            **start < log_start && self.producers[*id].batches().last().is_some_and(|last| last.last_offset < log_start)
+        let is_ignored = |(start, id): &(&Offset, &ProducerId)| {
+            **start < ignored_below
+                && self.producers[*id].batches().last().is_some_and(|last| last.last_offset < ignored_below)
         };
-        let open = self.open.iter().find(|open| !is_deleted(open)).map(|(start, _)| start);
+        let open = self.open.iter().find(|open| !is_ignored(open)).map(|(start, _)| start);
         let decided = self.decided.keys().next();
         open.into_iter().chain(decided).min().copied()
     }

@@ -12,6 +12,7 @@
 //! hole 9223372036854775807 0 0 0 0 old|new <base> …   a segment on either side of a swap in progress
 //! hole 9223372036854775807 0 0 0 0 cleaned <offset>   how far these segments are compacted
 //! hole 9223372036854775807 0 0 0 0 gapless <offset>   no gap begins between here and the recovery point
+//! hole 9223372036854775807 0 0 0 0 skipped <offset>   the last hole that the producer state has skipped
 //! hole 9223372036854775807 0 0 0 0 unverified <start> a log start that may hide a loss
 //! hole 9223372036854775807 0 0 0 0 truncated <count>  how often the log was truncated
 //! hole 9223372036854775807 0 0 0 0 trust <bounded from> <exact from> <from> <to>
@@ -78,6 +79,8 @@ pub(crate) struct Listed {
     /// No unsealed segment has a gap between this offset and the recovery point. The list is saved before the recovery
     /// point passes a new gap, so recovery can verify the offsets after the last index entry.
     pub(crate) gapless_from: Option<Offset>,
+    /// Outlasts the hole, because the snapshots that were saved meanwhile may lack the markers in it.
+    pub(crate) skipped_hole: Offset,
     /// See [`Log::verified_start`](crate::Log::verified_start).
     pub(crate) unverified_start: Option<Offset>,
     /// See [`ListBounds::truncations`].
@@ -193,6 +196,9 @@ impl Listed {
         if let Some(from) = self.gapless_from {
             _ = write!(text, "\n{EXTENSION_PREFIX}gapless {from}");
         }
+        if self.skipped_hole > Offset::ZERO {
+            _ = write!(text, "\n{EXTENSION_PREFIX}skipped {}", self.skipped_hole);
+        }
         if let Some(start) = self.unverified_start {
             _ = write!(text, "\n{EXTENSION_PREFIX}unverified {start}");
         }
@@ -241,6 +247,7 @@ impl Listed {
                 }
                 ["cleaned", to] => listed.cleaned = Some(offset(to)?),
                 ["gapless", from] => listed.gapless_from = Some(offset(from)?),
+                ["skipped", hole] => listed.skipped_hole = offset(hole)?,
                 ["unverified", start] => listed.unverified_start = Some(offset(start)?),
                 ["truncated", count] => listed.truncations = count.parse().ok()?,
                 ["trust", bounded, exact, from, to] => {
@@ -559,6 +566,7 @@ mod tests {
         let mut listed = Listed {
             purged: Offset(15),
             cleaned: Some(Offset(20)),
+            skipped_hole: Offset(11),
             gapless_from: Some(Offset(31)),
             active: Some((
                 Offset(30),

@@ -336,6 +336,7 @@ impl Log {
             listed.unverified_start = (first >= self.start && first > Offset::ZERO).then_some(first);
         }
         (self.purged, self.unverified_start) = (listed.purged, listed.unverified_start);
+        self.skipped_hole = listed.skipped_hole.min(self.end);
         // An operator deletes the checkpoint to compact everything again.
         let checkpoint = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
         listed.cleaned = listed.cleaned.min(checkpoint.and(Some(self.end)));
@@ -419,6 +420,7 @@ impl Log {
             segments: self.segments.first()?.base..self.segments.last()?.base,
             purged: self.purged,
             gapless_from: self.gapless_from,
+            skipped_hole: self.skipped_hole,
             unverified_start: self.unverified_start,
             cleaned: Some(self.first_dirty())
                 .filter(|to| *to > self.start && *to >= self.purged && self.future.is_none()),
@@ -488,6 +490,7 @@ pub(super) struct ListSync {
     segments: OffsetRange,
     purged: Offset,
     gapless_from: Offset,
+    skipped_hole: Offset,
     unverified_start: Option<Offset>,
     /// For a list that has no such offset yet, because the log was copied or moved here.
     cleaned: Option<Offset>,
@@ -523,7 +526,7 @@ impl ListSync {
         listed.purged = listed.purged.max(self.purged);
         listed.cleaned = listed.cleaned.or(self.cleaned);
         listed.gapless_from = Some(self.gapless_from.max(listed.sealed_to));
-        listed.unverified_start = self.unverified_start;
+        (listed.unverified_start, listed.skipped_hole) = (self.unverified_start, self.skipped_hole);
         (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         listed.stale = union(listed.stale.take(), self.stale.clone());
     }

@@ -168,6 +168,7 @@ impl Log {
             fresh_from: [start; 2],
             purged: Offset::ZERO,
             stale: Default::default(),
+            skipped_hole: Offset::ZERO,
             producers: ProducerStates::default(),
             verifications: Verifications::default(),
             refused: Refused::default(),

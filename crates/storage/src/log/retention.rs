@@ -461,7 +461,7 @@ impl Log {
         }
         (self.start, self.end) = (at, if bugs::on("emptied-log-keeps-end") { self.end } else { at });
         (self.sync.durable, self.sync.journaled, self.gapless_from) = (at, at, at);
-        self.producers = ProducerStates::default();
+        (self.producers, self.skipped_hole) = (ProducerStates::default(), Offset::ZERO);
         self.epochs.truncate_end(Offset::ZERO);
         self.shared.forget_epochs(&self.partition);
         (self.epoch_trust, self.stale) = (EpochTrust::default(), Default::default());

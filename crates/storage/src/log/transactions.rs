@@ -57,7 +57,8 @@ impl Log {
     /// log treats every transaction with a marker below it as complete.
     #[must_use]
     pub fn last_stable_offset(&mut self, high_watermark: Offset) -> Offset {
-        let first_unstable = self.producers.first_unstable(high_watermark, self.start);
+        // The marker of a transaction before that hole may have been deleted before it was repaired.
+        let first_unstable = self.producers.first_unstable(high_watermark, self.start.min(self.skipped_hole));
         first_unstable.map_or(high_watermark, |first| first.min(high_watermark))
     }
 

@@ -100,7 +100,7 @@ impl Log {
         // After another program, this can be the whole active segment of every log, and the start would take too long.
         let checked_from = if self.shared.books.lock().trusted { from } else { Expected::HEADERS_ONLY };
         let is_repairable = !is_metadata(&self.partition);
-        let Self { shared, dir, segments, producers, sync, stale, start, .. } = self;
+        let Self { shared, dir, segments, producers, sync, stale, skipped_hole, start, .. } = self;
         let (mut at_boundary, mut replayed) = (ProducerStates::default(), 0);
         // Once the segment is deleted, the snapshot at its end may be all that is left of some producers.
         if let Some(before) = sync.sealed.iter_mut().find(|sealed| sealed.next == from) {
@@ -124,6 +124,9 @@ impl Log {
                 let chain = view.chain(shared, dir, &*file, place)?;
                 replay(chain, from, producers, |hole| _ = segment.add_hole(shared, dir, hole))?;
                 replayed += segment.size - place.position;
+            }
+            if let Some(hole) = segment.holes().pop().filter(|hole| hole.offsets.end > from) {
+                (*skipped_hole, sync.list_changed) = (hole.offsets.start.max(*skipped_hole), true);
             }
             if let Some(hole) = segment.hole_in(&(from.max(*start)..segment.next)) {
                 stale.add(hole.offsets.start..Offset(i64::MAX));

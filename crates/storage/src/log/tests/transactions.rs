@@ -315,22 +315,27 @@ fn a_marker_that_is_deleted_before_its_repair_does_not_block_consumers() {
         let mut log = node.open(one_batch_each());
         log.advance_start(Offset(lost as i64 + 1)).unwrap();
         assert_eq!(log.last_stable_offset(log.end()), log.end(), "without segment {lost}");
+
+        sync(&mut log, SyncScope::Checkpoint);
+        log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();
+        node.stop(log);
+        let mut log = node.open(one_batch_each());
+        assert_eq!(log.last_stable_offset(log.end()), log.end(), "after a restart without segment {lost}");
     }
 }
 
 #[test]
-fn an_open_transaction_blocks_consumers_while_any_of_its_records_is_left() {
+fn an_open_transaction_holds_back_the_stable_offset_even_if_its_records_are_deleted() {
     let disk = FaultDisk::new(1);
     let mut log = Node::new(&disk).open(small());
     for bytes in [transactional(1, 0), transactional(1, 1), batch(1)] {
         append(&mut log, &bytes).unwrap();
     }
-    for (start, stable) in [(1, 0), (2, 3)] {
+    // As in Kafka. Mirrors conclude from a higher offset that the transaction has ended.
+    for start in 1..=3 {
         log.advance_start(Offset(start)).unwrap();
-        assert_eq!(log.last_stable_offset(log.end()), Offset(stable));
+        assert_eq!(log.last_stable_offset(log.end()), Offset(0));
     }
-    append(&mut log, &transactional(1, 2)).unwrap();
-    assert!(log.last_stable_offset(log.end()) <= Offset(3));
 }
 
 #[test]

@@ -107,11 +107,7 @@ impl Promise {
         if found != expected {
             return Err(format!("producers {found:?}\n where the batches say {expected:?}"));
         }
-        // A transaction whose records are all deleted holds nothing back.
-        let has_records = |known: &&Known| {
-            there.iter().any(|batch| batch.next > seen.start && batch.producer.is_some_and(|(id, ..)| id == known.id))
-        };
-        let open = expected.iter().filter(has_records).filter_map(|known| known.transaction_start).min();
+        let open = expected.iter().filter_map(|known| known.transaction_start).min();
         let stable = open.unwrap_or(seen.end);
         if seen.stable != stable {
             return Err(format!("the last stable offset is {}, not {stable}", seen.stable));
