@@ -460,7 +460,8 @@ impl Controller {
         // The sort is stable, so the order of the replicas decides the rest.
         let mut ranked = ends.clone();
         ranked.sort_by_key(|(id, end)| {
-            Reverse((is_safer(*id, end), agrees(end), length(end), can_lead(*id), was_in_sync(*id)))
+            let kept = end.unavoidable_loss_from(&ends);
+            Reverse((is_safer(*id, end), kept, agrees(end), length(end), can_lead(*id), was_in_sync(*id)))
         });
         ranked
     }

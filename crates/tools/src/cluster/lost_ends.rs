@@ -44,7 +44,8 @@ pub(crate) async fn find(
         let end_on = |id| Some((id, LogEnd::from(responses.get(&id)?.get(&name)?)));
         let ends = available(partition).into_iter().map(end_on).collect::<Option<Vec<_>>>()?;
         let length = LogEnd::length_among(&ends, partition.leader_epoch);
-        let best = ends.iter().map(|(_, end)| end).max_by_key(|end| (end.agrees_with_commits(&ends), length(end)))?;
+        let rank = |end: &&LogEnd| (end.unavoidable_loss_from(&ends), end.agrees_with_commits(&ends), length(end));
+        let best = ends.iter().map(|(_, end)| end).max_by_key(rank)?;
         let brokers = ends.iter().filter(|(_, end)| end.lost_commit.is_some()).map(|(id, _)| *id).collect();
         Some((name, LostEnd { offsets: best.lost_offsets(&ends)?, brokers }))
     });

@@ -736,6 +736,10 @@ fn an_unclean_election_supersedes_the_other_replicas_until_they_rejoin_the_isr()
 
 /// Broker 2 has left the ISR, and the others stop uncleanly. Returns the leader once all have reported their logs.
 fn recover_with(in_sync: &LogEnd, earlier_leader: &LogEnd) -> Option<i32> {
+    leader(&reported(in_sync, earlier_leader))
+}
+
+fn reported(in_sync: &LogEnd, earlier_leader: &LogEnd) -> World {
     let mut world = three("2");
     // Gives the partition the epochs that the logs have.
     for id in [1, 2, 3, 1, 2, 3] {
@@ -747,7 +751,7 @@ fn recover_with(in_sync: &LogEnd, earlier_leader: &LogEnd) -> Option<i32> {
     for (id, end) in [(2, earlier_leader), (1, in_sync), (3, in_sync)] {
         report(&mut world, id, end.clone());
     }
-    leader(&world)
+    world
 }
 
 #[test]
@@ -785,5 +789,18 @@ fn only_the_offsets_beyond_the_longest_log_are_lost_if_all_replicas_lose_the_sam
         let end = |offset| LogEnd { lost_commit, ..LogEnd::new(LeaderEpoch(epoch), Offset(offset)) };
         let ends = [(BrokerId(1), end(40)), (BrokerId(2), end(30))];
         assert_eq!(ends[0].1.lost_offsets(&ends), Some(Offset(40)..Offset(55)), "epoch {epoch}");
+    }
+}
+
+#[test]
+fn if_every_replica_lacks_committed_records_the_one_that_keeps_most_comes_first() {
+    let lost_commit = Some(LostCommit { epoch: LeaderEpoch(1), offset: Offset(100) });
+    let in_sync = LogEnd { lost_commit, ..LogEnd::new(LeaderEpoch(1), Offset(60)) };
+    for (diverges_at, best, kept) in [(90, 2, 90), (50, 1, 60)] {
+        let uncommitted = vec![(LeaderEpoch(1), Offset(40)), (LeaderEpoch(2), Offset(diverges_at))];
+        let world = reported(&in_sync, &LogEnd { uncommitted, ..LogEnd::new(LeaderEpoch(2), Offset(95)) });
+        let [(key, lost)] = &world.controller.blocked_recoveries(&world.sessions)[..] else { panic!("not blocked") };
+        assert_eq!(*lost, Offset(kept)..Offset(100));
+        assert_eq!(world.controller.longest_logs(*key, &world.partition("t", 0))[0], BrokerId(best));
     }
 }

@@ -75,6 +75,13 @@ impl LogEnd {
         !all.iter().filter_map(|(_, other)| other.lost_commit).any(|it| self.diverges_from(it.epoch, it.offset))
     }
 
+    /// Where the loss would begin with this leader, if each of `all` lacks committed records. The latest is best.
+    #[must_use]
+    pub fn unavoidable_loss_from(&self, all: &[(BrokerId, Self)]) -> Option<Offset> {
+        let is_unavoidable = all.iter().all(|(_, end)| end.lost_offsets(all).is_some());
+        self.lost_offsets(all).filter(|_| is_unavoidable).map(|lost| lost.start)
+    }
+
     /// The committed offsets that would be lost if this replica became the leader of `all`.
     #[must_use]
     pub fn lost_offsets(&self, all: &[(BrokerId, Self)]) -> Option<OffsetRange> {
@@ -83,8 +90,13 @@ impl LogEnd {
             // A log that has lost such a commit itself had nothing but committed records before it.
             let is_prefix = self.lost_commit.is_some_and(|own| own.epoch >= epoch);
             let is_outdated = (LeaderEpoch(0)..epoch).contains(&self.epoch) && !is_prefix;
-            let has_other_records = is_outdated || self.diverges_from(epoch, offset);
-            let start = if has_other_records { self.offset.min(other.offset) } else { self.offset };
+            let shared = self.offset.min(other.offset);
+            let first_other = self.uncommitted.iter().filter(|(own, _)| *own != epoch).map(|(_, start)| *start).min();
+            let start = match first_other {
+                Some(start) if self.diverges_from(epoch, offset) => start,
+                _ if is_outdated => first_other.map_or(shared, |start| start.max(shared)),
+                _ => self.offset,
+            };
             (start < offset).then_some(start..offset)
         });
         lost.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))
