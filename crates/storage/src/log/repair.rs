@@ -199,7 +199,7 @@ impl Repair {
         const BYTES_MAX: u64 = 64 << 20;
         let path = Kind::Log.path(&self.target.dir, self.offsets().start);
         let Ok(file) = self.target.shared.disk.open(&path, Open::ReadOnly) else { return Ok(()) };
-        for Hole { positions, offsets, flaw } in self.holes.clone() {
+        for Hole { positions, offsets, flaw } in self.sources[0].view.holes.clone() {
             let len = positions.end - positions.start;
             // Other flaws only show beside the neighboring batches.
             if !matches!(flaw, Flaw::Unreadable | Flaw::Crc) || offsets.is_empty() || len > BYTES_MAX {

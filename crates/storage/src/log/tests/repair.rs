@@ -503,3 +503,24 @@ fn a_repair_does_not_use_the_last_free_space() {
         Err(crate::CleanError::DiskFull)
     ));
 }
+
+#[test]
+fn a_batch_that_is_readable_again_is_kept_although_the_next_one_is_missing() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(LogConfig::default());
+    (0..3).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+    log.roll(log.end(), NOW).unwrap();
+    node.stop(log);
+    let (path, size) = (node.path("00000000000000000000.log"), batch(1).len());
+    disk.cut_off(&path, 2 * size);
+    let mut log = node.open(LogConfig::default());
+    disk.flip_bit(&path, size + 70, 0);
+    content(&node, &mut log);
+    disk.flip_bit(&path, size + 70, 0);
+
+    let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };
+    assert_eq!(repair.remaining(), [Offset(1)..Offset(3)]);
+    repair.reread().unwrap();
+    assert_eq!(repair.remaining(), [Offset(2)..Offset(3)]);
+}
