@@ -407,8 +407,8 @@ impl Log {
                 self.sync.epochs_changed |= self.epochs.insert(*epoch, *offset);
             }
             self.sync.epochs_changed |= self.epochs.truncate_start(self.start);
-            if self.holes().next().is_none() {
-                self.sync.epochs_changed |= self.epoch_trust.unrecorded.take().is_some();
+            if self.has_recorded_epochs_of(repair) {
+                (self.epoch_trust.unrecorded, self.sync.epochs_changed) = (None, true);
             }
             if repair.local.is_none() {
                 self.moving.cut(offsets.start);
@@ -419,6 +419,14 @@ impl Log {
             }
         }
         installed
+    }
+
+    /// Whether `repair` has filled all offsets with unrecorded epochs, and the log has taken over those epochs.
+    fn has_recorded_epochs_of(&self, repair: &Repair) -> bool {
+        let Some((start, end)) = self.epoch_trust.unrecorded else { return false };
+        let is_filled = |hole: &Hole| repair.unfilled_from(hole, start).is_empty();
+        repair.holes.iter().any(|hole| hole.offsets.start <= start && end <= hole.offsets.end && is_filled(hole))
+            && repair.new_epochs.iter().all(|(epoch, offset)| self.epochs.epoch_of(*offset) == Some(*epoch))
     }
 }
 
