@@ -72,7 +72,7 @@ impl Log {
             return EpochConflict::default();
         }
         let Some(EpochHistory { epochs, trust }) = history else {
-            if bounds.is_some() && !input.clean {
+            if input.lineage.is_some() && !input.clean {
                 // Recovery reads every batch above the recovery point.
                 self.epoch_trust = EpochTrust::starting_at(input.recovery_point);
             }

@@ -318,3 +318,17 @@ fn a_hole_above_the_recovery_point_leaves_the_other_epochs_verified() {
     assert_eq!(content(&node, &mut log), before);
     assert_eq!(log.epoch_trust, Default::default());
 }
+
+#[test]
+fn the_epochs_of_a_log_that_was_killed_before_its_first_sync_are_verified() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config) = (Node::new(&disk), LogConfig::default());
+    let mut log = node.open(config);
+    let mut bytes = batch(1);
+    patch_placement(&mut bytes, Offset::ZERO, LeaderEpoch(1));
+    log.append_placed(&bytes, NOW).unwrap();
+    drop(log);
+    let mut log = open_replicated(&mut node, config);
+    disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), 15, 0);
+    assert_eq!(content(&node, &mut log).holes, [Offset(0)..Offset(1)]);
+}
