@@ -273,7 +273,11 @@ impl Log {
                 Some(seal) => self.compare_segment(segment, seal)?,
                 None if segment.size > 0 && segment.gaps && is_outdated(segment) => self.add_replaced(segment),
                 None if is_complete || listed.segments.contains_key(&segment.base) => {
-                    self.verify_unlisted(segment, input, warnings)?
+                    self.verify_unlisted(segment, input, warnings)?;
+                    if segment.is_stored() && segment.size > 0 {
+                        // Whatever lost the checksums of its indexes may have hit those too.
+                        listed.stale = union(listed.stale.take(), Some(segment.base..segment.next));
+                    }
                 }
                 None => {}
             }

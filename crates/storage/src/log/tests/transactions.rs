@@ -294,6 +294,18 @@ fn check_fates(log: &Log, lost: usize, case: &str) {
 }
 
 #[test]
+fn a_transaction_index_that_has_lost_its_checksum_is_rebuilt() {
+    const INDEX: &str = "00000000000000000006.txnindex";
+    for byte in (0..34).map(Some).chain([None]) {
+        let disk = FaultDisk::new(1);
+        let mut node = scripted(&disk, one_batch_each());
+        unlink(&node, |name| name == crate::segment_list::FILE_NAME || byte.is_none() && name == INDEX);
+        byte.into_iter().for_each(|byte| disk.flip_bit(&node.path(INDEX), byte, 2));
+        check_fates(&node.open(one_batch_each()), SCRIPT.len(), &format!("byte {byte:?}"));
+    }
+}
+
+#[test]
 fn no_record_is_served_as_committed_whose_marker_was_in_a_deleted_segment() {
     for lost in 1..SCRIPT.len() - 1 {
         for also in ["nothing", "index", ".snapshot"] {
