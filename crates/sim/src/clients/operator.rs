@@ -105,7 +105,11 @@ impl Operator {
             cx.note(format_args!("operator discards {hole:?}"));
             let committed = &mut cx.history.ledger.logs[hole.log];
             committed.discarded.push(hole.offsets.clone());
-            committed.abandoned.extend((hole.offsets.start >= committed.end()).then(|| hole.offsets.clone()));
+            if hole.offsets.start >= committed.end() {
+                committed.abandoned.push(hole.offsets.clone());
+                // A producer that retries these batches finds its later ones in the log.
+                cx.history.topics[committed.topic].partitions[0].losses += 1;
+            }
             let request = delete_records(
                 cx,
                 hole.log,
