@@ -556,3 +556,20 @@ fn a_trim_is_not_acknowledged_while_an_eligible_leader_replica_has_the_records()
     cluster.until("a full ISR", |cluster| replica(cluster, 0).is_in_sync(BrokerId(3)));
     delete_records(&mut cluster, 0, 1);
 }
+
+#[test]
+fn a_trim_also_waits_for_an_eligible_leader_replica_that_has_restarted_uncleanly() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[("min.insync.replicas", "3")]);
+    assert_eq!(produce(&mut cluster, 0, -1, &["a", "b"]), ErrorCode::NONE);
+    cluster.kill(2);
+    cluster.until("an ISR of two", |cluster| !replica(cluster, 0).is_in_sync(BrokerId(3)));
+    cluster.start(2);
+    cluster.until("its registration", |cluster| {
+        let image = cluster.node(0).image();
+        image.topics.by_name(TOPIC).is_some_and(|topic| topic.partitions[&0].last_known_elr == [BrokerId(3)])
+    });
+    cluster.kill(2);
+    assert_eq!(try_to_delete_records(&mut cluster, 0, 1), ErrorCode::REQUEST_TIMED_OUT);
+}

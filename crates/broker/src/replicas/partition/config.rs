@@ -158,7 +158,9 @@ impl PartitionConfig {
         };
         leader.set_durability(durability, self.topic.flush_messages);
         leader.set_min_isr(self.topic.min_insync_replicas as usize);
-        leader.set_elr(&term.elr);
+        let is_under_min_isr = term.isr.len() < term.replicas.len().min(self.topic.min_insync_replicas as usize);
+        let last_known = if is_under_min_isr { &term.last_known_elr[..] } else { &[] };
+        leader.set_elr(&[&term.elr, last_known].concat());
         leader.set_rule(self.rack_rule(term));
         leader.advance()
     }

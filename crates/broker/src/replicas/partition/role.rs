@@ -35,6 +35,8 @@ pub struct Term {
     pub is_in_sync: bool,
     /// The eligible leader replicas, which have the same although they left the ISR.
     pub elr: Vec<BrokerId>,
+    /// Those that have restarted uncleanly since. An unclean recovery may still elect them.
+    pub last_known_elr: Vec<BrokerId>,
     pub replicas: Vec<BrokerId>,
     /// The replicas that a reassignment adds.
     pub adding: Vec<BrokerId>,
@@ -59,6 +61,7 @@ impl Term {
             isr: partition.isr.clone(),
             is_in_sync: partition.isr.contains(&broker),
             elr: partition.eligible_leader_replicas.clone(),
+            last_known_elr: partition.last_known_elr.clone(),
             replicas: partition.replicas.clone(),
             adding: partition.adding_replicas.clone(),
             is_added: partition.adding_replicas.contains(&broker),
