@@ -61,7 +61,8 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, floor: bo
             }
             warm_pages(home, sealed)?;
             let meter = Meter::start(system.pid)?;
-            connection.set_config(Some(&topic), "min.cleanable.dirty.ratio", "0.5")?;
+            // So low that a segment that is still being flushed gets a pass of its own.
+            connection.set_config(Some(&topic), "min.cleanable.dirty.ratio", "0.01")?;
             wait_until_clean(&data, &topic).with_context(|| format!("compaction by {name}"))?;
             let usage = meter.stop()?;
             verify(&data, &topic, keys).with_context(|| format!("compaction by {name}"))?;
