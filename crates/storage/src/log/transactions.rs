@@ -55,11 +55,13 @@ pub(super) fn union(one: Option<OffsetRange>, other: Option<OffsetRange>) -> Opt
 impl Log {
     /// The offset up to which `read_committed` consumers can read (Kafka's LSO). Once called with a high watermark, the
     /// log treats every transaction with a marker below it as complete.
+    ///
+    /// A transaction that began below the log start holds it at the start, because consumers seek to it.
     #[must_use]
     pub fn last_stable_offset(&mut self, high_watermark: Offset) -> Offset {
         // The marker of a transaction before that hole may have been deleted before it was repaired.
         let first_unstable = self.producers.first_unstable(high_watermark, self.start.min(self.skipped_hole));
-        first_unstable.map_or(high_watermark, |first| first.min(high_watermark))
+        first_unstable.map_or(high_watermark, |first| first.max(self.start).min(high_watermark))
     }
 
     /// Whether the producer state has missed batches that a repair may bring back. Retries are not recognized then.

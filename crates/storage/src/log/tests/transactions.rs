@@ -337,7 +337,7 @@ fn a_marker_that_is_deleted_before_its_repair_does_not_block_consumers() {
 }
 
 #[test]
-fn an_open_transaction_holds_back_the_stable_offset_even_if_its_records_are_deleted() {
+fn an_open_transaction_whose_records_are_deleted_holds_the_stable_offset_at_the_log_start() {
     let disk = FaultDisk::new(1);
     let mut log = Node::new(&disk).open(small());
     for bytes in [transactional(1, 0), transactional(1, 1), batch(1)] {
@@ -346,7 +346,7 @@ fn an_open_transaction_holds_back_the_stable_offset_even_if_its_records_are_dele
     // As in Kafka. Mirrors conclude from a higher offset that the transaction has ended.
     for start in 1..=3 {
         log.advance_start(Offset(start)).unwrap();
-        assert_eq!(log.last_stable_offset(log.end()), Offset(0));
+        assert_eq!(log.last_stable_offset(log.end()), Offset(start));
     }
 }
 

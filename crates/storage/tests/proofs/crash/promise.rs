@@ -108,7 +108,7 @@ impl Promise {
             return Err(format!("producers {found:?}\n where the batches say {expected:?}"));
         }
         let open = expected.iter().filter_map(|known| known.transaction_start).min();
-        let stable = open.unwrap_or(seen.end);
+        let stable = open.map_or(seen.end, |start| start.max(seen.start));
         if seen.stable != stable {
             return Err(format!("the last stable offset is {}, not {stable}", seen.stable));
         }
