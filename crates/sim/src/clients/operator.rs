@@ -108,7 +108,9 @@ impl Operator {
             if hole.offsets.start >= committed.end() {
                 committed.abandoned.push(hole.offsets.clone());
                 // A producer that retries these batches finds its later ones in the log.
-                cx.history.topics[committed.topic].partitions[0].losses += 1;
+                let topic = committed.topic;
+                cx.history.topics[topic].partitions[0].losses += 1;
+                cx.history.lanes.iter_mut().filter(|lane| lane.topic == topic).for_each(|lane| lane.is_ordered = false);
             }
             let request = delete_records(
                 cx,
