@@ -50,6 +50,10 @@ impl World {
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
         let (mut provided, mut offset) = (Vec::new(), None);
         for segment in replica.segments.iter().filter(|segment| segment.is_readable()) {
+            if offset > Some(segment.base) {
+                // A backup has brought back a segment that covers this one, so the next start sets it aside.
+                continue;
+            }
             let unverifiable = replica.faults_of(segment).unverifiable(&self.history.ledger.logs[log]);
             let batches = segment.batches.iter().filter(|batch| !overlap(&batch.bytes, &unverifiable));
             // The offsets before a segment may have been in a file that was deleted.
