@@ -108,9 +108,7 @@ impl Operator {
             if hole.offsets.start >= committed.end() {
                 committed.abandoned.push(hole.offsets.clone());
                 // A producer that retries these batches finds its later ones in the log.
-                let topic = committed.topic;
-                cx.history.topics[topic].partitions[0].losses += 1;
-                cx.history.lanes.iter_mut().filter(|lane| lane.topic == topic).for_each(|lane| lane.is_ordered = false);
+                cx.history.topics[committed.topic].partitions[0].losses += 1;
             }
             let request = delete_records(
                 cx,

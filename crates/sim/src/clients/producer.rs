@@ -397,6 +397,10 @@ impl Target {
         self.recent.clear();
         self.is_known = !history.is_cluster;
         self.losses = history.topics[self.topic].partitions[self.partition].losses;
+        if history.ledger.logs.iter().any(|log| log.topic == self.topic && !log.abandoned.is_empty()) {
+            // The batches after a discarded one may be in the log, and a new producer id would duplicate them.
+            self.queue.retain(|batch| !batch.was_sent);
+        }
         self.queue.iter_mut().for_each(|batch| batch.was_sent = false);
     }
 
