@@ -1,4 +1,5 @@
-//! Checks relative links, images and anchors in Markdown files, and references to the manual in all files.
+//! Checks relative links, images, anchors and source paths in Markdown files, and references to the manual in all
+//! files.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -86,6 +87,16 @@ fn mentions(text: &str) -> Vec<&str> {
     paths.collect()
 }
 
+/// The source files and directories that a page names in inline code.
+fn source_paths(markdown: &str) -> Vec<&str> {
+    let is_source = |code: &&str| {
+        let is_file = [".rs", ".py", ".java", ".go", ".js", ".sh"].iter().any(|extension| code.ends_with(extension));
+        code.chars().all(|char| char.is_alphanumeric() || "/-_.".contains(char))
+            && (code.starts_with("crates/") || code.ends_with(".rs") || is_file && code.contains('/'))
+    };
+    prose(markdown).flat_map(|line| line.split('`').skip(1).step_by(2)).filter(is_source).collect()
+}
+
 /// The file that a link in `page` leads to.
 fn resolve(page: &Path, link: &str) -> Result<PathBuf, &'static str> {
     let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -117,6 +128,23 @@ fn links_and_references_to_the_manual_resolve() {
     }
     assert!(checked > 100, "found only {checked} links");
     assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
+}
+
+/// A page may leave out the beginning of a path, such as the crate that it is about.
+#[test]
+fn source_paths_exist() {
+    let (files, mut missing, mut checked) = (text_files(&root()), Vec::new(), 0);
+    let known: BTreeSet<&Path> = files.keys().flat_map(|file| file.ancestors()).collect();
+    for (page, text) in files.iter().filter(|(file, _)| is_markdown(file)) {
+        for path in source_paths(text) {
+            checked += 1;
+            if !page.with_file_name(path).exists() && !known.iter().any(|known| known.ends_with(path)) {
+                missing.push(format!("{}: {path}", page.strip_prefix(root()).unwrap().display()));
+            }
+        }
+    }
+    assert!(checked > 20, "found only {checked} paths");
+    assert!(missing.is_empty(), "missing source files:\n{}", missing.join("\n"));
 }
 
 /// A subdirectory may list its pages in an index of its own.
