@@ -79,7 +79,7 @@ pub(crate) struct Listed {
     /// No unsealed segment has a gap between this offset and the recovery point. The list is saved before the recovery
     /// point passes a new gap, so recovery can verify the offsets after the last index entry.
     pub(crate) gapless_from: Option<Offset>,
-    /// Outlasts the hole, because the snapshots that were saved meanwhile may lack the markers in it.
+    /// Kept after the repair, because the snapshots that were saved meanwhile may lack the markers in it.
     pub(crate) skipped_hole: Offset,
     /// See [`Log::verified_start`](crate::Log::verified_start).
     pub(crate) unverified_start: Option<Offset>,
