@@ -78,6 +78,7 @@ mod tests;
 mod tiers;
 mod transaction_scan;
 mod transactions;
+mod truncation;
 mod undecided;
 mod walk;
 
@@ -93,12 +94,13 @@ pub use read::{LogRead, ReadError, TimestampOffset};
 pub use recovery::{OpenError, OpenWarning};
 pub use reindex::Reindex;
 pub use repair::{AbortEvidence, NextRepair, Repair};
-pub use retention::{DeletedDir, RetentionReason, TruncateError};
+pub use retention::{DeletedDir, RetentionReason};
 pub use retired::RetiredSegments;
 pub use scrub::{Scrub, ScrubCursor};
 pub use sync::{SmallSync, StoppedLog, SyncJob, SyncScope};
 pub use tiers::{CopyEnd, Obstacle, SealedSegment, SegmentInfo};
 pub use transaction_scan::TransactionScan;
+pub use truncation::TruncateError;
 pub use walk::{WalkError, walk};
 
 pub(crate) use listed::ListSwap;
