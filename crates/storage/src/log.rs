@@ -106,6 +106,7 @@ pub use walk::{WalkError, walk};
 pub(crate) use listed::ListSwap;
 pub(crate) use read::{first_by_header, first_record};
 pub(crate) use recovery::OpenInput;
+pub(crate) use truncation::truncate_segment;
 
 /// The log of a partition. See the [module](self).
 #[derive(Debug)]

@@ -43,12 +43,13 @@ use super::{
     cleaning::CleaningState,
     moving::MoveState,
     sync::{Sealed, SyncState},
+    truncation::truncate_segment,
 };
 use crate::{
     LogConfig, active_index,
     checkpoint::Checkpoint,
     compaction::swap,
-    disk::{DiskFile, Open, TolerantFile, pass_missing, read_exact, read_file, write_file},
+    disk::{DiskFile, TolerantFile, pass_missing, read_exact, read_file, write_file},
     epochs::{self, EpochCheck, EpochTrust, LeaderEpochs},
     index::PagedIndex,
     log_dir::is_metadata,
@@ -498,30 +499,17 @@ impl Log {
         let disk = self.shared.disk.clone();
         let mut bytes = 0;
         for &base in bases[usize::from(kept.is_some())..].iter().rev() {
-            // If a kill prevents the sync of the directory, a power cut can bring the file back behind new batches.
-            let file = disk.open(&Kind::Log.path(&self.dir, base), Open::Existing)?;
-            bytes += file.size()?;
-            file.truncate(0)?;
-            file.sync()?;
+            bytes += disk.size(&Kind::Log.path(&self.dir, base))?;
             self.segments.push(Segment::found(base, Timestamp::NONE));
-            self.remove_active()?;
+            self.discard_active()?;
         }
+        disk.sync_dir(&self.dir)?;
         if let Some(segment) = kept {
             let file = segment.file(&self.shared, &self.dir)?;
-            let size = file.size()?;
-            bytes += size - segment.size;
-            if size > segment.size {
-                // One invalid byte stays until the rest is gone from the disk. After a kill, it makes the next start
-                // sync again, or a power cut could bring the old batches back behind new ones.
-                file.truncate(segment.size + 1)?;
-                file.sync()?;
-            }
-            file.truncate(segment.size)?;
-            file.sync()?;
+            bytes += file.size()? - segment.size;
+            truncate_segment(&*file, segment.size)?;
             self.segments.push(segment);
         }
-        // Sync now. Otherwise a power cut could bring the removed records back, after new ones.
-        disk.sync_dir(&self.dir)?;
         self.sync.clean = false;
         Ok(bytes)
     }

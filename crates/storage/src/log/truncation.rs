@@ -13,7 +13,7 @@ use super::{AppendError, DiskError, Log};
 use crate::{
     active_index,
     checkpoint::Checkpoint,
-    disk::{Waiting, pass_missing},
+    disk::{DiskFile, Waiting, pass_missing},
     epochs::{self, EpochTrust},
     log_dir::is_metadata,
     names::{FileName, Kind, parse_file_name},
@@ -294,21 +294,20 @@ impl Log {
         }
         let last_base = self.last_base_after_cut(to);
         while self.segments.len() > 1 && self.segments.last().is_some_and(|active| active.base > last_base) {
-            self.remove_active()?;
+            self.discard_active()?;
         }
         if self.segments.first().is_some_and(|first| first.base > to) {
             return self.restart(to);
+        }
+        if self.sync.names_changed {
+            self.shared.disk.sync_dir(&self.dir)?;
         }
         let mut is_behind_gap = false;
         if let Some(active) = self.segments.last_mut() {
             active.pin_index(&self.shared, &self.dir)?;
             let cut = active.locate_cut(&self.shared, &self.dir, to)?;
             let size = cut.map_or(active.size, |place| place.position);
-            let file = active.file(&self.shared, &self.dir)?;
-            file.truncate(size)?;
-            // Otherwise a power cut could bring old records back, after new ones.
-            file.sync()?;
-            self.shared.disk.sync_dir(&self.dir)?;
+            truncate_segment(&*active.file(&self.shared, &self.dir)?, size)?;
             let end = cut.map_or(to, |place| place.base.min(to));
             self.reload_tail(size, end)?;
             if self.end < end {
@@ -330,6 +329,17 @@ impl Log {
         Ok(())
     }
 
+    /// Removes the last segment so that its batches cannot return, even if a kill prevents the sync of the directory.
+    pub(super) fn discard_active(&mut self) -> Result<(), DiskError> {
+        if let Some(active) = self.segments.last().filter(|_| self.preserved.prefix.is_none()) {
+            match active.file(&self.shared, &self.dir) {
+                Ok(file) => truncate_segment(&*file, 0)?,
+                Err(error) => pass_missing(Err(error))?,
+            }
+        }
+        self.remove_active()
+    }
+
     /// Deletes the files of the last segment.
     pub(super) fn remove_active(&mut self) -> Result<(), DiskError> {
         let Some(active) = self.segments.pop() else { return Ok(()) };
@@ -343,4 +353,18 @@ impl Log {
         self.sync.names_changed = true;
         Ok(())
     }
+}
+
+/// Durably truncates a segment file to `size`, which is the end of a batch.
+///
+/// After a kill, a truncation may have reached only the page cache. The next start would append to the file, and a
+/// power cut could bring old batches back behind the new ones. So one byte of the removed batches stays until the rest
+/// is gone from the disk. Recovery sees that byte as a torn tail, and repeats the truncation.
+pub(crate) fn truncate_segment(file: &dyn DiskFile, size: u64) -> Result<(), DiskError> {
+    if file.size()? > size {
+        file.truncate(size + 1)?;
+        file.sync()?;
+    }
+    file.truncate(size)?;
+    file.sync()
 }

@@ -12,6 +12,7 @@ use crate::{
     checkpoint::Checkpoint,
     disk::{DiskError, Open, pass_missing, salvage_exact},
     epochs,
+    log::truncate_segment,
     names::{FileName, Kind, parse_file_name},
     scan::{Step, Walk},
 };
@@ -129,8 +130,6 @@ impl LogDir {
         }
         tail.parts.iter().rev().take_while(|part| part.path != path).try_for_each(|part| disk.unlink(&part.path))?;
         disk.sync_dir(&dir)?;
-        let file = disk.open(&path, Open::Existing)?;
-        file.truncate(position)?;
-        file.sync()
+        truncate_segment(&*disk.open(&path, Open::Existing)?, position)
     }
 }

@@ -89,6 +89,50 @@ fn a_cut_log_goes_on_where_it_was_cut() {
     assert_eq!((log.start(), log.end()), (Offset(100), Offset(101)));
 }
 
+/// A batch that fills one sector, so that a power cut can keep it and lose its neighbors.
+fn sector_batch(timestamp: i64) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(Compression::default());
+    builder.append(Timestamp(timestamp), None, Some(&[b'x'; 442]), &[]);
+    let bytes = builder.build();
+    assert_eq!(bytes.len(), 512);
+    bytes
+}
+
+fn timestamp_at(log: &Log, offset: i64) -> i64 {
+    let bytes = log.read(Offset(offset), 1, log.end(), true).unwrap().unwrap().range.read().unwrap();
+    RecordBatch::new(&bytes).unwrap().max_timestamp.0
+}
+
+/// After a kill, a truncation may have reached only the page cache.
+#[test]
+fn truncated_batches_never_return_behind_their_replacements() {
+    const SEGMENT_BATCHES: i64 = 4;
+    let config = LogConfig { segment_bytes: 512 * SEGMENT_BATCHES as u32, ..small() };
+    for (seed, to) in (0..100).flat_map(|seed| [(seed, 1), (seed, SEGMENT_BATCHES)]) {
+        let disk = FaultDisk::new(seed);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(config);
+        (0..3 * SEGMENT_BATCHES).for_each(|_| _ = append(&mut log, &sector_batch(1)).unwrap());
+        sync(&mut log, SyncScope::Records);
+        disk.keep_history();
+        log.truncate_to(Offset(to)).unwrap();
+
+        for (step, disk) in disk.take_history().into_iter().enumerate() {
+            disk.kill();
+            let mut node = Node { disk: Arc::new(disk.clone()), root: ROOT.into(), starts: node.starts, dir: None };
+            let mut log = node.open(config);
+            // The new batches end where an old segment began.
+            for _ in 0..SEGMENT_BATCHES - log.end().0 % SEGMENT_BATCHES {
+                append(&mut log, &sector_batch(2)).unwrap();
+            }
+            disk.crash();
+            let log = node.open(config);
+            let timestamps: Vec<_> = (0..log.end().0).map(|offset| timestamp_at(&log, offset)).collect();
+            assert!(timestamps.is_sorted(), "seed {seed}, to {to}, killed at step {step}: {timestamps:?}");
+        }
+    }
+}
+
 /// The scrubber continues at a position in a file, but that file may have other batches by then.
 #[test]
 fn a_log_that_is_cut_and_written_again_during_a_scrub_is_not_damaged() {
