@@ -25,7 +25,7 @@ pub struct LogEnd {
     pub epoch: LeaderEpoch,
     /// One past its last record.
     pub offset: Offset,
-    /// The leader epochs of the records above its high watermark, each with the first such offset.
+    /// The leader epochs of the records above its high watermark, in order, each with the first such offset.
     pub uncommitted: Vec<(LeaderEpoch, Offset)>,
     pub lost_commit: Option<LostCommit>,
 }
@@ -91,7 +91,9 @@ impl LogEnd {
             let is_prefix = self.lost_commit.is_some_and(|own| own.epoch >= epoch);
             let is_outdated = (LeaderEpoch(0)..epoch).contains(&self.epoch) && !is_prefix;
             let shared = self.offset.min(other.offset);
-            let first_other = self.uncommitted.iter().filter(|(own, _)| *own != epoch).map(|(_, start)| *start).min();
+            // Records of the commit's own epoch show that all earlier ones match.
+            let unconfirmed = self.uncommitted.iter().rev().take_while(|(own, _)| *own != epoch);
+            let first_other = unconfirmed.map(|(_, start)| *start).min();
             let start = match first_other {
                 Some(start) if self.diverges_from(epoch, offset) => start,
                 _ if is_outdated => first_other.map_or(shared, |start| start.max(shared)),
