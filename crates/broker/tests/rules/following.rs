@@ -543,14 +543,20 @@ fn a_follower_reports_a_start_that_its_own_retention_has_moved_during_a_checkpoi
     assert_eq!(wanted.log_start, follower.log_start());
 }
 
-#[test]
-fn a_trim_is_not_acknowledged_while_an_eligible_leader_replica_has_the_records() {
+/// A partition with two records, whose ISR falls below `min.insync.replicas` when `stop` ends broker 3.
+fn with_eligible_leader_replica(stop: impl FnOnce(&mut Cluster)) -> Cluster {
     let mut cluster = Cluster::new(3, &[]);
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &[("min.insync.replicas", "3")]);
     assert_eq!(produce(&mut cluster, 0, -1, &["a", "b"]), ErrorCode::NONE);
-    cluster.stop(2);
+    stop(&mut cluster);
     cluster.until("an ISR of two", |cluster| !replica(cluster, 0).is_in_sync(BrokerId(3)));
+    cluster
+}
+
+#[test]
+fn a_trim_is_not_acknowledged_while_an_eligible_leader_replica_has_the_records() {
+    let mut cluster = with_eligible_leader_replica(|cluster| _ = cluster.stop(2));
     assert_eq!(try_to_delete_records(&mut cluster, 0, 1), ErrorCode::REQUEST_TIMED_OUT);
     cluster.start(2);
     cluster.until("a full ISR", |cluster| replica(cluster, 0).is_in_sync(BrokerId(3)));
@@ -559,12 +565,7 @@ fn a_trim_is_not_acknowledged_while_an_eligible_leader_replica_has_the_records()
 
 #[test]
 fn a_trim_also_waits_for_an_eligible_leader_replica_that_has_restarted_uncleanly() {
-    let mut cluster = Cluster::new(3, &[]);
-    cluster.until("a cluster of three", is_agreed);
-    create(&mut cluster, 1, &[("min.insync.replicas", "3")]);
-    assert_eq!(produce(&mut cluster, 0, -1, &["a", "b"]), ErrorCode::NONE);
-    cluster.kill(2);
-    cluster.until("an ISR of two", |cluster| !replica(cluster, 0).is_in_sync(BrokerId(3)));
+    let mut cluster = with_eligible_leader_replica(|cluster| cluster.kill(2));
     cluster.pass(100);
     // A real restart would catch up at once.
     let leader = replica(&cluster, 0);

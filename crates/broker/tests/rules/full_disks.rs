@@ -81,8 +81,8 @@ fn compaction_leaves_producers_their_space_and_skips_a_log_that_does_not_fit() {
     assert!(node.disk.bytes_read() - read > 200_000, "with more space it is tried again");
 }
 
-#[test]
-fn compaction_is_not_retried_on_a_disk_that_filled_up_since_the_last_check() {
+/// Checks that the cleaner tries only once if `fault` happens after it has chosen a log.
+fn assert_compaction_pauses_after(fault: impl FnOnce(&TestNode)) {
     let node = TestNode::with(SETTINGS);
     node.topic("t", 1, &[("cleanup.policy", "compact"), ("internal.segment.bytes", "50000")]);
     for key in 0..6 {
@@ -90,7 +90,7 @@ fn compaction_is_not_retried_on_a_disk_that_filled_up_since_the_last_check() {
     }
     node.left_out.set("cleaner");
     node.pass_ms(15_000);
-    fill(&node, 1000);
+    fault(&node);
     let bytes_read = || {
         let before = node.disk.bytes_read();
         (0..10).for_each(|_| node.work_once());
@@ -101,22 +101,13 @@ fn compaction_is_not_retried_on_a_disk_that_filled_up_since_the_last_check() {
 }
 
 #[test]
+fn compaction_is_not_retried_on_a_disk_that_filled_up_since_the_last_check() {
+    assert_compaction_pauses_after(|node| fill(node, 1000));
+}
+
+#[test]
 fn compaction_pauses_after_its_directory_was_deleted_to_free_space() {
-    let node = TestNode::with(SETTINGS);
-    node.topic("t", 1, &[("cleanup.policy", "compact"), ("internal.segment.bytes", "50000")]);
-    for key in 0..6 {
-        node.produced("t", keyed(&[(Some(&key.max(1).to_string()), &"x".repeat(10_000))]));
-    }
-    node.left_out.set("cleaner");
-    node.pass_ms(15_000);
-    node.disk.delete(&Path::new(DIR).join("t-0"));
-    let bytes_read = || {
-        let before = node.disk.bytes_read();
-        (0..10).for_each(|_| node.work_once());
-        node.disk.bytes_read() - before
-    };
-    assert!(bytes_read() > 0);
-    assert_eq!(bytes_read(), 0);
+    assert_compaction_pauses_after(|node| node.disk.delete(&Path::new(DIR).join("t-0")));
 }
 
 #[test]
