@@ -164,6 +164,14 @@ impl World {
         faults.needs_list |= may_move;
         let is_in_payload = batch.bytes.start + HEADER_SIZE <= written.start && written.end <= batch.bytes.end;
         faults.add(&harm.bytes(), !is_in_payload);
+        if let [.., before, last] = &segment.batches[..]
+            && !is_sealed
+            && last.offsets.end > replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log])
+            && overlap(&before.bytes, &faults.unverifiable(&self.history.ledger.logs[log]))
+        {
+            // A single batch at the recovery point has no anchor: it could be the last synced one, with a flipped offset.
+            faults.add(&last.bytes, false);
+        }
         let lost = [harm.bytes(), faults.unverifiable(&self.history.ledger.logs[log])];
         let offsets = hole_around(replica, segment, &lost).unwrap_or(batch.offsets.clone());
         let is_at_end = replica.intact().all(|batch| batch.offsets.start < offsets.end);
