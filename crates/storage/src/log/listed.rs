@@ -80,6 +80,7 @@ impl Log {
         let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
         let oldest = listing.bases.first().copied().unwrap_or_default();
         let Found::List(found) = found else {
+            input.has_lost_list = first.is_some();
             expected.conflict = self.choose_epochs(None, true, oldest, input);
             expected.is_complete |= self.set_truncated_aside(&expected.conflict, input, &mut listing.bases)?;
             match first {

@@ -94,6 +94,8 @@ pub(crate) struct OpenInput {
     pub(crate) is_shortened: bool,
     /// Whether all batches beyond the recovery point are known to be corrupt, which their checksums may not show.
     pub(crate) has_corrupt_tail: bool,
+    /// Whether its segment list is missing or corrupt, although the manifest expects one.
+    pub(crate) has_lost_list: bool,
     /// Whether the operator has deleted the recovery points.
     pub(crate) checks_everything: bool,
     /// The lineage, if our own files in this directory can be trusted.
@@ -526,7 +528,11 @@ impl Log {
         listed: &Listed,
     ) -> Result<Scanned, OpenError> {
         if input.clean {
-            if !all && let Some(scanned) = self.resume(base, size, input, listed)? {
+            // Whatever lost the checksums of the indexes may have hit those too.
+            if !all
+                && !input.has_lost_list
+                && let Some(scanned) = self.resume(base, size, input, listed)?
+            {
                 return Ok(scanned);
             }
             // Its indexes have to be written again.

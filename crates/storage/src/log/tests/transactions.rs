@@ -295,13 +295,16 @@ fn check_fates(log: &Log, lost: usize, case: &str) {
 
 #[test]
 fn a_transaction_index_that_has_lost_its_checksum_is_rebuilt() {
-    const INDEX: &str = "00000000000000000006.txnindex";
-    for byte in (0..34).map(Some).chain([None]) {
-        let disk = FaultDisk::new(1);
-        let mut node = scripted(&disk, one_batch_each());
-        unlink(&node, |name| name == crate::segment_list::FILE_NAME || byte.is_none() && name == INDEX);
-        byte.into_iter().for_each(|byte| disk.flip_bit(&node.path(INDEX), byte, 2));
-        check_fates(&node.open(one_batch_each()), SCRIPT.len(), &format!("byte {byte:?}"));
+    let (sealed, active) = ((one_batch_each(), Offset(6)), (LogConfig::default(), Offset(0)));
+    for (config, base) in [sealed, active] {
+        let index = format!("{:020}.txnindex", base.0);
+        for byte in (0..34).map(Some).chain([None]) {
+            let disk = FaultDisk::new(1);
+            let mut node = scripted(&disk, config);
+            unlink(&node, |name| name == crate::segment_list::FILE_NAME || byte.is_none() && name == index);
+            byte.into_iter().for_each(|byte| disk.flip_bit(&node.path(&index), byte, 2));
+            check_fates(&node.open(config), SCRIPT.len(), &format!("{index}, byte {byte:?}"));
+        }
     }
 }
 
