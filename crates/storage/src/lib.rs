@@ -47,7 +47,8 @@ pub use log::{
     AbortEvidence, AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog,
     Installed, ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenWarning, ReadError, Reindex,
     Repair, RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog,
-    Switch, SwitchError, SyncJob, SyncScope, TimestampOffset, TransactionScan, TruncateError, WalkError, walk,
+    Switch, SwitchError, SyncJob, SyncScope, TRUNCATION_REMNANT_BYTES, TimestampOffset, TransactionScan, TruncateError,
+    WalkError, walk,
 };
 pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,

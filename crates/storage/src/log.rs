@@ -100,7 +100,7 @@ pub use scrub::{Scrub, ScrubCursor};
 pub use sync::{SmallSync, StoppedLog, SyncJob, SyncScope};
 pub use tiers::{CopyEnd, Obstacle, SealedSegment, SegmentInfo};
 pub use transaction_scan::TransactionScan;
-pub use truncation::TruncateError;
+pub use truncation::{TRUNCATION_REMNANT_BYTES, TruncateError};
 pub use walk::{WalkError, walk};
 
 pub(crate) use listed::ListSwap;

@@ -48,6 +48,11 @@ pub(super) struct Inspection {
 }
 
 impl Inspection {
+    /// Whether any invalid bytes are worth saving.
+    pub(super) fn has_salvage(&self) -> bool {
+        self.salvage.bytes().len() as u64 > storage::TRUNCATION_REMNANT_BYTES
+    }
+
     /// For `trace`, see [`load`](super::load()).
     pub(super) fn read(
         log_dir: &LogDir,

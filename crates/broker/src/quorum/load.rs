@@ -221,7 +221,7 @@ fn log_start(found: &Inspection, mode: StartMode) {
             %synced,
             "synced records of the metadata log are corrupt or missing; fetching them from the controllers. Check this disk"
         );
-    } else if mode.discards && !found.salvage.bytes().is_empty() {
+    } else if mode.discards && found.has_salvage() {
         let file = found.dir.join(files::DISCARDED);
         tracing::warn!(%end, saved_in = %file.display(), "discarding the end of the metadata log, which may have been committed");
     }
@@ -261,7 +261,7 @@ fn open_intact_log(
     if found.state.has_invalid_tail && (mode.repair_until.is_some() || !found.reattached.is_empty()) {
         save(files::SALVAGE)?;
     }
-    if mode.discards && !found.salvage.bytes().is_empty() {
+    if mode.discards && found.has_salvage() {
         save(files::DISCARDED)?;
     }
     for (path, _) in found.corrupt_snapshots.iter().rev() {

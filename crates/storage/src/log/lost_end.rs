@@ -9,7 +9,7 @@ use std::{fmt, sync::Arc};
 use protocol::types::{LeaderEpoch, Offset};
 
 use super::{
-    Damage, Log, OpenError, OpenInput,
+    Damage, Log, OpenError, OpenInput, TRUNCATION_REMNANT_BYTES,
     preserve::{copy_out, corrupt_path},
 };
 use crate::{
@@ -92,7 +92,7 @@ impl Log {
             let file: Arc<dyn DiskFile> =
                 Arc::new(TolerantFile(self.shared.open_segment(&Kind::Log.path(&self.dir, *base))?));
             let size = file.size()?;
-            if size > position && self.shared.space.has_spare(size - position) {
+            if size > position + TRUNCATION_REMNANT_BYTES && self.shared.space.has_spare(size - position) {
                 match copy_out(&*self.shared.disk, &file, position..size, &corrupt_path(&self.dir, next)) {
                     Err(error) if error.is_full() => break,
                     copied => copied?,

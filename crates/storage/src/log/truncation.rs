@@ -355,6 +355,9 @@ impl Log {
     }
 }
 
+/// How much of the removed batches an interrupted truncation can leave. Such a tail must not replace a saved one.
+pub const TRUNCATION_REMNANT_BYTES: u64 = 1;
+
 /// Durably truncates a segment file to `size`, which is the end of a batch.
 ///
 /// After a kill, a truncation may have reached only the page cache. The next start would append to the file, and a
@@ -362,7 +365,7 @@ impl Log {
 /// is gone from the disk. Recovery sees that byte as a torn tail, and repeats the truncation.
 pub(crate) fn truncate_segment(file: &dyn DiskFile, size: u64) -> Result<(), DiskError> {
     if file.size()? > size {
-        file.truncate(size + 1)?;
+        file.truncate(size + TRUNCATION_REMNANT_BYTES)?;
         file.sync()?;
     }
     file.truncate(size)?;

@@ -130,12 +130,21 @@ fn a_corrupt_end_is_set_aside_even_after_a_crash_while_it_is_accepted() {
     disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), batch(3).len() + 15, 6);
     let tail = node.file(&segment_name(Offset::ZERO)).split_off(batch(3).len());
     let lost = lost_end(&mut node, config);
+    disk.keep_history();
     accept(&node, lost);
-    assert_eq!(open_shortened(&mut node, config).end(), Offset(3));
+    node.dir.as_ref().unwrap().open_replicated_log(&partition(), TOPIC_ID, config, NOW).unwrap();
     assert_eq!(node.dir.as_ref().unwrap().checkpoint(Checkpoint::RecoveryPoint, &partition()), Some(Offset(3)));
-    let aside = node.files().into_iter().find(|name| name.starts_with("milena.corrupt-")).unwrap();
-    assert_eq!(node.file(&aside), tail);
-    assert_eq!(open_replicated(&mut node, config).end(), Offset(3));
+
+    for (step, disk) in disk.take_history().into_iter().chain([disk.fork()]).enumerate() {
+        disk.kill();
+        let mut node = Node { disk: Arc::new(disk), root: ROOT.into(), starts: node.starts, dir: None };
+        if let Err(OpenError::LostEnd(_)) = node.start().open_replicated_log(&partition(), TOPIC_ID, config, NOW) {
+            open_shortened(&mut node, config);
+        }
+        assert_eq!(open_replicated(&mut node, config).end(), Offset(3), "killed at step {step}");
+        let aside = node.files().into_iter().find(|name| name.starts_with("milena.corrupt-")).unwrap();
+        assert_eq!(node.file(&aside), tail, "killed at step {step}");
+    }
 }
 
 #[test]
