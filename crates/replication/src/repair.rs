@@ -80,6 +80,8 @@ pub struct Wanted {
     pub log_start: Offset,
     /// `None` if the log has no offset gaps.
     pub compaction: Option<Compaction>,
+    /// The start of the first hole, if no transaction is open there.
+    pub outside_transactions: Option<Offset>,
 }
 
 /// Which batches of a source can be used.
@@ -123,6 +125,8 @@ pub struct Search {
     sources: VecDeque<Source>,
     /// It has been asked for everything below.
     cursor: Offset,
+    /// Where this log has records of an open transaction only if they come from the current source.
+    outside_transactions: Option<Offset>,
     unavailable: Vec<Source>,
     incompatible: Vec<Source>,
     trimmed_to: Option<(BrokerId, Offset)>,
@@ -133,12 +137,13 @@ impl Search {
     #[must_use]
     pub fn new(wanted: Wanted, mode: Mode, sources: Vec<Source>) -> Self {
         assert!(mode != Mode::Replace || sources.len() == 1, "a replacement has one source");
-        let cursor = wanted.log_start;
+        let (cursor, outside_transactions) = (wanted.log_start, wanted.outside_transactions);
         Self {
             wanted,
             mode,
             sources: sources.into(),
             cursor,
+            outside_transactions,
             unavailable: Vec::new(),
             incompatible: Vec::new(),
             trimmed_to: None,
@@ -167,7 +172,7 @@ impl Search {
 
     fn next_source(&mut self) {
         self.sources.pop_front();
-        self.cursor = self.wanted.log_start;
+        (self.cursor, self.outside_transactions) = (self.wanted.log_start, self.wanted.outside_transactions);
     }
 
     /// Takes the response to the last [request](Self::next_request).
@@ -311,7 +316,8 @@ impl Search {
         }
         // Or it has purged a tombstone in the hole, and this log has the record. If it was a commit marker, the records
         // that superseded its transaction may be beyond the hole.
-        let is_safe = |source: Compaction| source.purged <= hole.start || own.cleaned >= source.purged;
+        let limit = if self.outside_transactions == Some(hole.start) { hole.end } else { Offset(i64::MAX) };
+        let is_safe = |source: Compaction| source.purged <= hole.start || own.cleaned >= source.purged.min(limit);
         if source.is_some_and(is_safe) { Trust::Gaps } else { Trust::Complete }
     }
 
@@ -320,6 +326,9 @@ impl Search {
         let at = holes.partition_point(|hole| hole.end <= offsets.start);
         let hole = holes[at].clone();
         assert!(hole.start <= offsets.start && offsets.end <= hole.end, "only missing offsets are filled");
+        if self.outside_transactions == Some(offsets.start) {
+            self.outside_transactions = Some(offsets.end);
+        }
         holes.splice(
             at..=at,
             [hole.start..offsets.start, offsets.end..hole.end].into_iter().filter(|it| !it.is_empty()),

@@ -66,8 +66,16 @@ fn run(
     own: Option<Compaction>,
     compaction: Option<Compaction>,
 ) -> (Search, Vec<i64>) {
-    let wanted =
-        Wanted { holes: std::iter::once(Offset(2)..Offset(10)).collect(), log_start: Offset::ZERO, compaction: own };
+    let wanted = Wanted {
+        holes: std::iter::once(Offset(2)..Offset(10)).collect(),
+        log_start: Offset::ZERO,
+        compaction: own,
+        outside_transactions: None,
+    };
+    run_for(wanted, logs, mode, compaction)
+}
+
+fn run_for(wanted: Wanted, logs: &[Vec<Stored>], mode: Mode, compaction: Option<Compaction>) -> (Search, Vec<i64>) {
     let mut search = Search::new(wanted, mode, (0..logs.len()).map(replica).collect());
     let mut found = Vec::new();
     while let Some((Source::Replica { id, .. }, offset)) = search.next_request() {
@@ -137,6 +145,20 @@ fn compacted_logs_are_only_combined_if_neither_has_purged_what_the_other_needs()
     }
 }
 
+/// Otherwise two logs with holes could wait for each other forever, because a hole stops compaction.
+#[test]
+fn outside_transactions_a_log_only_has_to_be_compacted_to_the_end_of_its_hole() {
+    let at = |cleaned, purged| Some(Compaction { cleaned: Offset(cleaned), purged: Offset(purged) });
+    // The gap is in the second response.
+    let compacted = [with(4, Stored::Absent)];
+    for (cleaned, outside, is_filled) in [(10, Some(2), true), (9, Some(2), false), (10, None, false)] {
+        let (holes, outside_transactions) = (Vec::from([Offset(2)..Offset(10)]), outside.map(Offset));
+        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: at(cleaned, 0), outside_transactions };
+        let (search, _) = run_for(wanted, &compacted, Mode::Merge, at(12, 12));
+        assert_eq!(search.missing().is_empty(), is_filled, "cleaned to {cleaned}, {outside:?}");
+    }
+}
+
 #[test]
 fn a_replacement_ends_at_the_first_batch_that_its_source_cannot_provide() {
     let own = Some(Compaction { cleaned: Offset(12), purged: Offset(12) });
@@ -149,7 +171,11 @@ fn a_replacement_ends_at_the_first_batch_that_its_source_cannot_provide() {
 
 fn search_from(log_start: i64, source: Source) -> Search {
     let holes = std::iter::once(Offset(2)..Offset(6)).collect();
-    Search::new(Wanted { holes, log_start: Offset(log_start), compaction: None }, Mode::Merge, vec![source])
+    Search::new(
+        Wanted { holes, log_start: Offset(log_start), compaction: None, outside_transactions: None },
+        Mode::Merge,
+        vec![source],
+    )
 }
 
 #[test]
@@ -189,7 +215,12 @@ fn only_a_verified_log_start_shows_that_a_hole_was_trimmed() {
 
 #[test]
 fn a_hole_is_not_trimmed_while_a_source_may_have_it() {
-    let wanted = Wanted { holes: Vec::from([Offset(2)..Offset(4)]), log_start: Offset(0), compaction: None };
+    let wanted = Wanted {
+        holes: Vec::from([Offset(2)..Offset(4)]),
+        log_start: Offset(0),
+        compaction: None,
+        outside_transactions: None,
+    };
     for (other, expected) in
         [(Response::Unavailable, None), (Response::Lacks { until: Offset(9) }, Some((BrokerId(0), Offset(4))))]
     {
@@ -217,7 +248,7 @@ fn an_epoch_that_may_have_ended_in_the_hole_needs_an_in_sync_source() {
 
     for is_in_sync in [false, true] {
         let holes = std::iter::once(Offset(2)..Offset(4)).collect();
-        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None };
+        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None, outside_transactions: None };
         let mut search = Search::new(wanted, Mode::Merge, vec![Source::Replica { id: BrokerId(0), is_in_sync }]);
         search.take(Response::Batches { bytes: &batch(2, EPOCH), compaction: None }, &Rebuilt);
         assert_eq!([search.missing().is_empty(), search.unavailable().is_empty()], [is_in_sync; 2]);
@@ -227,7 +258,7 @@ fn an_epoch_that_may_have_ended_in_the_hole_needs_an_in_sync_source() {
 #[test]
 fn records_are_not_lost_while_a_batch_that_extends_beyond_the_hole_has_them() {
     let holes = std::iter::once(Offset(2)..Offset(5)).collect();
-    let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None };
+    let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None, outside_transactions: None };
     let mut search = Search::new(wanted, Mode::Merge, vec![replica(0)]);
     while let Some((_, offset)) = search.next_request() {
         search.take(Response::Batches { bytes: &respond(&with(0, Stored::Intact), offset), compaction: None }, &Exact);

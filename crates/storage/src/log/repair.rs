@@ -62,6 +62,7 @@ pub struct Repair {
     is_unlinked: bool,
     holes: Vec<Hole>,
     log_start: Offset,
+    outside_transactions: Option<Offset>,
     epochs: EpochCheck,
     /// The batches that were added, and their size.
     spool: Option<(Arc<dyn DiskFile>, u64)>,
@@ -117,6 +118,12 @@ impl Repair {
     #[must_use]
     pub fn log_start(&self) -> Offset {
         self.log_start
+    }
+
+    /// The start of the first hole of a compacted log, if it is certain that no transaction is open there.
+    #[must_use]
+    pub fn outside_transactions(&self) -> Option<Offset> {
+        self.outside_transactions
     }
 
     /// Whether the log may have offset gaps.
@@ -300,7 +307,10 @@ impl Log {
         if !segment.is_stored() || !self.has_final_name() {
             return Ok(NextRepair::AfterSync);
         }
+        // This may find more holes.
+        let outside_transactions = self.config.compact.then(|| self.first_hole_outside_transactions(at)).flatten();
         let mut repair = self.repair_of(at..at + 1, join_adjacent(segment.holes()));
+        repair.outside_transactions = outside_transactions;
         repair.local = Some(segment.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?);
         repair.is_unlinked = segment.is_unlinked;
         let largest = segment.largest(&self.shared, &self.dir).ok().flatten();
@@ -340,6 +350,7 @@ impl Log {
             is_unlinked: false,
             holes,
             log_start: self.start,
+            outside_transactions: None,
             epochs: self.epoch_check(&(segments[0].base..Offset(i64::MAX))),
             spool: None,
             pieces: SortedMap::new(),

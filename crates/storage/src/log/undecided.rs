@@ -34,6 +34,16 @@ impl Log {
         Ok(None)
     }
 
+    /// The start of the first hole in the segment `at`, if it is certain that no transaction is open there.
+    pub(super) fn first_hole_outside_transactions(&self, at: usize) -> Option<Offset> {
+        let start = self.segments[at].holes().first()?.offsets.start;
+        let before = self.start..start;
+        let is_known =
+            || !self.stale.overlaps(&before) && self.segments[..=at].iter().all(|it| it.hole_in(&before).is_none());
+        // The search may find an earlier hole.
+        (is_known() && self.find_open(at, start).ok()?.is_empty() && is_known()).then_some(start)
+    }
+
     /// The starts of the transactions that are open at `offset` in the segment `last`, as far as the batches behind
     /// earlier damage show.
     pub(super) fn find_open(&self, last: usize, offset: Offset) -> Result<SortedMap<ProducerId, Offset>, DiskError> {

@@ -258,7 +258,8 @@ impl Task {
 
     fn attempt(&self, repair: Box<Repair>, mode: Mode, sources: Vec<Source>, replacing: Option<Replacing>) -> Attempt {
         let compaction = repair.has_gaps().then(|| self.partition.compaction());
-        let wanted = Wanted { holes: repair.holes(), log_start: repair.log_start(), compaction };
+        let (holes, outside_transactions) = (repair.holes(), repair.outside_transactions());
+        let wanted = Wanted { holes, log_start: repair.log_start(), compaction, outside_transactions };
         Attempt { repair, search: Search::new(wanted, mode, sources), request: None, replacing }
     }
 

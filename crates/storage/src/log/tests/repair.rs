@@ -524,3 +524,21 @@ fn a_batch_that_is_readable_again_is_kept_although_the_next_one_is_missing() {
     repair.reread().unwrap();
     assert_eq!(repair.remaining(), [Offset(2)..Offset(3)]);
 }
+
+#[test]
+fn a_repair_knows_whether_its_hole_begins_outside_transactions() {
+    let commit = marker(1, ControlRecordType::Commit);
+    let script = [record(1, 0, 1), commit.clone(), record(1, 1, 2), record(1, 2, 3), commit];
+    let config = LogConfig { segment_bytes: 1, ..config(true) };
+    // An earlier hole may hide the start of a transaction.
+    for (lost, is_outside) in [(&[1][..], false), (&[2], true), (&[3], false), (&[0, 2], false)] {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(config);
+        script.iter().for_each(|it| _ = append(&mut log, it).unwrap());
+        node.stop(log);
+        unlink(&node, |name| lost.iter().any(|base| name == format!("{base:020}.log")));
+        let last = Offset(lost[lost.len() - 1]);
+        let NextRepair::Job(repair) = node.open(config).next_repair(last, NOW).unwrap() else { panic!("no repair") };
+        assert_eq!(repair.outside_transactions(), is_outside.then_some(last), "{lost:?}");
+    }
+}
