@@ -62,6 +62,8 @@ pub(crate) struct Replica {
     pub(crate) has_corrupt_hints: bool,
     /// An earlier state of its directory.
     pub(crate) backup: Option<Vec<FileView>>,
+    /// How far it was compacted before a backup was restored. The other replicas may have purged tombstones up to there.
+    pub(crate) cleaned_before_restore: i64,
     /// The faults that the segments of the backup had, by file name.
     pub(crate) backup_faults: SortedMap<String, SegmentFaults>,
 }
@@ -255,13 +257,23 @@ impl Replica {
 
     /// The recovery point that the node will find after any kind of death.
     pub(crate) fn saved_recovery_point(&self, disk: &FaultDisk, log: &CommittedLog) -> i64 {
-        let read = |name: &str| {
-            let text = disk.synced_content(&self.dir.as_ref()?.parent()?.join(name))?;
+        let read = |name| self.saved_offset(disk, name, log);
+        read(Checkpoint::RecoveryPoint.file_name()).min(read("milena.recovery-points"))
+    }
+
+    /// How far the log is compacted, according to its saved checkpoint.
+    pub(crate) fn saved_cleaner_offset(&self, disk: &FaultDisk, log: &CommittedLog) -> i64 {
+        self.saved_offset(disk, Checkpoint::Cleaner.file_name(), log)
+    }
+
+    fn saved_offset(&self, disk: &FaultDisk, checkpoint: &str, log: &CommittedLog) -> i64 {
+        let read = || {
+            let text = disk.synced_content(&self.dir.as_ref()?.parent()?.join(checkpoint))?;
             // Milena's own copy ends with a checksum.
             let offsets = parse_offsets(text.split(|byte| *byte == b'#').next()?).ok()?;
             offsets.into_iter().find(|(partition, _)| *partition.topic == *log.name).map(|(_, offset)| offset)
         };
-        read(Checkpoint::RecoveryPoint.file_name()).min(read("milena.recovery-points")).unwrap_or(Offset::ZERO).0
+        read().unwrap_or(Offset::ZERO).0
     }
 }
 

@@ -282,6 +282,9 @@ impl World {
         if !self.may_lose_replica(host, log) {
             return;
         }
+        let replica = &mut self.replicas[log].hosts[host];
+        let cleaned = replica.saved_cleaner_offset(&self.hosts[host].disk, &self.history.ledger.logs[log]);
+        replica.cleaned_before_restore = replica.cleaned_before_restore.max(cleaned);
         let what = if needs_list || self.faults.bool() {
             self.hosts[host].disk.delete(&dir);
             "partition directories restored from a backup"

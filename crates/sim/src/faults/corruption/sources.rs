@@ -47,14 +47,19 @@ impl World {
             // After a power failure, the files that will count may have faults that the visible ones lack.
             return Vec::new();
         }
-        let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
+        let (disk, committed) = (&self.hosts[host].disk, &self.history.ledger.logs[log]);
+        if replica.saved_cleaner_offset(disk, committed) < replica.cleaned_before_restore {
+            // It has values whose tombstones the others have purged. If it loses those too, nothing shows which.
+            return Vec::new();
+        }
+        let recovery_point = replica.saved_recovery_point(disk, committed);
         let (mut provided, mut offset) = (Vec::new(), None);
         for segment in replica.segments.iter().filter(|segment| segment.is_readable()) {
             if offset > Some(segment.base) {
                 // A backup has brought back a segment that covers this one, so the next start sets it aside.
                 continue;
             }
-            let unverifiable = replica.faults_of(segment).unverifiable(&self.history.ledger.logs[log]);
+            let unverifiable = replica.faults_of(segment).unverifiable(committed);
             let batches = segment.batches.iter().filter(|batch| !overlap(&batch.bytes, &unverifiable));
             // The offsets before a segment may have been in a file that was deleted.
             let mut end = (0, offset.filter(|_| !replica.was_corrupted).unwrap_or(segment.base));
