@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use conformance::node::free_port;
+use testkit::ports::free_address;
 
 use crate::{
     http::Http,
@@ -39,12 +39,12 @@ const VALUE: &str = r#"{"id":"order-4711","customer":977,"country":"DE","cents":
 pub(crate) fn run(launches: &mut [Launch], rounds: usize) -> Result<()> {
     for launch in launches {
         let Some(binary) = launch.product().binary().map(ToOwned::to_owned) else { continue };
-        let (home, web) = (launch.new_home(), format!("127.0.0.1:{}", free_port()?));
+        let (home, web) = (launch.new_home(), free_address());
         let lines = format!(
             "milena.web.listener={web}\nmilena.web.anonymous=pages,records,changes\nsasl.enabled.mechanisms=PLAIN\n\
              listener.name.sasl.plain.sasl.jaas.config={SECURITY}.plain.PlainLoginModule required user_ann=\"secret\";\n"
         );
-        let node = Secured::start((launch.product(), &binary), &home, &lines, "")?;
+        let node = Secured::start(launch.product(), &home, &lines, "")?;
         let milena = |words: &str| {
             let words = words.split(' ').chain(["--profile", "none", "-b", &node.target.address]);
             output(Command::new(&binary).args(words).current_dir(&home))

@@ -4,15 +4,15 @@ use std::{
     fs::{self, File},
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Instant,
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::node::tail;
+use testkit::{dev, node::tail, process::Process};
 
 use crate::{
-    http::{Http, field},
+    http::Http,
     usage::{children_cpu_seconds, cpu_seconds},
     wire::{Connection, Target, Topic},
 };
@@ -27,13 +27,10 @@ pub(crate) struct Dev {
     process: Process,
 }
 
-#[derive(Debug)]
-struct Process(Child);
-
-impl Drop for Process {
+impl Drop for Dev {
     fn drop(&mut self) {
         // This first closes the input, at whose end the node stops cleanly.
-        let _ = self.0.wait();
+        let _ = self.process.wait();
     }
 }
 
@@ -47,17 +44,13 @@ impl Dev {
     pub(crate) fn start_with(binary: &Path, home: &Path, options: &[&str]) -> Result<Self> {
         fs::create_dir_all(home)?;
         let log = home.join("node.log");
-        let mut command = Command::new(binary);
-        command.args(["dev", "--port", "0", "--until-input-ends", "--output", "json", "--data-dir"]);
-        command.arg(home.join("data")).args(options).current_dir(home);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log)?);
-        let mut process = Process(command.spawn().with_context(|| format!("starting {}", binary.display()))?);
-        let mut ready = String::new();
-        BufReader::new(process.0.stdout.as_mut().context("the node has no standard output")?).read_line(&mut ready)?;
-        let port = field(&ready, "schema_registry_url").and_then(|url| url.rsplit_once(':'));
-        let (_, port) = port.with_context(|| format!("the node names no registry: {}", tail(&log)))?;
-        let target = Target::ask(field(&ready, "bootstrap_servers").context("the node names no address")?, None)?;
-        let web = format!("127.0.0.1:{port}");
+        let mut command = dev::Dev::command(binary, &home.join("data"));
+        command.args(options).current_dir(home).stderr(File::create(&log)?);
+        let dev::Dev { process, bootstrap_servers, ready } =
+            dev::Dev::start(&mut command).with_context(|| tail(&log))?;
+        let registry = ready["schema_registry_url"].as_str().and_then(|url| url.rsplit_once(':'));
+        let web = format!("127.0.0.1:{}", registry.context("the node has no registry")?.1);
+        let target = Target::ask(&bootstrap_servers, None)?;
         Ok(Self { binary: binary.to_owned(), home: home.to_owned(), target, web, process })
     }
 
@@ -70,7 +63,7 @@ impl Dev {
     }
 
     pub(crate) fn cpu_seconds(&self) -> Result<f64> {
-        cpu_seconds(&self.process.0.id().to_string())
+        cpu_seconds(&self.process.id().to_string())
     }
 
     /// A command of `milena` for this node.

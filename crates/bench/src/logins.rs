@@ -17,9 +17,7 @@ use crate::{
 const LOGINS: usize = 4000;
 
 pub(crate) fn run(launches: &mut [Launch], rounds: usize, home: &Path) -> Result<()> {
-    let milena =
-        launches.iter().find_map(|launch| launch.product().binary()).context("the row logins needs --milena")?;
-    let (milena, token) = (milena.to_owned(), token(home)?);
+    let token = token(home)?;
     let url = format!("file:{}", home.join("keys.json").display());
     let lines = format!(
         "listener.name.sasl.sasl.enabled.mechanisms=OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url={url}\n\
@@ -32,7 +30,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, home: &Path) -> Result
         let launch = launches.iter_mut().find(|launch| launch.is_kafka() == is_kafka);
         let launch = launch.context("the row logins needs --kafka")?;
         let (home, jvm) = (launch.new_home(), format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}"));
-        Secured::start((launch.product(), &milena), &home, &lines, &jvm)
+        Secured::start(launch.product(), &home, &lines, &jvm)
     };
     let (ours, kafka) = (start(false)?, start(true)?);
     (0..3).try_for_each(|_| log_in(&kafka, &token).map(drop))?;
@@ -43,7 +41,8 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, home: &Path) -> Result
 }
 
 fn log_in(node: &Secured, token: &str) -> Result<[f64; 1]> {
-    let (target, pid) = (Target::ask(&node.address, None)?, node.process.id().to_string());
+    let (target, pid) =
+        (Target::ask(&node.address, None)?, node.node.pid().context("the node is not running")?.to_string());
     let (message, before) = (format!("n,,\x01auth=Bearer {token}\x01\x01"), cpu_seconds(&pid)?);
     for _ in 0..LOGINS {
         let mut connection = Connection::open(&target)?;

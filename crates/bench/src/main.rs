@@ -65,12 +65,12 @@ mod wire;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use conformance::{
+use tempfile::TempDir;
+use testkit::{
     certificates::{Certificates, Tls},
     kafka::Kafka,
     node::Product,
 };
-use tempfile::TempDir;
 
 use crate::{
     options::Cli,

@@ -10,14 +10,15 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use conformance::{
-    kafka::Kafka,
-    process::{self, Background},
-};
 use protocol::{
     messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
     records::CompressionType,
     types::{BrokerId, LeaderEpoch, Timestamp},
+};
+use testkit::{
+    kafka::Kafka,
+    process::{self, Background},
+    wait::wait_until,
 };
 
 use crate::{
@@ -136,7 +137,7 @@ impl Copier<'_> {
 fn wait_until_copied(source: &Target, destination: &Target, topic: &Topic) -> Result<()> {
     let expected = end_offsets(&mut Connection::open(source)?, topic)?;
     let mut connection = Connection::open(destination)?;
-    process::until("the copy is complete", TIMEOUT, || {
+    wait_until("the copy is complete", TIMEOUT, || {
         (end_offsets(&mut connection, topic).ok()? == expected).then_some(())
     })
 }

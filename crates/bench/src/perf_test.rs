@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use conformance::{kafka::Kafka, process};
+use testkit::{kafka::Kafka, process};
 
 use crate::{
     groups::find_coordinator,

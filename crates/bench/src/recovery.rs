@@ -8,7 +8,7 @@
 use std::{fs, process};
 
 use anyhow::{Context, Result, ensure};
-use conformance::node::Node;
+use testkit::node::Node;
 
 use crate::{
     consume::{self, Plan, Until},

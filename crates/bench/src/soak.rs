@@ -16,8 +16,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow};
-use conformance::process;
 use rustix::process::Signal;
+use testkit::process;
 
 use self::{
     churn::Churn,

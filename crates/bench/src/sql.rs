@@ -12,14 +12,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::{
-    dependencies::{Dependency, Source},
-    process,
-};
+use conformance::dependencies::{Dependency, Source};
 use protocol::{
     records::{BatchBuilder, Compression},
     types::Timestamp,
 };
+use testkit::{process, wait::wait_until};
 
 use crate::{
     dev::Dev,
@@ -36,7 +34,7 @@ const STEP_MS: i64 = 100;
 const LOOKUPS: u64 = 300;
 
 pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result<()> {
-    ensure!(process::there_is("kcat", &["-V"]), "the row sql needs kcat");
+    ensure!(process::succeeds("kcat", &["-V"]), "the row sql needs kcat");
     let python = Dependency::new("duckdb-cli", Source::Pip(DUCKDB)).install()?;
     for launch in launches {
         let Some(binary) = launch.product().binary().map(ToOwned::to_owned) else { continue };
@@ -173,7 +171,7 @@ fn scans(dev: &Dev, duckdb: &str, rounds: usize, count: u64) -> Result<Vec<Line>
             .filter(|file| file.path().extension().is_some_and(|it| it == "log"))
             .all(|file| file.metadata().is_ok_and(|it| it.len() == 0))
     };
-    process::until("the segments leave the disk", Duration::from_secs(600), || (0..4).all(is_stored).then_some(()))?;
+    wait_until("the segments leave the disk", Duration::from_secs(600), || (0..4).all(is_stored).then_some(()))?;
     let mut sums = [0; COUNTRIES.len()];
     (0..count).map(figures).for_each(|(country, amount)| sums[country] += amount);
     let due = COUNTRIES.iter().zip(sums).flat_map(|(country, sum)| [(*country).to_owned(), sum.to_string()]);

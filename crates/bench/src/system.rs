@@ -9,10 +9,11 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use conformance::{
+use testkit::{
     certificates::{Certificates, Store, Tls},
     kafka::Kafka,
-    node::{self, Node, Product},
+    node::{Node, Product},
+    ports,
 };
 
 use crate::{usage::cpu_seconds, wire::Target};
@@ -56,7 +57,7 @@ impl Launch {
     pub(crate) fn fresh(&mut self) -> Result<Node> {
         let home = self.new_home();
         let Some(certificates) = &self.certificates else { return Node::new(self.product.clone(), &home) };
-        let port = node::free_port()?;
+        let port = ports::reserve(2)?;
         let mut lines = vec!["listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT".to_owned()];
         // The node is its own client, so it has to trust itself.
         let stores = certificates.node("", Store::Jks) + &certificates.trust("", Store::Jks);

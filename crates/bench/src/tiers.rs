@@ -17,8 +17,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::{
-    judges::tiers::SETTINGS,
+use conformance::judges::tiers::SETTINGS;
+use testkit::{
     kafka::Kafka,
     node::{Node, Product},
 };

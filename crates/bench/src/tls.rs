@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use conformance::certificates::{Certificates, Keys};
 use protocol::messages::api_versions::ApiVersionsRequest;
+use testkit::certificates::{Certificates, Keys};
 
 use crate::{
     rows::turns,

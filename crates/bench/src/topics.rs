@@ -7,11 +7,11 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::node::Node;
 use protocol::{
     records::{BatchBuilder, Compression},
     types::Timestamp,
 };
+use testkit::node::Node;
 
 use crate::{
     system::{Launch, System},

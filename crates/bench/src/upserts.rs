@@ -8,11 +8,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::{dependencies::TABLES_PYTHON, process};
+use conformance::dependencies::TABLES_PYTHON;
 use protocol::{
     records::{BatchBuilder, Compression},
     types::Timestamp,
 };
+use testkit::{process, wait::wait_until};
 
 use crate::{
     dev::Dev,
@@ -167,7 +168,7 @@ fn commit_costs(
     for _ in 0..=rounds {
         source.update(CHANGES_PER_COMMIT)?;
         let is_current = || listed(dev, "upsert", "behind").is_ok_and(|lag| lag == 0).then_some(());
-        process::until("the writer commits", TIMEOUT, is_current)?;
+        wait_until("the writer commits", TIMEOUT, is_current)?;
         totals.push(exact_cpu_seconds(writer.id())?);
     }
     let keys = source.keys as f64;

@@ -9,7 +9,6 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use conformance::certificates::{Connector, Encrypted, Tls};
 use mio::unix::SourceFd;
 use protocol::{
     Decode, Encode,
@@ -21,6 +20,7 @@ use rustix::{
     io::Errno,
     net::{RecvFlags, recv},
 };
+use testkit::certificates::{Connector, Encrypted, Tls};
 
 pub(crate) mod requests;
 mod topics;

@@ -664,7 +664,7 @@ mod tests {
 
     #[tokio::test]
     async fn whoever_leads_instead_of_a_broker_that_is_down_has_to_be_asked_for() {
-        let free = std::net::SocketAddr::from(([127, 0, 0, 1], test_ports::reserve(1).unwrap()));
+        let free = std::net::SocketAddr::from(([127, 0, 0, 1], testkit::ports::free_port()));
         let options = ClusterOptions::bootstrap("127.0.0.1:1").unwrap();
         let cluster = Cluster { shared: Arc::new(Shared { options, state: Mutex::default() }) };
         let topic = |name: &str, leader| Topic {
@@ -711,7 +711,7 @@ mod tests {
 
     #[tokio::test]
     async fn every_bootstrap_server_that_failed_is_named() {
-        let free = std::net::SocketAddr::from(([127, 0, 0, 1], test_ports::reserve(1).unwrap()));
+        let free = std::net::SocketAddr::from(([127, 0, 0, 1], testkit::ports::free_port()));
         let error =
             Cluster::connect(ClusterOptions::bootstrap(&format!("{free},no.such.host.invalid:1")).unwrap()).await;
         let ClusterError::Unreachable { tried } = error.unwrap_err() else { panic!() };

@@ -2,19 +2,25 @@
 //!
 //! An error means that the check could not finish. A case that fails is recorded, and the others still run.
 
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
-use std::{fs, thread};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+    thread,
+};
 
 use anyhow::Result;
+use testkit::node::{Node, Product};
 
-use crate::clients::{self, CLIENTS, Client, Phase, Program, Scene};
-use crate::dependencies::{KAFKA, KAFKA_3, MKFS_EXT4, MKFS_XFS, PYTHON_CLIENTS};
-use crate::judges::{self, Verdicts, disks::Disks, recorded};
-use crate::node::{Node, Product};
-use crate::recorder::Recorder;
-use crate::report::{Outcome, Report};
-use crate::{clusters, kafka_tests};
+use crate::{
+    clients::{self, CLIENTS, Client, Phase, Program, Scene},
+    clusters,
+    dependencies::{KAFKA, KAFKA_3, MKFS_EXT4, MKFS_XFS, PYTHON_CLIENTS},
+    judges::{self, Verdicts, disks::Disks, recorded},
+    kafka_tests,
+    recorder::Recorder,
+    report::{Outcome, Report},
+};
 
 /// Clients wait more than they compute.
 const CONCURRENT_CLIENTS: usize = 3;

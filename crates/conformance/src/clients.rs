@@ -7,25 +7,31 @@ mod kcat;
 pub mod matrix;
 mod tools;
 
-use std::ffi::OsStr;
-use std::fmt::Write as _;
-use std::fs;
-use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::mpsc;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::{
+    ffi::OsStr,
+    fmt::Write as _,
+    fs,
+    io::{BufRead, BufReader},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, bail, ensure};
+use testkit::{
+    certificates::Tls,
+    kafka::{Kafka, SHORT_LIVED_JVM},
+    logins::Login,
+    process,
+};
 
-use crate::certificates::Tls;
-use crate::dependencies::{KAFKA, KAFKA_GO, KAFKAJS, KCAT, PYTHON_CLIENTS};
-use crate::features::{FEATURES, PROGRAMS, RESTART};
-use crate::kafka::{Kafka, SHORT_LIVED_JVM};
-use crate::logins::Login;
-use crate::process;
-use crate::report::Outcome;
+use crate::{
+    dependencies::{KAFKA, KAFKA_GO, KAFKAJS, KCAT, PYTHON_CLIENTS},
+    features::{FEATURES, PROGRAMS, RESTART},
+    report::Outcome,
+};
 
 /// Time limit for all features of one client together.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);

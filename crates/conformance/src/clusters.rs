@@ -14,18 +14,24 @@ mod network;
 pub(crate) mod repair;
 mod scenes;
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context, Result, ensure};
-
-use crate::clients;
-use crate::dependencies::{KAFKA, KAFKA_TIERS};
-use crate::report::{Outcome, Report, Skip};
-use cluster::{Cluster, Entry, Kind, Setup, Voters};
+use cluster::{Cluster, Entry, Kind, Setup};
 use disks::Disks;
-pub use scenes::Scene;
 use scenes::{Length, Programs};
+use testkit::cluster::Quorum;
+
+use crate::{
+    clients,
+    dependencies::{KAFKA, KAFKA_TIERS},
+    report::{Outcome, Report, Skip},
+};
+
+pub use scenes::Scene;
 
 /// Run clusters of Milena and Apache Kafka while nodes die, restart and change
 ///
@@ -139,9 +145,9 @@ impl Options {
             return Ok(String::new());
         }
         let milena = program(self.milena.as_deref(), "--milena")?;
-        let voters = if self.dynamic_voters { Voters::Dynamic } else { Voters::Static };
+        let quorum = if self.dynamic_voters { Quorum::Dynamic } else { Quorum::Static };
         if scene == Scene::Repair {
-            return repair::run(&self.repair, &milena, voters, home);
+            return repair::run(&self.repair, &milena, quorum, home);
         }
         let previous =
             (scene == Scene::Upgrade).then(|| program(self.previous.as_deref(), "--previous")).transpose()?;
@@ -154,7 +160,7 @@ impl Options {
             (true, _) => Entry::Logins,
             (false, true) => Entry::Secured,
         };
-        let setup = Setup { voters, is_tiered: self.tiers, entry };
+        let setup = Setup { quorum, is_tiered: self.tiers, entry };
         let mut disks = None;
         if scene == Scene::Power {
             let places = cluster::homes(home).map(|home| home.join("data"));

@@ -3,16 +3,21 @@
 //! Installing is idempotent and safe across processes, so `cargo xtask test` installs everything while Milena compiles,
 //! and a check that calls [`Dependency::install`] later only gets the path.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
-use std::{env, fs};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::{
+    cache,
+    kafka::{self, Kafka},
+    maven, process,
+};
 
-use crate::kafka::{self, DEPENDENCY_PLUGIN, Kafka};
-use crate::report::Skip;
-use crate::{cache, judges, kafka_tests, process};
+use crate::{judges, kafka_tests, report::Skip};
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(1200);
 
@@ -228,7 +233,7 @@ fn run(command: &mut Command) -> Result<()> {
 
 fn pip(name: &str, packages: &str) -> Result<PathBuf> {
     let folder = cache::folder(name, packages, |folder| {
-        let has_venv = process::there_is("python3", &["-c", "import venv, ensurepip"]);
+        let has_venv = process::succeeds("python3", &["-c", "import venv, ensurepip"]);
         ensure!(has_venv, Skip::Missing("Python 3 with venv (Debian package python3-venv)".to_owned()));
         run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
         // Most modules are never imported, and compiling them all takes longer than the download.
@@ -255,17 +260,8 @@ fn jars(name: &str, artifacts: &str) -> Result<PathBuf> {
         let output = format!("-DoutputDirectory={}", folder.display());
         artifacts
             .split(' ')
-            .try_for_each(|artifact| maven(folder, "copy", &[&format!("-Dartifact={artifact}"), &output]))
+            .try_for_each(|artifact| maven::run(folder, "copy", &[&format!("-Dartifact={artifact}"), &output]))
     })
-}
-
-/// Runs a goal of Maven's dependency plugin in `folder`.
-pub(crate) fn maven(folder: &Path, goal: &str, options: &[&str]) -> Result<()> {
-    // Maven does not lock its local repository against other processes.
-    let _lock = cache::lock("maven")?;
-    let mut maven = Command::new("mvn");
-    maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {}", env::var("MAVEN_OPTS").unwrap_or_default()));
-    run(maven.args(["-q", "-B", &format!("{DEPENDENCY_PLUGIN}:{goal}")]).args(options).current_dir(folder))
 }
 
 /// Builds on every call, because the source is ours. Go leaves a binary alone that is up to date.

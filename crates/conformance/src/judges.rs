@@ -26,12 +26,10 @@ pub mod tables;
 pub mod tiers;
 pub mod wire;
 
-use std::fs;
-use std::path::Path;
+use std::{fs, path::Path};
 
 use anyhow::{Context, Result, anyhow, ensure};
-
-use crate::process::Output;
+use testkit::process::Output;
 
 /// Questions, each with what was found or what is wrong.
 pub type Verdicts = Vec<(&'static str, Result<String>)>;

@@ -9,17 +9,19 @@ mod jvm;
 mod page;
 mod record;
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Instant,
+};
 
 use anyhow::{Context, Result, bail, ensure};
-
-use crate::dependencies::{KAFKA, KAFKA_TESTS, KDC};
-use crate::kafka::{Kafka, VERSION};
 use jars::{Jars, Test};
 use jvm::{Seen, Subject};
 use record::{Known, Record};
+use testkit::kafka::{Kafka, VERSION};
+
+use crate::dependencies::{KAFKA, KAFKA_TESTS, KDC};
 
 /// How many tests a sample has: they take half a minute or so.
 const SAMPLE: usize = 30;

@@ -2,26 +2,19 @@
 //!
 //! To show that Kafka clients work with Milena, each client, at a pinned version and in its own language, tries the
 //! same list of [features](features::FEATURES) against a node. It knows only the node's address. [`checks::clients`]
-//! installs the clients, starts the node, and restarts it halfway. The node is a [`node::Node`]:
+//! installs the clients, starts the node, and restarts it halfway. The node is a [`testkit::node::Node`]:
 //! either Milena or Apache Kafka, because a failure says something about Milena only if Apache Kafka passes.
 //!
 //! Each client prints one line per feature, `feature TAB ok|fail|n/a TAB detail` (`clients/README.md`).
 //!
-//! All downloads go to one [cache] outside the repository.
+//! All downloads go to one [cache](testkit::cache) outside the repository.
 
-pub mod cache;
-pub mod certificates;
 pub mod checks;
 pub mod clients;
 pub mod clusters;
 pub mod dependencies;
 pub mod features;
 pub mod judges;
-pub mod kafka;
 pub mod kafka_tests;
-pub mod logins;
-pub mod node;
-pub mod process;
 pub mod recorder;
 pub mod report;
-pub mod wire;

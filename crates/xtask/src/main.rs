@@ -1,23 +1,26 @@
 //! The project's own commands: `cargo xtask …`.
 //!
 //! This crate depends on no product crate, so it works even while they do not compile. Everything that deals with
-//! third-party software is in `conformance`.
+//! third-party software is in `conformance` and `testkit`.
 
 mod explore;
+mod kafka;
 mod kerberos;
 mod package;
 mod suite;
 mod transcript;
 
-use std::env;
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
-use std::sync::OnceLock;
+use std::{
+    env,
+    ffi::OsStr,
+    path::{Path, PathBuf},
+    process::{Command, ExitCode},
+    sync::OnceLock,
+};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
-use conformance::{clusters, kafka, kafka_tests};
+use conformance::{clusters, kafka_tests};
 
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo xtask", about = "Tests and tools for working on Milena", disable_help_subcommand = true)]
@@ -36,7 +39,7 @@ enum Chore {
     Package(package::Options),
     /// Fetch, start and stop Apache Kafka, and run its programs
     #[command(subcommand)]
-    Kafka(kafka::cli::Action),
+    Kafka(kafka::Action),
     Clusters(clusters::Options),
     KafkaTests(kafka_tests::Options),
     /// Send the same requests to two brokers and show where their responses differ

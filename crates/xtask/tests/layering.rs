@@ -120,10 +120,10 @@ const LAYERS: &[Layer] = &[
     ),
     shell("fault-disk", &["storage"]),
     shell("fuzz", &["protocol", "security", "tls", "schema"]),
-    shell("test-ports", &[]),
-    shell("conformance", &["test-ports"]),
-    shell("bench", &["protocol", "replication", "conformance"]),
-    shell("xtask", &["test-ports", "conformance"]),
+    shell("testkit", &[]),
+    shell("conformance", &["testkit"]),
+    shell("bench", &["protocol", "replication", "testkit", "conformance"]),
+    shell("xtask", &["testkit", "conformance"]),
 ];
 
 /// Libraries that reach for sockets or the system's random numbers.

@@ -14,8 +14,8 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use conformance::kafka::Kafka;
 use rustix::fs::{Advice, fadvise};
+use testkit::kafka::Kafka;
 
 use super::{
     mover::{Mover, Span},

@@ -9,8 +9,8 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use conformance::{kafka::Kafka, node::Product, process};
 use protocol::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use testkit::{kafka::Kafka, node::Product, process};
 
 use super::nodes::Cluster;
 use crate::wire::{Connection, Topic};

@@ -4,27 +4,26 @@
 
 use std::{
     collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
+    path::PathBuf,
     thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::{
-    certificates::Store,
-    judges::tiers,
-    kafka::Kafka,
-    node::{Node, Product, free_port, tail},
-    process,
-};
+use conformance::judges::tiers;
 use protocol::{
     messages::{
         describe_quorum::{DescribeQuorumRequest, RequestPartitionData, RequestTopicData},
         metadata::MetadataResponsePartition,
     },
     types::BrokerId,
+};
+use testkit::{
+    certificates::Store,
+    cluster::{Quorum, Roles},
+    kafka::Kafka,
+    node::{Node, Product, tail},
+    ports::free_address,
 };
 
 use crate::{
@@ -34,7 +33,6 @@ use crate::{
 };
 
 const VOTERS: usize = 3;
-const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// Apache Kafka needs minutes for ten thousand partitions with three replicas.
 const TIMEOUT: Duration = Duration::from_secs(1800);
 /// A node that does not respond by then has failed to start.
@@ -88,30 +86,24 @@ impl Cluster {
         settings.extend(shape.settings.iter().map(|line| (*line).to_owned()));
         settings.extend(launch.certificates.iter().map(|certificates| certificates.node("", Store::Jks)));
         let tls = launch.certificates.as_ref().map(|certificates| certificates.client(false));
-        let tls_ports = (0..brokers).map(|_| tls.as_ref().map(|_| free_port()).transpose());
-        let tls_ports = tls_ports.collect::<Result<Vec<_>>>()?;
-        let ports = (0..brokers).map(|_| free_port()).collect::<Result<Vec<u16>>>()?;
-        let mut nodes = Vec::new();
-        for (place, port) in ports.iter().enumerate() {
-            let home = home.join(format!("node-{}", place + 1));
-            fs::create_dir_all(&home)?;
-            let config = home.join("server.properties");
-            let own = properties(place, &ports, shape.voters, tls_ports[place], &home.join("data"));
-            fs::write(&config, own + &settings.join("\n"))?;
-            let mut format = match &product {
-                Product::Kafka(kafka) => kafka.program("storage"),
-                Product::Milena(binary) => Command::new(binary),
-            };
-            format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(&config);
-            process::run(&mut format, "", TIMEOUT)?.success().with_context(|| format!("formatting {name}"))?;
-            nodes.push(Node::configured(product.clone(), &home, *port));
+        let voters: Vec<_> = (1..).take(shape.voters).collect();
+        let builder = testkit::cluster::Cluster::builder(product, &home).size(brokers.try_into()?);
+        let cluster = builder.voters(Quorum::Static, &voters).properties(&settings.join("\n")).build()?;
+        let tls_addresses: Vec<_> = (0..brokers).map(|_| tls.is_some().then(free_address)).collect();
+        for (id, tls_address) in (1..).zip(&tls_addresses) {
+            let node = cluster.node(id);
+            let roles = if voters.contains(&id) { Roles::Combined } else { Roles::Broker };
+            let listeners = tls_address.as_ref().map(|address| with_tls_listener(node, roles, address));
+            cluster.configure(id, roles, &listeners.unwrap_or_default())?;
+            node.format(&[])?;
         }
+        let mut nodes = cluster.into_nodes();
         // A node is ready only once there are enough of them.
         nodes.iter_mut().try_for_each(Node::launch)?;
         let begin = Instant::now();
         let mut targets = Vec::new();
-        for (node, tls_port) in nodes.iter().zip(tls_ports) {
-            let address = tls_port.map_or_else(|| node.address(), |port| format!("127.0.0.1:{port}"));
+        for (node, tls_address) in nodes.iter().zip(tls_addresses) {
+            let address = tls_address.unwrap_or_else(|| node.address());
             targets.push(loop {
                 match Target::ask(&address, tls.as_ref()) {
                     Ok(target) => break target,
@@ -279,29 +271,12 @@ impl Seen {
     }
 }
 
-fn properties(place: usize, ports: &[u16], voters: usize, tls_port: Option<u16>, data: &Path) -> String {
-    let (id, port, controller) = (place + 1, ports[place], ports[place] + 1);
-    let mut listeners = format!("PLAINTEXT://127.0.0.1:{port}");
-    let mut roles = "broker";
-    if let Some(port) = tls_port {
-        listeners.push_str(&format!(",SSL://127.0.0.1:{port}"));
-    }
-    if place < voters {
-        listeners.push_str(&format!(",CONTROLLER://127.0.0.1:{controller}"));
-        roles = "broker,controller";
-    }
-    let voter = |(place, port): (usize, &u16)| format!("{}@127.0.0.1:{}", place + 1, port + 1);
-    let voters = ports[..voters].iter().enumerate().map(voter).collect::<Vec<_>>().join(",");
+fn with_tls_listener(node: &Node, roles: Roles, address: &str) -> String {
+    let controller = (roles == Roles::Combined).then(|| format!(",CONTROLLER://{}", node.controller_address()));
     format!(
-        "process.roles={roles}\n\
-         node.id={id}\n\
-         controller.quorum.voters={voters}\n\
-         listeners={listeners}\n\
-         advertised.listeners={listeners}\n\
-         controller.listener.names=CONTROLLER\n\
-         inter.broker.listener.name=PLAINTEXT\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL\n\
-         log.dirs={}\n",
-        data.display()
+        "listeners=PLAINTEXT://{},SSL://{address}{}
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL",
+        node.address(),
+        controller.unwrap_or_default()
     )
 }

@@ -7,8 +7,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::kafka::Kafka;
 use protocol::{records::RecordBatch, types::Timestamp};
+use testkit::kafka::Kafka;
 
 use super::{
     Case, Plan,

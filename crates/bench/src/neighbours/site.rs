@@ -3,8 +3,8 @@
 use std::{fs, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use conformance::{node::Product, process};
 use protocol::messages::metadata::MetadataRequest;
+use testkit::{node::Product, wait::wait_until};
 
 use super::{Case, Plan};
 use crate::{
@@ -93,7 +93,7 @@ impl Site {
     pub(super) fn delete(&self, topic: &Topic) -> Result<()> {
         Connection::open(self.leader())?.delete_topic(topic)?;
         for data in self.own.iter().flat_map(|(cluster, _)| cluster.data()) {
-            process::until("deleting the files of a topic", TIMEOUT, || {
+            wait_until("deleting the files of a topic", TIMEOUT, || {
                 let mut entries = fs::read_dir(&data).ok()?.flatten();
                 entries.all(|entry| !entry.file_name().to_string_lossy().starts_with(&topic.name)).then_some(())
             })?;

@@ -7,7 +7,6 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::{node::Node, process};
 use protocol::messages::{
     consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
     create_acls::{AclCreation, CreateAclsRequest},
@@ -15,6 +14,7 @@ use protocol::messages::{
     describe_topic_partitions::{DescribeTopicPartitionsRequest, TopicRequest},
     list_partition_reassignments::ListPartitionReassignmentsRequest,
 };
+use testkit::{node::Node, process};
 
 use super::{
     report::Cell,

@@ -14,12 +14,13 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
-use conformance::{
-    node::{Node, free_port, tail},
-    process,
-};
 use parking_lot::Mutex;
 use rustix::process::Signal;
+use testkit::{
+    node::{Node, tail},
+    ports::free_address,
+    process,
+};
 
 use super::{
     Benchmark, Plan,
@@ -120,7 +121,7 @@ impl Site {
     }
 
     fn start(launch: &mut Launch, label: &str, settings: &[&str], plan: &Plan<'_>) -> Result<Self> {
-        let http = format!("127.0.0.1:{}", free_port()?);
+        let http = free_address();
         let listener = format!("milena.http.listener={http}");
         let given = plan.settings.iter().map(String::as_str).collect::<Vec<_>>();
         let settings = &[&SETTINGS[..], &[&listener], settings, &given].concat();

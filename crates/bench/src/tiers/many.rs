@@ -6,13 +6,13 @@
 use std::{iter, thread, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use conformance::node::Node;
 use protocol::{
     records::{BatchBuilder, Compression},
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, Timestamp, Uuid},
 };
 use replication::remote_log::{Copy, Record, State, metadata_partition};
+use testkit::node::Node;
 
 use super::{Contender, TIMEOUT};
 use crate::{

@@ -12,10 +12,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::{
-    judges::objects::{self, Store},
-    node::Node,
-};
+use conformance::judges::objects::{self, Store};
+use testkit::node::Node;
 
 use super::{KEEP, SIZE, copy, node};
 use crate::{
@@ -44,7 +42,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result
         let prefix = ["env".to_owned()].into_iter().chain(variables).collect();
         let home = launch.new_home();
         let node = node(launch, &home, format!("milena.remote.storage={}", store.url))?;
-        let mut node = node.at("127.0.0.1".to_owned(), prefix);
+        let mut node = node.with_prefix(prefix);
         node.start()?;
         let mut system = System::of(&launch.name, node)?;
         let topic = Connection::open(&system.target)?.create_topic_with("old", 1, &KEEP)?;

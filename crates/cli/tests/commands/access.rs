@@ -13,53 +13,29 @@ const PLAIN: &str =
     "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"a\"";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 
-/// Waits for something that a node does, and shows its log if it does not.
-pub(super) fn wait_until(log: &Path, is_done: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !is_done() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", fs::read_to_string(log).unwrap());
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
-
-/// A node with all mechanisms and an authorizer. Its folder has its `log`.
+/// A node with all mechanisms and an authorizer.
 pub(super) struct Secured(pub(super) Node);
 
 impl Secured {
     pub(super) fn start() -> Self {
         let data = tempfile::tempdir().unwrap();
-        let [file, admin, dir, log] =
-            ["server.properties", "admin.properties", "data", "log"].map(|name| data.path().join(name));
-        let settings = format!(
-            "{SERVER_PROPERTIES}log.dirs={}
-             listeners=CLIENTS://127.0.0.1:0,CONTROLLER://127.0.0.1:0
-             listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
-             inter.broker.listener.name=CLIENTS
-             sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
-             sasl.mechanism.inter.broker.protocol=PLAIN
-             listener.name.clients.plain.sasl.jaas.config={PLAIN} user_admin=\"a\" user_app=\"b\";
-             listener.name.clients.scram-sha-256.sasl.jaas.config={SCRAM};
-             listener.name.clients.scram-sha-512.sasl.jaas.config={SCRAM};
-             connection.failed.authentication.delay.ms=0
-             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
-             super.users=User:admin;User:ANONYMOUS",
-            dir.display()
-        );
-        fs::write(&file, settings).unwrap();
-        fs::write(admin, format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN};"))
-            .unwrap();
-        let (said, is_formatted) = with_file(&["format", "--standalone", "-t", "4L6g3nShT-eMCtK--X86sw"], &file);
-        assert!(is_formatted, "{said}");
-        let mut server = Command::new(MILENA);
-        server.args(["server", "--config"]).arg(&file).stdout(Stdio::null()).stderr(File::create(&log).unwrap());
-        let mut node = Node { process: server.spawn().unwrap(), address: String::new(), data };
-        let address = || {
-            let said = fs::read_to_string(&log).unwrap();
-            Some(said.split_once("listening listener=\"CLIENTS\" address=")?.1.split_once('\n')?.0.to_owned())
-        };
-        wait_until(&log, || address().is_some());
-        node.address = address().unwrap();
-        Self(node)
+        let admin = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN};");
+        fs::write(data.path().join("admin.properties"), admin).unwrap();
+        Self(Node::serve(data, &[], |address, controller| {
+            format!(
+                "listeners=CLIENTS://{address},CONTROLLER://{controller}
+                 listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
+                 inter.broker.listener.name=CLIENTS
+                 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
+                 sasl.mechanism.inter.broker.protocol=PLAIN
+                 listener.name.clients.plain.sasl.jaas.config={PLAIN} user_admin=\"a\" user_app=\"b\";
+                 listener.name.clients.scram-sha-256.sasl.jaas.config={SCRAM};
+                 listener.name.clients.scram-sha-512.sasl.jaas.config={SCRAM};
+                 connection.failed.authentication.delay.ms=0
+                 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+                 super.users=User:admin;User:ANONYMOUS"
+            )
+        }))
     }
 
     /// Runs a command as admin. Returns whether it succeeds, and what it prints on both streams.

@@ -14,8 +14,15 @@ use std::{
 };
 
 use serde_json::Value;
+use testkit::{
+    cluster::{Cluster, Roles, node_home},
+    node::Node,
+    process::Signal,
+    wait::assert_eventually,
+};
 
 use super::{MILENA, nodes::Dev, send_signal};
+use crate::{product, spawn, with_file};
 
 /// Runs a command and returns its output.
 fn milena(command: &str, at: &str) -> String {
@@ -50,47 +57,22 @@ fn brokers_without_partitions_get_their_share() {
     }
 }
 
-/// A broker that has joined the nodes of `milena dev --nodes 3`.
-struct Broker(Child);
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-impl Broker {
-    fn join(nodes: &Path, id: i32, dirs: &[&str]) -> Self {
-        let line = |file: &str, key: &str| {
-            let text = fs::read_to_string(nodes.join("node-1").join(file)).unwrap();
-            text.lines().find(|line| line.starts_with(key)).unwrap().to_owned()
-        };
-        let (voters, cluster) =
-            (line("server.properties", "controller.quorum.voters"), line("data/meta.properties", "cluster.id"));
-        let home = nodes.join(format!("broker-{id}"));
-        fs::create_dir(&home).unwrap();
-        let file = home.join("server.properties");
-        let properties = format!(
-            "process.roles=broker\nnode.id={id}\nlisteners=PLAINTEXT://127.0.0.1:0\ncontroller.listener.names=CONTROLLER\n\
-             {voters}\nlog.dirs={}\n",
-            dirs.iter().map(|dir| home.join(dir).display().to_string()).collect::<Vec<_>>().join(",")
-        );
-        fs::write(&file, properties).unwrap();
-        let (_, cluster) = cluster.split_once('=').unwrap();
-        let format =
-            Command::new(MILENA).args(["format", "--cluster-id", cluster, "--config"]).arg(&file).output().unwrap();
-        assert!(format.status.success(), "{}", String::from_utf8_lossy(&format.stderr));
-        let output = fs::File::create(home.join("output.log")).unwrap();
-        let mut server = Command::new(MILENA);
-        server.args(["server", "--config"]).arg(&file).stdout(output.try_clone().unwrap()).stderr(output);
-        Self(server.spawn().unwrap())
-    }
-
-    fn stop(&mut self) {
-        send_signal("-TERM", self.0.id());
-        assert!(self.0.wait().unwrap().success());
-    }
+/// Starts a broker that joins the nodes of `milena dev --nodes 3`.
+fn join(nodes: &Path, id: i32, dirs: &[&str]) -> Node {
+    let line = |file: &str, key: &str| {
+        let text = fs::read_to_string(node_home(nodes, 1).join(file)).unwrap();
+        text.lines().find(|line| line.starts_with(key)).unwrap().to_owned()
+    };
+    let dirs: Vec<_> = dirs.iter().map(|dir| node_home(nodes, id).join(dir).display().to_string()).collect();
+    let properties = format!("{}\nlog.dirs={}", line("server.properties", "controller.quorum.voters"), dirs.join(","));
+    let cluster = Cluster::builder(product(), nodes).size(id).build().unwrap();
+    cluster.configure(id, Roles::Broker, &properties).unwrap();
+    let mut broker = cluster.into_nodes().pop().unwrap();
+    let cluster_id = line("data/meta.properties", "cluster.id").replace("cluster.id", "--cluster-id");
+    let (output, is_formatted) = with_file(&["format", &cluster_id], &broker.config());
+    assert!(is_formatted, "{output}");
+    broker.launch().unwrap();
+    broker
 }
 
 fn describe(at: &str) -> Value {
@@ -98,11 +80,8 @@ fn describe(at: &str) -> Value {
 }
 
 fn wait_for_brokers(at: &str, count: usize) {
-    let are_up = |_: u32| {
-        thread::sleep(Duration::from_millis(250));
-        describe(at)["brokers"].as_array().unwrap().iter().filter(|broker| broker["state"] == "up").count() == count
-    };
-    assert!((0..400).any(are_up), "the new brokers join");
+    let up = || describe(at)["brokers"].as_array().unwrap().iter().filter(|broker| broker["state"] == "up").count();
+    assert_eventually("the new brokers join", || up() == count);
 }
 
 /// How many replicas each broker has.
@@ -126,7 +105,7 @@ fn a_cluster_grows_and_shrinks_while_clients_write_and_read() {
     let client = |words: &str| {
         let mut command = Command::new(MILENA);
         command.args(words.split(' ')).args(["-b", at]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        command.spawn().unwrap()
+        spawn(&mut command)
     };
     let (mut producer, mut consumer) =
         (client("produce orders --quiet"), client("consume orders --follow --from-beginning"));
@@ -141,7 +120,7 @@ fn a_cluster_grows_and_shrinks_while_clients_write_and_read() {
         written.count()
     });
 
-    let mut brokers = [4, 5, 6].map(|id| Broker::join(data.path(), id, &["data"]));
+    let mut brokers = [4, 5, 6].map(|id| join(data.path(), id, &["data"]));
     wait_for_brokers(at, 6);
 
     let said = milena("cluster balance --yes", at);
@@ -159,7 +138,7 @@ fn a_cluster_grows_and_shrinks_while_clients_write_and_read() {
     let left = held(at);
     assert!(left.len() == 5 && left.iter().all(|(_, count)| (4..=5).contains(count)), "{left:?}");
     assert!(remove().1.contains("is running"), "{:?}", remove());
-    brokers[0].stop();
+    assert!(brokers[0].end(Signal::TERM).unwrap().success());
     assert_eq!(remove(), (true, String::new()));
     assert!(remove().1.contains("broker 4 does not exist"));
 
@@ -168,8 +147,6 @@ fn a_cluster_grows_and_shrinks_while_clients_write_and_read() {
     assert!(producer.wait().unwrap().success());
     let read = BufReader::new(consumer.stdout.take().unwrap()).lines().take(written);
     let mut read = read.map(|line| line.unwrap().parse::<usize>().unwrap()).collect::<Vec<_>>();
-    let _ = consumer.kill();
-    let _ = consumer.wait();
     read.sort_unstable();
     assert!(written > 100 && read.into_iter().eq(0..written), "every record is read once");
 }
@@ -179,7 +156,7 @@ fn a_log_directory_is_emptied_onto_the_others_of_its_broker() {
     let data = tempfile::tempdir().unwrap();
     let (_dev, at) = start(data.path());
     let at = at.as_str();
-    let _broker = Broker::join(data.path(), 4, &["one", "two"]);
+    let _broker = join(data.path(), 4, &["one", "two"]);
     wait_for_brokers(at, 4);
     milena("topic create orders --replica-assignment 4,4,4,4", at);
     for partition in 0..4 {
@@ -190,7 +167,7 @@ fn a_log_directory_is_emptied_onto_the_others_of_its_broker() {
         assert!(producer.wait().unwrap().success());
     }
 
-    let [one, two] = ["one", "two"].map(|dir| data.path().join("broker-4").join(dir).display().to_string());
+    let [one, two] = ["one", "two"].map(|dir| node_home(data.path(), 4).join(dir).display().to_string());
     let bytes_in = |dir: &str| {
         let described = describe(at);
         let mut dirs = described["brokers"].as_array().unwrap().iter().flat_map(|broker| broker["log_dirs"].as_array());

@@ -13,12 +13,25 @@ use std::{
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::{
+    cluster::{Cluster, Quorum, Roles},
+    ports::free_port,
+    process::Signal,
+    wait::eventually,
+};
 
-use super::{MILENA, console::eventually, free_port, send_signal};
+use super::{MILENA, product, send_signal};
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
 const DAY: u64 = 86_400;
-const CONTROLLER: u16 = 9;
+const CONTROLLER: i32 = 9;
+
+const PROPERTIES: &str = "\
+listener.security.protocol.map=SSL:SSL,CONTROLLER:SSL
+inter.broker.listener.name=SSL
+default.replication.factor=2
+ssl.keystore.type=PEM
+";
 
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
@@ -67,27 +80,19 @@ fn said(output: &Output) -> String {
 
 /// The files and the processes of a cluster.
 struct Site {
+    cluster: Cluster,
     dir: TempDir,
     root: Ca,
-    /// For each id: that of its listener, and that of HTTP.
-    ports: Vec<[u16; 2]>,
-    nodes: Vec<(u16, Child)>,
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        for (_, node) in &mut self.nodes {
-            let _ = node.kill();
-            let _ = node.wait();
-        }
-    }
+    /// For each ID, the port of its health checks.
+    http: Vec<u16>,
 }
 
 impl Site {
     fn new(root_end: u64) -> Self {
-        let ports = (0..10).map(|_| [free_port(), free_port()]);
         let (dir, root) = (tempfile::tempdir().unwrap(), Ca::new("Root", root_end, None));
-        let site = Self { dir, root, ports: ports.collect(), nodes: Vec::new() };
+        let builder = Cluster::builder(product(), dir.path()).size(CONTROLLER).voters(Quorum::Static, &[CONTROLLER]);
+        let cluster = builder.properties(PROPERTIES).build().unwrap();
+        let site = Self { dir, root, cluster, http: (0..=CONTROLLER).map(|_| free_port()).collect() };
         site.write("ca.pem", &site.root.pem);
         site.write("client.properties", &format!("security.protocol=SSL\n{}", site.trust()));
         site
@@ -106,45 +111,36 @@ impl Site {
         format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", self.path("ca.pem").display())
     }
 
-    fn store(&self, id: u16) -> String {
+    fn store(&self, id: i32) -> String {
         self.path(&format!("{id}.pem")).display().to_string()
     }
 
-    fn certify(&self, id: u16, end: u64) {
+    fn certify(&self, id: i32, end: u64) {
         self.write(&format!("{id}.pem"), &self.root.certify(&format!("node-{id}"), end));
     }
 
     /// Writes the file of a node with these lines for its key store, and formats it.
-    fn prepare(&self, id: u16, key_store: &str) {
-        let ([port, http], [voter, _]) = (self.ports[usize::from(id)], self.ports[usize::from(CONTROLLER)]);
-        let (role, listener) = if id == CONTROLLER { ("controller", "CONTROLLER") } else { ("broker", "SSL") };
-        let text = format!(
-            "process.roles={role}\nnode.id={id}\nlisteners={listener}://127.0.0.1:{port}\n\
-             controller.listener.names=CONTROLLER\ncontroller.quorum.voters={CONTROLLER}@127.0.0.1:{voter}\n\
-             listener.security.protocol.map=SSL:SSL,CONTROLLER:SSL\ninter.broker.listener.name=SSL\n\
-             log.dirs={}\nmilena.http.listener=127.0.0.1:{http}\ndefault.replication.factor=2\n\
-             ssl.keystore.type=PEM\n{key_store}\n{}",
-            self.path(&format!("data-{id}")).display(),
-            self.trust()
-        );
-        self.write(&format!("{id}.properties"), &text);
-        let output = self.on(id, &["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"]).output().unwrap();
-        assert!(output.status.success(), "{}", said(&output));
+    fn prepare(&self, id: i32, key_store: &str) {
+        let node = self.cluster.node(id);
+        let (roles, listeners) = match id {
+            CONTROLLER => (Roles::Controller, String::new()),
+            _ => (Roles::Broker, format!("listeners=SSL://{}", node.address())),
+        };
+        let http = format!("milena.http.listener=127.0.0.1:{}", self.http[id as usize]);
+        self.cluster.configure(id, roles, &format!("{listeners}\n{http}\n{key_store}\n{}", self.trust())).unwrap();
+        node.format(&[]).unwrap();
     }
 
-    fn on(&self, id: u16, args: &[&str]) -> Command {
-        let mut command = Command::new(MILENA);
-        command.args(args).arg("--config").arg(self.path(&format!("{id}.properties")));
-        command
+    fn config(&self, id: i32) -> PathBuf {
+        self.cluster.node(id).config()
     }
 
-    fn check(&self, id: u16) -> String {
-        said(&self.on(id, &["server", "--check"]).output().unwrap())
+    fn check(&self, id: i32) -> String {
+        said(&self.cluster.node(id).command().unwrap().arg("--check").output().unwrap())
     }
 
-    fn start(&mut self, id: u16) {
-        let log = File::create(self.path(&format!("{id}.log"))).unwrap();
-        self.nodes.push((id, self.on(id, &["server"]).stderr(log).spawn().unwrap()));
+    fn start(&mut self, id: i32) {
+        self.cluster.node_mut(id).launch().unwrap();
     }
 
     /// Starts the controller and three brokers, whose certificates are there, and creates a topic.
@@ -158,20 +154,15 @@ impl Site {
         eventually(|| self.run(create).status.success().then_some(()));
     }
 
-    fn signal(&self, id: u16, signal: &str) {
-        let (_, node) = self.nodes.iter().find(|(known, _)| *known == id).unwrap();
-        send_signal(signal, node.id());
-    }
-
     /// Waits for a line with all these words in the log of a node.
-    fn logs(&self, id: u16, words: &[&str]) {
-        let log = || fs::read_to_string(self.path(&format!("{id}.log"))).unwrap();
+    fn logs(&self, id: i32, words: &[&str]) {
+        let log = || self.cluster.node(id).read_log();
         eventually(|| log().lines().any(|line| words.iter().all(|word| line.contains(word))).then_some(()));
     }
 
-    fn health(&self, id: u16) -> String {
+    fn health(&self, id: i32) -> String {
         let mut answer = String::new();
-        if let Ok(mut socket) = TcpStream::connect(("127.0.0.1", self.ports[usize::from(id)][1])) {
+        if let Ok(mut socket) = TcpStream::connect(("127.0.0.1", self.http[id as usize])) {
             let _ = socket.write_all(b"GET /health HTTP/1.1\r\n\r\n").and_then(|()| socket.read_to_string(&mut answer));
         }
         answer
@@ -179,7 +170,7 @@ impl Site {
 
     fn run(&self, command: &str) -> Output {
         let mut milena = Command::new(MILENA);
-        milena.args(command.split(' ')).args(["-b", &format!("127.0.0.1:{}", self.ports[1][0]), "--command-config"]);
+        milena.args(command.split(' ')).args(["-b", &self.cluster.node(1).address(), "--command-config"]);
         milena.arg(self.path("client.properties")).output().unwrap()
     }
 
@@ -291,10 +282,10 @@ fn no_node_may_stop_beside_a_frozen_broker_or_with_a_broken_key_store() {
     [1, 2, 3, CONTROLLER].into_iter().for_each(|id| site.certify(id, in_days(400)));
     site.start_all();
     assert!(site.run("cluster can-stop 2 --wait").status.success());
-    site.signal(3, "-STOP");
+    site.cluster.node(3).signal(Signal::STOP).unwrap();
     let output = site.run("cluster can-stop 2");
     assert!(output.status.code() == Some(1) && said(&output).contains("cannot stop yet"), "{}", said(&output));
-    site.signal(3, "-CONT");
+    site.cluster.node(3).signal(Signal::CONT).unwrap();
     assert!(site.run("cluster can-stop 2 --wait").status.success());
 
     // The node keeps its old certificate, but only until it stops.
@@ -305,7 +296,7 @@ fn no_node_may_stop_beside_a_frozen_broker_or_with_a_broken_key_store() {
 }
 
 /// Sees that `can-stop` refuses at once, as in a script that has just replaced a store, and that it is a problem.
-fn refuses_restart(site: &Site, id: u16, words: &[&str]) {
+fn refuses_restart(site: &Site, id: i32, words: &[&str]) {
     // On a busy machine, a node may answer too late. The command has to say so then.
     let output = eventually(|| {
         Some(site.run(&format!("cluster can-stop {id}")))
@@ -337,7 +328,7 @@ impl Site {
         eventually(|| is_known(said(&self.run("cluster can-stop 9"))).then_some(()));
     }
 
-    fn restart(&mut self, id: u16) {
+    fn restart(&mut self, id: i32) {
         assert!(self.run(&format!("cluster can-stop {id} --wait")).status.success());
         self.problems(|problems| problems.iter().all(|one| one["kind"] != "stores_unusable"));
         self.signal(id, "-TERM");
@@ -372,8 +363,8 @@ fn a_node_gives_no_verdict_on_its_stores_once_its_file_names_others() {
     let mut site = Site::new(in_days(900));
     site.start_two();
     site.write("renewed.pem", &site.root.certify("node-1", in_days(500)));
-    let text = fs::read_to_string(site.path("1.properties")).unwrap();
-    site.write("1.properties", &text.replace(&site.store(1), site.path("renewed.pem").to_str().unwrap()));
+    let text = fs::read_to_string(site.config(1)).unwrap();
+    fs::write(site.config(1), text.replace(&site.store(1), site.path("renewed.pem").to_str().unwrap())).unwrap();
     fs::remove_file(site.store(1)).unwrap();
     let is_unknown = |said: String| said.contains("can stop.") && said.contains("can restart with its cert");
     eventually(|| is_unknown(said(&site.run("cluster can-stop 1"))).then_some(()));
@@ -396,7 +387,7 @@ fn a_node_that_checks_no_host_names_still_needs_its_own_for_clients() {
 }
 
 /// The same as [`refuses_restart`] while the node may still tell of an earlier flaw.
-fn refuses_restart_soon(site: &Site, id: u16, words: &[&str]) {
+fn refuses_restart_soon(site: &Site, id: i32, words: &[&str]) {
     site.problem("stores_unusable", words);
     refuses_restart(site, id, words);
 }
@@ -447,7 +438,7 @@ fn no_node_may_stop_while_a_trust_store_lacks_the_authority_of_others() {
     );
     site.write("own.pem", &both);
     site.problems(<[Value]>::is_empty);
-    let log = fs::read_to_string(site.path("1.log")).unwrap();
+    let log = site.cluster.node(1).read_log();
     let counts = [
         "cannot use TLS with another node: the certificate is not signed by any CA",
         "can connect to another node again",
@@ -461,10 +452,10 @@ fn a_node_may_stop_to_correct_a_host_that_its_certificate_lacks() {
     for (id, host) in [(CONTROLLER, None), (1, Some("127.0.0.1")), (2, Some("localhost"))] {
         site.certify(id, in_days(400));
         let listeners = host.map(|host| {
-            let [clients, nodes] = [id, id + 3].map(|at| site.ports[usize::from(at)][0]);
+            let (clients, nodes) = (site.cluster.node(id).address(), free_port());
             format!(
-                "listeners=SSL://127.0.0.1:{clients},NODES://127.0.0.1:{nodes}\ninter.broker.listener.name=NODES\n\
-                 advertised.listeners=SSL://127.0.0.1:{clients},NODES://{host}:{nodes}\n\
+                "listeners=SSL://{clients},NODES://127.0.0.1:{nodes}\ninter.broker.listener.name=NODES\n\
+                 advertised.listeners=SSL://{clients},NODES://{host}:{nodes}\n\
                  listener.security.protocol.map=SSL:SSL,NODES:SSL,CONTROLLER:SSL"
             )
         });
@@ -566,8 +557,8 @@ fn a_client_gets_a_slow_key_exchange_only_if_it_has_no_other() {
         let config = ClientConfig::builder_with_provider(provider.into()).with_safe_default_protocol_versions();
         let config = config.unwrap().with_root_certificates(roots.clone()).with_no_client_auth();
         let mut client = ClientConnection::new(config.into(), own.server_name("127.0.0.1")).unwrap();
-        let port = site.ports[usize::from(CONTROLLER)][0];
-        client.complete_io(&mut eventually(|| TcpStream::connect(("127.0.0.1", port)).ok())).unwrap();
+        let address = site.cluster.node(CONTROLLER).controller_address();
+        client.complete_io(&mut eventually(|| TcpStream::connect(&address).ok())).unwrap();
         assert_eq!(client.negotiated_key_exchange_group().map(|group| group.name()), Some(offered[0]));
     }
 }
@@ -577,11 +568,11 @@ fn check_names_what_keeps_nodes_or_clients_out() {
     let site = Site::new(in_days(900));
     site.certify(1, in_days(400));
     site.prepare(1, &format!("ssl.keystore.location={}", site.store(1)));
-    let file = fs::read_to_string(site.path("1.properties")).unwrap()
+    let file = fs::read_to_string(site.config(1)).unwrap()
         + "listeners=SSL://127.0.0.1:1,OUT://127.0.0.1:2\n\
            listener.security.protocol.map=SSL:SSL,OUT:SSL,CONTROLLER:SSL\n";
     let check = |line: &str| {
-        site.write("1.properties", &format!("{file}{line}\n"));
+        fs::write(site.config(1), format!("{file}{line}\n")).unwrap();
         site.check(1)
     };
     let none = |listener| check(&format!("listener.name.{listener}.ssl.endpoint.identification.algorithm=none"));

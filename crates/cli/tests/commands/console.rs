@@ -7,48 +7,24 @@ use std::{
     time::{Duration, Instant},
 };
 
+use testkit::{process::Process, wait::eventually};
+
 use super::{MILENA, Node, nodes::Dev, remedies::site::Site, send_signal};
+use crate::spawn;
 
 /// What follows the host in a request for JSON.
 const FOR_JSON: &str = "localhost\r\nAccept: application/json";
 
-/// Repeats an attempt until it has a result.
-#[track_caller]
-pub(super) fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(result) = attempt() {
-            return result;
-        }
-        assert!(began.elapsed() < Duration::from_secs(120), "it does not happen");
-        // Most attempts start a process, so long waits back off.
-        std::thread::sleep((began.elapsed() / 4).clamp(Duration::from_millis(100), Duration::from_millis(500)));
-    }
-}
-
-#[path = "console/access.rs"]
 mod access;
-#[path = "console/forms.rs"]
 mod forms;
-#[path = "console/lists.rs"]
 mod lists;
-#[path = "console/records.rs"]
 mod records;
 
 /// `milena console` for a node.
 pub(super) struct Console {
     /// `None` for the console inside a node.
-    process: Option<Child>,
+    _process: Option<Process>,
     address: String,
-}
-
-impl Drop for Console {
-    fn drop(&mut self) {
-        if let Some(process) = &mut self.process {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-    }
 }
 
 impl Console {
@@ -62,11 +38,11 @@ impl Console {
 
     fn run_by(program: &mut Command, options: &[&str]) -> Self {
         let args = ["console", "--listen", "127.0.0.1:0"];
-        let mut process = program.args(args).args(options).stdout(Stdio::piped()).spawn().unwrap();
+        let mut process = spawn(program.args(args).args(options).stdout(Stdio::piped()));
         let mut line = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().rsplit_once("http://").unwrap().1.replace("localhost", "127.0.0.1");
-        Self { process: Some(process), address }
+        Self { _process: Some(process), address }
     }
 
     fn ask(&self, path: &str, host: &str) -> TcpStream {

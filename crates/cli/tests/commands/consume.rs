@@ -13,10 +13,10 @@ use client::{
     group::{GroupError, GroupOptions, GroupProtocol},
 };
 use serde_json::json;
+use testkit::wait::eventually;
 
 use super::{
     MILENA, Node,
-    console::eventually,
     habits::{outcome, words},
     nodes::Dev,
     send_signal,

@@ -13,27 +13,20 @@ use std::{
 };
 
 use tempfile::TempDir;
+use testkit::{ports::free_port, process::Process, wait::eventually};
 
-use super::{MILENA, console::eventually, free_port};
+use super::{MILENA, spawn};
 
-#[path = "containers/rights.rs"]
 mod rights;
-#[path = "containers/wrong_cluster.rs"]
 mod wrong_cluster;
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
 
 /// A container with a volume, as far as a process can tell.
 struct Container {
+    node: Option<Process>,
     home: TempDir,
     variables: Vec<(String, String)>,
-    node: Option<Child>,
-}
-
-impl Drop for Container {
-    fn drop(&mut self) {
-        self.kill();
-    }
 }
 
 impl Container {
@@ -92,7 +85,7 @@ impl Container {
     /// Runs the image's own command.
     fn start(&mut self) {
         let log = File::create(self.path("log")).unwrap();
-        self.node = Some(self.command(&["milena", "entrypoint"]).stderr(log).spawn().unwrap());
+        self.node = Some(spawn(self.command(&["milena", "entrypoint"]).stderr(log)));
     }
 
     fn log(&self) -> String {
@@ -108,10 +101,7 @@ impl Container {
     }
 
     fn kill(&mut self) {
-        if let Some(mut node) = self.node.take() {
-            _ = node.kill();
-            _ = node.wait();
-        }
+        self.node = None;
     }
 
     /// The error of a start that must fail. It uses `--check` first, so that a mistake does not leave a node running.
@@ -580,6 +570,6 @@ fn no_other_command_of_the_image_ignores_the_variables() {
     kafka.variables.clear();
     kafka.set("KAFKA_OPTS=-Xmx1g\nKAFKA_SERVICE_HOST=127.0.0.1");
     let (mut dev, log) = (kafka.command(&["milena", "dev", "--port", "0"]), File::create(kafka.path("log")).unwrap());
-    kafka.node = Some(dev.stdout(Stdio::null()).stderr(log).spawn().unwrap());
+    kafka.node = Some(spawn(dev.stdout(Stdio::null()).stderr(log)));
     kafka.wait_until("health");
 }

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 
 use super::{MILENA, send_signal};
 
-#[path = "dev/leftovers.rs"]
 mod leftovers;
 
 /// `milena dev` as the fixtures start it, in `home`, which is also its temporary folder.

@@ -1,8 +1,9 @@
 //! Commands do not take outdated metadata, a missing answer or a hidden topic for good news.
 
+use testkit::wait::eventually;
+
 use super::{
     Node,
-    console::eventually,
     remedies::site::{BROKER, COMBINED, CONTROLLER, Site},
 };
 

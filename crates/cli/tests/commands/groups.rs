@@ -7,31 +7,23 @@ use std::{
     time::Duration,
 };
 
-use super::{MILENA, Node, send_signal};
+use testkit::{
+    process::{Process, Signal},
+    wait::eventually,
+};
+
+use super::{MILENA, Node, send_signal, spawn};
 
 const MEMBER: [&str; 7] =
     ["consume", "orders", "--group", "billing", "--group-protocol", "consumer", "--from-beginning"];
 
-/// A member that keeps reading; it is killed with the test.
-struct Member(Child);
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-impl Member {
-    /// Starts a member that sends each record with its own name.
-    fn start(node: &Node, name: &'static str, records: &Sender<(&'static str, String)>) -> Self {
-        let mut command = Command::new(MILENA);
-        let mut process =
-            command.args(MEMBER).args(["--follow", "-b", &node.address]).stdout(Stdio::piped()).spawn().unwrap();
-        let (output, records) = (BufReader::new(process.stdout.take().unwrap()), records.clone());
-        std::thread::spawn(move || output.lines().try_for_each(|line| records.send((name, line.unwrap()))));
-        Self(process)
-    }
+/// Starts a member that keeps reading, and sends each record with its own name.
+fn start_member(node: &Node, name: &'static str, records: &Sender<(&'static str, String)>) -> Process {
+    let mut command = Command::new(MILENA);
+    let mut process = spawn(command.args(MEMBER).args(["--follow", "-b", &node.address]).stdout(Stdio::piped()));
+    let (output, records) = (BufReader::new(process.stdout.take().unwrap()), records.clone());
+    std::thread::spawn(move || output.lines().try_for_each(|line| records.send((name, line.unwrap()))));
+    process
 }
 
 fn next(records: &Receiver<(&'static str, String)>) -> (&'static str, String) {
@@ -54,12 +46,12 @@ fn members_of_the_new_protocol_share_partitions_and_read_nothing_twice() {
         }
     };
     write(0);
-    let _first = Member::start(&node, "first", &sender);
+    let _first = start_member(&node, "first", &sender);
     let mut read = vec![next(&records), next(&records)];
     assert_eq!(node.json(&["group", "list"])["groups"][0]["type"], "consumer");
 
     // The second member gets a partition once the first has committed its offset and given it up.
-    let mut second = Member::start(&node, "second", &sender);
+    let mut second = start_member(&node, "second", &sender);
     let mut rounds = 1;
     while read.iter().all(|(name, _)| *name == "first") {
         write(rounds);
@@ -67,8 +59,8 @@ fn members_of_the_new_protocol_share_partitions_and_read_nothing_twice() {
         read.extend([next(&records), next(&records)]);
     }
     // SIGINT, as Ctrl-C sends it: the member leaves, and the other one continues in its partition.
-    send_signal("-INT", second.0.id());
-    assert!(second.0.wait().unwrap().success());
+    second.signal(Signal::INT);
+    assert!(second.wait().unwrap().success());
     write(rounds);
     let last = [next(&records), next(&records)];
     assert!(last.iter().all(|(name, _)| *name == "first"), "{last:?}");
@@ -85,9 +77,9 @@ fn a_group_with_members_and_without_commits_has_no_known_lag_and_cannot_be_reset
     let node = Node::start();
     node.ok(&["topic", "create", "orders"]);
     let (sender, _records) = channel();
-    let _member = Member::start(&node, "only", &sender);
+    let _member = start_member(&node, "only", &sender);
     let describe = || String::from_utf8(node.run(&["group", "describe", "billing"], "").stdout).unwrap();
-    let said = super::console::eventually(|| Some(describe()).filter(|said| said.contains("orders")));
+    let said = eventually(|| Some(describe()).filter(|said| said.contains("orders")));
     assert!(said.contains("lag      unknown"), "{said}");
     let said = node.ok(&["group", "reset-offsets", "billing", "--topic", "orders", "--to-earliest"]);
     assert!(said.contains("Stop the members of billing first"), "{said}");

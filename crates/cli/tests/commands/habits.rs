@@ -2,6 +2,8 @@
 
 use std::process::{Command, Stdio};
 
+use testkit::wait::eventually;
+
 use super::{MILENA, Node};
 
 pub(super) fn words(line: &str) -> Vec<&str> {
@@ -81,7 +83,7 @@ fn sizes_and_durations_take_units() {
     node.ok(&words("topic create orders -c retention.ms=7d --timeout 1m"));
     node.ok(&words("topic alter orders --set retention.bytes=10GiB --timeout 60"));
     node.ok(&words("config alter topic orders --set segment.bytes=100MB"));
-    super::console::eventually(|| {
+    eventually(|| {
         let configs = &node.json(&words("topic describe orders"))["topics"][0]["configs"];
         let values = ["retention.ms", "retention.bytes", "segment.bytes"].map(|name| configs[name].clone());
         (values == ["604800000", "10737418240", "100000000"]).then_some(())

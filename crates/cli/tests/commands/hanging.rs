@@ -10,7 +10,8 @@ use protocol::{
     records::{BatchBuilder, Compression, CompressionType},
     types::{ProducerEpoch, ProducerId, Timestamp, TopicPartition},
 };
-use serde_json::json;
+use serde_json::{Value, json};
+use testkit::wait::eventually_or;
 
 use super::{
     Node,
@@ -66,15 +67,10 @@ fn no_advice_drops_records_that_were_committed() {
     }
     node.ok(&["config", "alter", "broker", "default", "--set", "transaction.partition.verification.enable=false"]);
     let producer = |id: &str| {
-        let began = Instant::now();
-        loop {
-            let found = &node.json(&["transaction", "describe", id])["transactions"][0];
-            if found["state"].as_str().unwrap().starts_with("Complete") {
-                return (found["producer_id"].as_i64().unwrap(), found["producer_epoch"].as_i64().unwrap() as i16);
-            }
-            assert!(began.elapsed() < Duration::from_secs(120), "{found}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        let describe = || node.json(&["transaction", "describe", id])["transactions"][0].take();
+        let is_complete = |found: &Value| found["state"].as_str().unwrap().starts_with("Complete");
+        let found = eventually_or(|| describe().to_string(), || Some(describe()).filter(is_complete));
+        (found["producer_id"].as_i64().unwrap(), found["producer_epoch"].as_i64().unwrap() as i16)
     };
     node.ok_with(&["produce", "kept", "--transactional-id", "commits"], "a\n");
     write_late(&node, "commits", producer("commits"), 1, "kept", "b");

@@ -8,18 +8,19 @@ use std::{
 
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::{
+    ports::{self, free_address},
+    process::Signal,
+    wait::{assert_eventually, eventually},
+};
 
-use super::{MILENA, Node, console::eventually, free_address, send_signal};
+use super::{MILENA, Node, product, send_signal};
+use crate::spawn;
 
-#[path = "hints/brokers.rs"]
 mod brokers;
-#[path = "hints/files.rs"]
 mod files;
-#[path = "hints/hidden.rs"]
 mod hidden;
-#[path = "hints/logins.rs"]
 mod logins;
-#[path = "hints/search.rs"]
 mod search;
 
 /// A terminal in a folder, where `milena` is the program under test.
@@ -116,19 +117,9 @@ fn after(said: &str, before: &str, words: usize) -> String {
     text.trim_end_matches(['.', ',', '?', ';']).to_owned()
 }
 
-/// A process that ends with the test.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// `milena server` with a file that a test can change.
 struct Server {
-    process: Option<Running>,
+    node: testkit::node::Node,
     shell: Shell,
     address: String,
     controller: String,
@@ -138,7 +129,9 @@ struct Server {
 impl Server {
     /// The file of a node with both roles, which is the only voter unless `controller` names another one.
     fn new(id: u8, controller: Option<&str>, more: &str) -> Self {
-        let (home, address, own) = (tempfile::tempdir().unwrap(), free_address(), free_address());
+        let home = tempfile::tempdir().unwrap();
+        let node = testkit::node::Node::configured(product(), home.path(), ports::reserve(2).unwrap());
+        let (address, own) = (node.address(), node.controller_address());
         let controller = controller.unwrap_or(&own).to_owned();
         let shell = Shell { dir: home.path().to_owned(), options: format!("-b {address}") };
         let file = format!(
@@ -149,7 +142,7 @@ impl Server {
             home.path().display()
         );
         shell.write("server.properties", file);
-        Self { process: None, shell, address, controller, _home: home }
+        Self { node, shell, address, controller, _home: home }
     }
 
     fn started(more: &str) -> Self {
@@ -159,9 +152,7 @@ impl Server {
     }
 
     fn format(&self) {
-        let line = "milena format --config server.properties --ignore-formatted --cluster-id 4L6g3nShT-eMCtK--X86sw";
-        let (is_ok, said) = self.shell.exactly(line);
-        assert!(is_ok, "{said}");
+        self.node.format(&["--ignore-formatted"]).unwrap();
     }
 
     /// Adds lines to the file, and starts the node.
@@ -169,23 +160,13 @@ impl Server {
         self.stop();
         self.shell.write("server.properties", format!("{}{more}\n", self.shell.read("server.properties")));
         self.format();
-        let mut server = Command::new(MILENA);
-        server.args(["server", "--config", "server.properties"]).current_dir(&self.shell.dir).stdout(Stdio::null());
-        let log = File::create(self.shell.dir.join("log")).unwrap();
-        self.process = Some(Running(server.stderr(log).spawn().unwrap()));
-        super::access::wait_until(&self.shell.dir.join("log"), || self.shell.run("topic list").0);
-    }
-
-    fn signal(&self, name: &str) {
-        send_signal(name, self.process.as_ref().unwrap().0.id());
+        self.node.launch_with(self.node.command().unwrap().current_dir(&self.shell.dir)).unwrap();
+        assert_eventually("the node is ready", || self.shell.run("topic list").0);
     }
 
     fn stop(&mut self) {
-        if self.process.is_some() {
-            self.signal("-TERM");
-        }
-        if let Some(mut process) = self.process.take() {
-            process.0.wait().unwrap();
+        if self.node.pid().is_some() {
+            self.node.end(Signal::TERM).unwrap();
         }
     }
 }
@@ -254,15 +235,15 @@ fn hints_about_groups_lead_to_success() {
     shell.ok("produce orders");
     let mut member = Command::new(MILENA);
     member.args(["consume", "orders", "--group", "a b", "--follow", "-b", &node.address]).stdout(Stdio::null());
-    let mut member = Running(member.spawn().unwrap());
+    let mut member = spawn(&mut member);
     eventually(|| shell.run("group list").1.contains("Stable").then_some(()));
     let refused = ["group reset-offsets 'a b' --topic orders --to-earliest --execute", "group delete 'a b'"];
     for command in refused {
         assert!(shell.follow(&shell.fails(command), "group describe").contains("milena-cli"));
     }
     assert!(shell.follow(&shell.fails("group describe ab"), "group list").contains("a b"));
-    send_signal("-TERM", member.0.id());
-    member.0.wait().unwrap();
+    member.signal(Signal::TERM);
+    member.wait().unwrap();
     refused.iter().for_each(|command| _ = shell.ok(command));
 
     super::share_groups::share_heartbeat(&node, 0);
@@ -298,9 +279,9 @@ fn hints_about_the_file_of_a_node_lead_to_success() {
         assert!(at(&server.controller).fails(command).contains("a controller port"));
     }
     let nowhere = at(&server.address);
-    server.signal("-STOP");
+    server.node.signal(Signal::STOP).unwrap();
     assert!(nowhere.fails("topic list --timeout 1").contains("The broker may be unresponsive"));
-    server.signal("-CONT");
+    server.node.signal(Signal::CONT).unwrap();
     nowhere.ok("topic list");
     server.stop();
     assert!(nowhere.fails("topic list").contains("Is the broker running?"));

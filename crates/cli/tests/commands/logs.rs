@@ -10,16 +10,13 @@ use std::{
 use client::{Admin, Cluster, ClusterOptions, cluster::Node as At};
 use protocol::{Encode, api::Request};
 use serde_json::Value;
+use testkit::wait::eventually_or;
 
 use super::{MILENA, send_signal, with_file};
 
-#[path = "logs/apis.rs"]
 mod apis;
-#[path = "logs/changes.rs"]
 mod changes;
-#[path = "logs/incident.rs"]
 mod incident;
-#[path = "logs/signals.rs"]
 mod signals;
 
 const AUDIT: &str = "milena_broker::audit";
@@ -27,43 +24,14 @@ const STATE: &str = "milena_broker::state";
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// Writes the file of a node into `home`, and formats its directories.
-fn format(home: &Path, properties: &str, voters: &[&str]) {
-    fs::create_dir_all(home).unwrap();
-    let file = home.join("server.properties");
-    fs::write(&file, properties).unwrap();
-    let (said, is_done) = with_file(&[&["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"], voters].concat(), &file);
-    assert!(is_done, "{said}");
-}
+const JSON_LOGS: [&str; 2] = ["--log-format", "json"];
 
-/// Starts the node in `home` at its default log level.
-fn start(home: &Path) -> Child {
-    let log = File::options().create(true).append(true).open(home.join("log")).unwrap();
-    let mut command = Command::new(MILENA);
-    command.args(["server", "--log-format", "json", "--config"]).arg(home.join("server.properties"));
-    command.env_remove("MILENA_LOG").stdin(Stdio::null()).stderr(log).spawn().unwrap()
-}
-
-/// A process that ends with the test.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn signal(process: &Child, name: &str) {
-    send_signal(name, process.id());
-}
-
-/// The logs of the nodes in these directories.
+/// The log files of some nodes.
 struct Logs(Vec<PathBuf>);
 
 impl Logs {
     fn text(&self) -> String {
-        self.0.iter().map(|home| fs::read_to_string(home.join("log")).unwrap_or_default() + "\n").collect()
+        self.0.iter().map(|file| fs::read_to_string(file).unwrap_or_default() + "\n").collect()
     }
 
     fn lines(&self) -> Vec<Value> {
@@ -80,15 +48,8 @@ impl Logs {
     /// Waits for `count` lines that have all these fields.
     #[track_caller]
     fn wait_for(&self, count: usize, fields: &Value) -> Vec<Value> {
-        let began = Instant::now();
-        loop {
-            let found = self.all(fields);
-            if found.len() >= count {
-                return found;
-            }
-            assert!(began.elapsed() < Duration::from_secs(60), "no line has {fields}:\n{}", self.text());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        let explain = || format!("no line has {fields}:\n{}", self.text());
+        eventually_or(explain, || Some(self.all(fields)).filter(|found| found.len() >= count))
     }
 
     /// Waits for a line that has all these fields.

@@ -6,10 +6,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io::{BufRead as _, BufReader, Read as _, Write as _},
     net::TcpStream,
+    path::Path,
     process::{Command, Stdio},
 };
 
 use serde_json::Value;
+use testkit::dev::Dev;
 
 use crate::{MILENA, Node};
 
@@ -129,12 +131,10 @@ fn table(response: &str) -> String {
 #[test]
 fn metrics_page() {
     let data = tempfile::tempdir().unwrap();
-    let mut dev = Command::new(MILENA);
-    dev.args("dev --port 0 --remote remote --topic orders:1 --output json".split(' ')).current_dir(data.path());
-    let mut node = Node { process: dev.stdout(Stdio::piped()).spawn().unwrap(), address: String::new(), data };
-    let mut lines = BufReader::new(node.process.stdout.take().unwrap()).lines();
-    let ready: Value = serde_json::from_str(&lines.next().unwrap().unwrap()).unwrap();
-    ready["bootstrap_servers"].as_str().unwrap().clone_into(&mut node.address);
+    let mut dev = Dev::command(MILENA, Path::new("data"));
+    dev.args(["--remote", "remote", "--topic", "orders:1"]).current_dir(data.path());
+    let Dev { process, bootstrap_servers, ready } = Dev::start(&mut dev).unwrap();
+    let node = Node { process, address: bootstrap_servers, data };
     let [http, console] =
         [&ready["nodes"][0]["metrics"], &ready["console"]].map(|url| url.as_str().unwrap().split('/').nth(2).unwrap());
     node.ok_with(&["produce", "orders"], "a\n");

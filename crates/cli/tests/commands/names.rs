@@ -9,12 +9,9 @@ use std::{
 };
 
 use protocol::{api::request_frame, messages::sasl_handshake::SaslHandshakeRequest};
+use testkit::wait::eventually_or;
 
-use super::{
-    MILENA, Node,
-    access::{Secured, wait_until},
-    transactions::begin,
-};
+use super::{MILENA, Node, access::Secured, transactions::begin};
 
 const NAME: &str = "g\x1b[2K\rX\n  FAKE\u{202e}";
 const SHOWN: &str = r"g\x1b[2K\rX\n  FAKE\u202e";
@@ -42,16 +39,12 @@ fn a_suggested_command_does_what_it_says_at_the_same_cluster_whatever_the_name()
     node.ok(&["topic", "create", "orders", "-p", "1"]);
     let ids = ["import; touch oops", "--help", "it's `touch oops`\n$(touch oops)"];
     let producers = ids.iter().zip(["a", "b", "c"]).map(|(id, line)| begin(&node, id, line)).collect::<Vec<_>>();
-    let began = Instant::now();
-    let commands = loop {
-        let said = node.ok(&["transaction", "open"]);
+    let open = || node.ok(&["transaction", "open"]);
+    let commands = eventually_or(open, || {
+        let said = open();
         let commands = said.lines().filter(|line| line.contains("transaction terminate")).collect::<Vec<_>>();
-        if commands.len() == ids.len() {
-            break commands.join("\n");
-        }
-        assert!(began.elapsed() < Duration::from_secs(120), "{said}");
-        std::thread::sleep(Duration::from_millis(500));
-    };
+        (commands.len() == ids.len()).then(|| commands.join("\n"))
+    });
     assert_eq!(commands.matches(&format!("milena -b {} ", node.address)).count(), ids.len(), "{commands}");
     let path = format!("{}:/usr/bin:/bin", Path::new(MILENA).parent().unwrap().display());
     let shell = Command::new("bash").args(["-ec", &commands]).env("PATH", path).current_dir(node.data.path()).output();
@@ -68,7 +61,7 @@ fn a_suggested_command_does_what_it_says_at_the_same_cluster_whatever_the_name()
 fn a_client_without_a_login_cannot_fill_the_log() {
     const TRIES: usize = 600;
     let Secured(node) = Secured::start();
-    let log = node.data.path().join("log");
+    let log = node.log();
     let mechanism = NAME.repeat(600).into();
     let long = request_frame(&SaslHandshakeRequest { mechanism }, 1, 1, None).unwrap();
     let began = Instant::now();
@@ -91,6 +84,7 @@ fn a_client_without_a_login_cannot_fill_the_log() {
         line.split_once("suppressed log messages")?.1.split_once("count=")?.1.split(' ').next()?.parse::<usize>().ok()
     };
     // Each try is either in the log, or counted there.
-    wait_until(&log, || written() + lines().iter().filter_map(count).sum::<usize>() == TRIES);
+    let is_complete = || written() + lines().iter().filter_map(count).sum::<usize>() == TRIES;
+    eventually_or(|| lines().join("\n"), || is_complete().then_some(()));
     assert!(lines().iter().all(|line| line.len() < 2000 && !line.contains(['\x1b', '\u{202e}'])));
 }

@@ -9,17 +9,20 @@ use std::{
     time::Duration,
 };
 
-use super::{MILENA, SERVER_PROPERTIES, send_signal};
+use testkit::{
+    node::CLUSTER_ID,
+    process::Process,
+    wait::{assert_eventually, eventually},
+};
 
-#[path = "nodes/released.rs"]
+use super::{MILENA, SERVER_PROPERTIES, send_signal, spawn};
+
 mod released;
-
-const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
 
 /// Formats the directory `data` beside a `server.properties`. Returns the exit code and the output.
 fn format(file: &Path, options: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(MILENA);
-    command.args(["format", "--cluster-id", CLUSTER, "--config"]).arg(file).args(options);
+    command.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(file).args(options);
     let output = command.output().unwrap();
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
@@ -97,14 +100,7 @@ fn a_directory_that_is_empty_beside_others_may_have_lost_its_disk() {
 }
 
 /// `milena dev --nodes 3`, and the process ids of its nodes. It is killed with the test, and then its nodes stop too.
-pub(super) struct Dev(Child, pub(super) Vec<String>);
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+pub(super) struct Dev(Process, pub(super) Vec<String>);
 
 impl Dev {
     /// Three nodes, and the commands that they print.
@@ -116,7 +112,7 @@ impl Dev {
         let mut command = Command::new(MILENA);
         command.args(["dev", "--nodes", "3", "--port", "0", "--data-dir"]).arg(data).args(options);
         command.stdout(Stdio::piped());
-        let mut dev = Self(command.spawn().unwrap(), Vec::new());
+        let mut dev = Self(spawn(&mut command), Vec::new());
         let page = BufReader::new(dev.0.stdout.take().unwrap()).lines().map(Result::unwrap);
         let lines = page.take_while(|line| !line.starts_with("Ctrl-C")).collect::<Vec<_>>();
         let lesson = lines.iter().skip_while(|line| !line.starts_with("Try")).skip(1);
@@ -131,9 +127,7 @@ impl Dev {
     pub(super) fn stop(&self, id: usize) {
         let pid = &self.1[id - 1];
         send_signal("-TERM", pid);
-        while Path::new("/proc").join(pid).exists() {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        assert_eventually("the node exits", || !Path::new("/proc").join(pid).exists());
     }
 }
 
@@ -177,20 +171,17 @@ fn what_a_partition_without_a_leader_holds_does_not_count_as_nothing() {
 
 #[test]
 fn a_cluster_without_a_controller_is_described_by_the_broker_that_is_left() {
-    const TRIES_MAX: u32 = 600;
     let data = tempfile::tempdir().unwrap();
     let (dev, lesson) = Dev::start(data.path());
     let [_, second, third] = &dev.1[..] else { panic!("{lesson}") };
     send_signal("-9", format!("{second} {third}"));
     let describe = lesson.lines().last().unwrap();
     // The first node may be the active controller, and takes a while to notice that it has no followers.
-    let described = (0..TRIES_MAX).find_map(|_| {
-        std::thread::sleep(Duration::from_millis(100));
+    let said = eventually(|| {
         let output = Command::new("sh").args(["-ec", describe]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Some(String::from_utf8(output.stdout).unwrap()).filter(|said| said.contains("unreachable: a majority"))
     });
-    let said = described.expect("the first node gives up");
     assert_eq!(said.matches("  unreachable  ").count(), 2, "{said}");
 }
 

@@ -10,98 +10,77 @@ use std::{
 
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::{
+    cluster::{Quorum, Roles},
+    ports::free_address,
+    process::Signal,
+    wait::eventually,
+};
 
-use super::{MILENA, console::eventually, free_address, send_signal};
+use super::{MILENA, product, send_signal};
 
-#[path = "operating/moves.rs"]
 mod moves;
-#[path = "operating/one_node.rs"]
 mod one_node;
-#[path = "operating/plans.rs"]
 mod plans;
-#[path = "operating/quorum.rs"]
 mod quorum;
 
-const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
+/// Log directories are relative to the directory of their node.
+const PROPERTIES: &str = "\
+log.dirs=data
+offsets.topic.replication.factor=1
+offsets.topic.num.partitions=5
+auto.leader.rebalance.enable=false
+group.initial.rebalance.delay.ms=0
+";
 
 /// Nodes that run as `milena server`. Node 1 was formatted with `--standalone`, and commands go to it.
 struct Cluster {
-    running: BTreeMap<i32, Child>,
+    nodes: testkit::cluster::Cluster,
     home: TempDir,
     address: String,
-    controller: String,
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for process in self.running.values_mut() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-    }
 }
 
 impl Cluster {
     /// Starts node 1, with more lines in its file.
     fn start(lines: &str) -> Self {
-        let (address, controller) = (free_address(), free_address());
-        let listeners = format!("PLAINTEXT://{address},CONTROLLER://{controller}");
-        let mut cluster = Self { running: BTreeMap::new(), home: tempfile::tempdir().unwrap(), address, controller };
-        cluster.write_file(1, &format!("process.roles=broker,controller\nlisteners={listeners}\n{lines}"));
-        cluster.format(1, "--standalone");
+        let home = tempfile::tempdir().unwrap();
+        let builder = testkit::cluster::Cluster::builder(product(), home.path()).size(4);
+        let nodes = builder.voters(Quorum::Dynamic, &[1]).properties(PROPERTIES).build().unwrap();
+        nodes.configure(1, Roles::Combined, lines).unwrap();
+        let mut cluster = Self { address: nodes.node(1).address(), nodes, home };
+        cluster.format(1, &["--standalone"]);
         cluster.start_node(1);
         cluster.wait_for_broker(1, "up");
         cluster
     }
 
     fn add_broker(&mut self, id: i32, lines: &str) {
-        self.add(id, &format!("process.roles=broker\nlisteners=PLAINTEXT://{}\n{lines}", free_address()));
+        self.add(id, Roles::Broker, lines);
         self.wait_for_broker(id, "up");
     }
 
-    fn add(&mut self, id: i32, lines: &str) {
-        self.write_file(id, lines);
-        self.format(id, "--no-initial-controllers");
+    fn add(&mut self, id: i32, roles: Roles, lines: &str) {
+        self.nodes.configure(id, roles, lines).unwrap();
+        self.format(id, &["--no-initial-controllers"]);
         self.start_node(id);
     }
 
     fn folder(&self, id: i32) -> PathBuf {
-        self.home.path().join(format!("node-{id}"))
+        self.nodes.node(id).home().to_owned()
     }
 
-    fn write_file(&self, id: i32, lines: &str) {
-        let dirs = if lines.contains("\nlog.dirs=") { "" } else { "log.dirs=data\n" };
-        let text = format!(
-            "node.id={id}\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers={}\n\
-             offsets.topic.replication.factor=1\noffsets.topic.num.partitions=5\nauto.leader.rebalance.enable=false\n\
-             group.initial.rebalance.delay.ms=0\n{dirs}{lines}",
-            self.controller
-        );
-        fs::create_dir_all(self.folder(id)).unwrap();
-        fs::write(self.folder(id).join("server.properties"), text).unwrap();
-    }
-
-    fn format(&self, id: i32, voters: &str) {
-        let mut command = Command::new(MILENA);
-        command.args(["format", "--config", "server.properties", "--cluster-id", CLUSTER, voters]);
-        let output = command.current_dir(self.folder(id)).output().unwrap();
+    fn format(&self, id: i32, options: &[&str]) {
+        let output = self.nodes.node(id).format_command().args(options).current_dir(self.folder(id)).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
     fn start_node(&mut self, id: i32) {
-        let log = fs::File::create(self.folder(id).join("output.log")).unwrap();
-        let mut command = Command::new(MILENA);
-        command.args(["server", "--config", "server.properties"]).current_dir(self.folder(id));
-        self.running.insert(id, command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
+        let node = self.nodes.node_mut(id);
+        node.launch_with(node.command().unwrap().current_dir(node.home())).unwrap();
     }
 
-    fn signal(&self, id: i32, signal: &str) {
-        send_signal(signal, self.running[&id].id());
-    }
-
-    fn end(&mut self, id: i32, signal: &str) {
-        self.signal(id, signal);
-        self.running.remove(&id).unwrap().wait().unwrap();
+    fn end(&mut self, id: i32, signal: Signal) {
+        self.nodes.node_mut(id).end(signal).unwrap();
     }
 
     fn wait_for_broker(&self, id: i32, state: &str) {

@@ -6,10 +6,10 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use testkit::wait::eventually;
 
 use super::{
     MILENA, Node,
-    console::eventually,
     habits::{outcome, words},
     send_signal,
 };

@@ -3,10 +3,10 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
 use tempfile::TempDir;
+use testkit::ports::free_address;
 
 use super::{MILENA, Node, habits::words};
 
-#[path = "profiles/combinations.rs"]
 mod combinations;
 
 /// A user with a home of its own, and no variables but those of a test.
@@ -108,7 +108,7 @@ fn a_hint_names_the_file_or_variable_that_has_the_mistake() {
     node.ok(&["topic", "list", "--command-config", file.to_str().unwrap()]);
 
     write("secret.txt", "pw=wrong");
-    let nowhere = crate::free_address();
+    let nowhere = free_address();
     user.ok(&[], &format!("profile create gone -b {nowhere}"));
     write("gone.properties", &format!("bootstrap.servers={nowhere}"));
     let [server, config, profile] = ["MILENA_BOOTSTRAP_SERVER", "MILENA_COMMAND_CONFIG", "MILENA_PROFILE"];

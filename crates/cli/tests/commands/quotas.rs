@@ -1,9 +1,10 @@
 //! `milena quota`, and how people learn that a client waits.
 
 use serde_json::{Value, json};
+use testkit::wait::eventually;
 
 use crate::{
-    console::{Console, eventually},
+    console::Console,
     remedies::site::{Site, succeeds},
 };
 
@@ -88,11 +89,7 @@ fn a_quota_keeps_no_command_beyond_its_timeout_and_gets_no_broker_called_frozen(
         let said = fails(&format!("{words} --timeout 3s"));
         assert!(said.contains("controller_mutation_rate"), "{said}");
     }
-    // On a busy machine, the last request can time out, and the command reports that instead.
-    let said = eventually(|| {
-        let said = String::from_utf8(site.run("produce third --timeout 3s", "a\n").stderr).unwrap();
-        (!said.contains("did not respond to Metadata")).then_some(said)
-    });
+    let said = String::from_utf8(site.run("produce third --timeout 3s", "a\n").stderr).unwrap();
     assert!(said.contains("topic create third") && said.contains("quota"), "{said}");
     site.ok("quota set --default-user --request-time 0.000001");
     let said = fails("cluster describe");

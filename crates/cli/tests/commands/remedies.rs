@@ -5,29 +5,17 @@ use std::{fs, path::Path};
 
 use tools::cluster::Kind;
 
-#[path = "remedies/acls.rs"]
 mod acls;
-#[path = "remedies/brokers.rs"]
 mod brokers;
-#[path = "remedies/clients.rs"]
 mod clients;
-#[path = "remedies/controllers.rs"]
 mod controllers;
-#[path = "remedies/disks.rs"]
 mod disks;
-#[path = "remedies/findings.rs"]
 mod findings;
-#[path = "remedies/group_progress.rs"]
 mod group_progress;
-#[path = "remedies/layout.rs"]
 mod layout;
-#[path = "remedies/mirrors.rs"]
 mod mirrors;
-#[path = "remedies/operations.rs"]
 mod operations;
-#[path = "remedies/repairs.rs"]
 mod repairs;
-#[path = "remedies/site.rs"]
 pub(super) mod site;
 
 /// The file whose tests follow the advice for a kind of problem. A new kind does not compile without one.

@@ -15,42 +15,21 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{MILENA, nodes::Dev, send_signal};
+use testkit::{node::Node, wait::assert_eventually};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+use super::{MILENA, nodes::Dev, product, send_signal};
+use crate::spawn;
 
-/// A process that ends with the test.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-impl Running {
-    fn start(config: &Path) -> Self {
-        Self(Command::new(MILENA).args(["server", "--config"]).arg(config).stderr(Stdio::null()).spawn().unwrap())
-    }
-
-    /// Stops a node as an operator does, and waits until it has ended.
-    fn stop(&mut self) {
-        send_signal("-TERM", self.0.id());
-        self.0.wait().unwrap();
-    }
+/// Starts a node of `milena dev` again, on its own.
+fn restart(config: &Path) -> Node {
+    let port = address(config, "listeners=PLAINTEXT://").rsplit_once(':').unwrap().1.parse().unwrap();
+    let mut node = Node::configured(product(), config.parent().unwrap(), port);
+    node.launch().unwrap();
+    node
 }
 
 fn milena(command: &str, at: &str) -> Output {
     Command::new(MILENA).args(command.split(' ')).args(["-b", at]).output().unwrap()
-}
-
-fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let begin = Instant::now();
-    while !is_true() {
-        assert!(begin.elapsed() < TIMEOUT, "{what}");
-        thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// An address in a configuration file.
@@ -82,8 +61,8 @@ fn nodes_restart_in_turn_without_a_partition_that_refuses_producers() {
 
     let mut producer = Command::new(MILENA);
     producer.args(["produce", "orders", "-b", at]).stdin(Stdio::piped()).stdout(Stdio::null());
-    let mut producer = Running(producer.spawn().unwrap());
-    let mut input = producer.0.stdin.take().unwrap();
+    let mut producer = spawn(&mut producer);
+    let mut input = producer.stdin.take().unwrap();
     let is_over = Arc::new(AtomicBool::new(false));
     let ends = Arc::clone(&is_over);
     // If the test fails, the producer is killed, and so this thread ends, too.
@@ -106,16 +85,18 @@ fn nodes_restart_in_turn_without_a_partition_that_refuses_producers() {
         let refused = milena(&format!("cluster can-stop {next}"), at);
         let why = String::from_utf8_lossy(&refused.stderr);
         assert!(refused.status.code() == Some(1) && why.contains("cannot stop yet"), "{why}");
-        nodes.push(Running::start(&configs[id - 1]));
+        nodes.push(restart(&configs[id - 1]));
     }
     for (last, next) in [(2, 0), (0, 1), (1, 2)] {
-        until("the node is ready", || in_sync(&configs[last]).is_some_and(|answer| answer.ends_with("\r\n\r\nok\n")));
-        nodes[next].stop();
-        nodes[next] = Running::start(&configs[next]);
+        assert_eventually("the node is ready", || {
+            in_sync(&configs[last]).is_some_and(|answer| answer.ends_with("\r\n\r\nok\n"))
+        });
+        nodes[next].stop().unwrap();
+        nodes[next] = restart(&configs[next]);
     }
     is_over.store(true, Ordering::Relaxed);
     let written: usize = writing.join().unwrap();
-    assert!(producer.0.wait().unwrap().success(), "each record was accepted");
+    assert!(producer.wait().unwrap().success(), "each record was accepted");
     let read = milena("consume orders", at);
     let lines = String::from_utf8(read.stdout).unwrap().lines().count();
     assert!(lines >= written, "{lines} of {written}");

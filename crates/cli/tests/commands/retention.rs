@@ -6,8 +6,9 @@ use std::{
 };
 
 use serde_json::json;
+use testkit::wait::eventually;
 
-use super::{MILENA, Node, console::eventually};
+use super::{MILENA, Node};
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()

@@ -7,22 +7,15 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use testkit::ports::free_port;
 
-use crate::{
-    free_port,
-    remedies::site::{BROKER, COMBINED, Site, succeeds},
-};
+use crate::remedies::site::{BROKER, COMBINED, Site, succeeds};
 
-#[path = "schemas/commands.rs"]
 mod commands;
-#[path = "schemas/listener.rs"]
 mod listener;
 #[cfg(target_os = "linux")]
-#[path = "schemas/memory.rs"]
 mod memory;
-#[path = "schemas/topics.rs"]
 mod topics;
-#[path = "schemas/turns.rs"]
 mod turns;
 
 /// The address of a node's `milena.web.listener`.

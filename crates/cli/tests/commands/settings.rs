@@ -9,10 +9,10 @@ use std::{
 
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::process::Process;
 
-use super::{MILENA, SERVER_PROPERTIES};
+use super::{MILENA, SERVER_PROPERTIES, spawn};
 
-#[path = "settings/of_others.rs"]
 mod of_others;
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
@@ -45,17 +45,8 @@ type Variables<'a> = &'a [(&'a str, &'a str)];
 
 /// A folder in which commands run. Its `data` is formatted, with the user `node` for SCRAM.
 struct Home {
+    node: Option<Process>,
     dir: TempDir,
-    node: Option<Child>,
-}
-
-impl Drop for Home {
-    fn drop(&mut self) {
-        if let Some(node) = &mut self.node {
-            let _ = node.kill();
-            let _ = node.wait();
-        }
-    }
 }
 
 impl Home {
@@ -101,7 +92,7 @@ impl Home {
     fn start(&mut self, more: &str, variables: Variables<'_>) -> String {
         self.configure(more);
         let mut command = self.command("server -c server.properties --log-format json", variables);
-        let node = self.node.insert(command.stderr(Stdio::piped()).spawn().unwrap());
+        let node = self.node.insert(spawn(command.stderr(Stdio::piped())));
         let (mut lines, mut said) = (BufReader::new(node.stderr.take().unwrap()).lines(), String::new());
         while let Some(line) = lines.next() {
             let line = line.unwrap();

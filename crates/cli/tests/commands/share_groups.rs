@@ -15,6 +15,7 @@ use protocol::{
     },
 };
 use serde_json::json;
+use testkit::wait::assert_eventually;
 
 use super::Node;
 
@@ -26,8 +27,7 @@ where
 {
     // A request for a coordinator creates its topic.
     node.run(&["group", "describe", "nobody"], "");
-    let began = Instant::now();
-    loop {
+    assert_eventually("the request succeeds", || {
         let mut stream = TcpStream::connect(&node.address).unwrap();
         stream.write_all(&request_frame(request, version, 1, Some("reader".into())).unwrap()).unwrap();
         let mut size = [0; 4];
@@ -35,12 +35,9 @@ where
         let mut frame = vec![0; u32::from_be_bytes(size) as usize];
         stream.read_exact(&mut frame).unwrap();
         let code = code(&decode_response::<R>(frame.leak(), version).unwrap().1);
-        if code == ErrorCode::NONE {
-            return;
-        }
-        assert!(code.is_retriable() && began.elapsed() < Duration::from_secs(120), "{code}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        assert!(code == ErrorCode::NONE || code.is_retriable(), "{code}");
+        code == ErrorCode::NONE
+    });
 }
 
 pub(super) fn share_heartbeat(node: &Node, member_epoch: i32) {
@@ -65,13 +62,14 @@ fn a_share_group_is_shown_moved_and_deleted() {
         json!([{ "group": "billing", "state": "Stable", "type": "share", "protocol_type": "share", "lag": null }])
     );
     let described = || node.json(&["group", "describe", "billing"])["groups"].as_array().unwrap()[0].clone();
-    let began = Instant::now();
     // The member gets partitions once the group's progress in them is known.
-    while described()["members"][0]["assignment"] == json!([]) {
-        assert!(began.elapsed() < Duration::from_secs(120), "it gets nothing");
-        std::thread::sleep(Duration::from_millis(100));
-        share_heartbeat(&node, 0);
-    }
+    assert_eventually("the member gets a partition", || {
+        let is_assigned = described()["members"][0]["assignment"] != json!([]);
+        if !is_assigned {
+            share_heartbeat(&node, 0);
+        }
+        is_assigned
+    });
     let group = described();
     assert_eq!((&group["state"], &group["protocol_type"]), (&json!("Stable"), &json!("share")));
     assert_eq!(group["members"][0]["assignment"], json!([{ "topic": "orders", "partition": 0 }]));

@@ -10,22 +10,11 @@ use std::{
     time::Duration,
 };
 
-use super::MILENA;
+use testkit::wait::eventually_or;
+
+use super::{MILENA, spawn};
 
 const PAGE: &str = include_str!("../../../../docs/getting-started.md");
-
-/// How often to repeat a `describe` while the cluster is still catching up.
-const TRIES_MAX: u32 = 600;
-
-/// A command that keeps its terminal. It is killed with the test.
-struct Background(Child);
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// The commands of the page, each with the output that the page shows.
 fn steps() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -63,12 +52,12 @@ fn the_commands_of_the_start_page_print_what_it_shows() {
             .current_dir(home.path())
             .env("MILENA_LOG", "warn")
             .stdout(Stdio::piped());
-        Background(milena.spawn().unwrap())
+        spawn(&mut milena)
     };
     let mut steps = steps();
     let (command, shown_banner) = steps.next().unwrap();
     let mut terminals = vec![start(&format!("{command} --port 0"))];
-    let lines = BufReader::new(terminals[0].0.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let lines = BufReader::new(terminals[0].stdout.take().unwrap()).lines().map(Result::unwrap);
     let banner = lines.take_while(|line| !line.starts_with("Ctrl-C")).collect::<Vec<_>>().join("\n");
     let without_numbers = |text: &str| text.replace(char::is_numeric, "");
     assert!(matches(&without_numbers(shown_banner), &without_numbers(&banner)), "{banner}");
@@ -87,15 +76,12 @@ fn the_commands_of_the_start_page_print_what_it_shows() {
         } else if let Some(pid) = command.strip_prefix("kill -9 ") {
             assert_eq!(pid, word(shown_banner, "node 3", 4));
             run(&format!("kill -9 {}", word(&banner, "node 3", 4)));
+        } else if command.contains(" describe") {
+            // The cluster may still be catching up.
+            let explain = || format!("{command} printed\n{}\nbut the page shows\n{shown}", run(command));
+            eventually_or(explain, || matches(shown, &run(command)).then_some(()));
         } else {
-            let mut output = run(command);
-            for _ in 0..TRIES_MAX {
-                if matches(shown, &output) || !command.contains(" describe") {
-                    break;
-                }
-                std::thread::sleep(Duration::from_millis(100));
-                output = run(command);
-            }
+            let output = run(command);
             assert!(matches(shown, &output), "{command} printed\n{output}\nbut the page shows\n{shown}");
         }
     }

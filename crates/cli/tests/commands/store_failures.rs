@@ -6,11 +6,11 @@ use std::{
 };
 
 use serde_json::Value;
+use testkit::wait::eventually;
 
-use super::{Node, console::eventually};
+use super::Node;
 
 #[cfg(feature = "full")]
-#[path = "store_failures/bucket.rs"]
 mod bucket;
 
 /// Writes three records, of which the first two are only in the store afterwards.

@@ -9,11 +9,9 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use testkit::wait::assert_eventually;
 
 use super::{MILENA, Node, nodes::Dev};
-
-/// How long copying and deleting may take on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A segment for each batch, and as little as possible on the disk.
 const TIERED: [&str; 6] =
@@ -26,15 +24,7 @@ fn tiers(node: &Node) -> [Value; 2] {
 }
 
 fn wait_for(node: &Node, wanted: [Value; 2]) {
-    wait_until(&format!("the tiers are {wanted:?}"), || tiers(node) == wanted);
-}
-
-fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !is_so() {
-        assert!(began.elapsed() < TIMEOUT, "not in time: {what}");
-        thread::sleep(Duration::from_millis(200));
-    }
+    assert_eventually(&format!("the tiers are {wanted:?}"), || tiers(node) == wanted);
 }
 
 /// The names of all files below a folder.
@@ -58,7 +48,7 @@ fn old_records_move_to_the_folder_and_are_read_from_there() {
     wait_for(&node, [json!(2), json!(2)]);
     assert_eq!(files(&folder).iter().filter(|name| name.ends_with(".log")).count(), 2);
     // The log forgets a segment before its files are renamed.
-    wait_until("the first segment has left the disk", || !node.segment("orders-0", "log").exists());
+    assert_eventually("the first segment has left the disk", || !node.segment("orders-0", "log").exists());
     assert_eq!(node.ok(&["consume", "orders", "--from-beginning"]), "a\nb\nc\n");
     let text = node.ok(&["topic", "describe", "orders"]);
     assert!(text.contains("LOCAL START") && text.contains("NEXT UPLOAD") && text.contains("on local disk"), "{text}");
@@ -85,9 +75,9 @@ fn the_cluster_is_not_well_while_its_folder_is_away() {
     };
     assert_eq!(problem(), None);
     fs::rename(&folder, &away).unwrap();
-    wait_until("the failure shows", || problem().is_some_and(|problem| problem.to_string().contains("mounted")));
+    assert_eventually("the failure shows", || problem().is_some_and(|problem| problem.to_string().contains("mounted")));
     fs::rename(&away, &folder).unwrap();
-    wait_until("it is over", || problem().is_none());
+    assert_eventually("it is over", || problem().is_none());
 }
 
 #[test]
@@ -177,7 +167,7 @@ fn three_new_nodes_restore_what_the_folder_has_and_survive_the_death_of_one() {
         node.ok_with(&["produce", "orders", "--partition", &(at % 3).to_string()], line);
     }
     let copied = || files(folder.path()).iter().filter(|name| name.ends_with(".snapshot")).count();
-    wait_until("the complete segments are copied", || copied() == 6);
+    assert_eventually("the complete segments are copied", || copied() == 6);
     drop(node);
 
     let data = tempfile::tempdir().unwrap();
@@ -193,10 +183,12 @@ fn three_new_nodes_restore_what_the_folder_has_and_survive_the_death_of_one() {
         described["topics"][0]["partitions"].as_array().cloned().unwrap_or_default()
     };
     let in_sync = |of: &Value| of["isr"].as_array().map_or(0, Vec::len);
-    wait_until("every node has every partition", || partitions().iter().filter(|of| in_sync(of) == 3).count() == 3);
+    assert_eventually("every node has every partition", || {
+        partitions().iter().filter(|of| in_sync(of) == 3).count() == 3
+    });
     let kill = lesson.lines().find(|line| line.contains("kill -9")).unwrap();
     assert!(Command::new("sh").args(["-ec", kill]).status().unwrap().success());
-    wait_until("the others have the whole history", || {
+    assert_eventually("the others have the whole history", || {
         let (_, said) = cluster(&["consume", "orders", "--from-beginning"]);
         let mut lines = said.lines().collect::<Vec<_>>();
         lines.sort_unstable();

@@ -6,7 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{MILENA, Node, SERVER_PROPERTIES, send_signal, with_file};
+use testkit::{
+    node::wait_ready,
+    ports,
+    wait::{assert_eventually, eventually_or},
+};
+
+use super::{MILENA, Node, SERVER_PROPERTIES, product, send_signal, with_file};
 
 const COMMITTED: [&str; 4] = ["consume", "orders", "--isolation", "read_committed"];
 
@@ -21,26 +27,15 @@ pub(super) fn begin(node: &Node, id: &str, line: &str) -> Child {
         .spawn()
         .unwrap();
     writeln!(producer.stdin.as_mut().unwrap(), "{line}").unwrap();
-    let began = Instant::now();
-    while !node.ok(&["consume", "orders"]).contains(line) {
-        assert!(began.elapsed() < Duration::from_secs(120), "{line} does not arrive");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    assert_eventually(&format!("{line} arrives"), || node.ok(&["consume", "orders"]).contains(line));
     producer
 }
 
 /// Waits until readers of committed records get exactly this. A producer learns that its transaction is committed
 /// before the partitions do, so its records may appear a moment later.
 fn assert_committed(node: &Node, expected: &str) {
-    let began = Instant::now();
-    loop {
-        let read = node.ok(&COMMITTED);
-        if read == expected {
-            return;
-        }
-        assert!(began.elapsed() < Duration::from_secs(120), "{read:?} is there, not {expected:?}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    let explain = || format!("{:?} is there, not {expected:?}", node.ok(&COMMITTED));
+    eventually_or(explain, || (node.ok(&COMMITTED) == expected).then_some(()));
 }
 
 pub(super) fn error_of(mut producer: Child) -> String {
@@ -128,29 +123,17 @@ fn a_line_that_is_no_record_aborts_the_transaction() {
 #[test]
 fn a_node_with_the_configuration_of_the_packages_has_transactions() {
     let folder = tempfile::tempdir().unwrap();
-    let (file, log) = (folder.path().join("server.properties"), folder.path().join("log"));
-    let packaged = include_str!("../../../../packaging/server.properties");
-    let data = folder.path().join("data");
-    let adapted = packaged.replace("=/var/lib/milena", &format!("={}", data.display())).replace(
+    let server = testkit::node::Node::configured(product(), folder.path(), ports::reserve(2).unwrap());
+    let (packaged, address) = (include_str!("../../../../packaging/server.properties"), server.address());
+    let adapted = packaged.replace("=/var/lib/milena", &format!("={}", server.data().display())).replace(
         "\nlisteners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093",
-        "\nlisteners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0",
+        &format!("\nlisteners=PLAINTEXT://{address},CONTROLLER://{}", server.controller_address()),
     );
-    std::fs::write(&file, adapted).unwrap();
-    let (said, is_fine) = with_file(&["format", "--standalone", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"], &file);
-    assert!(is_fine, "{said}");
-    let mut server = Command::new(MILENA);
-    server.args(["server", "--config"]).arg(&file).stderr(std::fs::File::create(&log).unwrap());
-    let mut node = Node { process: server.spawn().unwrap(), address: String::new(), data: folder };
-    let began = Instant::now();
-    while node.address.is_empty() {
-        let said = std::fs::read_to_string(&log).unwrap();
-        let at = said.split_once(r#"listener="PLAINTEXT" address="#).and_then(|(_, at)| at.split_once('\n'));
-        if let Some((address, _)) = at {
-            node.address = address.to_owned();
-        }
-        assert!(began.elapsed() < Duration::from_secs(120), "{said}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    std::fs::write(server.config(), adapted).unwrap();
+    server.format(&["--standalone"]).unwrap();
+    let mut process = server.spawn(&mut server.command().unwrap()).unwrap();
+    wait_ready(&address, None, None, &mut process, &server.log()).unwrap();
+    let node = Node { process, address, data: folder };
     node.ok_with(&["produce", "orders", "--transactional-id", "import"], "a\n");
     assert_committed(&node, "a\n");
 }

@@ -7,10 +7,11 @@ use std::{
 };
 
 use serde_json::Value;
+use testkit::wait::eventually;
 
 use super::{
     MILENA, Node,
-    console::{Console, eventually},
+    console::Console,
     remedies::site::{COMBINED, Site, succeeds},
 };
 

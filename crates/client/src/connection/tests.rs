@@ -175,7 +175,7 @@ async fn what_does_not_speak_kafka_is_named() {
 
 #[tokio::test]
 async fn a_port_without_a_listener_is_refused_at_once() {
-    let free = SocketAddr::from(([127, 0, 0, 1], test_ports::reserve(1).unwrap()));
+    let free = SocketAddr::from(([127, 0, 0, 1], testkit::ports::free_port()));
     let started = Instant::now();
     let error = connect(free).await.unwrap_err();
     assert!(matches!(error, ConnectError::Refused { .. }), "{error}");

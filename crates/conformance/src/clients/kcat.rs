@@ -4,17 +4,22 @@
 //! the group test ourselves. All records of one run have the same headers, and kcat cannot set timestamps, so we look
 //! up a time between two runs.
 
-use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    process::Command,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::{
+    certificates::Tls,
+    logins::Login,
+    process::{self, Background, Output},
+    wait::wait_until,
+    wire,
+};
 
 use super::{Outcome, Phase, Scene, cell, lines};
-use crate::certificates::Tls;
 use crate::features::CODECS;
-use crate::logins::Login;
-use crate::process::{self, Background, Output};
-use crate::wire;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 const COUNT: u32 = 100;
@@ -171,7 +176,7 @@ impl Kcat<'_> {
         hold(&members, 3)?;
         self.send(&topic, &lines(0..60, |_| String::new()), &[])?.success()?;
         let keys = |lines: &[String]| lines.iter().filter(|line| line.starts_with("key-")).cloned().collect::<Vec<_>>();
-        let mut all = process::until("60 records", WAIT_TIMEOUT, || {
+        let mut all = wait_until("60 records", WAIT_TIMEOUT, || {
             let all: Vec<String> = members.iter().flat_map(|member| keys(&member.lines())).collect();
             (all.len() >= 60).then_some(all)
         })?;

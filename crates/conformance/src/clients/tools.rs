@@ -2,15 +2,20 @@
 //!
 //! The console producer cannot set timestamps, so we look up a time between two runs.
 
-use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    process::Command,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::{
+    kafka::Kafka,
+    process::{self, Background, Output},
+    wait::wait_until,
+};
 
 use super::{Outcome, Phase, Scene, cell, lines};
 use crate::features::CODECS;
-use crate::kafka::Kafka;
-use crate::process::{self, Background, Output};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const COUNT: u32 = 100;
@@ -200,7 +205,7 @@ impl Tools<'_> {
         hold(&members, 3)?;
         let told = self.run("verifiable-producer", &["--topic", &topic, "--max-messages", "60"], "")?.success()?;
         ensure!(told.contains("\"sent\":60,\"acked\":60"), "{told}");
-        let mut all = process::until("60 records", WAIT_TIMEOUT, || {
+        let mut all = wait_until("60 records", WAIT_TIMEOUT, || {
             let all: Vec<u32> = members.iter().flat_map(|member| values(&member.lines())).collect();
             (all.len() >= 60).then_some(all)
         })?;

@@ -4,20 +4,20 @@
 //! `clients/java/Chain.java` feeds the chain and compares its topics. It also says which node coordinates what, so that
 //! the kills hit somebody who matters.
 
-use std::fmt;
-use std::fs::{self, File};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::{
+    fmt,
+    fs::{self, File},
+    path::PathBuf,
+    process::{Command, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::process::{Background, Process};
 
-use super::cluster::Cluster;
-use super::scenes::Programs;
-use crate::clients::sources;
-use crate::dependencies::PYTHON_CLIENTS;
-use crate::process::Background;
+use super::{cluster::Cluster, scenes::Programs};
+use crate::{clients::sources, dependencies::PYTHON_CLIENTS};
 
 /// The applications: the client that they use, and the letter that they put behind each value.
 const STAGES: [(&str, &str); 3] = [("java", "j"), ("confluent-kafka", "l"), ("kafka-python", "p")];
@@ -126,14 +126,14 @@ fn java<S: AsRef<std::ffi::OsStr>>(class_path: &str, bootstrap: &str, class: &st
 struct Member {
     command: Command,
     log: PathBuf,
-    child: Option<Child>,
+    child: Option<Process>,
 }
 
 impl Member {
     fn start(&mut self) -> Result<()> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         self.command.stdout(log.try_clone()?).stderr(log);
-        self.child = Some(self.command.spawn().with_context(|| format!("starting {:?}", self.command.get_program()))?);
+        self.child = Some(Process::spawn(&mut self.command)?);
         Ok(())
     }
 
@@ -150,12 +150,6 @@ impl Member {
         let log = fs::read(&self.log)?;
         let lines = String::from_utf8_lossy(&log);
         Ok(lines.lines().filter(|line| line.split('\t').next() == Some(word)).map(str::to_owned).collect())
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.kill();
     }
 }
 

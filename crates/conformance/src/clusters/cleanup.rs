@@ -1,12 +1,11 @@
 //! Retention and compaction between upgrades and rollbacks. Neither release may take the other's deletions for damage.
 
-use std::fs;
-use std::path::Path;
+use std::{fs, path::Path};
 
 use anyhow::{Result, ensure};
+use testkit::wait::wait_until;
 
 use super::cluster::{Cluster, NODE_TIMEOUT};
-use crate::process;
 
 /// Broker configs that make both happen within seconds.
 pub(super) const PROPERTIES: &str =
@@ -47,7 +46,7 @@ impl Cleanup {
         }
         for node in cluster.nodes() {
             let is_done = || Some(first_segment(&node.data())? > first && cleaned_offset(&node.data())? > first);
-            process::until("retention and compaction", NODE_TIMEOUT, || is_done()?.then_some(()))?;
+            wait_until("retention and compaction", NODE_TIMEOUT, || is_done()?.then_some(()))?;
         }
         self.verify(cluster)
     }

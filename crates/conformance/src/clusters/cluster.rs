@@ -1,30 +1,50 @@
 //! Three nodes, each broker and controller, and each of either product.
 
-use std::ffi::OsStr;
-use std::fmt::Write as _;
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::{
+    ffi::OsStr,
+    fmt::Write as _,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, bail};
-
-use crate::certificates::{Certificates, Store};
-use crate::judges::numbers::{GROUP, TOPIC};
-use crate::judges::tiers;
-use crate::kafka::Kafka;
-use crate::logins::{self, Login};
-use crate::node::{Node, Product, free_port};
-use crate::process;
+use testkit::{
+    certificates::{Certificates, Store},
+    cluster::{Quorum, Roles, node_home},
+    kafka::Kafka,
+    logins::{self, Login},
+    node::{Node, Product},
+    process,
+};
 
 use super::network::{self, Network};
+use crate::judges::{
+    numbers::{GROUP, TOPIC},
+    tiers,
+};
 
 /// Time limit for a start and for catching up. Apache Kafka refuses a killed node for nine seconds.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(180);
-const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
+const IDS: [i32; 3] = [1, 2, 3];
 /// One directory id for each node, for voters that the metadata log names.
 const DIRECTORIES: [&str; 3] = ["3Db5QLSqSZieL3rJBUUegA", "L3zMBUQ2TF6kX9kpEUhAhQ", "Qx0WmTgMRFyhTfJkeTbG8A"];
+
+const PROPERTIES: &str = "\
+inter.broker.listener.name=PLAINTEXT
+default.replication.factor=3
+min.insync.replicas=2
+offsets.topic.num.partitions=4
+offsets.topic.replication.factor=3
+transaction.state.log.num.partitions=4
+group.consumer.min.session.timeout.ms=6000
+group.consumer.session.timeout.ms=10000
+group.consumer.min.heartbeat.interval.ms=1000
+group.consumer.heartbeat.interval.ms=2000
+group.initial.rebalance.delay.ms=0
+";
 
 /// The login of clients where they have to be secret.
 const SCRAM: Login = Login { mechanism: "SCRAM-SHA-512", ..logins::CLIENT };
@@ -36,15 +56,6 @@ pub(super) enum Kind {
     Milena,
     /// The previous release of Milena.
     Previous,
-}
-
-/// Where the voters are defined.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Voters {
-    /// In `controller.quorum.voters`: kraft.version 0.
-    Static,
-    /// In the metadata log: kraft.version 1.
-    Dynamic,
 }
 
 /// Who may connect to the nodes.
@@ -61,7 +72,7 @@ pub(super) enum Entry {
 /// How the nodes are set up.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Setup {
-    pub voters: Voters,
+    pub quorum: Quorum,
     /// Whether the clients' topics are tiered.
     pub is_tiered: bool,
     pub entry: Entry,
@@ -95,7 +106,7 @@ pub(super) struct Cluster {
 
 /// The folder of each node, in the folder of its cluster.
 pub(super) fn homes(home: &Path) -> [PathBuf; 3] {
-    [1, 2, 3].map(|id| home.join(format!("node-{id}")))
+    IDS.map(|id| node_home(home, id))
 }
 
 impl Cluster {
@@ -103,15 +114,11 @@ impl Cluster {
     pub(super) fn format(
         (kafka, milena, previous): (&Kafka, &Path, Option<PathBuf>),
         kinds: [Kind; 3],
-        Setup { voters, is_tiered, entry }: Setup,
+        Setup { quorum, is_tiered, entry }: Setup,
         first_port: Option<u16>,
         network: Option<Network>,
         home: &Path,
     ) -> Result<Cluster> {
-        let port = |place: u16| first_port.map_or_else(free_port, |first| Ok(first + 2 * place));
-        let ports = (0..3).map(port).collect::<Result<Vec<u16>>>()?;
-        let host = |place| if network.is_some() { network::host(place) } else { "127.0.0.1".to_owned() };
-        let hosts = (0..3).map(host).collect::<Vec<_>>();
         let mut cluster = Cluster {
             kafka: kafka.clone(),
             milena: milena.to_owned(),
@@ -140,45 +147,28 @@ impl Cluster {
                 Some(made)
             }
         };
-        let homes = homes(home);
-        for (place, (&port, kind)) in ports.iter().zip(kinds).enumerate() {
-            let home = &homes[place];
-            fs::create_dir_all(home)?;
-            let config = home.join("server.properties");
-            let mut text = properties(place, &hosts, &ports, voters, &home.join("data"));
-            text.push_str(&match &certificates {
-                Some(certificates) => secured(certificates),
-                None if entry == Entry::Logins => {
-                    logins::of_listeners(&["PLAINTEXT", "CONTROLLER"].map(|name| (name, "SASL_PLAINTEXT")))
-                }
-                None => "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n".to_owned(),
-            });
-            if is_tiered {
-                let settings = tiers::SETTINGS.iter().filter(|setting| !setting.contains("replication.factor"));
-                settings.for_each(|setting| text.extend([setting, "\n"]));
-                let _ = writeln!(text, "rsm.config.dir={}", cluster.archive.display());
-            }
-            if cluster.previous.is_some() {
-                text.push_str(super::cleanup::PROPERTIES);
-            }
-            fs::write(&config, text)?;
-            let product = cluster.product(kind);
-            let mut format = product.binary().map_or_else(|| kafka.program("storage"), Command::new);
-            format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(&config);
-            if voters == Voters::Dynamic {
-                let voter = |(place, port): (usize, &u16)| {
-                    format!("{}@{}:{}:{}", place + 1, hosts[place], port + 1, DIRECTORIES[place])
-                };
-                let initial = ports.iter().enumerate().map(voter).collect::<Vec<_>>().join(",");
-                format.args(["--initial-controllers", &initial]);
-            }
-            if entry == Entry::Secured {
-                format
-                    .args(["--add-scram", &format!("SCRAM-SHA-512=[name={},password={}]", SCRAM.user, SCRAM.password)]);
-            }
-            process::run(&mut format, "", NODE_TIMEOUT)?.success()?;
-            let prefix = cluster.network.as_ref().map_or_else(Vec::new, |network| network.prefix(place));
-            let node = Node::configured(product, home, port).at(hosts[place].clone(), prefix);
+        let mut builder = testkit::cluster::Cluster::builder(cluster.product(Kind::Milena), home);
+        builder = builder.size(3).voters(quorum, &IDS).first_port(first_port);
+        if cluster.network.is_some() {
+            builder = builder.hosts(|id| network::host(id as usize - 1));
+        }
+        let nodes = builder.properties(&cluster.properties(certificates.as_ref())).build()?;
+        IDS.iter().try_for_each(|id| nodes.configure(*id, Roles::Combined, ""))?;
+
+        let voter = |(id, directory)| format!("{id}@{}:{directory}", nodes.node(id).controller_address());
+        let voters = IDS.into_iter().zip(DIRECTORIES).map(voter).collect::<Vec<_>>().join(",");
+        let user = format!("SCRAM-SHA-512=[name={},password={}]", SCRAM.user, SCRAM.password);
+        let mut options = Vec::new();
+        if quorum == Quorum::Dynamic {
+            options.extend(["--initial-controllers", &voters]);
+        }
+        if entry == Entry::Secured {
+            options.extend(["--add-scram", &user]);
+        }
+        for (place, mut node) in nodes.into_nodes().into_iter().enumerate() {
+            node.hand_over(cluster.product(kinds[place]));
+            node.format(&options)?;
+            let node = node.with_prefix(cluster.network.as_ref().map_or_else(Vec::new, |it| it.prefix(place)));
             cluster.nodes.push(match &certificates {
                 Some(certificates) => node.with_tls(certificates.client(false)).with_jaas(jaas.clone()),
                 None if entry == Entry::Logins => node.with_logins(),
@@ -186,6 +176,25 @@ impl Cluster {
             });
         }
         Ok(cluster)
+    }
+
+    /// The lines that every node has in its `server.properties`.
+    fn properties(&self, certificates: Option<&Certificates>) -> String {
+        let mut text = PROPERTIES.to_owned();
+        if let Some(certificates) = certificates {
+            text += &secured(certificates);
+        } else if self.entry == Entry::Logins {
+            text += &logins::of_listeners(&["PLAINTEXT", "CONTROLLER"].map(|name| (name, "SASL_PLAINTEXT")));
+        }
+        if self.is_tiered {
+            let settings = tiers::SETTINGS.iter().filter(|setting| !setting.contains("replication.factor"));
+            settings.for_each(|setting| text.extend([setting, "\n"]));
+            let _ = writeln!(text, "rsm.config.dir={}", self.archive.display());
+        }
+        if self.previous.is_some() {
+            text += super::cleanup::PROPERTIES;
+        }
+        text
     }
 
     /// Writes the files with which clients and administrators log in.
@@ -338,41 +347,4 @@ fn secured(certificates: &Certificates) -> String {
 fn number(json: &str, name: &str) -> Result<u64> {
     let value = json.split_once(&format!("\"{name}\": ")).map(|(_, rest)| rest.split([',', '\n']).next());
     value.flatten().and_then(|value| value.trim().parse().ok()).with_context(|| format!("no number {name} in {json}"))
-}
-
-fn properties(place: usize, hosts: &[String], ports: &[u16], voters: Voters, data: &Path) -> String {
-    let (id, host, port, controller) = (place + 1, &hosts[place], ports[place], ports[place] + 1);
-    let listeners = format!("PLAINTEXT://{host}:{port},CONTROLLER://{host}:{controller}");
-    let mut text = format!(
-        "process.roles=broker,controller\n\
-         node.id={id}\n\
-         listeners={listeners}\n\
-         advertised.listeners={listeners}\n\
-         controller.listener.names=CONTROLLER\n\
-         inter.broker.listener.name=PLAINTEXT\n\
-         log.dirs={}\n\
-         default.replication.factor=3\n\
-         min.insync.replicas=2\n\
-         offsets.topic.num.partitions=4\n\
-         offsets.topic.replication.factor=3\n\
-         transaction.state.log.num.partitions=4\n\
-         group.consumer.min.session.timeout.ms=6000\n\
-         group.consumer.session.timeout.ms=10000\n\
-         group.consumer.min.heartbeat.interval.ms=1000\n\
-         group.consumer.heartbeat.interval.ms=2000\n\
-         group.initial.rebalance.delay.ms=0\n",
-        data.display()
-    );
-    let controllers = hosts.iter().zip(ports).map(|(host, port)| format!("{host}:{}", port + 1));
-    let _ = match voters {
-        Voters::Static => {
-            let voters = controllers.enumerate().map(|(place, address)| format!("{}@{address}", place + 1));
-            writeln!(text, "controller.quorum.voters={}", voters.collect::<Vec<_>>().join(","))
-        }
-        Voters::Dynamic => {
-            let servers = controllers.collect::<Vec<_>>().join(",");
-            writeln!(text, "controller.quorum.bootstrap.servers={servers}")
-        }
-    };
-    text
 }

@@ -1,16 +1,18 @@
 //! Partitions move to other brokers by Apache Kafka's own `kafka-reassign-partitions`, with its JSON files, while
 //! clients use them and the active controller is killed.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    thread,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::wait::wait_until;
 
 use super::scenes::Stage;
 use crate::judges::numbers::{PARTITIONS, TOPIC};
-use crate::process;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// So few bytes a second that a move does not end by itself.
@@ -89,7 +91,7 @@ impl Stage {
 
     /// `kill -9` of the active controller, and a start.
     fn kill_controller(&mut self) -> Result<()> {
-        let controller = process::until("active controller", WAIT_TIMEOUT, || self.cluster.controller())?;
+        let controller = wait_until("active controller", WAIT_TIMEOUT, || self.cluster.controller())?;
         self.cluster.node(controller).kill()?;
         thread::sleep(Duration::from_secs(1));
         self.cluster.node(controller).start().map(drop)

@@ -4,21 +4,22 @@
 //! This program and the clients are beside the bridge. To leave the machine's own network alone, the program first
 //! starts itself again in a namespace of its own ([`run_inside`]).
 
-use std::process::{Command, ExitStatus};
-use std::time::Duration;
+use std::{
+    process::{Command, ExitStatus},
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::process;
 
-use crate::dependencies::IP;
-use crate::process;
-use crate::report::Skip;
+use crate::{dependencies::IP, report::Skip};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs this program again with the same arguments and one more, in a network of its own.
 pub(super) fn run_inside(marker: &str) -> Result<ExitStatus> {
     IP.install()?;
-    let is_permitted = process::there_is("unshare", &["--net", "true"]);
+    let is_permitted = process::succeeds("unshare", &["--net", "true"]);
     ensure!(is_permitted, Skip::Unsupported("permission to create network namespaces".to_owned()));
     let program = std::env::current_exe()?;
     let mut unshare = Command::new("unshare");

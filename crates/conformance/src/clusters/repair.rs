@@ -5,20 +5,29 @@
 //! or nodes started or stopped, and this module responds with one line. So no node outlives the scenario, however the
 //! program ends.
 
-use std::io::{BufRead, BufReader, Write};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
-use std::{fs, thread};
+use std::{
+    fs,
+    io::{BufRead, BufReader, Write},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    thread,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, bail, ensure};
+use testkit::{
+    cache,
+    cluster::Quorum,
+    kafka::Kafka,
+    node::Node,
+    process::{self, Process},
+};
 
-use super::cluster::{Cluster, Entry, Kind, Setup, Voters};
-use crate::dependencies::{KAFKA, KAFKA_TIERS, PYTHON_CLIENTS};
-use crate::judges::objects::{self, Store};
-use crate::kafka::Kafka;
-use crate::node::Node;
-use crate::{cache, process};
+use super::cluster::{Cluster, Entry, Kind, Setup};
+use crate::{
+    dependencies::{KAFKA, KAFKA_TIERS, PYTHON_CLIENTS},
+    judges::objects::{self, Store},
+};
 
 const LINT_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -42,7 +51,7 @@ pub(super) struct Options {
 }
 
 /// Runs the cases, and prints a line for each; returns how many have passed.
-pub(super) fn run(options: &Options, milena: &Path, voters: Voters, home: &Path) -> Result<String> {
+pub(super) fn run(options: &Options, milena: &Path, quorum: Quorum, home: &Path) -> Result<String> {
     let (kafka, kinds) = match options.mixed {
         true => (KAFKA_TIERS.kafka()?, [Kind::Kafka, Kind::Milena, Kind::Kafka]),
         false => (KAFKA.kafka()?, [Kind::Milena; 3]),
@@ -56,11 +65,11 @@ pub(super) fn run(options: &Options, milena: &Path, voters: Voters, home: &Path)
         command.arg(format!("--bucket={}", store.url)).envs(store.environment.clone());
     }
     command.env_remove("MILENA_COMMAND_CONFIG").stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut program = Program(command.spawn().context("starting Python")?);
-    let mut responses = program.0.stdin.take().context("no standard input")?;
-    let lines = BufReader::new(program.0.stdout.take().context("no standard output")?).lines();
+    let mut program = Process::spawn(&mut command)?;
+    let mut responses = program.stdin.take().context("no standard input")?;
+    let lines = BufReader::new(program.stdout.take().context("no standard output")?).lines();
 
-    let mut supervisor = Supervisor { kafka, milena, kinds, voters, store, home, cluster: None };
+    let mut supervisor = Supervisor { kafka, milena, kinds, quorum, store, home, cluster: None };
     let (mut passed, mut failed) = (0, Vec::new());
     for line in lines {
         let line = line?;
@@ -83,7 +92,7 @@ pub(super) fn run(options: &Options, milena: &Path, voters: Voters, home: &Path)
             _ => println!("{line}"),
         }
     }
-    let status = program.0.wait()?;
+    let status = program.wait()?;
     ensure!(status.success(), "matrix.py failed ({status})");
     if let Some(first) = failed.first() {
         bail!("{} of {} cases failed; the first is {first}", failed.len(), failed.len() + passed);
@@ -109,22 +118,12 @@ fn sources() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("repair")
 }
 
-/// Killed when dropped.
-struct Program(Child);
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// Owns the nodes of the current cluster.
 struct Supervisor<'a> {
     kafka: Kafka,
     milena: &'a Path,
     kinds: [Kind; 3],
-    voters: Voters,
+    quorum: Quorum,
     store: Option<Store>,
     home: &'a Path,
     cluster: Option<Cluster>,
@@ -147,7 +146,7 @@ impl Supervisor<'_> {
         self.cluster = None;
         let home = self.home.join(name);
         fs::create_dir_all(&home)?;
-        let setup = Setup { voters: self.voters, is_tiered: false, entry: Entry::Open };
+        let setup = Setup { quorum: self.quorum, is_tiered: false, entry: Entry::Open };
         let cluster = Cluster::format((&self.kafka, self.milena, None), self.kinds, setup, None, None, &home)?;
         let cluster = self.cluster.insert(cluster);
         if let Some(store) = &self.store {

@@ -1,19 +1,18 @@
 //! What happens to a cluster while clients use it.
 
-use std::fmt;
-use std::path::Path;
-use std::thread;
-use std::time::Duration;
+use std::{fmt, path::Path, thread, time::Duration};
 
 use anyhow::{Context, Result};
 use rustix::process::Signal;
+use testkit::process;
 
-use super::chain;
-use super::cleanup::Cleanup;
-use super::cluster::{Cluster, Kind};
-use super::disks::Disks;
+use super::{
+    chain,
+    cleanup::Cleanup,
+    cluster::{Cluster, Kind},
+    disks::Disks,
+};
 use crate::judges::numbers::Numbers;
-use crate::process;
 
 /// Records to acknowledge between two events.
 const ACKNOWLEDGED_MIN: u64 = 2_000;

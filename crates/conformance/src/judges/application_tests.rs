@@ -12,13 +12,17 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use testkit::{
+    cache,
+    kafka::VERSION,
+    maven,
+    process::{self, Background},
+};
 
 use super::Verdicts;
 use crate::{
-    cache, clients,
-    dependencies::{self, JUNIT, KAFKA_GO, KCAT, PYTHON_CLIENTS},
-    kafka::VERSION,
-    process::{self, Background},
+    clients,
+    dependencies::{JUNIT, KAFKA_GO, KCAT, PYTHON_CLIENTS},
 };
 
 const PAGE: &str = include_str!("../../../../docs/guides/application-tests.md");
@@ -122,7 +126,7 @@ pub(crate) fn jars() -> Result<String> {
     );
     let folder = cache::folder("application-tests-java", &pom, |folder| {
         fs::write(folder.join("pom.xml"), &pom)?;
-        dependencies::maven(folder, "build-classpath", &["-Dmdep.outputFile=classpath.txt"])
+        maven::run(folder, "build-classpath", &["-Dmdep.outputFile=classpath.txt"])
     })?;
     Ok(fs::read_to_string(folder.join("classpath.txt"))?.trim().to_owned())
 }

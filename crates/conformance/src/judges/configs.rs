@@ -7,18 +7,17 @@
 //! Differences that are meant are listed in `configs/differences.tsv`, each with its reason; one that is none any more
 //! is a failure too.
 
-use std::fs;
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{fs, path::Path, process::Command, time::Duration};
 
 use anyhow::Result;
+use testkit::{
+    kafka::Kafka,
+    node::{Node, Product},
+    process,
+};
 
 use super::{Verdicts, verdicts};
 use crate::clients;
-use crate::kafka::Kafka;
-use crate::node::{Node, Product};
-use crate::process;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 

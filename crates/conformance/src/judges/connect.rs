@@ -4,18 +4,24 @@
 //! The source writes in transactions, together with its position in the file. A sink may repeat lines after a failure,
 //! with Apache Kafka too, so its file only has to have all of them.
 
-use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::path::Path;
-use std::time::Duration;
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{Read, Write},
+    net::TcpStream,
+    path::Path,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::{
+    node::{Node, Product},
+    ports::free_port,
+    process::{self, Background},
+    wait::wait_until,
+};
 
 use crate::dependencies::KAFKA_CONNECT;
-use crate::node::{Node, Product, free_port};
-use crate::process::{self, Background};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often the node is killed.
@@ -31,7 +37,7 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
     let kafka = KAFKA_CONNECT.kafka()?;
     let mut node = Node::new(product, &home.join("node"))?;
     node.start()?;
-    let (port, worker) = (free_port()?, home.join("worker.properties"));
+    let (port, worker) = (free_port(), home.join("worker.properties"));
     fs::write(&worker, worker_properties(&node.address(), port))?;
     let mut connect = kafka.program("org.apache.kafka.connect.cli.ConnectDistributed");
     let _worker = Background::start(connect.arg(&worker))?;
@@ -45,7 +51,7 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
     for (name, config, file) in [("source", source_config, &from), ("sink", sink_config, &to)] {
         let config = format!("{{{config}, \"file\": {:?}}}", file.display().to_string());
         // The worker refuses connectors while it starts and while it rebalances.
-        process::until(&format!("the connector {name}"), WAIT_TIMEOUT, || put(port, name, &config).ok())?;
+        wait_until(&format!("the connector {name}"), WAIT_TIMEOUT, || put(port, name, &config).ok())?;
     }
 
     let mut expected = Vec::new();
@@ -66,7 +72,7 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
             let lines = text.lines().collect::<BTreeSet<_>>();
             expected.iter().all(|line| lines.contains(line.as_str())).then_some(())
         };
-        process::until(&format!("all lines after {turn} kills"), WAIT_TIMEOUT, copied)?;
+        wait_until(&format!("all lines after {turn} kills"), WAIT_TIMEOUT, copied)?;
     }
 
     let mut consumer = kafka.program("console-consumer");

@@ -6,13 +6,12 @@
 use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result};
+use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
 use crate::{
     clients,
     dependencies::{CHROMIUM, PLAYWRIGHT},
-    node::port_range,
-    process,
 };
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(1500);
@@ -63,7 +62,7 @@ pub fn judge(milena: &Path, home: &Path) -> Result<Verdicts> {
     let ask = |script: &str, last: &Path, questions: &[&'static str]| {
         let mut node = Command::new("node");
         node.arg(sources.join(script)).arg(milena).arg(&chromium).arg(last).env("NODE_PATH", &modules);
-        node.env("PORTS", port_range(20)?);
+        node.env("PORTS", reserve_range(20)?);
         verdicts(&process::run(&mut node, "", WAIT_TIMEOUT)?, questions, &home.join(script).with_extension("txt"))
     };
     let mut all = ask("console.cjs", &picture, &QUESTIONS)?;

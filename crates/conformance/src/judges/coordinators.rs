@@ -5,15 +5,12 @@
 //! tests, which come by every rule there is, and those that nodes left. Transactions and share groups of the tests must
 //! then be in the same state as in Milena.
 
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Result, ensure};
+use testkit::{kafka::Kafka, process};
 
 use crate::clients;
-use crate::kafka::Kafka;
-use crate::process;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 

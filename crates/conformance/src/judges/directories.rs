@@ -4,16 +4,16 @@
 //! Turns end with a clean stop or with `kill -9`. In Kafka's turns there are transactions, and one of them stays open,
 //! so Milena takes over a last stable offset and lists of aborted transactions.
 
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result, bail};
+use testkit::{
+    kafka::Kafka,
+    node::{Node, Product},
+    process::Background,
+};
 
 use crate::judges::dump_log;
-use crate::kafka::Kafka;
-use crate::node::{Node, Product};
-use crate::process::Background;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// The turns of each broker, and whether a turn ends with `kill -9`. Each broker follows the other after both kinds of

@@ -5,16 +5,16 @@
 //! While the ioctl runs, ext4 and XFS report success for some `fdatasync` calls whose data they drop. The check
 //! therefore ignores acknowledgments that arrive after the power cut began.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Result, bail};
+use testkit::{ports::reserve_range, process};
 
-use crate::clients::sources;
-use crate::node::port_range;
-use crate::process;
-use crate::report::Skip;
+use crate::{clients::sources, report::Skip};
 
 /// Time limit for one power cut and the starts of the node before and after it.
 const POWER_CUT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -53,7 +53,7 @@ impl Disks<'_> {
 
     fn ask(&self, program: &str, args: &[&str], limit: Duration) -> Result<String> {
         let mut command = Command::new(&self.python);
-        command.arg(sources().join("python").join(program)).env("PORTS", port_range(50)?);
+        command.arg(sources().join("python").join(program)).env("PORTS", reserve_range(50)?);
         command.arg("--milena").arg(self.milena).arg("--fault-disk").arg(self.fault_disk).args(args);
         let output = process::run(&mut command, "", limit)?;
         let verdict = output.stdout.lines().last().unwrap_or_default();

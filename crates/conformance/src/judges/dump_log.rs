@@ -5,15 +5,15 @@
 //! of its output. It always ends with success, so we search for each of these. We ignore one remark: a gap before the
 //! first record of a segment that does not start at offset 0, and the gaps that compaction leaves.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
-
-use crate::kafka::Kafka;
-use crate::process;
+use testkit::{kafka::Kafka, process};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const READABLE: [&str; 6] = ["log", "index", "timeindex", "txnindex", "snapshot", "checkpoint"];

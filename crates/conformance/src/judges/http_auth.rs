@@ -3,13 +3,10 @@
 use std::{fs, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result};
+use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
-use crate::{
-    dependencies::{HTTP_PYTHON, KAFKA, KEYCLOAK, OPENSSL},
-    node::port_range,
-    process,
-};
+use crate::dependencies::{HTTP_PYTHON, KAFKA, KEYCLOAK, OPENSSL};
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -38,6 +35,6 @@ pub fn run(milena: &Path, home: &Path) -> Result<Verdicts> {
     fs::create_dir_all(home)?;
     let mut script = Command::new(python);
     script.arg("-B").arg(sources.join("http_checks.py")).args([milena, home, &keycloak]);
-    script.arg(KAFKA.kafka()?.class_path()).env("PORTS", port_range(100)?);
+    script.arg(KAFKA.kafka()?.class_path()).env("PORTS", reserve_range(100)?);
     verdicts(&process::run(&mut script, "", TIMEOUT)?, &CASES, &home.join("output.txt"))
 }

@@ -10,13 +10,10 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
-use crate::{
-    dependencies::{KAFKA, KCAT, KDC, OIDC_PROVIDER, OPENSSL, PYTHON_CLIENTS},
-    node::port_range,
-    process,
-};
+use crate::dependencies::{KAFKA, KCAT, KDC, OIDC_PROVIDER, OPENSSL, PYTHON_CLIENTS};
 
 const LIMIT: Duration = Duration::from_secs(1800);
 
@@ -46,7 +43,7 @@ pub fn judge(milena: &Path, kerberos: &Path, home: &Path) -> Result<Verdicts> {
         run(command.args(options.split(' ')).arg("provider.mts").current_dir(home))?;
     }
     let mut questions = Command::new(python);
-    questions.arg(sources().join("questions.py")).env("PORTS", port_range(200)?);
+    questions.arg(sources().join("questions.py")).env("PORTS", reserve_range(200)?);
     questions.arg(home.join("milena")).arg(home).arg(kafka.class_path()).arg(home.join("provider.mjs"));
     verdicts(&process::run(&mut questions, "", LIMIT)?, &QUESTIONS, &home.join("output.txt"))
 }

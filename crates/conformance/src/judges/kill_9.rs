@@ -4,13 +4,12 @@
 //! We kill the node a short time after the producer has received a number of acknowledgements since the last start. So
 //! the moment varies from kill to kill, and no machine is too slow for the check.
 
-use std::thread;
-use std::time::Duration;
+use std::{thread, time::Duration};
 
 use anyhow::{Context, Result};
+use testkit::node::Node;
 
 use crate::judges::numbers::Numbers;
-use crate::node::Node;
 
 /// Records to acknowledge before the next kill.
 const ACKNOWLEDGED_MIN: u64 = 1_000;

@@ -6,17 +6,21 @@
 //!
 //! Clients find the node by its name, and then connect to its address, so its certificate has to have both.
 
-use std::path::Path;
-use std::thread;
+use std::{path::Path, thread};
 
 use anyhow::{Context, Result, bail, ensure};
+use testkit::{
+    certificates::{Certificates, Store, Tls},
+    kafka::Kafka,
+    logins::{self, CLIENT, Login},
+    node::{Node, Product},
+    ports::{free_port, reserve},
+};
 
-use crate::certificates::{Certificates, Store, Tls};
-use crate::clients::{CLIENTS, Client, Program, Scene};
-use crate::dependencies::OPENSSL;
-use crate::kafka::Kafka;
-use crate::logins::{self, CLIENT, Login};
-use crate::node::{self, Node, Product};
+use crate::{
+    clients::{CLIENTS, Client, Program, Scene},
+    dependencies::OPENSSL,
+};
 
 const SCRAM: Login = Login { mechanism: "SCRAM-SHA-512", ..CLIENT };
 /// What a node answers to a wrong password. Most clients repeat it.
@@ -41,15 +45,9 @@ struct Ports {
 
 impl Ports {
     fn free() -> Result<Ports> {
-        let port = node::free_port;
-        Ok(Ports {
-            plain: port()?,
-            open: port()?,
-            known: port()?,
-            login: port()?,
-            known_login: port()?,
-            elsewhere: port()?,
-        })
+        // The controller has the port after the first.
+        let (plain, [open, known, login, known_login, elsewhere]) = (reserve(2)?, [(); 5].map(|()| free_port()));
+        Ok(Ports { plain, open, known, login, known_login, elsewhere })
     }
 }
 

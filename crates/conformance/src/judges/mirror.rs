@@ -3,13 +3,10 @@
 use std::{fs, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result};
+use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
-use crate::{
-    dependencies::{KAFKA_3, KAFKA_STREAMS, OPENSSL, PYTHON_CLIENTS},
-    node::port_range,
-    process,
-};
+use crate::dependencies::{KAFKA_3, KAFKA_STREAMS, OPENSSL, PYTHON_CLIENTS};
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -33,6 +30,6 @@ pub fn run(milena: &Path, home: &Path) -> Result<Verdicts> {
     let mut script = Command::new(python);
     script.arg("-B").arg(root.join("mirror/checks.py")).args([milena, home]);
     script.args([KAFKA_STREAMS.kafka()?.class_path(), KAFKA_3.kafka()?.class_path()]);
-    script.env("PYTHONPATH", root.join("identity")).env("PORTS", port_range(100)?);
+    script.env("PYTHONPATH", root.join("identity")).env("PORTS", reserve_range(100)?);
     verdicts(&process::run(&mut script, "", TIMEOUT)?, &CASES, &home.join("output.txt"))
 }

@@ -2,16 +2,21 @@
 //! `kafka-reassign-partitions` moves the partitions of a topic to one directory and then to the other, while a producer
 //! writes to them.
 
-use std::path::Path;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::{
+    fs,
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::{
+    kafka::Kafka,
+    node::{Node, Product},
+    process,
+};
 
 use crate::judges::numbers::{Numbers, PARTITIONS, TOPIC};
-use crate::kafka::Kafka;
-use crate::node::{Node, Product};
-use crate::process;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The minimum number of records to copy.

@@ -1,13 +1,10 @@
 //! An idempotent Java producer that sends numbers without pause, with five concurrent requests, whatever happens to the
 //! node; then it reads everything back (`clients/java/OnceInOrder.java`).
 
-use std::process::Command;
-use std::time::Duration;
+use std::{process::Command, time::Duration};
 
 use anyhow::{Result, bail};
-
-use crate::node::Node;
-use crate::process::Background;
+use testkit::{node::Node, process::Background};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The topic of the numbers.

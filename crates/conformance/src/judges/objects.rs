@@ -2,19 +2,27 @@
 //! this machine. That of S3 is also Google's: the node uses the XML API, which both clouds have. Emulators of Google's
 //! own do not know that API well enough.
 
-use std::fmt::Write as _;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{
+    fmt::Write as _,
+    io::{Read as _, Write as _},
+    net::TcpStream,
+    path::Path,
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
+use testkit::{
+    dev::Dev,
+    ports::free_port,
+    process::{self, Background},
+    wait::wait_until,
+};
 
-use crate::dependencies::{AZURITE, MOTO};
-use crate::judges::tiers;
-use crate::node::free_port;
-use crate::process::{self, Background};
+use crate::{
+    dependencies::{AZURITE, MOTO},
+    judges::tiers,
+};
 
 /// How long a step of a node or an emulator may take.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -56,21 +64,21 @@ pub fn judge(milena: &Path, start: Start, home: &Path) -> Result<String> {
     for number in 0..3 * SEGMENT / 1000 {
         let _ = writeln!(records, "{number:0999}");
     }
-    let node = Dev::start(milena, &store, &home.join("first"), &[])?;
+    let node = TieredNode::start(milena, &store, &home.join("first"), &[])?;
     let segment = format!("segment.bytes={SEGMENT}");
     let sets = ["remote.storage.enable=true", "local.retention.bytes=1", &segment];
     let create = ["topic", "create", "orders"].into_iter().chain(sets.into_iter().flat_map(|set| ["--set", set]));
     node.ask(&create.collect::<Vec<_>>(), "")?;
     node.ask(&["produce", "orders"], &records)?;
     let partition = home.join("first/orders-0");
-    process::until("old segments leave the disk", WAIT_TIMEOUT, || {
+    wait_until("old segments leave the disk", WAIT_TIMEOUT, || {
         tiers::segments(&partition).is_ok_and(|count| count == 1).then_some(())
     })?;
     let read = node.ask(&["consume", "orders", "--from-beginning"], "")?;
     ensure!(read == records, "read {} bytes of {}", read.len(), records.len());
     drop(node);
 
-    let node = Dev::start(milena, &store, &home.join("second"), &["--restore"])?;
+    let node = TieredNode::start(milena, &store, &home.join("second"), &["--restore"])?;
     let restored = node.ask(&["consume", "orders", "--from-beginning"], "")?;
     let is_start = !restored.is_empty() && records.starts_with(&restored);
     ensure!(is_start, "restored {} bytes of {}", restored.len(), records.len());
@@ -78,28 +86,22 @@ pub fn judge(milena: &Path, start: Start, home: &Path) -> Result<String> {
 }
 
 /// `milena dev --remote`, and its clients.
-struct Dev<'a> {
+struct TieredNode<'a> {
     milena: &'a Path,
-    address: String,
-    /// Ends with this.
-    _process: Background,
+    dev: Dev,
 }
 
-impl<'a> Dev<'a> {
+impl<'a> TieredNode<'a> {
     /// Starts a node that keeps old segments in this store.
     fn start(milena: &'a Path, store: &Store, data: &Path, options: &[&str]) -> Result<Self> {
-        let port = free_port()?.to_string();
-        let mut dev = Command::new(milena);
-        dev.args(["dev", "--port", &port, "--remote", store.url, "--data-dir"]).arg(data).args(options);
-        let process = Background::start(dev.envs(store.environment.iter().map(|(name, value)| (name, value))))?;
-        process
-            .wait_for("node", WAIT_TIMEOUT, |lines| lines.iter().any(|line| line.contains("ready")).then_some(()))?;
-        Ok(Self { milena, address: format!("127.0.0.1:{port}"), _process: process })
+        let mut dev = Dev::command(milena, data);
+        dev.args(["--remote", store.url]).args(options).envs(store.environment.clone());
+        Ok(Self { milena, dev: Dev::start(&mut dev)? })
     }
 
     fn ask(&self, arguments: &[&str], input: &str) -> Result<String> {
         let mut command = Command::new(self.milena);
-        command.args(arguments).args(["--bootstrap-server", &self.address]);
+        command.args(arguments).args(["--bootstrap-server", &self.dev.bootstrap_servers]);
         process::run(&mut command, input, WAIT_TIMEOUT)?.success().with_context(|| arguments.join(" "))
     }
 }
@@ -108,14 +110,14 @@ impl<'a> Dev<'a> {
 fn emulator(command: &mut Command, port: u16) -> Result<Background> {
     let emulator = Background::start(command)?;
     let connect = || TcpStream::connect(("127.0.0.1", port)).is_ok().then_some(());
-    process::until("the emulator of the store listens", WAIT_TIMEOUT, connect)?;
+    wait_until("the emulator of the store listens", WAIT_TIMEOUT, connect)?;
     Ok(emulator)
 }
 
 /// Starts moto with a bucket; returns its port, too.
 fn moto() -> Result<(Background, u16)> {
     let python = MOTO.install()?;
-    let port = free_port()?;
+    let port = free_port();
     let mut moto = Command::new(python);
     let emulator = emulator(moto.args(["-m", "moto.server", "-H", "127.0.0.1", "-p", &port.to_string()]), port)?;
     let mut connection = TcpStream::connect(("127.0.0.1", port))?;
@@ -151,7 +153,7 @@ fn google() -> Result<Store> {
 
 fn azure() -> Result<Store> {
     let modules = AZURITE.install()?;
-    let (port, [name, key]) = (free_port()?, ACCOUNT);
+    let (port, [name, key]) = (free_port(), ACCOUNT);
     let mut azurite = Command::new("node");
     azurite.arg(modules.join("azurite/dist/src/blob/main.js")).env("AZURITE_ACCOUNTS", format!("{name}:{key}"));
     azurite.args(["--inMemoryPersistence", "--disableTelemetry", "--skipApiVersionCheck", "--blobHost", "127.0.0.1"]);

@@ -4,16 +4,14 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
+use testkit::process;
 
 use super::{
     Verdicts,
     sql::{LIMIT, programs, sources},
     verdicts,
 };
-use crate::{
-    dependencies::{POSTGRES_NODE, POSTGRES_PYTHON, POSTGRESQL},
-    process,
-};
+use crate::dependencies::{POSTGRES_NODE, POSTGRES_PYTHON, POSTGRESQL};
 
 const CHECKS: [&str; 11] = [
     "SQLAlchemy with psycopg",

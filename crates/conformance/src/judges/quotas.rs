@@ -10,11 +10,12 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-
-use crate::{
+use testkit::{
     kafka::Kafka,
-    node::{self, Node, Product},
+    node::{Node, Product},
+    ports,
     process::{self, Background},
+    wait::wait_until,
 };
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -36,7 +37,7 @@ while True:
 /// # Errors
 /// Fails if the node or a client does not start.
 pub fn judge(kafka: &Kafka, python: &Path, milena: &Path, home: &Path) -> Result<Vec<(&'static str, Result<String>)>> {
-    let (port, http) = (node::free_port()?, format!("127.0.0.1:{}", node::free_port()?));
+    let (port, http) = (ports::reserve(2)?, ports::free_address());
     kafka.format(home, port, &[format!("milena.http.listener={http}")])?;
     let mut node = Node::configured(Product::Milena(milena.to_owned()), home, port);
     node.start()?;
@@ -57,7 +58,7 @@ pub fn judge(kafka: &Kafka, python: &Path, milena: &Path, home: &Path) -> Result
         let shows = |path: &str, start: &str| {
             let is_above_zero = |line: &str| line.rsplit(' ').next()?.parse::<f64>().ok().filter(|value| *value > 0.0);
             let is_own = |line: &&str| line.starts_with(start) && line.contains(&format!("client_id=\"{name}\""));
-            process::until(start, LIMIT, || page(&http, path).ok()?.lines().filter(is_own).find_map(is_above_zero))
+            wait_until(start, LIMIT, || page(&http, path).ok()?.lines().filter(is_own).find_map(is_above_zero))
         };
         shows("/metrics", "kafka_server_produce_throttle_time")?;
         std::thread::sleep(Duration::from_secs(2));

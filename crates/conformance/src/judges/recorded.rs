@@ -5,16 +5,11 @@
 //! A run against Apache Kafka saves one exchange for each client, API and version in a file of the repository, so that
 //! a test of `protocol` can repeat the check without any client (`protocol/tests/recorded.rs`).
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::fs;
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
+use testkit::process;
 
-use crate::process;
 use crate::recorder::{Exchange, Kind};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);

@@ -11,14 +11,14 @@ use std::{
 };
 
 use anyhow::Result;
-
-use super::{Verdicts, verdicts};
-use crate::{
-    dependencies::KAFKA,
+use testkit::{
     kafka::Kafka,
     node::{Node, Product},
     process,
 };
+
+use super::{Verdicts, verdicts};
+use crate::dependencies::KAFKA;
 
 const LIMIT: Duration = Duration::from_secs(600);
 

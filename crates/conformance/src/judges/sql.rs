@@ -8,13 +8,13 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-
-use super::{Verdicts, verdicts};
-use crate::{
-    dependencies::{JDBC, KAFKA, PSQL, SQL_PYTHON},
+use testkit::{
     node::{Node, Product},
     process,
 };
+
+use super::{Verdicts, verdicts};
+use crate::dependencies::{JDBC, KAFKA, PSQL, SQL_PYTHON};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(1800);
 

@@ -1,17 +1,16 @@
 //! Does a Kafka Streams application that uses `group.protocol=streams` count right, although one of its two instances
 //! is killed? There is one application for each processing guarantee (`../../streams/WordCount.java`).
 
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result, bail};
+use testkit::{
+    node::{Node, Product},
+    process::Background,
+    wait::wait_until,
+};
 
-use crate::clients;
-use crate::dependencies::KAFKA_STREAMS;
-use crate::judges::tiers;
-use crate::node::{Node, Product};
-use crate::process::{self, Background};
+use crate::{clients, dependencies::KAFKA_STREAMS, judges::tiers};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const GUARANTEES: [&str; 2] = ["exactly_once_v2", "at_least_once"];
@@ -89,7 +88,7 @@ pub fn judge_replay(product: Product, home: &Path) -> Result<String> {
     let mut replay = Background::start(java.arg(home.join("state")).env("BOOTSTRAP", node.address()))?;
     replay.wait_for("written", WAIT_TIMEOUT, |lines| lines.iter().any(|line| line == "written").then_some(()))?;
     let partitions = (0..4).map(|partition| node.data().join(format!("orders-{partition}"))).collect::<Vec<_>>();
-    process::until("old segments leave the disk", WAIT_TIMEOUT, || {
+    wait_until("old segments leave the disk", WAIT_TIMEOUT, || {
         partitions.iter().all(|partition| tiers::segments(partition).is_ok_and(|count| count <= 1)).then_some(())
     })?;
     replay.tell("go on")?;

@@ -3,6 +3,7 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
+use testkit::process;
 
 use super::{
     Verdicts,
@@ -10,10 +11,7 @@ use super::{
     sql::{LIMIT, programs, sources},
     verdicts,
 };
-use crate::{
-    dependencies::{DEBEZIUM, KAFKA_CONNECT, POSTGRESQL, SPARK_ICEBERG, TABLES_PYTHON},
-    process,
-};
+use crate::dependencies::{DEBEZIUM, KAFKA_CONNECT, POSTGRESQL, SPARK_ICEBERG, TABLES_PYTHON};
 
 const QUESTIONS: [&str; 26] = [
     "killed writers",

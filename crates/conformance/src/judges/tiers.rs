@@ -4,17 +4,16 @@
 //! The clients are those of the check [`directories`], whose topics are tiered here. A turn ends only after all but the
 //! newest segments have left the disk, so the next broker has to read them from the folder.
 
-use std::fs;
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{fs, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
+use testkit::{
+    node::{Node, Product},
+    process::Background,
+    wait::wait_until,
+};
 
-use crate::dependencies::KAFKA_TIERS;
-use crate::judges::directories;
-use crate::node::{Node, Product};
-use crate::process::{self, Background};
+use crate::{dependencies::KAFKA_TIERS, judges::directories};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -58,7 +57,7 @@ pub fn judge(class_path: &str, milena: Product, home: &Path) -> Result<String> {
         }
         if turn < 2 {
             directories::ask(&mut clients, &format!("write {turn} transactions")).with_context(about)?;
-            process::until("old segments leave the disk", WAIT_TIMEOUT, || is_moved(&node.data()).then_some(()))
+            wait_until("old segments leave the disk", WAIT_TIMEOUT, || is_moved(&node.data()).then_some(()))
                 .with_context(about)?;
         }
         node.stop().with_context(about)?;

@@ -9,16 +9,13 @@
 //!
 //! The repository contains none of Kafka's definitions; the check reads them while it runs.
 
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::Result;
+use testkit::{kafka::Kafka, process};
 
 use super::{Verdicts, verdicts};
 use crate::clients;
-use crate::kafka::Kafka;
-use crate::process;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(900);
 

@@ -3,15 +3,19 @@
 //! Two classes of the tests start brokers inside the tests' JVM. Ours have the same names, and start a program instead;
 //! everything else is Kafka's bytecode. `kafka-tests/README.md` explains it.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context, Result};
-
-use crate::kafka::{LOG4J, VERSION};
-use crate::{cache, dependencies, process};
+use testkit::{
+    cache,
+    kafka::{LOG4J, VERSION},
+    maven, process,
+};
 
 const INSTALLATION: Duration = Duration::from_secs(900);
 
@@ -87,7 +91,7 @@ impl Jars {
         let folder = cache::folder(&format!("kafka-tests-{VERSION}"), &recipe, |folder| {
             fs::write(folder.join("pom.xml"), &pom)?;
             let options = ["-Dmdep.outputFile=classpath.txt", "-Dmdep.includeScope=test"];
-            dependencies::maven(folder, "build-classpath", &options)?;
+            maven::run(folder, "build-classpath", &options)?;
             let classes = folder.join("classes");
             for file in &resources {
                 let copy = classes.join(file.strip_prefix(home.join("resources"))?);

@@ -1,17 +1,18 @@
 //! Runs tests, several in one JVM, and collects what became of each.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::env;
-use std::fs;
-use std::path::Path;
-use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    env, fs,
+    path::Path,
+    sync::OnceLock,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
+use testkit::{ports::reserve_range, process};
 
 use super::jars::{Jars, Test};
-use crate::{node, process};
 
 /// Tests in one JVM. Its start takes some seconds, and a test can end it.
 const TOGETHER: usize = 20;
@@ -120,7 +121,7 @@ fn ports() -> Result<&'static str> {
     if let Some(ports) = PORTS.get() {
         return Ok(ports);
     }
-    let ports = env::var("PORTS").or_else(|_| node::port_range(500))?;
+    let ports = env::var("PORTS").or_else(|_| reserve_range(500))?;
     Ok(PORTS.get_or_init(|| ports))
 }
 

@@ -28,7 +28,7 @@ const TOPIC: &str = "orders";
 fn servers_follow_each_other_over_their_connections() {
     const VALUES: usize = 300;
     let dirs = [(); 3].map(|()| TempDir::new().expect("a temporary directory"));
-    let port = test_ports::reserve(2).expect("free ports");
+    let port = testkit::ports::reserve(2).expect("free ports");
     let host = |id: i32| format!("127.0.1.{id}");
     let voter = |id| Voter { id, address: Address { host: host(id), port: port + 1 } };
     let servers = [1, 2, 3].map(|id: i32| {

@@ -13,11 +13,12 @@ use protocol::{
 };
 use storage::disk::{Disk, OsDisk};
 use tempfile::TempDir;
+use testkit::wait::assert_eventually;
 
 use crate::{
     batches::batch,
     requests::{config, fetch_partition, fetch_request, format_dirs, only_produced, produce_request},
-    server::{TestServer, eventually, make_topic, settings_in},
+    server::{TestServer, make_topic, settings_in},
 };
 
 /// Announces a frame of 100 MiB.
@@ -30,7 +31,9 @@ fn buffered(server: &TestServer) -> u64 {
 
 /// Asserts that a new connection is served, once the server has seen others go.
 fn assert_served(server: &TestServer) {
-    eventually("a new connection is served", || server.connect().try_ask(0, &ApiVersionsRequest::default()).is_some());
+    assert_eventually("a new connection is served", || {
+        server.connect().try_ask(0, &ApiVersionsRequest::default()).is_some()
+    });
 }
 
 #[test]
@@ -58,10 +61,10 @@ fn an_invalid_request_leaves_no_memory_behind() {
     let mut frame = [&(size as i32).to_be_bytes()[..], &[0, 11, 0, 5, 0, 0, 0, 1], &vec![0x7f; size - 8]].concat();
     let last = frame.split_off(size);
     client.send(&frame);
-    eventually("the request is buffered", || buffered(&server) >= size as u64 / 2);
+    assert_eventually("the request is buffered", || buffered(&server) >= size as u64 / 2);
     client.send(&last);
     client.assert_closed("nobody can read that");
-    eventually("the buffer is freed", || buffered(&server) == 0);
+    assert_eventually("the buffer is freed", || buffered(&server) == 0);
 }
 
 #[test]
@@ -79,8 +82,10 @@ fn closed_connections_leave_no_state_behind() {
         client.assert_closed("it sends no more");
     }
     let metrics = &server.server().node().metrics;
-    eventually("no client is listed", || metrics.connections.counted().is_empty() && metrics.software.all().is_empty());
-    eventually("the buffers are freed", || buffered(&server) == 0);
+    assert_eventually("no client is listed", || {
+        metrics.connections.counted().is_empty() && metrics.software.all().is_empty()
+    });
+    assert_eventually("the buffers are freed", || buffered(&server) == 0);
 }
 
 #[test]
@@ -107,7 +112,7 @@ fn a_silent_connection_is_closed_without_a_word() {
     let server = TestServer::with(&[("connections.max.idle.ms", "200")]);
     server.connect().assert_closed("it never said anything");
     // On a busy machine, the idle timeout can expire before the request is sent.
-    eventually("a request is answered", || {
+    assert_eventually("a request is answered", || {
         let mut once = server.connect();
         let is_answered = once.try_ask(0, &ApiVersionsRequest::default()).is_some();
         once.assert_closed("it said something, and then no more");

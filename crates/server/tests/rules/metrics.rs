@@ -16,11 +16,12 @@ use protocol::{
     otlp,
     types::Offset,
 };
+use testkit::wait::assert_eventually;
 
 use crate::{
     batches::batch,
     requests::{fetch_partition, fetch_request, only_produced, produce_request, set_configs},
-    server::{Client, TestServer, eventually, make_topic},
+    server::{Client, TestServer, make_topic},
 };
 
 /// Asks again for up to a minute while the group has no coordinator.
@@ -140,7 +141,7 @@ fn series_for_every_partition_can_be_switched_off_while_totals_remain() {
     let before = server.metrics("");
     assert_eq!(before.matches(r#"topic="t",partition="0""#).count(), 10);
     client.ask(1, &set_configs(4, "", &[("milena.metrics.per.partition", "false")]));
-    eventually("no series has a partition", || !server.metrics("").contains("partition=\""));
+    assert_eventually("no series has a partition", || !server.metrics("").contains("partition=\""));
     assert_eq!(families(&server.metrics("")), families(&before));
     for (name, value) in [
         ("kafka_server_replicamanager_leadercount", 2),

@@ -26,6 +26,7 @@ use protocol::{
 };
 use storage::disk::OsDisk;
 use tempfile::TempDir;
+use testkit::process::Process;
 
 use crate::{
     requests::{CLUSTER, START, Settings, config, led_by_each},
@@ -68,30 +69,30 @@ fn runs_a_node() {
 
 /// Processes of this test, which end with it.
 struct Cluster {
-    nodes: Vec<Child>,
+    nodes: Vec<Process>,
     ports: Vec<u16>,
     dirs: TempDir,
 }
 
 impl Cluster {
     fn new(count: usize) -> Self {
-        let ports = (0..2 * count).map(|_| test_ports::reserve(1).expect("a free port")).collect();
+        let ports = (0..2 * count).map(|_| testkit::ports::free_port()).collect();
         let mut cluster = Self { nodes: Vec::new(), ports, dirs: TempDir::new().expect("a temporary directory") };
         cluster.nodes = (0..count).map(|at| cluster.start(at)).collect();
         (0..count).for_each(|at| cluster.wait_until_open(at));
         cluster
     }
 
-    fn start(&self, at: usize) -> Child {
+    fn start(&self, at: usize) -> Process {
         let (id, dir) = (at + 1, self.dirs.path().join(at.to_string()));
         let ports = self.ports.iter().map(|port| format!(" {port}")).collect::<String>();
-        Command::new(std::env::current_exe().expect("this program"))
+        let mut command = Command::new(std::env::current_exe().expect("this program"));
+        command
             .args(["--ignored", "--exact", "processes::runs_a_node", "--nocapture"])
             .env(NODE, format!("{id} {}{ports}", dir.display()))
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("another process")
+            .stdout(Stdio::piped());
+        Process::spawn(&mut command).expect("another process")
     }
 
     fn wait_until_open(&mut self, at: usize) {
@@ -106,15 +107,6 @@ impl Cluster {
 
     fn connect(&self, at: usize) -> Client {
         Client::to(SocketAddr::from(([127, 0, 0, 1], self.ports[2 * at])))
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for node in &mut self.nodes {
-            let _ = node.kill();
-            let _ = node.wait();
-        }
     }
 }
 

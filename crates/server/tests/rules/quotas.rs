@@ -7,11 +7,12 @@ use protocol::{
     ErrorCode,
     messages::{api_versions::ApiVersionsRequest, produce::ProduceRequest},
 };
+use testkit::wait::assert_eventually;
 
 use crate::{
     batches::batch,
     requests::{list_offsets_request, produce_request, quotas},
-    server::{Client, TestServer, eventually, make_topic},
+    server::{Client, TestServer, make_topic},
 };
 
 const HTTP: (&str, &str) = ("milena.http.listener", "127.0.0.1:0");
@@ -42,7 +43,7 @@ fn a_producer_that_obeys_no_wait_gets_one_request_beyond_its_quota() {
         let (server, mut admin) = server("user", "producer_byte_rate", 1.0);
         let mut producer = server.connect();
         (0..5).for_each(|_| _ = producer.request(9, &record(acks)));
-        eventually("the first record is appended", || end(&mut admin) > 0);
+        assert_eventually("the first record is appended", || end(&mut admin) > 0);
         if acks != 0 {
             assert_eq!(producer.next_answered(), 1);
         }
@@ -76,7 +77,7 @@ fn requests_without_acks_are_appended_although_their_client_has_left() {
     producer.request(0, &ApiVersionsRequest::default());
     (0..2).for_each(|_| _ = producer.request(9, &produce_request(0, &[("t", 0, batch(&["a"]))])));
     producer.half_close();
-    eventually("all are appended", || end(&mut admin) == 3);
+    assert_eventually("all are appended", || end(&mut admin) == 3);
 }
 
 #[test]

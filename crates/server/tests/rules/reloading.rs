@@ -64,7 +64,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(size: i32, clients: &str, controller: &str, more: &str) -> Self {
-        let first_port = test_ports::reserve(4).unwrap();
+        let first_port = testkit::ports::reserve(4).unwrap();
         let protocols = format!("ADMIN:PLAINTEXT,CLIENTS:{clients},CONTROLLER:{controller}");
         let more = format!("listener.security.protocol.map={protocols}\n{more}");
         let cluster = Self { dir: TempDir::new().unwrap(), first_port, size, more };

@@ -22,6 +22,7 @@ use protocol::{
 use security::ssl::SslConfig;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
+use testkit::wait::assert_eventually;
 use tls::rustls::{ClientConnection, StreamOwned};
 
 use crate::{
@@ -30,7 +31,7 @@ use crate::{
     requests::{
         config, decode_frame, fetch_partition, fetch_request, format_dirs, only_produced, produce_request, quotas,
     },
-    server::{Client, TestServer, WAIT_TIMEOUT, eventually, make_topic, settings_in},
+    server::{Client, TestServer, WAIT_TIMEOUT, make_topic, settings_in},
 };
 
 const BUDGET: u64 = 1024 * 1024;
@@ -65,7 +66,7 @@ fn hold_the_budget(server: &TestServer) -> (Client, Vec<u8>) {
     let (mut client, mut frame) = (server.connect(), produce_frame(LARGE));
     let rest = frame.split_off(LARGE / 2);
     client.send(&frame);
-    eventually("the request is buffered", || buffered(server) >= LARGE as u64 / 2);
+    assert_eventually("the request is buffered", || buffered(server) >= LARGE as u64 / 2);
     (client, rest)
 }
 
@@ -119,7 +120,7 @@ fn producers_wait_for_memory_while_other_requests_pass() {
         for producer in 0..12 {
             scope.spawn(move || produce_on(producer % 2, frames));
         }
-        eventually("all producers wait", || waiters(server) == 12);
+        assert_eventually("all producers wait", || waiters(server) == 12);
         assert!(buffered(server) <= BUDGET * 3 / 2, "{}", buffered(server));
         [0, 1].into_iter().for_each(|listener| produce_on(listener, &[&tiny, &small]));
         let partitions = (1..4000).map(|index| fetch_partition(index, 0)).collect::<Vec<_>>();
@@ -127,7 +128,7 @@ fn producers_wait_for_memory_while_other_requests_pass() {
         server.connect_to(server.controller()).assert_open();
         holder.send(&rest);
     });
-    eventually("all memory is released", || buffered(server) == 0 && waiters(server) == 0);
+    assert_eventually("all memory is released", || buffered(server) == 0 && waiters(server) == 0);
 }
 
 #[test]
@@ -139,7 +140,7 @@ fn a_request_behind_a_delayed_response_reserves_nothing() {
     blocked.request(12, &FetchRequest { min_bytes: i32::MAX, max_wait_ms: i32::MAX, ..never });
     let large = produce_frame(LARGE);
     blocked.send(&large[..100_000]);
-    eventually("it has read ahead", || buffered(&server) > 0);
+    assert_eventually("it has read ahead", || buffered(&server) > 0);
     let producer = connect(&server, 0);
     produce(&producer, &[&large]);
     // The connection would have been closed if it had blocked the other producer.
@@ -173,7 +174,7 @@ fn a_client_that_stalls_in_a_large_request_does_not_delay_fetches() {
     start[..4].copy_from_slice(&(LARGE as u32).to_be_bytes());
     start[4..6].copy_from_slice(&protocol::api::ApiKey::METADATA.0.to_be_bytes());
     staller.send(&start);
-    eventually("the request is buffered", || buffered(&server) >= start.len() as u64);
+    assert_eventually("the request is buffered", || buffered(&server) >= start.len() as u64);
     let partitions = (1..8000).map(|index| fetch_partition(index, 0)).collect::<Vec<_>>();
     let mut fetcher = server.connect();
     fetcher.ask(12, &fetch_request(&[("t", &partitions)]));
@@ -198,7 +199,7 @@ fn throttled_producers_reserve_nothing_and_lose_no_records() {
         for _ in 0..2 {
             scope.spawn(|| produce(connect(server, 0), &[&large]));
         }
-        eventually("they have read ahead", || buffered(server) > 0);
+        assert_eventually("they have read ahead", || buffered(server) > 0);
         Notify::default().pause(Duration::from_millis(300));
         let (buffered, waiters) = (buffered(server), waiters(server));
         set_quota(1e12);
@@ -222,12 +223,14 @@ fn producers_that_are_blocked_on_one_disk_do_not_stop_those_of_another() {
     let write = |partition, bytes| only_produced(connect().ask(9, &request(partition, bytes))).error_code;
     let topic = CreatableTopic { name: "t".into(), num_partitions: 2, replication_factor: 1, ..Default::default() };
     connect().ask(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() });
-    eventually("both partitions are open", || [0, 1].map(|partition| write(partition, 1)) == [ErrorCode::NONE; 2]);
+    assert_eventually("both partitions are open", || {
+        [0, 1].map(|partition| write(partition, 1)) == [ErrorCode::NONE; 2]
+    });
 
     freezer.freeze("/t-0/");
     let mut blocked = [connect(), connect()];
     blocked[0].request(9, &request(0, LARGE));
-    eventually("the write hangs", || !freezer.waiting().is_empty());
+    assert_eventually("the write hangs", || !freezer.waiting().is_empty());
     blocked[1].request(9, &request(0, 1));
     let unacknowledged = produce_request(0, &[("t", 0, batch(&["x".repeat(LARGE).as_str()]))]);
     let errors = thread::scope(|scope| {

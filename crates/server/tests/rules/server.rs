@@ -25,17 +25,6 @@ use crate::requests::{CLUSTER, Settings, config, decode_frame, format_dirs_of};
 /// How long a test waits for what has to come.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Polls a condition for at least a minute.
-pub(crate) fn eventually(what: &str, mut is_true: impl FnMut() -> bool) {
-    for _ in 0..6000 {
-        if is_true() {
-            return;
-        }
-        Notify::default().pause(Duration::from_millis(10));
-    }
-    panic!("{what}: it does not happen");
-}
-
 /// A server in a directory that goes with it.
 pub(crate) struct TestServer {
     server: Option<Server>,

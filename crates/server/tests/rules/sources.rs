@@ -29,11 +29,9 @@ use protocol::{
     types::Monotonic,
 };
 use security::sasl::scram::Hash;
+use testkit::wait::assert_eventually;
 
-use crate::{
-    requests::CLUSTER,
-    server::{TestServer, eventually},
-};
+use crate::{requests::CLUSTER, server::TestServer};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
@@ -94,7 +92,7 @@ fn call(server: &TestServer, client: &mut SourceClient) -> (SourceId, Result<Raw
     let (outbox, start) = (&server.server().node().outbox, Monotonic::default());
     let mut request = client.send(outbox, Target::Any, MetadataRequest::default(), i16::MAX, start.plus_ms(600_000));
     let mut outcome = Poll::Pending;
-    eventually("a response", || {
+    assert_eventually("a response", || {
         outcome = client.poll(&mut request, start, Waker::noop());
         outcome.is_ready()
     });
@@ -145,7 +143,7 @@ fn a_mirror_is_created_only_if_its_own_settings_reach_another_cluster() {
     // The first server does not speak TLS.
     let servers = format!("{},{address}", destination.address());
     assert_eq!(alter(&destination, &servers, &secured, false), (ErrorCode::NONE, String::new()));
-    eventually("the mirror", || !mirrors(&destination).is_empty());
+    assert_eventually("the mirror", || !mirrors(&destination).is_empty());
     assert_eq!(mirrors(&destination)[0].source_cluster_id.as_ref(), Some(&source.server().node().cluster_id));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (_, message) = alter(&destination, &listener.local_addr().unwrap().to_string(), &[], false);

@@ -33,6 +33,7 @@ use protocol::{
 };
 use storage::disk::OsDisk;
 use tempfile::TempDir;
+use testkit::wait::assert_eventually;
 
 use crate::{
     batches::batch,
@@ -52,14 +53,6 @@ const SLOW_FILES: &str = "/slow-0/";
 /// More clients than there are threads for them on any machine that runs the tests.
 fn crowd() -> usize {
     std::thread::available_parallelism().map_or(0, usize::from) + 10
-}
-
-fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let is_soon_true = (0..WAIT_TIMEOUT.as_millis() / 5).any(|_| {
-        Notify::default().pause(Duration::from_millis(5));
-        is_true()
-    });
-    assert!(is_soon_true, "{what}");
 }
 
 /// Nodes whose files can hang. The first one leads all topics.
@@ -83,7 +76,7 @@ impl Nodes {
     }
 
     fn with(count: i32, log_dirs: &[&str], more: &[(&'static str, &'static str)]) -> Self {
-        let port = test_ports::reserve(2).expect("free ports");
+        let port = testkit::ports::reserve(2).expect("free ports");
         let host = |id: i32| format!("127.0.1.{id}");
         let dirs = (1..=count).map(|_| TempDir::new().expect("a temporary directory")).collect::<Vec<_>>();
         let configure = |(id, dir): (i32, &TempDir)| {
@@ -138,7 +131,7 @@ impl Nodes {
     }
 
     fn until_all(&self, what: &str, is_true: impl Fn(&Node) -> bool) {
-        until(what, || self.servers.iter().all(|server| is_true(server.node())));
+        assert_eventually(what, || self.servers.iter().all(|server| is_true(server.node())));
     }
 
     fn client(&self) -> Client {
@@ -182,7 +175,7 @@ impl Nodes {
     }
 
     fn until_frozen(&self, node: usize) {
-        until("a thread hangs", || !self.freezers[node].waiting().is_empty());
+        assert_eventually("a thread hangs", || !self.freezers[node].waiting().is_empty());
     }
 
     fn page(&self, node: usize, path: &str) -> String {
@@ -208,7 +201,9 @@ impl Nodes {
         for _ in 0..2 {
             let heard_at = |server: &Server| server.node().broker.membership.heard_at();
             let before = self.servers.iter().map(heard_at).collect::<Vec<_>>();
-            until("more heartbeats succeed", || self.servers.iter().zip(&before).all(|(one, at)| heard_at(one) > *at));
+            assert_eventually("more heartbeats succeed", || {
+                self.servers.iter().zip(&before).all(|(one, at)| heard_at(one) > *at)
+            });
         }
     }
 
@@ -224,7 +219,7 @@ impl Nodes {
         for (at, server) in self.servers.iter().enumerate() {
             let (membership, health) = (&server.node().broker.membership, self.page(at, "/health"));
             let heard_at = membership.heard_at();
-            until("another heartbeat is answered", || membership.heard_at() > heard_at);
+            assert_eventually("another heartbeat is answered", || membership.heard_at() > heard_at);
             assert!(health.starts_with("HTTP/1.1 200"), "{health}");
             // The size of a log is unknown until it is open, so a request for that size has to wait.
             let is_opening = server.node().replicas.topics.all_partitions().iter().any(|one| !one.is_open());
@@ -276,7 +271,7 @@ fn a_frozen_disk_delays_no_sync_or_deletion_on_another() {
     nodes.write("deleted", "first");
     let topic = CreatableTopic { name: SLOW.into(), num_partitions: 40, replication_factor: 1, ..Default::default() };
     nodes.client().ask(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() });
-    until("the topic exists", || node.replicas.topics.by_name(SLOW).is_some());
+    assert_eventually("the topic exists", || node.replicas.topics.by_name(SLOW).is_some());
     let indexes = |topic: &str, dir: &str| -> Vec<i32> {
         let topic = node.replicas.topics.by_name(topic).expect("it exists");
         let there = topic.partitions().filter(|one| one.dir().is_some_and(|its| its.name.ends_with(dir)));
@@ -287,17 +282,17 @@ fn a_frozen_disk_delays_no_sync_or_deletion_on_another() {
     // Occupy the workers for checkpoints, deletions and syncs.
     freezer.freeze_syncs("/frozen/");
     let hanging = |work: &str| freezer.waiting().iter().filter(|thread| thread.starts_with(work)).count();
-    until("a checkpoint hangs", || hanging("log") > 0);
+    assert_eventually("a checkpoint hangs", || hanging("log") > 0);
     let topics = vec![DeleteTopicState { name: Some("deleted".into()), ..Default::default() }];
     nodes.client().ask(6, &DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() });
     let batches: Vec<_> = indexes(SLOW, "frozen").into_iter().map(|index| (SLOW, index, batch(&["waits"]))).collect();
     let mut waiting = nodes.client();
     waiting.request(9, &produce_request(-1, &batches));
-    until("many syncs hang", || hanging("sync") >= 16);
+    assert_eventually("many syncs hang", || hanging("sync") >= 16);
 
     (0..3).for_each(|_| _ = nodes.write("other", "is synced"));
     let log = std::path::Path::new(&nodes.configs[0].log_dirs[0]).join("other-0");
-    until("retention deletes the first segment", || {
+    assert_eventually("retention deletes the first segment", || {
         let mut files = std::fs::read_dir(&log).expect("a log").flatten();
         !files.any(|file| file.file_name().to_string_lossy().starts_with("00000000000000000000.log"))
     });
@@ -315,7 +310,7 @@ fn heartbeats_overtake_requests_that_wait_for_a_slow_decision() {
         nodes.assert_heartbeats_continue();
         waiting
     };
-    until("an active controller", || {
+    assert_eventually("an active controller", || {
         let hold = |server: &Server| during_a_decision(server.node(), server.clock().now(), || crowd_in(server));
         let Some(mut waiting) = nodes.servers.iter().find_map(hold) else { return false };
         waiting.iter_mut().for_each(|client| _ = client.next_answered());
@@ -376,7 +371,7 @@ fn while_a_commit_of_offsets_hangs_all_others_go_on() {
         OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics, ..Default::default() };
     let mut client = nodes.client();
     client.ask(3, &FindCoordinatorRequest { key: "g".into(), ..Default::default() });
-    until("a coordinator", || client.ask(8, &commit).topics[0].partitions[0].error_code == ErrorCode::NONE);
+    assert_eventually("a coordinator", || client.ask(8, &commit).topics[0].partitions[0].error_code == ErrorCode::NONE);
     nodes.freezers[0].freeze("/__consumer_offsets-0/");
     client.request(8, &commit);
     nodes.until_frozen(0);
@@ -420,8 +415,8 @@ fn a_follower_that_gets_megabytes_leaves_the_link_of_the_others() {
     assert_eq!(links(), 1);
     // One response is enough, however slow the machine is.
     nodes.create("large", &[("max.message.bytes", "4000000")]);
-    until("another link", || nodes.write("large", &"v".repeat(3_000_000)).0 > 0 && links() == 2);
-    until("it has returned", || nodes.write("large", "v").0 > 0 && links() == 1);
+    assert_eventually("another link", || nodes.write("large", &"v".repeat(3_000_000)).0 > 0 && links() == 2);
+    assert_eventually("it has returned", || nodes.write("large", "v").0 > 0 && links() == 1);
 }
 
 #[test]
@@ -432,15 +427,15 @@ fn while_a_file_server_hangs_no_thread_for_clients_waits_for_it() {
     let value = "v".repeat(900_000);
     (0..5).for_each(|_| _ = nodes.write("old", &value));
     let old = nodes.servers[0].node().replicas.topics.by_name("old").expect("it exists");
-    until("a segment has left the disk", || old.partition(0).is_some_and(|old| old.local_start().0.0 >= 4));
+    assert_eventually("a segment has left the disk", || old.partition(0).is_some_and(|old| old.local_start().0.0 >= 4));
     let request = |offset| fetch_request(&[("old", &[fetch_partition(0, offset)])]);
     let is_read = |offset| bytes(&only_fetched(nodes.client().ask(12, &request(offset)))).len() > value.len();
-    until("the copy is open", || is_read(0));
+    assert_eventually("the copy is open", || is_read(0));
     nodes.freezers[0].freeze(FILE_SERVER);
     // Each gets its answer, without records.
     assert!((0..3).all(|_| !is_read(3)));
     nodes.assert_others_go_on();
     assert!(!nodes.freezers[0].waiting().contains(&"clients".to_owned()));
     nodes.freezers[0].thaw();
-    until("the rest of the copy", || is_read(3));
+    assert_eventually("the rest of the copy", || is_read(3));
 }

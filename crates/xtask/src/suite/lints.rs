@@ -3,15 +3,17 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use conformance::checks::Context;
-use conformance::dependencies::{ACTIONLINT, CARGO_DENY, PROMTOOL, SHELLCHECK};
-use conformance::process::there_is;
-use conformance::report::Skip;
+use conformance::{
+    checks::Context,
+    dependencies::{ACTIONLINT, CARGO_DENY, PROMTOOL, SHELLCHECK},
+    report::Skip,
+};
+use testkit::process::succeeds;
 
 use crate::{cargo, root, run};
 
 pub(super) fn format(cx: &mut Context) -> Result<()> {
-    ensure!(there_is("rustfmt", &["--version"]), Skip::Missing("rustfmt (rustup component add rustfmt)".to_owned()));
+    ensure!(succeeds("rustfmt", &["--version"]), Skip::Missing("rustfmt (rustup component add rustfmt)".to_owned()));
     lint(cx, "rustfmt", cargo().args(["fmt", "--all", "--check"]))
 }
 

@@ -10,14 +10,17 @@ mod load;
 mod testcontainers;
 mod yaml;
 
-use std::fs;
-use std::io::Write;
-use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::{
+    fs,
+    io::Write,
+    path::Path,
+    process::{Command, Stdio},
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result, ensure};
-use conformance::{checks::Context, process::there_is as succeeds, report::Skip};
+use conformance::{checks::Context, report::Skip};
+use testkit::process::succeeds;
 
 use self::{engine::Engine, image::Image};
 use crate::package::{self, Packages, output_of};
@@ -68,7 +71,7 @@ pub(super) fn run(cx: &mut Context) -> Result<()> {
             continue;
         }
         attempt(name, &folder, cx, |scratch| {
-            let port = test_ports::reserve(2)?;
+            let port = testkit::ports::reserve(2)?;
             works(&mut start(&packages, scratch, port)?, port, binary, || query(scratch, port))
         })?;
     }

@@ -2,14 +2,18 @@
 //!
 //! The executables run directly, because `cargo test` would wait for the lock of another build.
 
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
-use std::thread;
+use std::{
+    io::{BufRead, BufReader},
+    process::{Command, Stdio},
+    thread,
+};
 
 use anyhow::{Context as _, Result, ensure};
-use conformance::checks::Context;
-use conformance::process::there_is;
-use conformance::report::{Outcome, Skip};
+use conformance::{
+    checks::Context,
+    report::{Outcome, Skip},
+};
+use testkit::process::succeeds;
 
 use super::builds::{self, LAKE, TestBinary, WORKSPACE};
 
@@ -63,7 +67,7 @@ pub(super) fn commands(cx: &mut Context) -> Result<()> {
 
 /// These command tests are marked as ignored, because a test cannot skip itself.
 pub(super) fn full_disks(cx: &mut Context) -> Result<()> {
-    let can_mount = there_is("unshare", &["-Urm", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]);
+    let can_mount = succeeds("unshare", &["-Urm", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]);
     ensure!(can_mount, Skip::Unsupported("permission to mount (unshare -Urm)".to_owned()));
     run_binaries(cx, "commands", &["--ignored", "::with_mounts_"])
 }

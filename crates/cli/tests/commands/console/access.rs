@@ -8,8 +8,9 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use testkit::wait::eventually;
 
-use super::{Console, MILENA, Node, eventually};
+use super::{Console, MILENA, Node};
 use crate::access::Secured;
 
 /// A secured node, and a console that acts as one of its users.
@@ -193,7 +194,8 @@ fn a_password_appears_in_no_page_url_or_log() {
     let page = fixture.follow(&redirect);
     assert!(page.contains("sasl.mechanism=SCRAM-SHA-512"), "{page}");
     texts.extend([redirect, page]);
-    texts.extend(["log", "console.log"].map(|log| fs::read_to_string(fixture.node.data.path().join(log)).unwrap()));
+    let logs = [fixture.node.log(), fixture.node.data.path().join("console.log")];
+    texts.extend(logs.map(|log| fs::read_to_string(log).unwrap()));
     for text in texts {
         // A sealed plan would carry the input.
         assert!(!text.contains(PASSWORD) && !text.contains("name=\"plan\""), "{text}");

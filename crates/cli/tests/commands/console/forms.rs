@@ -7,12 +7,10 @@ use std::{
 };
 
 use serde_json::Value;
+use testkit::{ports::free_port, wait::eventually};
 
-use super::{Console, Node, eventually};
-use crate::{
-    free_port,
-    remedies::site::{COMBINED, Site},
-};
+use super::{Console, Node};
+use crate::remedies::site::{COMBINED, Site};
 
 const RESET: &str = "group/move?id=g";
 const TOPIC: &str = "topic/change?name=t";
@@ -366,7 +364,7 @@ fn the_search_for_a_tombstones_key_obeys_the_read_rate() {
     site.wait_for_brokers(1);
     site.create("keys", "");
     site.produce("keys --key a", &"x".repeat(3000));
-    let console = Console { process: None, address };
+    let console = Console { _process: None, address };
     console.answered("/console/topic/write?name=keys");
 
     let started = Instant::now();

@@ -1,6 +1,8 @@
 //! Finding topics and groups: filters, sorting, and the rankings of the overview.
 
-use super::{Console, Node, eventually};
+use testkit::wait::eventually;
+
+use super::{Console, Node};
 
 /// The names that a page's tables link to, in order.
 fn names(page: &str) -> Vec<&str> {

@@ -10,7 +10,9 @@ use std::{
     process::Command,
 };
 
-use super::{Container, MILENA, STORES, apache, free_port};
+use testkit::ports::free_port;
+
+use super::{Container, MILENA, STORES, apache};
 
 const TLS: &str = "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT
     KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT

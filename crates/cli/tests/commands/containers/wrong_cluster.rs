@@ -1,8 +1,9 @@
 //! Two single-node containers that advertise the same address, as they do when only their published ports differ.
 
 use client::{Cluster, ClusterOptions};
+use testkit::ports::free_port;
 
-use super::{Container, apache, free_port};
+use super::{Container, apache};
 
 fn start(port: u16, advertised: u16) -> Container {
     let (internal, controller) = (free_port(), free_port());

@@ -7,9 +7,9 @@ use std::{
 };
 
 use serde_json::Value;
+use testkit::wait::eventually;
 
 use super::{Dev, ask, kill};
-use crate::console::eventually;
 
 fn entries(folder: &Path) -> Vec<PathBuf> {
     let mut all: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();

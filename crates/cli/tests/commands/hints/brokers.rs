@@ -7,16 +7,22 @@ use std::{
 };
 
 use serde_json::json;
+use testkit::{
+    ports::free_address,
+    process::{Process, Signal},
+    wait::eventually,
+};
 
-use super::{MILENA, Running, Server, Shell, after, eventually};
+use super::{MILENA, Server, Shell, after};
+use crate::spawn;
 
 /// A producer with the transactional id `import`. Its transaction has one record, and stays open.
-pub(super) fn begin(shell: &Shell, topic: &str) -> Running {
+pub(super) fn begin(shell: &Shell, topic: &str) -> Process {
     let mut producer = Command::new(MILENA);
     producer.args(["produce", topic, "--transactional-id", "import", "--transaction-timeout", "600"]);
     producer.args(shell.options.split(' ')).current_dir(&shell.dir).stdin(Stdio::piped()).stderr(Stdio::null());
-    let mut producer = Running(producer.spawn().unwrap());
-    writeln!(producer.0.stdin.as_mut().unwrap(), "pending").unwrap();
+    let mut producer = spawn(&mut producer);
+    writeln!(producer.stdin.as_mut().unwrap(), "pending").unwrap();
     eventually(|| shell.run(&format!("consume {topic}")).1.contains("pending").then_some(()));
     producer
 }
@@ -56,10 +62,10 @@ fn what_a_broker_that_is_down_knows_is_not_said_to_be_absent() {
     shell.soon("group reset-offsets b --topic near --to-earliest --execute");
     let _producer = begin(shell, "near");
 
-    second.signal("-STOP");
+    second.node.signal(Signal::STOP).unwrap();
     let said = shell.fails("transaction find-hanging --timeout 3");
     assert!(!said.contains("hidden by ACLs") && !said.contains("not authorized"), "{said}");
-    second.signal("-CONT");
+    second.node.signal(Signal::CONT).unwrap();
     assert!(shell.follow(&said, "cluster describe").contains(&second.address));
     eventually(|| (shell.run("transaction find-hanging").1 == "There are no hanging transactions.\n").then_some(()));
 
@@ -135,7 +141,7 @@ fn the_hints_for_timeouts_lead_to_the_frozen_broker() {
     let (mut second, shell) = (broker(2, &first), &first.shell);
     shell.soon("topic create both --replica-assignment 1:2");
     shell.soon("produce both");
-    second.signal("-STOP");
+    second.node.signal(Signal::STOP).unwrap();
     let commands = [
         ("produce both", "shows which brokers are down"),
         ("topic trim both --before now --yes", "shows which nodes are not responding"),
@@ -146,7 +152,7 @@ fn the_hints_for_timeouts_lead_to_the_frozen_broker() {
         assert!(advice.contains("Broker 2 is unreachable"), "{advice}");
         assert!(advice.contains("if it is hung, kill and restart it"), "{advice}");
     }
-    second.process = None;
+    second.node.kill().unwrap();
     second.restart_with("");
     commands.iter().for_each(|(command, _)| _ = shell.soon(command));
 }
@@ -155,8 +161,7 @@ fn the_hints_for_timeouts_lead_to_the_frozen_broker() {
 fn hints_about_advertised_addresses_lead_to_success() {
     let (first, mut second) = two_nodes();
     first.shell.soon("topic create far --replica-assignment 2");
-    for (address, words) in
-        [(super::free_address(), "unreachable at that address"), (first.address.clone(), "all advertise")]
+    for (address, words) in [(free_address(), "unreachable at that address"), (first.address.clone(), "all advertise")]
     {
         second.restart_with(&format!("advertised.listeners=PLAINTEXT://{address}"));
         assert!(first.shell.fails_with("produce far --timeout 1", words).contains("advertised.listeners"));

@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use super::{Server, Shell, after, free_address};
+use testkit::ports::free_address;
+
+use super::{Server, Shell, after};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");

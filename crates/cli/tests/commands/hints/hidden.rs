@@ -1,6 +1,8 @@
 //! What ACLs hide from a user is not shown as none, complete or safe.
 
-use super::{Node, Server, Shell, commands, eventually, free_address};
+use testkit::{ports::free_address, wait::eventually};
+
+use super::{Node, Server, Shell, commands};
 
 /// A node with the topics `open` and `secret`, and the shells of its administrator and of a user without rights.
 fn site() -> (Node, Shell, Shell) {

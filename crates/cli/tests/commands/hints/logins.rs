@@ -1,6 +1,8 @@
 //! Hints about TLS, logins and ACLs.
 
-use super::{Node, Shell, after, commands, eventually};
+use testkit::wait::eventually;
+
+use super::{Node, Shell, after, commands};
 
 fn secured() -> Node {
     Node::start_with(tempfile::tempdir().unwrap(), &["--secure".as_ref()])

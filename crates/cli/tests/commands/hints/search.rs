@@ -15,11 +15,16 @@ use protocol::{
     types::{Timestamp, TopicPartition},
 };
 use serde_json::{Value, json};
+use testkit::{
+    process::{Process, Signal},
+    wait::eventually,
+};
 
-use super::{MILENA, Node, Running, Shell, brokers::begin, eventually};
+use super::{MILENA, Node, Shell, brokers::begin};
+use crate::spawn;
 
 pub(super) struct Console {
-    _process: Running,
+    _process: Process,
     address: String,
 }
 
@@ -27,8 +32,8 @@ impl Console {
     pub(super) fn of(shell: &Shell) -> Self {
         let mut console = Command::new(MILENA);
         console.args(["console", "--listen", "127.0.0.1:0"]).args(shell.options.split(' ')).stdout(Stdio::piped());
-        let (mut process, mut line) = (Running(console.spawn().unwrap()), String::new());
-        BufReader::new(process.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        let (mut process, mut line) = (spawn(&mut console), String::new());
+        BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().rsplit_once("http://").unwrap().1.replace("localhost", "127.0.0.1");
         Self { _process: process, address }
     }
@@ -158,7 +163,7 @@ fn transactions_hide_no_records_without_a_word() {
             .contains("End of results: 1 record.")
     );
 
-    producer.0.stdin.as_mut().unwrap().write_all("aborted\n".repeat(300).as_bytes()).unwrap();
+    producer.stdin.as_mut().unwrap().write_all("aborted\n".repeat(300).as_bytes()).unwrap();
     eventually(|| (shell.ok("consume orders").matches("aborted").count() == 300).then_some(()));
     shell.ok("transaction terminate import");
     let path = "/console/records?topics=orders";

@@ -16,9 +16,10 @@ use protocol::{
     types::{BrokerId, Offset, TopicPartition},
 };
 use serde_json::json;
+use testkit::{process::Signal, wait::eventually};
 
-use super::{AUDIT, AUTHORIZER, Client, Logs, STATE, apis, format, signal, start};
-use crate::{Node, SERVER_PROPERTIES, console::eventually, remedies::site::succeeds, transactions::begin};
+use super::{AUDIT, AUTHORIZER, Client, JSON_LOGS, Logs, STATE, apis};
+use crate::{Node, SERVER_PROPERTIES, remedies::site::succeeds, transactions::begin};
 
 const ANN: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
                    unsecuredLoginStringClaim_sub=ann;";
@@ -26,24 +27,23 @@ const ANN: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLogin
 /// A node with two log directories and an authorizer.
 fn node() -> (Node, Logs) {
     let data = tempfile::tempdir().unwrap();
-    let home = data.path().display();
-    let properties = format!(
-        "{SERVER_PROPERTIES}log.dirs={home}/a,{home}/b\n{AUTHORIZER}\nsuper.users=User:ANONYMOUS\n\
+    let home = data.path().display().to_string();
+    let properties = |address: &str, controller: &str| {
+        format!(
+            "log.dirs={home}/a,{home}/b\n{AUTHORIZER}\nsuper.users=User:ANONYMOUS\n\
          offsets.topic.replication.factor=1\noffsets.topic.num.partitions=2\ngroup.initial.rebalance.delay.ms=0\n\
          transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
          transaction.state.log.num.partitions=1\ntransaction.abort.timed.out.transaction.cleanup.interval.ms=100\n\
          share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n\
          share.coordinator.state.topic.num.partitions=1\n\
-         listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n\
+         listeners=PLAINTEXT://{address},SASL_PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}\n\
          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
          sasl.enabled.mechanisms=OAUTHBEARER\ndelegation.token.secret.key=hunter5\n\
          listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config={ANN}\n"
-    );
-    format(data.path(), &properties, &["--standalone"]);
-    let logs = Logs(vec![data.path().to_owned()]);
-    let mut node = Node { process: start(data.path()), address: String::new(), data };
-    let listening = logs.one(json!({ "message": "listening", "listener": "PLAINTEXT" }));
-    node.address = listening["address"].as_str().unwrap().to_owned();
+        )
+    };
+    let node = Node::serve(data, &JSON_LOGS, properties);
+    let logs = Logs(vec![node.log()]);
     (node, logs)
 }
 
@@ -272,7 +272,7 @@ fn transactions(node: &Node, client: &Client, logs: &Logs) {
     let message = "aborted a transaction by taking over its id";
     logs.one(json!({ "message": message, "resource": "transactional id import", "client_id": "milena-cli" }));
     assert!(logs.all(&json!({ "message": "committed a transaction" })).is_empty(), "coordinators write no such line");
-    signal(&producer, "-KILL");
+    producer.kill().unwrap();
     producer.wait().unwrap();
 }
 

@@ -15,38 +15,42 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use serde_json::{Value, json};
+use testkit::{
+    cluster::{Cluster, Quorum, Roles},
+    ports::free_address,
+    process::{Process, Signal},
+    wait::eventually,
+};
 
-use super::{AUTHORIZER, Client, Logs, Running, STATE, apis, format, signal, start};
-use crate::{MILENA, Node};
+use super::{AUTHORIZER, Client, JSON_LOGS, Logs, STATE, apis};
+use crate::{MILENA, Node, product};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
 /// Nodes 1 to 3 are controllers too. Each has a listener with logins, one for controllers, and an open one.
-fn properties(id: u16, first: u16, home: &Path, certificates: &Path) -> String {
-    let at = |id: u16, listener: u16| format!("127.0.0.1:{}", first + (id - 1) * 3 + listener);
-    let (roles, of_controller) = match id {
-        4 => ("broker", String::new()),
-        _ => ("broker,controller", format!(",CONTROLLER://{}\ncontroller.quorum.auto.join.enable=true", at(id, 1))),
+fn properties(node: &testkit::node::Node, roles: Roles, open: &str, certificates: &Path) -> String {
+    let of_controller = match roles {
+        Roles::Broker => String::new(),
+        _ => format!(",CONTROLLER://{}\ncontroller.quorum.auto.join.enable=true", node.controller_address()),
     };
     let jaas = format!(r#"{PLAIN} username="node" password="hunter1" user_node="hunter1" user_ann="hunter2";"#);
-    let (home, certificates) = (home.display(), certificates.display());
+    let (secure, certificates) = (node.address(), certificates.display());
     format!(
-        "process.roles={roles}\nnode.id={id}\nlog.dirs={home}/data\n\
-         listeners=SECURE://{},OPEN://{}{of_controller}\n\
-         controller.quorum.bootstrap.servers={},{},{}\ncontroller.listener.names=CONTROLLER\n\
+        "listeners=SECURE://{secure},OPEN://{open}{of_controller}\n\
          listener.security.protocol.map=SECURE:SASL_SSL,CONTROLLER:SASL_SSL,OPEN:PLAINTEXT\n\
          inter.broker.listener.name=SECURE\nsasl.enabled.mechanisms=PLAIN\n\
          sasl.mechanism.inter.broker.protocol=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
          listener.name.secure.plain.sasl.jaas.config={jaas}\nlistener.name.controller.plain.sasl.jaas.config={jaas}\n\
          ssl.keystore.type=PEM\nssl.keystore.location={certificates}/node.pem\n\
          ssl.truststore.type=PEM\nssl.truststore.location={certificates}/ca.pem\n\
-         {AUTHORIZER}\nsuper.users=User:node;User:ann;User:ANONYMOUS\n",
-        at(id, 0),
-        at(id, 2),
-        at(1, 1),
-        at(2, 1),
-        at(3, 1),
+         {AUTHORIZER}\nsuper.users=User:node;User:ann;User:ANONYMOUS\n"
     )
+}
+
+/// Starts a node at its default log level.
+fn start(cluster: &mut Cluster, id: i32) {
+    let node = cluster.node_mut(id);
+    node.launch_with(node.command().unwrap().args(JSON_LOGS).env_remove("MILENA_LOG")).unwrap();
 }
 
 /// The partitions that the lines name.
@@ -58,14 +62,16 @@ fn named(lines: &[Value]) -> String {
 fn the_logs_tell_the_story_of_an_incident() {
     let mut secure = Node::start_with(tempfile::tempdir().unwrap(), &["--secure".as_ref()]);
     secure.process.kill().unwrap();
-    let (folder, first) = (secure.data.path(), test_ports::reserve(12).unwrap());
-    let homes = [1, 2, 3, 4].map(|id| folder.join(format!("node-{id}")));
-    let (logs, of) = (Logs(homes.to_vec()), |id: usize| Logs(vec![homes[id - 1].clone()]));
-    let mut nodes = Vec::new();
-    for (id, home) in (1..).zip(&homes) {
-        let voters = [&["--standalone"][..], &["--no-initial-controllers"], &["--no-initial-controllers"], &[]];
-        format(home, &properties(id, first, home, folder), voters[usize::from(id) - 1]);
-        nodes.push(Running(start(home)));
+    let (folder, open) = (secure.data.path(), [(); 4].map(|()| free_address()));
+    let mut cluster = Cluster::builder(product(), folder).size(4).voters(Quorum::Dynamic, &[1, 2, 3]).build().unwrap();
+    let files = [1, 2, 3, 4].map(|id| cluster.node(id).log());
+    let (logs, of) = (Logs(files.to_vec()), |id: usize| Logs(vec![files[id - 1].clone()]));
+    let joins = (Roles::Combined, &["--no-initial-controllers"][..]);
+    let nodes = [(Roles::Combined, &["--standalone"][..]), joins, joins, (Roles::Broker, &[])];
+    for ((id, (roles, options)), open) in (1..).zip(nodes).zip(&open) {
+        cluster.configure(id, roles, &properties(cluster.node(id), roles, open, folder)).unwrap();
+        cluster.node(id).format(options).unwrap();
+        start(&mut cluster, id);
     }
     logs.wait_for(4, &json!({ "message": "started" }));
     let starting = json!({ "message": "starting", "version": env!("CARGO_PKG_VERSION"), "commit": build_info::COMMIT });
@@ -76,7 +82,7 @@ fn the_logs_tell_the_story_of_an_incident() {
     logs.one(json!({ "message": "registered a broker", "broker": 4 }));
 
     // Broker 2 forwards Ann's requests to the controller.
-    let at = format!("127.0.0.1:{}", first + 3);
+    let at = cluster.node(2).address();
     let as_ann = |password: &str, command: &str| {
         let file = folder.join("ann.properties");
         let text = format!(
@@ -110,8 +116,7 @@ fn the_logs_tell_the_story_of_an_incident() {
     assert!(failed.iter().any(|line| !line["reason"].as_str().unwrap().contains("TLS")), "{failed:?}");
 
     // Broker 3 stops cleanly.
-    signal(&nodes[2].0, "-TERM");
-    assert!(nodes[2].0.wait().unwrap().success());
+    assert!(cluster.node_mut(3).end(Signal::TERM).unwrap().success());
     of(3).one(json!({ "message": "stopping", "signal": "SIGTERM" }));
     logs.one(json!({ "message": "a broker is shutting down", "broker": 3 }));
     logs.one(json!({ "message": "a broker is fenced", "broker": 3, "reason": "the broker shut down" }));
@@ -121,7 +126,7 @@ fn the_logs_tell_the_story_of_an_incident() {
     assert!(named(&[shrunk]).contains("pair-0: 4,3 -> 4; "), "{}", logs.text());
 
     // Broker 4 dies.
-    signal(&nodes[3].0, "-KILL");
+    cluster.node_mut(4).end(Signal::KILL).unwrap();
     let reason = "no heartbeat within broker.session.timeout.ms";
     logs.any(json!({ "message": "a broker is fenced", "broker": 4, "reason": reason }));
     let offline = logs.wait_for(20, &json!({ "message": "partitions have no leader", "level": "WARN" }));
@@ -130,12 +135,12 @@ fn the_logs_tell_the_story_of_an_incident() {
     assert!(named(&offline).ends_with("; and 101 more; "), "{}", named(&offline));
 
     // Broker 3 returns, and an operator lets it lead although it may lack records.
-    nodes[2] = Running(start(&homes[2]));
+    start(&mut cluster, 3);
     of(3).one(json!({ "message": "the last shutdown was clean" }));
     logs.one(json!({ "message": "registered a broker", "broker": 3, "last_stop": "clean" }));
     logs.wait_for(2, &json!({ "message": "a broker is unfenced", "broker": 3 }));
     logs.any(json!({ "message": "expanded the ISR of partitions", "partitions": "orders-0: 1 -> 1,3" }));
-    let client = Client::of(&format!("127.0.0.1:{}", first + 5));
+    let client = Client::of(&open[1]);
     let unclean = ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() };
     client.send(At::Controller, &unclean);
     logs.one(json!({ "message": "elected leaders", "resource": "topic pair", "old": "0: none", "new": "0: 3" }));
@@ -154,25 +159,23 @@ fn the_logs_tell_the_story_of_an_incident() {
     logs.wait_for(2, &json!({ "message": "completed partition reassignments" }));
     logs.one(json!({ "message": message }));
     ann("topic delete wide");
-    nodes[3] = Running(start(&homes[3]));
+    start(&mut cluster, 4);
     of(4).one(json!({ "message": "recovering logs after an unclean shutdown" }));
     logs.one(json!({ "message": "registered a broker", "broker": 4, "last_stop": "unclean" }));
     of(4).wait_for(2, &json!({ "message": "started" }));
-    signal(&nodes[3].0, "-TERM");
-    nodes[3].0.wait().unwrap();
+    cluster.node_mut(4).end(Signal::TERM).unwrap();
     client.run(client.admin.unregister_broker(BrokerId(4))).unwrap();
     logs.one(json!({ "message": "unregistered a broker", "resource": "broker 4" }));
 
     // Node 1 stops, and leaves the voters.
-    signal(&nodes[0].0, "-TERM");
-    assert!(nodes[0].0.wait().unwrap().success());
+    assert!(cluster.node_mut(1).end(Signal::TERM).unwrap().success());
     of(1).any(json!({ "message": "this node is no longer the active controller" }));
-    Logs(homes[1..3].to_vec()).any(json!({ "message": "this node is the active controller" }));
-    let meta = fs::read_to_string(homes[0].join("data/meta.properties")).unwrap();
+    Logs(files[1..3].to_vec()).any(json!({ "message": "this node is the active controller" }));
+    let meta = fs::read_to_string(cluster.node(1).data().join("meta.properties")).unwrap();
     let voter_directory_id = meta.lines().find_map(|line| line.strip_prefix("directory.id=")).unwrap().parse().unwrap();
     let remove = RemoveRaftVoterRequest { cluster_id: None, voter_id: 1, voter_directory_id };
     let removed = json!({ "message": "removed a voter", "resource": "controller 1", "old": "1,2,3", "new": "2,3" });
-    crate::console::eventually(|| {
+    eventually(|| {
         client.send(At::Broker(BrokerId(2)), &remove);
         logs.all(&removed).pop()
     });

@@ -7,16 +7,17 @@ use std::{
     process::{Command, Stdio},
 };
 
-use super::{Running, signal};
-use crate::MILENA;
+use testkit::process::{Process, Signal};
+
+use crate::{MILENA, spawn};
 
 /// Starts a command with this handling of SIGHUP, whatever the test has inherited. Returns its output up to the line
 /// about Ctrl-C.
-fn start(hangup: &str, args: &str, prepare: impl FnOnce(&mut Command) -> &mut Command) -> (Running, String) {
+fn start(hangup: &str, args: &str, prepare: impl FnOnce(&mut Command) -> &mut Command) -> (Process, String) {
     let mut command = Command::new("env");
     command.args([hangup, MILENA]).args(args.split(' ')).env_remove("MILENA_LOG").stdout(Stdio::piped());
-    let mut process = Running(prepare(&mut command).spawn().unwrap());
-    let lines = BufReader::new(process.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut process = spawn(prepare(&mut command));
+    let lines = BufReader::new(process.stdout.take().unwrap()).lines().map(Result::unwrap);
     (process, lines.take_while(|line| !line.starts_with("Ctrl-C")).collect::<Vec<_>>().join("\n"))
 }
 
@@ -29,11 +30,11 @@ fn sighup_stops_development_nodes_and_deletes_their_temporary_data() {
     {
         let folder = tempfile::tempdir().unwrap();
         let (mut dev, _) = start(USUAL, args, |command| command.env("TMPDIR", folder.path()).stderr(Stdio::piped()));
-        let mut log = dev.0.stderr.take().filter(|_| !args.ends_with("info"));
+        let mut log = dev.stderr.take().filter(|_| !args.ends_with("info"));
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
         // The last of them cannot write its log any more, as after its terminal was closed.
-        signal(&dev.0, "-HUP");
-        assert_eq!(dev.0.wait().unwrap().code(), Some(0), "{args}");
+        dev.signal(Signal::HUP);
+        assert_eq!(dev.wait().unwrap().code(), Some(0), "{args}");
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0, "{args}");
         let mut said = String::new();
         log.iter_mut().for_each(|log| _ = log.read_to_string(&mut said));
@@ -45,14 +46,14 @@ fn sighup_stops_development_nodes_and_deletes_their_temporary_data() {
 fn under_nohup_a_node_ignores_sighup() {
     let (mut dev, _) =
         start("--ignore-signal=HUP", "dev --port 0 --ephemeral --log info", |command| command.stderr(Stdio::piped()));
-    let status = fs::read_to_string(format!("/proc/{}/status", dev.0.id())).unwrap();
+    let status = fs::read_to_string(format!("/proc/{}/status", dev.id())).unwrap();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap().trim();
     assert_eq!(u64::from_str_radix(ignored, 16).unwrap() & 1, 1);
-    signal(&dev.0, "-HUP");
-    signal(&dev.0, "-TERM");
+    dev.signal(Signal::HUP);
+    dev.signal(Signal::TERM);
     let mut said = String::new();
-    dev.0.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-    assert!(dev.0.wait().unwrap().success() && said.contains(r#"stopping signal="SIGTERM""#), "{said}");
+    dev.stderr.take().unwrap().read_to_string(&mut said).unwrap();
+    assert!(dev.wait().unwrap().success() && said.contains(r#"stopping signal="SIGTERM""#), "{said}");
 }
 
 #[test]
@@ -71,8 +72,8 @@ fn the_console_answers_to_more_names_and_stops_on_sigterm() {
     let refused = page("stranger.example");
     assert!(refused.starts_with("HTTP/1.1 403") && refused.contains("--allow-host"), "{refused}");
     // A process that dies of the signal has no handler, and would not get it as the first one of a container.
-    signal(&console.0, "-TERM");
-    assert_eq!(console.0.wait().unwrap().code(), Some(0));
+    console.signal(Signal::TERM);
+    assert_eq!(console.wait().unwrap().code(), Some(0));
     let (code, said) = node.fails(&["console", "--allow-host", "http://console:8081"]);
     assert!(code == 2 && said.contains("without http://"), "{said}");
 }

@@ -8,13 +8,18 @@ use std::{
 use client::{Admin, ClusterOptions};
 use protocol::types::BrokerId;
 use serde_json::{Value, json};
+use testkit::{
+    process::{Process, Signal},
+    wait::eventually,
+};
 use tools::{
     error::ErrorKind,
     plan::{Plan as _, Unattended},
     reassignment::{BalancePlan, DrainPlan},
 };
 
-use super::{Cluster, MILENA, eventually};
+use super::{Cluster, MILENA};
+use crate::spawn;
 
 #[test]
 fn an_unclean_election_first_says_what_it_loses() {
@@ -26,11 +31,11 @@ fn an_unclean_election_first_says_what_it_loses() {
     cluster.ok("topic create orders --replica-assignment 2:3");
     cluster.ok("topic create alone --replica-assignment 2");
     cluster.produce("orders", "ab");
-    cluster.end(3, "-TERM");
+    cluster.end(3, Signal::TERM);
     cluster.wait_for_partitions("orders", "isr", &json!([[2]]));
     cluster.produce("orders", "cde");
     assert_eq!(cluster.consume("orders --group billing -n 4"), "abcd");
-    cluster.end(2, "-TERM");
+    cluster.end(2, Signal::TERM);
     cluster.start_node(3);
     cluster.wait_for_broker(3, "up");
 
@@ -63,9 +68,9 @@ fn an_unclean_election_says_that_it_cannot_ask_all_groups() {
     cluster.ok("topic create __consumer_offsets --replica-assignment 2");
     cluster.ok("topic create orders --replica-assignment 2:3");
     cluster.produce("orders", "a");
-    cluster.end(3, "-TERM");
+    cluster.end(3, Signal::TERM);
     cluster.wait_for_partitions("orders", "isr", &json!([[2]]));
-    cluster.end(2, "-TERM");
+    cluster.end(2, Signal::TERM);
     cluster.start_node(3);
     cluster.wait_for_broker(3, "up");
     let elect = "topic elect orders --unclean --dry-run";
@@ -102,11 +107,11 @@ fn replicas_follow_racks_and_a_drained_broker_hands_its_leaders_to_its_successor
     cluster.ok("cluster balance --stop");
     cluster.ok("cluster drain 3 --undo");
     // Broker 4 stops answering, and the controller has not noticed yet.
-    cluster.signal(4, "-STOP");
+    cluster.nodes.node(4).signal(Signal::STOP).unwrap();
     let said =
         ["broker 4 ", "continues without it", "broker 1 has its own throttle of 1.0 MiB/s", "has no partitions now"];
     cluster.says(0, "cluster drain 2 --timeout 5", &said);
-    cluster.end(4, "-KILL");
+    cluster.end(4, Signal::KILL);
     let leaders = || cluster.partitions("orders", "leader");
     eventually(|| (leaders().as_array()?.iter().filter(|id| **id == 3).count() == 2).then_some(()));
     cluster.says(0, "topic describe orders", &["leader.replication.throttled.replicas = *"]);
@@ -157,10 +162,10 @@ fn a_change_of_replicas_that_was_interrupted_is_finished_by_the_next_run() {
 }
 
 impl Cluster {
-    fn spawn(&self, command: &str) -> Child {
+    fn spawn(&self, command: &str) -> Process {
         let mut process = Command::new(MILENA);
         process.args(command.split(' ')).args(["-b", &self.address]);
-        process.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
+        spawn(process.stdout(Stdio::null()).stderr(Stdio::piped()))
     }
 
     /// Writes more than a limit of 1 kB lets pass while a test runs.
@@ -168,11 +173,6 @@ impl Cluster {
         let records = format!("{}\n", "x".repeat(100_000)).repeat(80);
         assert!(self.run(&format!("produce {to}"), &records).status.success());
     }
-}
-
-fn kill(mut process: Child) {
-    process.kill().unwrap();
-    process.wait().unwrap();
 }
 
 #[test]
@@ -184,13 +184,13 @@ fn a_move_in_steps_that_was_interrupted_is_finished_and_its_first_broker_leads()
     let command = "topic replicas orders -p 0 --brokers 3,4 --yes";
     let first = cluster.spawn(&format!("{command} --max 1kB"));
     eventually(|| (cluster.partitions("orders", "replicas")[0].as_array()?.len() == 3).then_some(()));
-    kill(first);
+    drop(first);
     cluster.says(1, "topic replicas orders -p 0 --brokers 1,2 --yes", &["is already being reassigned"]);
     cluster.says(0, &format!("{command} --max 1GB"), &["Reassigned 1 partition"]);
     cluster.wait_for_partitions("orders", "replicas", &json!([[3, 4]]));
     cluster.wait_for_partitions("orders", "leader", &json!([3]));
 
-    cluster.end(3, "-TERM");
+    cluster.end(3, Signal::TERM);
     cluster.wait_for_partitions("orders", "isr", &json!([[4]]));
     cluster.says(1, command, &["broker 3 is not in sync, so it cannot lead"]);
     cluster.start_node(3);
@@ -208,7 +208,7 @@ fn a_reduction_that_could_not_end_is_refused_and_a_wait_says_why() {
     // Broker 2 comes back, and cannot catch up. The leader would not throttle a follower that was in sync just now.
     cluster.ok("topic alter orders --set follower.replication.throttled.replicas=*");
     cluster.ok("config alter broker 2 --set follower.replication.throttled.rate=1000");
-    cluster.end(2, "-TERM");
+    cluster.end(2, Signal::TERM);
     eventually(|| (cluster.partitions("orders", "isr")[0].as_array()?.len() == 2).then_some(()));
     cluster.fill("orders");
     cluster.start_node(2);
@@ -227,14 +227,14 @@ fn a_reduction_that_could_not_end_is_refused_and_a_wait_says_why() {
     let mut said = BufReader::new(waiting.stderr.take().unwrap()).lines().map(Result::unwrap);
     let why = said.find(|line| line.contains("is stalled:")).unwrap();
     assert!(why.contains("orders-0") && why.contains("broker 2 is not in sync"), "{why}");
-    kill(waiting);
+    drop(waiting);
 
     // The same move also waits for that broker while it is down.
-    cluster.end(2, "-TERM");
+    cluster.end(2, Signal::TERM);
     let mut waiting = cluster.spawn("topic replicas orders -p 0 --brokers 1,2 --yes");
     let mut said = BufReader::new(waiting.stderr.take().unwrap()).lines().map(Result::unwrap);
     let warning = said.find(|line| line.contains("broker 2")).unwrap();
-    kill(waiting);
+    drop(waiting);
     assert!(warning.contains("blocks the reassignment of orders-0"), "{warning}");
 }
 
@@ -255,7 +255,7 @@ fn a_stored_limit_of_zero_is_refused_and_copies_between_directories_are_cancelle
         entries.flatten().any(|entry| entry.file_name().to_string_lossy().ends_with("-future"))
     };
     eventually(|| has_copy(&cluster).then_some(()));
-    kill(copying);
+    drop(copying);
     cluster.says(0, "cluster balance --stop", &["Canceled 1 move between log directories"]);
     eventually(|| (!has_copy(&cluster)).then_some(()));
     cluster.ok(&format!("{drain} --undo"));
@@ -277,10 +277,10 @@ fn a_drain_says_which_broker_it_needs_and_ends_once_that_one_runs() {
     cluster.fill("orders");
     let mut waiting = cluster.spawn("cluster drain 3 --yes --max 1kB");
     eventually(|| (cluster.partitions("orders", "replicas")[0].as_array()?.len() == 3).then_some(()));
-    cluster.end(2, "-TERM");
+    cluster.end(2, Signal::TERM);
     let lines = BufReader::new(waiting.stderr.take().unwrap()).lines().map(Result::unwrap);
     let said = lines.take_while(|line| !line.contains("gives up on a replica")).collect::<Vec<_>>().join("\n");
-    kill(waiting);
+    drop(waiting);
     assert!(said.contains("blocks the reassignment of orders-0") && said.contains("Start broker 2, or"), "{said}");
     assert!(!said.contains("continues without it") && said.contains("if it is hung, kill and restart it"), "{said}");
 
@@ -294,7 +294,7 @@ fn a_drain_says_which_broker_it_needs_and_ends_once_that_one_runs() {
     cluster.wait_for_broker(2, "up");
     cluster.says(0, "cluster drain 3 --yes --max 1GB", &["has no partitions now"]);
     cluster.says(0, "cluster drain 3 --undo --dry-run", &["No changes were made."]);
-    cluster.end(3, "-TERM");
+    cluster.end(3, Signal::TERM);
     cluster.says(0, "cluster remove 3 --dry-run", &["No changes were made."]);
     cluster.says(0, "cluster remove 3 --yes", &["Removed broker 3."]);
 }

@@ -3,8 +3,9 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use testkit::wait::eventually;
 
-use super::{Cluster, eventually};
+use super::Cluster;
 
 #[test]
 fn records_are_deleted_only_after_a_plan_and_a_yes() {

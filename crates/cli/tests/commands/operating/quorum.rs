@@ -4,8 +4,9 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use testkit::{cluster::Roles, ports::free_address, process::Signal, wait::eventually};
 
-use super::{CLUSTER, Cluster, eventually, free_address};
+use super::Cluster;
 
 /// The directory id of each voter.
 fn voters(cluster: &Cluster) -> Vec<(i64, String)> {
@@ -28,8 +29,7 @@ fn one_node_becomes_three_and_these_outlive_a_disk_and_a_machine() {
     cluster.says(1, "controller add 2 --timeout 5", &["node 2 is not fetching the metadata log"]);
 
     for id in [2, 3] {
-        let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", free_address());
-        cluster.add(id, &format!("process.roles=broker,controller\nlisteners={listeners}\n"));
+        cluster.add(id, Roles::Combined, "");
     }
     cluster.says(0, "controller add 2 --timeout 60", &["Added voter 2 at CONTROLLER://127.0.0.1:"]);
     cluster.says(0, "controller add 3 --timeout 60", &["The voters are 1,2,3"]);
@@ -45,9 +45,9 @@ fn one_node_becomes_three_and_these_outlive_a_disk_and_a_machine() {
 
     // Node 3 gets a new disk.
     let before = voters(&cluster);
-    cluster.end(3, "-KILL");
+    cluster.end(3, Signal::KILL);
     fs::remove_dir_all(cluster.folder(3).join("data")).unwrap();
-    cluster.format(3, "--no-initial-controllers");
+    cluster.format(3, &["--no-initial-controllers"]);
     cluster.start_node(3);
     cluster.says(2, "controller add 3 --timeout 60", &[&format!("removes voter 3 with directory ID {}", before[2].1)]);
     cluster.says(0, "controller add 3 --timeout 60 --yes", &["Removed voter 3", "Added voter 3"]);
@@ -56,7 +56,7 @@ fn one_node_becomes_three_and_these_outlive_a_disk_and_a_machine() {
     eventually(|| cluster.run("cluster can-stop 2", "").status.success().then_some(()));
 
     // The machine of node 2 is gone for good.
-    cluster.end(2, "-KILL");
+    cluster.end(2, Signal::KILL);
     cluster.says(1, "controller remove 3 --yes", &["no majority because node 2 is down"]);
     cluster.says(2, "controller remove 2", &["The voters will be 1,3", "--yes is required"]);
     assert_eq!(ids(&cluster), [1, 2, 3]);
@@ -71,22 +71,20 @@ fn one_node_becomes_three_and_these_outlive_a_disk_and_a_machine() {
 #[test]
 fn a_fixed_list_of_voters_moves_into_the_log_and_a_node_that_is_only_a_controller_joins() {
     let mut cluster = Cluster::start("");
-    cluster.end(1, "-KILL");
+    cluster.end(1, Signal::KILL);
     fs::remove_dir_all(cluster.folder(1).join("data")).unwrap();
     let file = cluster.folder(1).join("server.properties");
     let text = fs::read_to_string(&file).unwrap().replace("quorum.bootstrap.servers=", "quorum.voters=1@");
     fs::write(&file, text).unwrap();
-    let mut format = std::process::Command::new(super::MILENA);
-    format.args(["format", "--config", "server.properties", "--cluster-id", CLUSTER]).current_dir(cluster.folder(1));
-    assert!(format.output().unwrap().status.success());
+    cluster.format(1, &[]);
     cluster.start_node(1);
     cluster.wait_for_broker(1, "up");
 
     cluster.says(1, "controller add 2", &["feature upgrade kraft.version=1`"]);
     cluster.says(0, "feature upgrade --yes", &["kraft.version is not included"]);
     cluster.says(0, "feature upgrade kraft.version=1 --yes", &["cannot be downgraded"]);
-    let listener = format!("CONTROLLER://{}", free_address());
-    cluster.add(2, &format!("process.roles=controller\nlisteners={listener}\n"));
+    let listener = format!("CONTROLLER://{}", cluster.nodes.node(2).controller_address());
+    cluster.add(2, Roles::Controller, "");
     assert_eq!(cluster.json("controller add 2 --timeout 60")["endpoints"], json!([listener]));
     assert_eq!(ids(&cluster), [1, 2]);
 

@@ -2,8 +2,10 @@
 
 use std::fs;
 
+use testkit::ports::free_port;
+
 use super::site::{BROKER, COMBINED, CONTROLLER, Site, run};
-use crate::{console::Console, free_port};
+use crate::console::Console;
 
 #[test]
 fn both_dead_nodes_of_three_are_named_and_nothing_is_said_to_work() {

@@ -2,6 +2,8 @@
 
 use std::{fs, io::Write as _, os::unix::fs::MetadataExt as _, path::PathBuf};
 
+use testkit::cluster::Roles;
+
 use super::site::{BROKER, COMBINED, CONTROLLER, Problem, Site, large_lines, run, succeeds};
 
 /// Puts a file in the place of the log directory of broker 2, which notices that when it creates the log of `topic`.
@@ -30,7 +32,7 @@ fn replace_disk(site: &mut Site, problem: &Problem) {
     site.stop(2);
     fs::remove_file(site.path(2, "data")).unwrap();
     fs::remove_dir_all(site.path(2, "broken")).unwrap();
-    fs::remove_file(site.path(2, "log")).unwrap();
+    fs::remove_file(site.path(2, "node.log")).unwrap();
     fs::create_dir(site.path(2, "data")).unwrap();
     let said = String::from_utf8(run(&site.server_command(2), "").stderr).unwrap();
     succeeds(said.lines().last().unwrap(), "");
@@ -206,7 +208,7 @@ fn the_server_log_says_why_a_log_cannot_be_opened() {
 }
 
 /// Starts a node with a disk of this size. Only its own process has that mount, so none is left behind.
-fn add_with_disk(site: &mut Site, id: i32, roles: &str, size: &str, more: &str) {
+fn add_with_disk(site: &mut Site, id: i32, roles: Roles, size: &str, more: &str) {
     site.configure(id, roles, more);
     let (data, format, server) = (site.path(id, "data"), site.format_command(id), site.server_command(id));
     fs::create_dir(&data).unwrap();

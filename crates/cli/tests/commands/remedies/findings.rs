@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use testkit::ports::free_port;
+
 use super::site::{BROKER, COMBINED, CONTROLLER, Site, run, shell, succeeds};
-use crate::free_port;
 
 /// The lines for a broker that replicates over a listener of its own, at which users log in.
 fn with_logins(site: &Site, id: i32, port: u16, user: &str, password: &str) -> String {

@@ -1,7 +1,8 @@
 //! Brokers that join and leave, their addresses, and their racks.
 
+use testkit::ports::free_port;
+
 use super::site::{BROKER, COMBINED, Site};
-use crate::free_port;
 
 #[test]
 fn a_new_broker_gets_partitions_and_a_drained_one_is_removed() {

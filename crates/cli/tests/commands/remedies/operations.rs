@@ -8,9 +8,9 @@ use std::{
 };
 
 use serde_json::json;
+use testkit::ports::free_port;
 
 use super::site::{BROKER, COMBINED, Site};
-use crate::free_port;
 
 #[test]
 fn the_config_that_prevents_creating_the_offsets_topic_is_named() {

@@ -3,9 +3,10 @@
 use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
 
 use serde_json::{Value, json};
+use testkit::ports::free_port;
 
 use super::site::{COMBINED, Site, succeeds};
-use crate::{console::Console, free_port, metrics::scrape};
+use crate::{console::Console, metrics::scrape};
 
 const DAMAGED: &str = "records_damaged";
 const RECORDS: &str = "a\nb\nc\nd\n";

@@ -12,20 +12,22 @@ use std::{
 
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::{
+    cluster::{Cluster, Quorum, Roles, node_home},
+    node::CLUSTER_ID,
+    ports::free_port,
+    process::Signal,
+    wait::eventually_or,
+};
 
-use crate::{MILENA, free_port};
+use crate::{MILENA, product};
 
-pub(crate) const COMBINED: &str = "broker,controller";
-pub(crate) const BROKER: &str = "broker";
-pub(crate) const CONTROLLER: &str = "controller";
-
-const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
-const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const COMBINED: Roles = Roles::Combined;
+pub(crate) const BROKER: Roles = Roles::Broker;
+pub(crate) const CONTROLLER: Roles = Roles::Controller;
 
 /// Short timers, and small internal topics on one broker.
 const SETTINGS: &str = "\
-controller.listener.names=CONTROLLER
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
 broker.session.timeout.ms=4000
 broker.heartbeat.interval.ms=500
 group.initial.rebalance.delay.ms=0
@@ -40,50 +42,29 @@ transaction.state.log.min.isr=1
 
 /// The nodes of a cluster. They are killed with the test.
 pub(crate) struct Site {
+    cluster: Cluster,
     home: TempDir,
-    /// The ports for clients and for controllers, by id.
-    ports: BTreeMap<i32, [u16; 2]>,
-    /// The line that names the controllers.
-    quorum: String,
-    running: BTreeMap<i32, Child>,
     /// The broker that commands ask first.
     entry: i32,
     /// More options for `cluster describe` and `cluster wait`.
     pub(crate) options: &'static str,
 }
 
-impl Drop for Site {
-    fn drop(&mut self) {
-        for process in self.running.values_mut() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-        if std::thread::panicking() {
-            for id in self.ports.keys().filter(|id| self.path(**id, "log").exists()) {
-                let log = self.log(*id);
-                log.lines().skip(log.lines().count().saturating_sub(15)).for_each(|line| println!("{id}: {line}"));
-            }
-        }
-    }
-}
-
 impl Site {
     /// A cluster whose files name these voters. It has no nodes yet.
     pub(crate) fn new(voters: &[i32]) -> Self {
-        let ports = (1..=6).map(|id| (id, [free_port(), free_port()])).collect();
-        let (home, running) = (tempfile::tempdir().unwrap(), BTreeMap::new());
-        let mut site = Self { home, ports, quorum: String::new(), running, entry: 1, options: "" };
-        let voters = voters.iter().map(|id| format!("{id}@{}", site.controller_address(*id)));
-        site.quorum = format!("controller.quorum.voters={}", voters.collect::<Vec<_>>().join(","));
-        site
+        Self::with_quorum(Quorum::Static, voters, 1)
     }
 
     /// A cluster whose metadata log names the voters, and whose first broker is `entry`.
     pub(crate) fn dynamic(voters: &[i32], entry: i32) -> Self {
-        let mut site = Self::new(voters);
-        let addresses = voters.iter().map(|id| site.controller_address(*id)).collect::<Vec<_>>();
-        (site.quorum, site.entry) = (format!("controller.quorum.bootstrap.servers={}", addresses.join(",")), entry);
-        site
+        Self::with_quorum(Quorum::Dynamic, voters, entry)
+    }
+
+    fn with_quorum(quorum: Quorum, voters: &[i32], entry: i32) -> Self {
+        let home = tempfile::tempdir().unwrap();
+        let builder = Cluster::builder(product(), home.path()).size(6).voters(quorum, voters);
+        Self { cluster: builder.properties(SETTINGS).build().unwrap(), home, entry, options: "" }
     }
 
     /// A cluster that runs: its voters, which are brokers too, and other brokers.
@@ -96,49 +77,40 @@ impl Site {
     }
 
     pub(crate) fn address(&self, id: i32) -> String {
-        format!("127.0.0.1:{}", self.ports[&id][0])
+        self.cluster.node(id).address()
     }
 
     pub(crate) fn controller_address(&self, id: i32) -> String {
-        format!("127.0.0.1:{}", self.ports[&id][1])
+        self.cluster.node(id).controller_address()
     }
 
     /// Gives the controller of a node another port, from its next [configuration](Self::configure) on.
     pub(crate) fn move_controller(&mut self, id: i32) {
-        self.ports.get_mut(&id).unwrap()[1] = free_port();
+        self.cluster.node_mut(id).move_controller();
     }
 
-    /// A file of a node: `server.properties`, `log`, `metadata`, or the log directory `data`.
+    /// A file of a node: `server.properties`, `node.log`, `metadata`, or the log directory `data`.
     pub(crate) fn path(&self, id: i32, name: &str) -> PathBuf {
-        self.home.path().join(format!("node-{id}")).join(name)
+        node_home(self.home.path(), id).join(name)
     }
 
     pub(crate) fn log(&self, id: i32) -> String {
-        fs::read_to_string(self.path(id, "log")).unwrap()
+        self.cluster.node(id).read_log()
     }
 
     pub(crate) fn pid(&self, id: i32) -> String {
-        self.running[&id].id().to_string()
+        self.cluster.node(id).pid().unwrap().to_string()
     }
 
     /// Writes the file of a node. The lines of `more` replace others.
-    pub(crate) fn configure(&self, id: i32, roles: &str, more: &str) {
-        let clients = roles.contains(BROKER).then(|| format!("PLAINTEXT://{}", self.address(id)));
-        let controllers = roles.contains(CONTROLLER).then(|| format!("CONTROLLER://{}", self.controller_address(id)));
-        let listeners = clients.into_iter().chain(controllers).collect::<Vec<_>>().join(",");
-        let [data, metadata] = ["data", "metadata"].map(|name| self.path(id, name).display().to_string());
-        let text = format!(
-            "{SETTINGS}{}\nnode.id={id}\nprocess.roles={roles}\nlisteners={listeners}\nlog.dirs={data}\n\
-             metadata.log.dir={metadata}\n{more}\n",
-            self.quorum
-        );
-        fs::create_dir_all(self.path(id, "")).unwrap();
-        fs::write(self.path(id, "server.properties"), text).unwrap();
+    pub(crate) fn configure(&self, id: i32, roles: Roles, more: &str) {
+        let metadata = self.path(id, "metadata");
+        self.cluster.configure(id, roles, &format!("metadata.log.dir={}\n{more}", metadata.display())).unwrap();
     }
 
     /// The command that formats a node.
     pub(crate) fn format_command(&self, id: i32) -> String {
-        format!("milena format -t {CLUSTER} -c {}", self.path(id, "server.properties").display())
+        format!("milena format -t {CLUSTER_ID} -c {}", self.path(id, "server.properties").display())
     }
 
     /// The command that runs a node.
@@ -151,34 +123,26 @@ impl Site {
     }
 
     /// Configures, formats and starts a node.
-    pub(crate) fn add(&mut self, id: i32, roles: &str, more: &str) {
+    pub(crate) fn add(&mut self, id: i32, roles: Roles, more: &str) {
         self.configure(id, roles, more);
         self.format(id, "");
         self.start(id);
     }
 
     pub(crate) fn start(&mut self, id: i32) {
-        self.start_by(id, &self.server_command(id));
+        self.cluster.node_mut(id).launch().unwrap();
     }
 
     pub(crate) fn start_by(&mut self, id: i32, line: &str) {
-        let log = File::options().create(true).append(true).open(self.path(id, "log")).unwrap();
-        let process = shell(&format!("exec {line}")).stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        assert!(self.running.insert(id, process).is_none(), "node {id} is running");
-    }
-
-    /// Sends a signal to a node, and waits until it has ended.
-    fn end(&mut self, id: i32, signal: &str) {
-        succeeds(&format!("kill -{signal} {}", self.pid(id)), "");
-        self.running.remove(&id).unwrap().wait().unwrap();
+        self.cluster.node_mut(id).launch_with(&mut shell(&format!("exec {line}"))).unwrap();
     }
 
     pub(crate) fn stop(&mut self, id: i32) {
-        self.end(id, "TERM");
+        self.cluster.node_mut(id).end(Signal::TERM).unwrap();
     }
 
     pub(crate) fn kill(&mut self, id: i32) {
-        self.end(id, "KILL");
+        self.cluster.node_mut(id).end(Signal::KILL).unwrap();
     }
 
     pub(crate) fn restart(&mut self, id: i32) {
@@ -221,15 +185,8 @@ impl Site {
 
     /// Repeats an attempt until it has a result.
     #[track_caller]
-    pub(crate) fn until<T>(&self, mut attempt: impl FnMut() -> Option<T>) -> T {
-        let began = Instant::now();
-        loop {
-            if let Some(result) = attempt() {
-                return result;
-            }
-            assert!(began.elapsed() < PATIENCE, "it does not happen:\n{}", self.describe_text());
-            sleep(Duration::from_millis(250));
-        }
+    pub(crate) fn until<T>(&self, attempt: impl FnMut() -> Option<T>) -> T {
+        eventually_or(|| self.describe_text(), attempt)
     }
 
     #[track_caller]

@@ -5,11 +5,11 @@ use std::{
     net::TcpStream,
 };
 
-use super::{COMBINED, Site, Web, free_port};
+use testkit::ports::free_port;
 
-#[path = "memory/inputs.rs"]
+use super::{COMBINED, Site, Web};
+
 mod inputs;
-#[path = "memory/routes.rs"]
 mod routes;
 
 /// The node aborts beyond this much allocated memory.

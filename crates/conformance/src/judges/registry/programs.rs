@@ -8,13 +8,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use testkit::{cache, process};
 
 use super::{LIMIT, sources};
-use crate::{
-    cache,
-    dependencies::{REGISTRY_GO, REGISTRY_JAVA, REGISTRY_NODE, REGISTRY_PYTHON},
-    process,
-};
+use crate::dependencies::{REGISTRY_GO, REGISTRY_JAVA, REGISTRY_NODE, REGISTRY_PYTHON};
 
 fn run(command: &mut Command) -> Result<String> {
     let name = command.get_program().display().to_string();

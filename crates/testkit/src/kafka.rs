@@ -4,8 +4,6 @@
 //! name. Kafka's poms leave out the logging backend, so we name it as well. One class path serves the broker, the
 //! command-line programs and the Java client.
 
-pub mod cli;
-
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::{cache, dependencies, process};
+use crate::{cache, maven, process};
 
 /// The release that we compare Milena with.
 pub const VERSION: &str = "4.3.1";
@@ -21,11 +19,10 @@ pub const VERSION: &str = "4.3.1";
 pub const BEFORE_4: &str = "3.9.2";
 
 /// For JVMs that exit before the optimizing compiler or a concurrent collector would pay off.
-pub(crate) const SHORT_LIVED_JVM: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+pub const SHORT_LIVED_JVM: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 const SCALA: &str = "2.13";
-pub(crate) const LOG4J: &str = "2.25.4";
-pub(crate) const DEPENDENCY_PLUGIN: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1";
+pub const LOG4J: &str = "2.25.4";
 
 /// The configuration of Kafka's logging; the level is a system property.
 const LOGGING: &str = "\
@@ -92,7 +89,7 @@ impl Kafka {
     /// What this machine lacks to run Kafka; `None` if nothing.
     #[must_use]
     pub fn missing() -> Option<&'static str> {
-        match (process::there_is("java", &["-version"]), process::there_is("mvn", &["-v"])) {
+        match (process::succeeds("java", &["-version"]), process::succeeds("mvn", &["-v"])) {
             (true, true) => None,
             (false, _) => Some("Java (java)"),
             (true, false) => Some("Maven (mvn)"),
@@ -154,11 +151,7 @@ impl Kafka {
         let folder = cache::folder(name, &recipe, |folder| {
             fs::write(folder.join("pom.xml"), &pom)?;
             fs::write(folder.join(file), logging)?;
-            dependencies::maven(
-                folder,
-                "build-classpath",
-                &["-Dmdep.outputFile=classpath.txt", "-Dmdep.includeScope=runtime"],
-            )
+            maven::run(folder, "build-classpath", &["-Dmdep.outputFile=classpath.txt", "-Dmdep.includeScope=runtime"])
         })?;
         let class_path = fs::read_to_string(folder.join("classpath.txt"))?.trim().to_owned();
         if let Some(gone) = class_path.split(':').find(|jar| !Path::new(jar).exists()) {
@@ -170,7 +163,8 @@ impl Kafka {
     }
 
     /// Trades the throughput of its brokers for a cheaper start, so it is not for benchmarks.
-    pub(crate) fn short_lived(self) -> Kafka {
+    #[must_use]
+    pub fn short_lived(self) -> Kafka {
         Kafka { broker_options: &SHORT_LIVED_JVM, ..self }
     }
 

@@ -11,91 +11,64 @@ use std::{
 use protocol::records::{Compression, CompressionType, legacy::Crc32};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::{
+    cluster::{Cluster, Quorum, Roles, node_home},
+    dev::Dev,
+    node::Product,
+    ports::free_address,
+    process::Process,
+    wait::{eventually, eventually_or},
+};
 
-#[path = "commands/access.rs"]
 mod access;
-#[path = "commands/balance.rs"]
 mod balance;
-#[path = "../../protocol/src/records/legacy/build.rs"]
+#[path = "../../../protocol/src/records/legacy/build.rs"]
 mod build;
-#[path = "commands/certificates.rs"]
 mod certificates;
-#[path = "commands/console.rs"]
 mod console;
-#[path = "commands/consume.rs"]
 mod consume;
-#[path = "commands/containers.rs"]
 mod containers;
-#[path = "commands/dev.rs"]
 mod dev;
-#[path = "commands/doubts.rs"]
 mod doubts;
-#[path = "commands/groups.rs"]
 mod groups;
-#[path = "commands/habits.rs"]
 mod habits;
-#[path = "commands/hanging.rs"]
 mod hanging;
-#[path = "commands/hints.rs"]
 mod hints;
-#[path = "commands/lists.rs"]
 mod lists;
-#[path = "commands/logs.rs"]
 mod logs;
-#[path = "commands/many.rs"]
 mod many;
-#[path = "commands/metrics.rs"]
 mod metrics;
-#[path = "commands/names.rs"]
 mod names;
-#[path = "commands/nodes.rs"]
 mod nodes;
-#[path = "commands/operating.rs"]
 mod operating;
-#[path = "commands/produce.rs"]
 mod produce;
-#[path = "commands/profiles.rs"]
 mod profiles;
-#[path = "commands/quotas.rs"]
 mod quotas;
-#[path = "commands/records.rs"]
 mod records;
-#[path = "commands/remedies.rs"]
 mod remedies;
-#[path = "commands/restarts.rs"]
 mod restarts;
-#[path = "commands/retention.rs"]
 mod retention;
-#[path = "commands/schemas.rs"]
 mod schemas;
-#[path = "commands/secure.rs"]
 mod secure;
-#[path = "commands/settings.rs"]
 mod settings;
-#[path = "commands/share_groups.rs"]
 mod share_groups;
-#[path = "commands/start.rs"]
 mod start;
-#[path = "commands/store_failures.rs"]
 mod store_failures;
-#[path = "commands/tiers.rs"]
 mod tiers;
-#[path = "commands/transactions.rs"]
 mod transactions;
-#[path = "commands/unknowns.rs"]
 mod unknowns;
-#[path = "commands/warnings.rs"]
 mod warnings;
 
 const MILENA: &str = env!("CARGO_BIN_EXE_milena");
 
-/// A port that no other test or process takes, even while nothing listens on it.
-fn free_port() -> u16 {
-    test_ports::reserve(1).unwrap()
+fn product() -> Product {
+    Product::Milena(MILENA.into())
 }
 
-fn free_address() -> String {
-    format!("127.0.0.1:{}", free_port())
+/// Starts a process that ends with the test.
+#[track_caller]
+fn spawn(command: &mut Command) -> Process {
+    Process::spawn(command).unwrap()
 }
 
 /// Sends a signal such as `-TERM`. Uses the shell's builtin, because minimal systems have no `kill` program.
@@ -106,16 +79,9 @@ fn send_signal(signal: &str, pids: impl Display) {
 
 /// A node for one test; it is deleted with the test.
 struct Node {
-    process: Child,
+    process: Process,
     address: String,
     data: TempDir,
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 impl Node {
@@ -128,20 +94,24 @@ impl Node {
     }
 
     fn start_with(data: TempDir, options: &[&OsStr]) -> Self {
-        let mut process = Command::new(MILENA)
-            .args(["dev", "--port", "0", "--data-dir"])
-            .arg(data.path())
-            .args(options)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let banner = BufReader::new(process.stdout.take().unwrap());
-        let address = banner.lines().find_map(|line| {
-            let line = line.unwrap();
-            let mut words = line.split_whitespace();
-            (words.next() == Some("Kafka")).then(|| words.next().unwrap().to_owned())
-        });
-        Self { process, address: address.expect("the banner says where Kafka is"), data }
+        let dev = Dev::start(Dev::command(MILENA, data.path()).args(options)).unwrap();
+        Self { process: dev.process, address: dev.bootstrap_servers, data }
+    }
+
+    /// Starts `milena server` as the only voter. `properties` gets the addresses for clients and for the controller.
+    fn serve(data: TempDir, options: &[&str], properties: impl FnOnce(&str, &str) -> String) -> Self {
+        let cluster = Cluster::builder(product(), data.path()).voters(Quorum::Dynamic, &[1]).build().unwrap();
+        let (server, address) = (cluster.node(1), cluster.node(1).address());
+        cluster.configure(1, Roles::Combined, &properties(&address, &server.controller_address())).unwrap();
+        server.format(&["--standalone"]).unwrap();
+        let process = server.spawn(server.command().unwrap().args(options).env_remove("MILENA_LOG")).unwrap();
+        eventually_or(|| server.read_log(), || server.read_log().lines().any(is_start_event).then_some(()));
+        Self { process, address, data }
+    }
+
+    /// The log of a node from [`Node::serve`].
+    fn log(&self) -> PathBuf {
+        node_home(self.data.path(), 1).join("node.log")
     }
 
     fn run(&self, args: &[&str], input: &str) -> Output {
@@ -170,7 +140,9 @@ impl Node {
     }
 
     fn json(&self, args: &[&str]) -> Value {
-        serde_json::from_str(&self.ok(&[args, &["--output", "json"]].concat())).unwrap()
+        // On a busy machine, a health check would report what it did not get in time as unknown.
+        let timeout = if args.contains(&"--timeout") { &[][..] } else { &["--timeout", "2m"] };
+        serde_json::from_str(&self.ok(&[args, timeout, &["--output", "json"]].concat())).unwrap()
     }
 
     /// The exit code and the error message of a command, which must fail.
@@ -184,6 +156,11 @@ impl Node {
     fn segment(&self, partition: &str, kind: &str) -> PathBuf {
         self.data.path().join(partition).join(format!("{:020}.{kind}", 0))
     }
+}
+
+/// Whether a line of a text or JSON log reports that the node has started.
+fn is_start_event(line: &str) -> bool {
+    line.contains(" INFO started ") || line.contains(r#""message":"started""#)
 }
 
 #[test]
@@ -376,7 +353,7 @@ fn the_name_that_was_meant_is_given_for_a_misspelt_config() {
         // The config of a plugin can be unset, as soon as the broker knows of it.
         node.ok(&["config", "alter", "broker", broker, "--set", "my.plugin.size=1"]);
         let unset = ["config", "alter", "broker", broker, "--unset", "my.plugin.size"];
-        console::eventually(|| node.run(&unset, "").status.success().then_some(()));
+        eventually(|| node.run(&unset, "").status.success().then_some(()));
     }
     let (code, text) = node.fails(&["config", "describe", "broker", "localhost"]);
     assert!(code == 2 && text.contains("not a broker ID"), "{text}");

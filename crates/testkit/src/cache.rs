@@ -24,7 +24,10 @@ pub fn root() -> Result<PathBuf> {
 }
 
 /// Waits until no other process or thread holds the lock `name`. Dropping the file releases it.
-pub(crate) fn lock(name: &str) -> Result<File> {
+///
+/// # Errors
+/// The cache cannot be written.
+pub fn lock(name: &str) -> Result<File> {
     let path = root()?.join(format!("{name}.lock"));
     let locked =
         fs::create_dir_all(root()?).and_then(|()| File::create(&path)).and_then(|file| file.lock().map(|()| file));

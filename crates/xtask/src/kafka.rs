@@ -1,22 +1,27 @@
 //! `cargo xtask kafka`: Apache Kafka from the command line.
 
-use std::fs;
-use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::{
+    fs,
+    os::unix::process::CommandExt,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
-
-use super::{Kafka, PROGRAMS, VERSION};
-use crate::{node, process};
+use testkit::{
+    cache,
+    kafka::{Kafka, PROGRAMS, VERSION},
+    node,
+    process::{self, Signal},
+};
 
 /// Run Apache Kafka 4.3.1: download it, start nodes and run its programs
 ///
 /// Needs Java 17 and Maven. Keeps everything in `$XDG_CACHE_HOME/milena/kafka-4.3.1` (or `~/.cache/…`), and nothing in
 /// the repository.
 #[derive(Debug, Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// Download Apache Kafka from Maven Central (the other commands do this when necessary)
     Fetch,
     /// Start a node, broker and controller in one, in the background, and wait until it is ready
@@ -62,7 +67,7 @@ impl Action {
     ///
     /// # Errors
     /// Fails if the command cannot run.
-    pub fn run(self) -> Result<u8> {
+    pub(crate) fn run(self) -> Result<u8> {
         if let Some(missing) = Kafka::missing() {
             bail!("Apache Kafka needs {missing}, which is not installed");
         }
@@ -81,7 +86,7 @@ impl Action {
 }
 
 fn nodes() -> Result<PathBuf> {
-    Ok(crate::cache::root()?.join("kafka-nodes"))
+    Ok(cache::root()?.join("kafka-nodes"))
 }
 
 fn home(port: u16) -> Result<PathBuf> {
@@ -118,7 +123,7 @@ fn start(port: u16, clean: bool, set: &[String]) -> Result<()> {
 fn stop(home: &Path, clean: bool) -> Result<()> {
     match running(home) {
         Some(pid) => {
-            process::send_term(pid)?;
+            process::send(pid, Signal::TERM)?;
             let begin = Instant::now();
             while running(home).is_some() {
                 if begin.elapsed() > Duration::from_secs(60) {

@@ -24,6 +24,31 @@ const PORTS: Range<u16> = 20_000..32_000;
 /// Each block costs a file descriptor, so even the whole range stays well under an open file limit of 1,024.
 const BLOCK_SIZE: u16 = 50;
 
+pub const LOOPBACK: &str = "127.0.0.1";
+
+/// [Reserves](reserve) one port.
+///
+/// # Panics
+/// If no port is free.
+#[must_use]
+pub fn free_port() -> u16 {
+    reserve(1).expect("a free port")
+}
+
+/// A loopback address with a [`free_port`].
+#[must_use]
+pub fn free_address() -> String {
+    format!("{LOOPBACK}:{}", free_port())
+}
+
+/// Reserves ports for a program that picks its own, and returns them as `LOW-HIGH`, both inclusive.
+///
+/// # Errors
+/// As for [`reserve`].
+pub fn reserve_range(count: u16) -> io::Result<String> {
+    reserve(count).map(|low| format!("{low}-{}", low + count - 1))
+}
+
 /// Returns the first of `count` consecutive free TCP ports. No other caller, in any process, gets one of them until
 /// this process exits.
 ///

@@ -1,17 +1,57 @@
-//! Runs other people's programs with a time limit, collects their output, and leaves none of them running.
+//! Runs programs with a time limit, collects their output, and leaves none of them running.
 
 use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::ops::{Deref, DerefMut};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+pub use rustix::process::Signal;
+use rustix::process::{Pid, kill_process};
 
 /// How often we check whether a process has ended.
 const POLL: Duration = Duration::from_millis(10);
+
+/// A child process that is killed when dropped.
+#[derive(Debug)]
+pub struct Process(Child);
+
+impl Process {
+    /// # Errors
+    /// The program cannot be started.
+    pub fn spawn(command: &mut Command) -> Result<Self> {
+        command.spawn().map(Self).with_context(|| format!("starting {}", command.get_program().display()))
+    }
+
+    /// Has no effect if the process has exited.
+    pub fn signal(&self, signal: Signal) {
+        let _ = kill_process(Pid::from_child(&self.0), signal);
+    }
+}
+
+impl Deref for Process {
+    type Target = Child;
+
+    fn deref(&self) -> &Child {
+        &self.0
+    }
+}
+
+impl DerefMut for Process {
+    fn deref_mut(&mut self) -> &mut Child {
+        &mut self.0
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
 
 /// The result of a program that has ended.
 #[derive(Debug)]
@@ -116,7 +156,7 @@ pub fn wait(child: &mut Child, limit: Duration) -> Result<Option<ExitStatus>> {
 /// # Errors
 /// After `limit`, kills the process and fails.
 pub fn terminate(child: &mut Child, limit: Duration) -> Result<ExitStatus> {
-    send_term(child.id())?;
+    send(child.id(), Signal::TERM)?;
     match wait(child, limit)? {
         Some(status) => Ok(status),
         None => {
@@ -125,14 +165,6 @@ pub fn terminate(child: &mut Child, limit: Duration) -> Result<ExitStatus> {
             bail!("still running {} s after SIGTERM, killed", limit.as_secs())
         }
     }
-}
-
-/// Sends SIGTERM to the process with this id, which may have ended already.
-///
-/// # Errors
-/// Fails if `pid` is not a process id.
-pub fn send_term(pid: u32) -> Result<()> {
-    send(pid, Signal::TERM)
 }
 
 /// Sends a signal to the process with this id, which may have ended already.
@@ -149,7 +181,7 @@ pub fn send(pid: u32, signal: Signal) -> Result<()> {
 #[derive(Debug)]
 pub struct Background {
     name: String,
-    child: Child,
+    child: Process,
     seen: Arc<(Mutex<Vec<String>>, Condvar)>,
 }
 
@@ -160,12 +192,7 @@ impl Background {
     /// Fails if the program cannot start.
     pub fn start(command: &mut Command) -> Result<Background> {
         let name = command.get_program().to_string_lossy().into_owned();
-        let mut child = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .with_context(|| format!("starting {name}"))?;
+        let mut child = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()))?;
         let seen = Arc::new((Mutex::new(Vec::new()), Condvar::new()));
         gather(child.stdout.take().context("no standard output")?, Arc::clone(&seen));
         gather(child.stderr.take().context("no standard error")?, Arc::clone(&seen));
@@ -230,13 +257,6 @@ impl Background {
     }
 }
 
-impl Drop for Background {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 fn gather(stream: impl Read + Send + 'static, seen: Arc<(Mutex<Vec<String>>, Condvar)>) {
     thread::spawn(move || {
         let mut reader = BufReader::new(stream);
@@ -250,24 +270,9 @@ fn gather(stream: impl Read + Send + 'static, seen: Arc<(Mutex<Vec<String>>, Con
     });
 }
 
-/// Calls `found` until it returns something.
-///
-/// # Errors
-/// Fails after `limit`.
-pub fn until<T>(what: &str, limit: Duration, mut found: impl FnMut() -> Option<T>) -> Result<T> {
-    let begin = Instant::now();
-    loop {
-        if let Some(value) = found() {
-            return Ok(value);
-        }
-        ensure!(begin.elapsed() < limit, "{what}: not after {} s", limit.as_secs());
-        thread::sleep((begin.elapsed() / 100).max(POLL));
-    }
-}
-
-/// Whether the program exists, which we test with `program --version` or other `args`.
+/// Whether a program is installed, and succeeds with these arguments.
 #[must_use]
-pub fn there_is(program: &str, args: &[&str]) -> bool {
+pub fn succeeds(program: &str, args: &[&str]) -> bool {
     Command::new(program)
         .args(args)
         .stdin(Stdio::null())

@@ -1,10 +1,8 @@
-//! A node under test: we can start it, wait until it is ready, stop it, kill it and start it again.
-//!
-//! Milena and Apache Kafka are two ways to start a node. A client sees only an address.
+//! Starts, stops and kills one node of Milena or Apache Kafka.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -13,7 +11,15 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::certificates::Tls;
 use crate::kafka::Kafka;
 use crate::logins::{self, Login};
-use crate::{process, wire};
+use crate::ports::{self, LOOPBACK};
+use crate::process::{self, Process, Signal};
+use crate::wire;
+
+/// The ID of every cluster that [`Node::format`] creates.
+pub const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
+
+/// How much of its log a node prints when a test fails.
+const FAILURE_LOG_LINES: usize = 15;
 
 /// Time limit for a start or a stop. It is generous, because machines differ and we measure nothing here.
 const START_STOP_TIMEOUT: Duration = Duration::from_secs(300);
@@ -38,13 +44,14 @@ impl Product {
     }
 }
 
-/// A node with its own directory and port. We kill it when we drop this.
+/// A node with its own directory and ports. It is killed when dropped.
 #[derive(Debug)]
 pub struct Node {
     product: Product,
     home: PathBuf,
     host: String,
     port: u16,
+    controller_port: u16,
     /// Words before the command that starts Milena, for example to run it in another network.
     prefix: Vec<String>,
     /// The address for clients, if it differs from the node's own address.
@@ -57,7 +64,7 @@ pub struct Node {
     jaas: Option<PathBuf>,
     /// Additional environment variables for Milena.
     environment: Vec<(&'static str, String)>,
-    child: Option<Child>,
+    child: Option<Process>,
 }
 
 impl Node {
@@ -75,7 +82,7 @@ impl Node {
     /// Fails like [`Node::new`].
     pub fn with_properties(product: Product, home: &Path, properties: &[String]) -> Result<Node> {
         fs::create_dir_all(home)?;
-        let port = free_port()?;
+        let port = ports::reserve(2)?;
         if let Product::Kafka(kafka) = &product {
             kafka.format(home, port, properties)?;
         }
@@ -92,16 +99,16 @@ impl Node {
         Ok(node)
     }
 
-    /// A node that will live in `home`, which must have a `server.properties` and a formatted log directory.
+    /// A node whose `server.properties` the caller writes to `home`. Its controller has the port after `port`.
     #[must_use]
     pub fn configured(product: Product, home: &Path, port: u16) -> Node {
-        let (host, prefix) = ("127.0.0.1".to_owned(), Vec::new());
         Node {
             product,
             home: home.to_owned(),
-            host,
+            host: LOOPBACK.to_owned(),
             port,
-            prefix,
+            controller_port: port + 1,
+            prefix: Vec::new(),
             advertised: None,
             login: None,
             tls: None,
@@ -111,10 +118,16 @@ impl Node {
         }
     }
 
-    /// The same node at another address, where `prefix` begins the command that starts Milena.
     #[must_use]
-    pub fn at(mut self, host: String, prefix: Vec<String>) -> Node {
-        (self.host, self.prefix) = (host, prefix);
+    pub(crate) fn on_host(mut self, host: String) -> Node {
+        self.host = host;
+        self
+    }
+
+    /// The same node, where `prefix` begins the command that starts Milena.
+    #[must_use]
+    pub fn with_prefix(mut self, prefix: Vec<String>) -> Node {
+        self.prefix = prefix;
         self
     }
 
@@ -160,6 +173,28 @@ impl Node {
         format!("{}:{}", self.host, self.port)
     }
 
+    #[must_use]
+    pub fn controller_address(&self) -> String {
+        format!("{}:{}", self.host, self.controller_port)
+    }
+
+    /// Gives the controller another port. This does not change the node's `server.properties`.
+    pub fn move_controller(&mut self) {
+        self.controller_port = ports::free_port();
+    }
+
+    /// The directory of its files.
+    #[must_use]
+    pub fn home(&self) -> &Path {
+        &self.home
+    }
+
+    /// Its `server.properties`.
+    #[must_use]
+    pub fn config(&self) -> PathBuf {
+        self.home.join("server.properties")
+    }
+
     /// How to encrypt connections to the node, if that is necessary.
     #[must_use]
     pub fn tls(&self) -> Option<&Tls> {
@@ -181,7 +216,33 @@ impl Node {
     /// The process id, if the node is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
-        self.child.as_ref().map(Child::id)
+        self.child.as_ref().map(|child| child.id())
+    }
+
+    /// Everything in its [log](Self::log) so far.
+    #[must_use]
+    pub fn read_log(&self) -> String {
+        read_lossy(&self.log())
+    }
+
+    /// The command that formats its log directories.
+    #[must_use]
+    pub fn format_command(&self) -> Command {
+        let mut command = match &self.product {
+            Product::Milena(binary) => Command::new(binary),
+            Product::Kafka(kafka) => kafka.program("storage"),
+        };
+        command.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(self.config());
+        command
+    }
+
+    /// Formats its log directories, with more options for the formatter.
+    ///
+    /// # Errors
+    /// The formatter fails.
+    pub fn format(&self, options: &[&str]) -> Result<()> {
+        let output = process::run(self.format_command().args(options), "", START_STOP_TIMEOUT)?;
+        output.success().map(drop).with_context(|| format!("formatting {}", self.home.display()))
     }
 
     /// Starts the node and waits until it responds; returns how long that took.
@@ -191,10 +252,18 @@ impl Node {
     pub fn start(&mut self) -> Result<Duration> {
         let begin = Instant::now();
         self.launch()?;
+        self.wait_ready()?;
+        Ok(begin.elapsed())
+    }
+
+    /// Waits until the node lists a broker in its metadata.
+    ///
+    /// # Errors
+    /// As for [`Node::start`].
+    pub fn wait_ready(&mut self) -> Result<()> {
         let (log, address) = (self.log(), self.address());
         let child = self.child.as_mut().context("the node is not running")?;
-        wait_ready(&address, self.login, self.tls.as_ref(), child, &log)?;
-        Ok(begin.elapsed())
+        wait_ready(&address, self.login, self.tls.as_ref(), child, &log)
     }
 
     /// Starts the node without waiting until it responds.
@@ -202,50 +271,66 @@ impl Node {
     /// # Errors
     /// Fails if it is running already, or if there is no such program.
     pub fn launch(&mut self) -> Result<()> {
+        self.launch_with(&mut self.command()?)
+    }
+
+    /// Like [`Node::launch`], with a modified [command](Self::command) or a wrapper that executes it.
+    ///
+    /// # Errors
+    /// As for [`Node::launch`].
+    pub fn launch_with(&mut self, command: &mut Command) -> Result<()> {
         ensure!(self.child.is_none(), "the node is already running");
-        let log = self.log();
-        let child = match &self.product {
-            Product::Kafka(kafka) => {
-                let mut java = kafka.node(&self.home, &log)?;
-                if let Some(options) = self.jaas_option() {
-                    java.env("JAVA_TOOL_OPTIONS", options);
-                } else if self.login.is_some() {
-                    // Not in the file, which Milena uses too: this is about the rights that Apache Kafka wants.
-                    java.args([
-                        "--override",
-                        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-                    ]);
-                    let users = format!("super.users=User:{};User:{}", logins::NODE.user, logins::CLIENT.user);
-                    java.args(["--override", &users]);
-                }
-                java.spawn().context("starting java")?
-            }
-            Product::Milena(binary) => {
-                let log = File::options().create(true).append(true).open(&log)?;
-                let mut words = self.prefix.iter().map(String::as_ref).chain([binary.as_os_str()]);
-                let mut milena = Command::new(words.next().unwrap_or_default());
-                milena.args(words);
-                let config = self.home.join("server.properties");
-                if config.exists() {
-                    milena.arg("server").arg("--config").arg(config);
-                } else {
-                    milena.arg("dev").arg("--data-dir").arg(self.data()).args(["--port", &self.port.to_string()]);
-                    if let Some(address) = &self.advertised {
-                        milena.args(["--advertised", address]);
-                    }
-                }
-                milena
-                    .envs(self.environment.clone())
-                    .envs(self.jaas_option().map(|options| ("KAFKA_OPTS", options)))
-                    .stdin(Stdio::null())
-                    .stdout(log.try_clone()?)
-                    .stderr(log)
-                    .spawn()
-                    .with_context(|| format!("starting {}", binary.display()))?
-            }
-        };
-        self.child = Some(child);
+        self.child = Some(self.spawn(command)?);
         Ok(())
+    }
+
+    /// Like [`Node::launch_with`], but the caller owns the process.
+    ///
+    /// # Errors
+    /// The program cannot be started.
+    pub fn spawn(&self, command: &mut Command) -> Result<Process> {
+        let log = File::options().create(true).append(true).open(self.log())?;
+        Process::spawn(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log))
+    }
+
+    /// The command that runs the node.
+    ///
+    /// # Errors
+    /// An Apache Kafka node has no `server.properties`.
+    pub fn command(&self) -> Result<Command> {
+        match &self.product {
+            Product::Kafka(kafka) => self.kafka_command(kafka),
+            Product::Milena(binary) => Ok(self.milena_command(binary)),
+        }
+    }
+
+    fn kafka_command(&self, kafka: &Kafka) -> Result<Command> {
+        let mut java = kafka.node(&self.home, &self.log())?;
+        if let Some(options) = self.jaas_option() {
+            java.env("JAVA_TOOL_OPTIONS", options);
+        } else if self.login.is_some() {
+            // Not in the file, which Milena uses too: only Apache Kafka needs these permissions.
+            java.args(["--override", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"]);
+            let users = format!("super.users=User:{};User:{}", logins::NODE.user, logins::CLIENT.user);
+            java.args(["--override", &users]);
+        }
+        Ok(java)
+    }
+
+    fn milena_command(&self, binary: &Path) -> Command {
+        let mut words = self.prefix.iter().map(String::as_ref).chain([binary.as_os_str()]);
+        let mut milena = Command::new(words.next().unwrap_or_default());
+        milena.args(words);
+        if self.config().exists() {
+            milena.arg("server").arg("--config").arg(self.config());
+        } else {
+            milena.arg("dev").arg("--data-dir").arg(self.data()).args(["--port", &self.port.to_string()]);
+            if let Some(address) = &self.advertised {
+                milena.args(["--advertised", address]);
+            }
+        }
+        milena.envs(self.environment.clone()).envs(self.jaas_option().map(|options| ("KAFKA_OPTS", options)));
+        milena
     }
 
     /// The option of Java that names the JAAS file.
@@ -283,18 +368,37 @@ impl Node {
     /// Fails if the node has already ended.
     pub fn kill(&mut self) -> Result<()> {
         self.ensure_running()?;
+        self.end(Signal::KILL).map(drop)
+    }
+
+    /// # Errors
+    /// The node was not started.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        self.child.as_ref().map(|child| child.signal(signal)).context("the node is not running")
+    }
+
+    /// Sends a signal, and waits until the node has exited. It may have done so already.
+    ///
+    /// # Errors
+    /// The node was not started, or does not exit.
+    pub fn end(&mut self, signal: Signal) -> Result<ExitStatus> {
         let mut child = self.child.take().context("the node is not running")?;
-        child.kill()?;
-        child.wait()?;
-        Ok(())
+        child.signal(signal);
+        // Polling would delay a restart, which benchmarks measure.
+        if signal == Signal::KILL {
+            return Ok(child.wait()?);
+        }
+        process::wait(&mut child, START_STOP_TIMEOUT)?
+            .with_context(|| format!("it does not exit: {}", tail(&self.log())))
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
+        if thread::panicking() {
+            let log = self.read_log();
+            let name = self.home.file_name().unwrap_or_default().display();
+            last_lines(&log, FAILURE_LOG_LINES).for_each(|line| println!("{name}: {line}"));
         }
     }
 }
@@ -325,21 +429,14 @@ pub fn wait_ready(address: &str, login: Option<Login>, tls: Option<&Tls>, child:
 /// The end of a log, in one line.
 #[must_use]
 pub fn tail(log: &Path) -> String {
-    let text = fs::read(log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(5)..].join(" / ")
+    last_lines(&read_lossy(log), 5).collect::<Vec<_>>().join(" / ")
 }
 
-/// Reserves a port for a node, and the next one for its controller.
-///
-/// # Errors
-/// There is no such pair of ports.
-pub fn free_port() -> Result<u16> {
-    Ok(test_ports::reserve(2)?)
+/// Empty if the file does not exist yet.
+fn read_lossy(log: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned()
 }
 
-/// Reserves ports for a program that picks its own, and returns them as `LOW-HIGH`, both inclusive.
-pub(crate) fn port_range(count: u16) -> Result<String> {
-    let low = test_ports::reserve(count)?;
-    Ok(format!("{low}-{}", low + count - 1))
+fn last_lines(text: &str, count: usize) -> impl Iterator<Item = &str> {
+    text.lines().skip(text.lines().count().saturating_sub(count))
 }
