@@ -1,7 +1,7 @@
 //! The Kafka clients: their versions, how to install them, and how to run them.
 //!
-//! Five of them are programs in their own language in `clients/`. kcat and Apache Kafka's tools are programs already,
-//! so the code that drives them is here.
+//! Five of them are programs in their own language in `suites/clients/`. kcat and Apache Kafka's tools are programs
+//! already, so the code that drives them is here.
 
 mod kcat;
 pub mod matrix;
@@ -31,6 +31,7 @@ use crate::{
     dependencies::{KAFKA, KAFKA_GO, KAFKAJS, KCAT, PYTHON_CLIENTS},
     features::{FEATURES, PROGRAMS, RESTART},
     report::Outcome,
+    suite,
 };
 
 /// Time limit for all features of one client together.
@@ -72,7 +73,7 @@ impl Scene {
         format!("{}{name}", self.prefix)
     }
 
-    /// What a program finds in its environment; `clients/README.md` explains it.
+    /// What a program finds in its environment; `suites/clients/README.md` explains it.
     fn variables(&self) -> Vec<(&'static str, &OsStr)> {
         let mut all: Vec<(&str, &OsStr)> = vec![
             ("BOOTSTRAP", self.bootstrap.as_ref()),
@@ -114,7 +115,7 @@ pub struct Client {
 /// How to run an installed client.
 #[derive(Debug)]
 pub enum Program {
-    /// A program that follows `clients/README.md`: the command line without the phase, and its environment.
+    /// A program that follows `suites/clients/README.md`: the command line without the phase, and its environment.
     Foreign(Vec<String>, Vec<(&'static str, String)>),
     /// kcat, driven by this crate.
     Kcat,
@@ -266,7 +267,7 @@ fn parse(line: &str) -> Option<(&str, Outcome)> {
 
 /// The folder with the clients' programs.
 pub(crate) fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("clients")
+    suite("clients")
 }
 
 fn foreign_program(command: &[&Path], environment: Vec<(&'static str, String)>) -> Program {

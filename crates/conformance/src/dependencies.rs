@@ -17,7 +17,7 @@ use testkit::{
     maven, process,
 };
 
-use crate::{judges, kafka_tests, report::Skip};
+use crate::{judges, kafka_tests, report::Skip, suite};
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(1200);
 
@@ -97,7 +97,7 @@ pub const SQL_PYTHON: Dependency = Dependency::new(
 );
 pub const JDBC: Dependency = Dependency::new("sql-java", Source::Maven("org.postgresql:postgresql:42.7.15"));
 pub const PSQL: Dependency = Dependency::new("psql", Source::Program { package: "postgresql-client" });
-/// The server, which `sql/postgresql.py` starts.
+/// The server, which `suites/sql/postgresql.py` starts.
 pub const POSTGRESQL: Dependency = Dependency::new("postgresql", Source::Debian(&["postgresql"]));
 /// DuckDB has the same version as in [`TABLES_PYTHON`], for the same reason.
 pub const POSTGRES_PYTHON: Dependency = Dependency::new(
@@ -269,7 +269,7 @@ fn go(name: &str, module: &str) -> Result<PathBuf> {
     let mut go = Command::new(require("go", "Go")?);
     let (_lock, binary) = (cache::lock(name)?, cache::root()?.join(name));
     go.args(["build", "-buildvcs=false", "-o"]).arg(&binary).arg(".");
-    run(go.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(module)))?;
+    run(go.current_dir(suite(module)))?;
     Ok(binary)
 }
 

@@ -1,4 +1,4 @@
-//! The rows of the table of clients. `clients/README.md` explains what each feature requires.
+//! The rows of the table of clients. `suites/clients/README.md` explains what each feature requires.
 
 /// All features, in the order of the table.
 pub const FEATURES: &[&str] = &[

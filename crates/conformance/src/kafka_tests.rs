@@ -21,7 +21,10 @@ use jvm::{Seen, Subject};
 use record::{Known, Record};
 use testkit::kafka::{Kafka, VERSION};
 
-use crate::dependencies::{KAFKA, KAFKA_TESTS, KDC};
+use crate::{
+    dependencies::{KAFKA, KAFKA_TESTS, KDC},
+    suite,
+};
 
 /// How many tests a sample has: they take half a minute or so.
 const SAMPLE: usize = 30;
@@ -29,7 +32,7 @@ const SAMPLE: usize = 30;
 /// Run Apache Kafka's own integration tests against Milena
 ///
 /// Builds Milena, and runs the published tests of Apache Kafka 4.3.1 that need brokers. Fails if a test that is listed
-/// as failing passes, or if one fails that is not: crates/conformance/kafka-tests/results.tsv is the list.
+/// as failing passes, or if one fails that is not: crates/conformance/suites/kafka-tests/results.tsv is the list.
 ///
 /// Needs Java 17, Maven and MIT's KDC. A full run takes more than an hour.
 #[derive(Debug, clap::Args)]
@@ -198,7 +201,7 @@ pub(crate) fn install() -> Result<()> {
 }
 
 fn home() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("kafka-tests")
+    suite("kafka-tests")
 }
 
 fn page_path() -> PathBuf {

@@ -5,7 +5,7 @@
 //! installs the clients, starts the node, and restarts it halfway. The node is a [`testkit::node::Node`]:
 //! either Milena or Apache Kafka, because a failure says something about Milena only if Apache Kafka passes.
 //!
-//! Each client prints one line per feature, `feature TAB ok|fail|n/a TAB detail` (`clients/README.md`).
+//! Each client prints one line per feature, `feature TAB ok|fail|n/a TAB detail` (`suites/clients/README.md`).
 //!
 //! All downloads go to one [cache](testkit::cache) outside the repository.
 
@@ -18,3 +18,10 @@ pub mod judges;
 pub mod kafka_tests;
 pub mod recorder;
 pub mod report;
+
+use std::path::{Path, PathBuf};
+
+/// A path in `suites`, which has the programs and data of the checks.
+fn suite(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("suites").join(path)
+}

@@ -1,8 +1,8 @@
 //! Applications in a chain: each reads a topic and writes to the next one exactly once, with a client of its own. Nodes
 //! and applications are killed meanwhile, and nodes restarted.
 //!
-//! `clients/java/Chain.java` feeds the chain and compares its topics. It also says which node coordinates what, so that
-//! the kills hit somebody who matters.
+//! `suites/clients/java/Chain.java` feeds the chain and compares its topics. It also says which node coordinates what,
+//! so that the kills hit somebody who matters.
 
 use std::{
     fmt,

@@ -1,9 +1,9 @@
 //! The fault matrix: files of three real nodes are corrupted, truncated, deleted and restored from backups, and the
 //! cluster must repair itself.
 //!
-//! The cases, clients and checks are in `../../repair/`. That program prints a request whenever it needs a new cluster,
-//! or nodes started or stopped, and this module responds with one line. So no node outlives the scenario, however the
-//! program ends.
+//! The cases, clients and checks are in `suites/repair/`. That program prints a request whenever it needs a new
+//! cluster, or nodes started or stopped, and this module responds with one line. So no node outlives the scenario,
+//! however the program ends.
 
 use std::{
     fs,
@@ -27,6 +27,7 @@ use super::cluster::{Cluster, Entry, Kind, Setup};
 use crate::{
     dependencies::{KAFKA, KAFKA_TIERS, PYTHON_CLIENTS},
     judges::objects::{self, Store},
+    suite,
 };
 
 const LINT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -115,7 +116,7 @@ pub(crate) fn lint() -> Result<String> {
 }
 
 fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("repair")
+    suite("repair")
 }
 
 /// Owns the nodes of the current cluster.

@@ -1,11 +1,11 @@
-//! Does Milena know Kafka's configs as Kafka does? A Java program (`../../configs`) takes their definitions out of
+//! Does Milena know Kafka's configs as Kafka does? A Java program (`suites/configs`) takes their definitions out of
 //! Apache Kafka's jars, and asks a node and `milena server --check`:
 //!
 //! - `definitions`: is every config there, with Kafka's type and default, and none besides?
 //! - `values`: of a few dozen values, does each config take those that Kafka takes?
 //!
-//! Differences that are meant are listed in `configs/differences.tsv`, each with its reason; one that is none any more
-//! is a failure too.
+//! Differences that are meant are listed in `suites/configs/differences.tsv`, each with its reason; one that is none
+//! any more is a failure too.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -17,7 +17,7 @@ use testkit::{
 };
 
 use super::{Verdicts, verdicts};
-use crate::clients;
+use crate::{clients, suite};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -29,7 +29,7 @@ const QUESTIONS: [&str; 2] = ["definitions", "values"];
 /// # Errors
 /// If the program cannot be compiled or does not answer, or no node starts.
 pub fn judge(kafka: &Kafka, milena: &Path, scratch: &Path) -> Result<Verdicts> {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("configs");
+    let sources = suite("configs");
     let home = scratch.join("configs");
     fs::create_dir_all(&home)?;
     let class_path = clients::compile(kafka, &sources, &home.join("classes"))?;

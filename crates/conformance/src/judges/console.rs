@@ -1,4 +1,4 @@
-//! Is the console usable? `clients/console/console.cjs` opens it in Chromium, wide and narrow, light and dark, by
+//! Is the console usable? `suites/console/console.cjs` opens it in Chromium, wide and narrow, light and dark, by
 //! keyboard and without script. axe looks for what keeps people out. `forms.cjs` logs in, and sends each form.
 //!
 //! It also takes the picture for the docs. With `UPDATE=1`, that replaces `docs/images/console.png`.
@@ -10,8 +10,8 @@ use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
 use crate::{
-    clients,
     dependencies::{CHROMIUM, PLAYWRIGHT},
+    suite,
 };
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(1500);
@@ -48,7 +48,7 @@ pub fn judge(milena: &Path, home: &Path) -> Result<Verdicts> {
     let (modules, chromium) = (PLAYWRIGHT.install()?, CHROMIUM.install()?);
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/images");
     let picture = if std::env::var_os("UPDATE").is_some() { &docs } else { home }.join("console.png");
-    let sources = clients::sources().join("console");
+    let sources = suite("console");
     let mut biome = Command::new(modules.join(".bin/biome"));
     biome.args([
         "lint",

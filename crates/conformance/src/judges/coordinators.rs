@@ -1,7 +1,7 @@
 //! Does Apache Kafka load what Milena's coordinators wrote? One record that it refuses, and every group, transaction or
 //! share partition of that log is without a coordinator once the directory is handed back.
 //!
-//! Its own classes replay each log, without a broker (`../../coordinators/Load.java`): those of Milena's coordinator
+//! Its own classes replay each log, without a broker (`suites/coordinators/Load.java`): those of Milena's coordinator
 //! tests, which come by every rule there is, and those that nodes left. Transactions and share groups of the tests must
 //! then be in the same state as in Milena.
 
@@ -10,7 +10,7 @@ use std::{path::Path, process::Command, time::Duration};
 use anyhow::{Result, ensure};
 use testkit::{kafka::Kafka, process};
 
-use crate::clients;
+use crate::{clients, suite};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -19,7 +19,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 /// # Errors
 /// With the first of those that Kafka refuses, or if there are none.
 pub fn judge(kafka: &Kafka, folder: &Path, scratch: &Path) -> Result<String> {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("coordinators");
+    let sources = suite("coordinators");
     let class_path = clients::compile(kafka, &sources, &scratch.join("coordinators"))?;
     let mut java = Command::new("java");
     java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path, "Load"]).arg(folder);

@@ -1,6 +1,6 @@
 //! Do acknowledged records survive a bad disk with `milena.durability=power-loss`? The node runs on a disk that we
 //! mount for it: ext4 and XFS in a file, which an ioctl stops without writing what is still in memory, and the program
-//! `fault-disk`, which can also be full (`clients/python/disks.py`). A producer sends without pause.
+//! `fault-disk`, which can also be full (`suites/clients/python/disks.py`). A producer sends without pause.
 //!
 //! While the ioctl runs, ext4 and XFS report success for some `fdatasync` calls whose data they drop. The check
 //! therefore ignores acknowledgments that arrive after the power cut began.

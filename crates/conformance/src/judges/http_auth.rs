@@ -1,4 +1,4 @@
-//! Authentication and authorization over HTTP, with a real Keycloak. The cases are in `../../identity/http_*.py`.
+//! Authentication and authorization over HTTP, with a real Keycloak. The cases are in `suites/identity/http_*.py`.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -6,7 +6,10 @@ use anyhow::{Context, Result};
 use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
-use crate::dependencies::{HTTP_PYTHON, KAFKA, KEYCLOAK, OPENSSL};
+use crate::{
+    dependencies::{HTTP_PYTHON, KAFKA, KEYCLOAK, OPENSSL},
+    suite,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -28,7 +31,7 @@ const CASES: [&str; 10] = [
 pub fn run(milena: &Path, home: &Path) -> Result<Verdicts> {
     OPENSSL.install()?;
     let (python, keycloak) = (HTTP_PYTHON.install()?, KEYCLOAK.install()?);
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("identity");
+    let sources = suite("identity");
     let mut ruff = Command::new(python.with_file_name("ruff"));
     ruff.args(["check", "--no-cache", "--line-length=120", "."]).current_dir(&sources);
     process::run(&mut ruff, "", TIMEOUT)?.success().context("ruff")?;

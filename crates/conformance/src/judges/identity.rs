@@ -1,5 +1,5 @@
 //! Do Kerberos, OAUTHBEARER and delegation tokens work with real servers and clients, and beside Apache Kafka?
-//! `../../identity/questions.py` asks.
+//! `suites/identity/questions.py` asks.
 
 use std::{
     fs,
@@ -13,7 +13,10 @@ use anyhow::{Context, Result};
 use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
-use crate::dependencies::{KAFKA, KCAT, KDC, OIDC_PROVIDER, OPENSSL, PYTHON_CLIENTS};
+use crate::{
+    dependencies::{KAFKA, KCAT, KDC, OIDC_PROVIDER, OPENSSL, PYTHON_CLIENTS},
+    suite,
+};
 
 const LIMIT: Duration = Duration::from_secs(1800);
 
@@ -54,5 +57,5 @@ fn run(command: &mut Command) -> Result<String> {
 }
 
 fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("identity")
+    suite("identity")
 }

@@ -1,4 +1,4 @@
-//! Cluster mirroring with real sources and clients. The cases are in `../../mirror`.
+//! Cluster mirroring with real sources and clients. The cases are in `suites/mirror`.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -6,7 +6,10 @@ use anyhow::{Context, Result};
 use testkit::{ports::reserve_range, process};
 
 use super::{Verdicts, verdicts};
-use crate::dependencies::{KAFKA_3, KAFKA_STREAMS, OPENSSL, PYTHON_CLIENTS};
+use crate::{
+    dependencies::{KAFKA_3, KAFKA_STREAMS, OPENSSL, PYTHON_CLIENTS},
+    suite,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -22,7 +25,7 @@ const CASES: [&str; 5] = [
 /// A dependency cannot be installed, the linter fails, or the script does not finish.
 pub fn run(milena: &Path, home: &Path) -> Result<Verdicts> {
     OPENSSL.install()?;
-    let (python, root) = (PYTHON_CLIENTS.install()?, Path::new(env!("CARGO_MANIFEST_DIR")));
+    let (python, root) = (PYTHON_CLIENTS.install()?, suite(""));
     let mut ruff = Command::new(python.with_file_name("ruff"));
     ruff.args(["check", "--no-cache", "--line-length=120", "."]).current_dir(root.join("mirror"));
     process::run(&mut ruff, "", TIMEOUT)?.success().context("ruff")?;

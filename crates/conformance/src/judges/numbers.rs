@@ -1,5 +1,5 @@
 //! An idempotent Java producer that sends numbers without pause, with five concurrent requests, whatever happens to the
-//! node; then it reads everything back (`clients/java/OnceInOrder.java`).
+//! node; then it reads everything back (`suites/clients/java/OnceInOrder.java`).
 
 use std::{process::Command, time::Duration};
 

@@ -1,5 +1,5 @@
 //! Compares what PostgreSQL's clients get from a real PostgreSQL and from Milena. The steps are in
-//! `../../sql/clients.py`.
+//! `suites/sql/clients.py`.
 
 use std::{path::Path, process::Command};
 

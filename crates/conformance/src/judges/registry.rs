@@ -1,6 +1,6 @@
 //! Do other people's serializers work with the schema registry? Confluent's clients for four languages and Milena's
 //! commands read each other's records. Then three registries give out ids on Apache Kafka, while one is paused and
-//! one is killed. `../../registry/README.md` describes the programs.
+//! one is killed. `suites/registry/README.md` describes the programs.
 
 mod programs;
 
@@ -18,7 +18,7 @@ use testkit::{
 };
 
 use super::{Verdicts, verdicts};
-use crate::dependencies::KAFKA;
+use crate::{dependencies::KAFKA, suite};
 
 const LIMIT: Duration = Duration::from_secs(600);
 
@@ -74,5 +74,5 @@ fn script(python: &Path, name: &str) -> Command {
 }
 
 fn sources(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("registry").join(path)
+    suite("registry").join(path)
 }

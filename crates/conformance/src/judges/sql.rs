@@ -1,4 +1,4 @@
-//! Does SQL answer as DuckDB does, and do Postgres' clients work with its server? `../../sql/questions.py` asks.
+//! Does SQL answer as DuckDB does, and do Postgres' clients work with its server? `suites/sql/questions.py` asks.
 
 use std::{
     fs,
@@ -14,7 +14,10 @@ use testkit::{
 };
 
 use super::{Verdicts, verdicts};
-use crate::dependencies::{JDBC, KAFKA, PSQL, SQL_PYTHON};
+use crate::{
+    dependencies::{JDBC, KAFKA, PSQL, SQL_PYTHON},
+    suite,
+};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(1800);
 
@@ -78,5 +81,5 @@ fn class_path(home: &Path) -> Result<String> {
 }
 
 pub(super) fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("sql")
+    suite("sql")
 }

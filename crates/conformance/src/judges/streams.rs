@@ -1,5 +1,5 @@
 //! Does a Kafka Streams application that uses `group.protocol=streams` count right, although one of its two instances
-//! is killed? There is one application for each processing guarantee (`../../streams/WordCount.java`).
+//! is killed? There is one application for each processing guarantee (`suites/streams/WordCount.java`).
 
 use std::{path::Path, process::Command, time::Duration};
 
@@ -10,7 +10,7 @@ use testkit::{
     wait::wait_until,
 };
 
-use crate::{clients, dependencies::KAFKA_STREAMS, judges::tiers};
+use crate::{clients, dependencies::KAFKA_STREAMS, judges::tiers, suite};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const GUARANTEES: [&str; 2] = ["exactly_once_v2", "at_least_once"];
@@ -30,7 +30,7 @@ const SETTINGS: [&str; 4] = [
 /// Fails if an application does not run, or if a count is wrong.
 pub fn judge(product: Product, home: &Path) -> Result<String> {
     let kafka = KAFKA_STREAMS.kafka()?;
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("streams");
+    let sources = suite("streams");
     let class_path = clients::compile(&kafka, &sources, &home.join("classes"))?;
     let node_home = home.join("node");
     // Kafka's formatter writes the properties that Milena then reads.
@@ -69,14 +69,14 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
     passed(&verdict)
 }
 
-/// Lets a new version of an application read a tiered topic from its first record (`../../streams/Replay.java`);
+/// Lets a new version of an application read a tiered topic from its first record (`suites/streams/Replay.java`);
 /// returns how much it read.
 ///
 /// # Errors
 /// Fails if an application does not run, or if a result is wrong.
 pub fn judge_replay(product: Product, home: &Path) -> Result<String> {
     let kafka = KAFKA_STREAMS.kafka()?;
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("streams");
+    let sources = suite("streams");
     let class_path = clients::compile(&kafka, &sources, &home.join("classes"))?;
     let mut properties = tiers::SETTINGS.map(str::to_owned).to_vec();
     properties.push(format!("rsm.config.dir={}", home.join("archive").display()));

@@ -1,4 +1,4 @@
-//! Does a table have each committed record once, for other engines too? `../../sql/table_questions.py` asks.
+//! Does a table have each committed record once, for other engines too? `suites/sql/table_questions.py` asks.
 
 use std::{path::Path, process::Command};
 

@@ -1,9 +1,9 @@
-//! Does Milena read and write the same bytes as Kafka's own classes? A Java program (`../../wire`) takes the
+//! Does Milena read and write the same bytes as Kafka's own classes? A Java program (`suites/wire`) takes the
 //! definitions of all messages, and the classes generated from them, from Apache Kafka's jars, and runs `milena wire`
 //! for three checks:
 //!
-//! - `structure`: does Milena's description of each message match the definition? `wire/differences.tsv` lists known
-//!   differences, each with its reason. A listed difference that no longer exists is also a failure.
+//! - `structure`: does Milena's description of each message match the definition? `suites/wire/differences.tsv` lists
+//!   known differences, each with its reason. A listed difference that no longer exists is also a failure.
 //! - `bytes`: random values of every message in every version, including extreme values, in both directions.
 //! - `framed`: the same with the header of a request or a stored record.
 //!
@@ -15,7 +15,7 @@ use anyhow::Result;
 use testkit::{kafka::Kafka, process};
 
 use super::{Verdicts, verdicts};
-use crate::clients;
+use crate::{clients, suite};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -50,7 +50,7 @@ impl Values {
 /// # Errors
 /// Fails if the Java program does not compile or does not respond.
 pub fn judge(kafka: &Kafka, milena: &Path, values: &Values, scratch: &Path) -> Result<Verdicts> {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("wire");
+    let sources = suite("wire");
     let class_path = clients::compile(kafka, &sources, &scratch.join("wire"))?;
     let mut java = Command::new("java");
     java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path, "Wire"])

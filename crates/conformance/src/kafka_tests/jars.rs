@@ -1,7 +1,7 @@
 //! Apache Kafka's published test jars, and our own classes that stand ahead of them on the class path.
 //!
 //! Two classes of the tests start brokers inside the tests' JVM. Ours have the same names, and start a program instead;
-//! everything else is Kafka's bytecode. `kafka-tests/README.md` explains it.
+//! everything else is Kafka's bytecode. `suites/kafka-tests/README.md` explains it.
 
 use std::{
     fs,

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::record::{CAPABILITIES, Known, Record};
 
 const TOP: &str = "\
-<!-- Generated from crates/conformance/kafka-tests/results.tsv. Do not edit this page: `cargo xtask kafka-tests --record`
+<!-- Generated from crates/conformance/suites/kafka-tests/results.tsv. Do not edit this page: `cargo xtask kafka-tests --record`
      updates both. -->
 
 # Kafka compatibility test results
@@ -16,11 +16,11 @@ These are the results of running the broker integration tests of Apache Kafka 4.
 
 const SUBJECT_TABLE: &str = "
 A failure indicates a missing feature or an intentional difference. A test cannot run if it needs an in-process broker,
-for example to read its metrics or load a plugin. [results.tsv](../../crates/conformance/kafka-tests/results.tsv)
+for example to read its metrics or load a plugin. [results.tsv](../../crates/conformance/suites/kafka-tests/results.tsv)
 lists every test.
 
 To reproduce the results, run `cargo xtask kafka-tests`, which requires Java 17, Maven and MIT Kerberos. The
-[harness README](../../crates/conformance/kafka-tests/README.md) explains how test plugins are replaced with configs.
+[harness README](../../crates/conformance/suites/kafka-tests/README.md) explains how test plugins are replaced with configs.
 
 ## Results by area
 

@@ -1,5 +1,5 @@
-//! `kafka-tests/results.tsv`: what is known of each test. One line each: class, method and result, where the method `*`
-//! stands for those of the class that have no line of their own, because they have not been run.
+//! `suites/kafka-tests/results.tsv`: what is known of each test. One line each: class, method and result, where the
+//! method `*` stands for those of the class that have no line of their own, because they have not been run.
 //!
 //! A result is `pass`, `slow` (it passes, but takes longer than [`QUICK`]), `leaks threads` (it passes, but at times
 //! reports threads that it has left in its own JVM), `jvm` (it needs a broker in its own JVM), or the

@@ -11,7 +11,7 @@ from servers import LIMIT, expect_in, free_port
 
 from nodes import HOME, MILENA, require
 
-GUIDE = Path(__file__).parents[3] / "docs/guides/backup-and-disaster-recovery.md"
+GUIDE = Path(__file__).parents[4] / "docs/guides/backup-and-disaster-recovery.md"
 
 
 def drill() -> str:

@@ -1,4 +1,4 @@
-"""Three nodes, which the runner (`../src/clusters/repair.rs`) formats, starts and stops on request."""
+"""Three nodes, which the runner (`../../src/clusters/repair.rs`) formats, starts and stops on request."""
 
 import json
 import logging

@@ -127,7 +127,7 @@ def rights(outer: Site) -> str:
 
 def architectures(outer: Site) -> str:
     """Runs the commands of the page. A comment says what one prints."""
-    page = (Path(__file__).parents[3] / "docs/concepts/streaming-architectures.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/concepts/streaming-architectures.md").read_text()
     blocks = re.findall(r"(?ms)^```sh\n(.*?)^```$", page)
     expect("the page has sh blocks", bool(blocks), True)
     with dev(outer.milena, outer.home / "page", "--remote", "store") as site:
