@@ -95,17 +95,18 @@ fn a_wrong_base_offset_costs_only_its_own_batch() {
 #[test]
 fn the_header_of_a_corrupt_batch_does_not_place_the_next_one() {
     use protocol::records::batch::{LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT};
-    // Both flips turn 3 offsets into 1, so the two headers agree. Compaction lowers a record count in the same way.
-    for field in [LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT] {
+    // Each flip turns 3 offsets into 1, so the two headers agree. Compaction lowers a record count in the same way.
+    let both = [LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT];
+    for (fields, batches) in [&both[..1], &both[1..], &both].into_iter().flat_map(|fields| [(fields, 2), (fields, 3)]) {
         let disk = FaultDisk::new(1);
         let mut node = Node::new(&disk);
         let mut log = node.open(LogConfig::default());
-        (0..2).for_each(|_| _ = append(&mut log, &batch(3)).unwrap());
+        (0..batches).for_each(|_| _ = append(&mut log, &batch(3)).unwrap());
         (0..2).for_each(|_| log.age_tail());
         let before = content(&node, &mut log);
-        disk.flip_bit(&node.path(FILE), field + 3, 1);
+        fields.iter().for_each(|field| disk.flip_bit(&node.path(FILE), field + 3, 1));
         disk.flip_bit(&node.path(FILE), batch(3).len() + 7, 1);
-        assert_no_silent_change(&before, &content(&node, &mut log), &format!("field {field}"));
+        assert_no_silent_change(&before, &content(&node, &mut log), &format!("{fields:?}, {batches} batches"));
     }
 }
 

@@ -86,7 +86,7 @@ impl Chain<'_> {
                 let is_ordered = self.ordered.is_some_and(|run| run.is_anchored && found.position <= run.last.position)
                     || is_unrecorded_gap && self.is_ordered_from(&found)?;
                 let may_skip = is_ordered || from.next >= self.known.mark && !self.known.contiguous;
-                let is_placed = self.matches_anchor(&found)? != Some(false) && found.header.base_offset == next;
+                let is_placed = found.header.base_offset == next && !self.has_moved(&found)?;
                 return Ok((is_placed || may_skip).then_some(found));
             }
             let anchor = self.exact_anchor(found.position)?.filter(|anchor| anchor.position == found.position);
@@ -101,6 +101,22 @@ impl Chain<'_> {
             };
         }
         Ok(None)
+    }
+
+    /// Whether an anchor contradicts the offsets of `found`. That outweighs the count in a corrupt header before it.
+    fn has_moved(&mut self, found: &Found) -> Result<bool, DiskError> {
+        if self.anchors.layout_at(found.position) != Layout::Contiguous {
+            return Ok(self.matches_anchor(found)? == Some(false));
+        }
+        let (bound, next) = (self.bound(), found.header.next_offset());
+        let Expected { base, limit, mark, is_truncated, .. } = self.known;
+        if found.end() == bound.position {
+            return Ok(limit <= mark && !is_truncated && next != bound.next);
+        }
+        match self.intact_at(found.end(), base)?.filter(|after| after.header.base_offset != next) {
+            Some(after) => Ok(self.follow(after, Order::Contiguous)?.is_anchored),
+            None => Ok(false),
+        }
     }
 
     /// Whether exactly one batch lies between `from` and `found`, and has the offsets between them. Its length or its
