@@ -32,7 +32,6 @@ use protocol::{
 };
 
 use crate::{
-    host::Death,
     outcome::{Failure, Summary},
     settings::{Options, pick},
     world::{self, World, set_up::topic_config},
@@ -394,7 +393,7 @@ impl Regions {
             world.end_faults()?;
             for host in 0..world.hosts.len() {
                 if world.hosts[host].dying.is_some() {
-                    world.die(host, Death::PowerCut);
+                    world.die(host, world.options.worst_death());
                 }
             }
             self.wake(side);

@@ -62,7 +62,8 @@ pub(crate) struct Replica {
     pub(crate) has_corrupt_hints: bool,
     /// An earlier state of its directory.
     pub(crate) backup: Option<Vec<FileView>>,
-    /// How far it was compacted before a backup was restored. The other replicas may have purged tombstones up to there.
+    /// How far it was compacted before a backup was restored. The other replicas may have purged tombstones up to
+    /// there.
     pub(crate) cleaned_before_restore: i64,
     /// The faults that the segments of the backup had, by file name.
     pub(crate) backup_faults: SortedMap<String, SegmentFaults>,

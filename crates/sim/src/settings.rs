@@ -10,6 +10,8 @@ use metadata::config::{
     value::{Address, Voter},
 };
 
+use crate::host::Death;
+
 /// As long as a transaction may last: no run has the time for it, and the clocks of two hosts are never so far apart. A
 /// coordinator goes by its own, also for what it takes over.
 pub(crate) const TRANSACTION_MS: i32 = 7_200_000;
@@ -94,6 +96,11 @@ impl Options {
     /// Whether clients and nodes need many events for what they do, so that less may go wrong.
     pub(crate) fn is_long(&self) -> bool {
         self.pipelines || self.moves || self.restores
+    }
+
+    /// The most abrupt way in which a node may stop.
+    pub(crate) fn worst_death(&self) -> Death {
+        if self.power_cuts { Death::PowerCut } else { Death::Kill }
     }
 
     /// Whether the mode injects faults of its own. It then has short timeouts and outages, and a static quorum.

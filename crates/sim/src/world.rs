@@ -315,8 +315,10 @@ impl World {
             self.replace_consumer();
         }
         for host in 0..self.hosts.len() {
-            if self.hosts[host].a_disk_failed || self.hosts[host].dying.is_some() {
+            if self.hosts[host].a_disk_failed {
                 self.die(host, Death::PowerCut);
+            } else if self.hosts[host].dying.is_some() {
+                self.die(host, self.options.worst_death());
             }
         }
         if self.options.corruption.is_some() {

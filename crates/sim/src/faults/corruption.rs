@@ -169,7 +169,8 @@ impl World {
             && last.offsets.end > replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log])
             && overlap(&before.bytes, &faults.unverifiable(&self.history.ledger.logs[log]))
         {
-            // A single batch at the recovery point has no anchor: it could be the last synced one, with a flipped offset.
+            // A single batch at the recovery point has no anchor: it could be the last synced one, with a flipped
+            // offset.
             faults.add(&last.bytes, false);
         }
         let lost = [harm.bytes(), faults.unverifiable(&self.history.ledger.logs[log])];

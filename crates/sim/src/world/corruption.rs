@@ -14,7 +14,7 @@ use crate::{
     client::Client,
     clients::{Member, Operator, Producer, Transactor, Updater, Verifier},
     history::CommittedLog,
-    host::{Death, Host},
+    host::Host,
     segments::{Copies, Replica},
     settings::{Corruption, pick},
 };
@@ -141,7 +141,7 @@ impl World {
         if self.faults.u8(..5) > 0 {
             return Ok(());
         }
-        let death = if self.options.power_cuts { Death::PowerCut } else { Death::Kill };
+        let death = self.options.worst_death();
         (0..self.hosts.len()).for_each(|host| self.die(host, death));
         drop(self.take_events(|event| matches!(event, Event::Answer { .. })));
         (0..self.hosts.len()).try_for_each(|host| self.start(host))?;
