@@ -644,7 +644,11 @@ impl Server {
         }
         self.disks.stop();
         self.threads.stop();
-        self.shared.node.close(self.shared.clock.now())
+        let node = &self.shared.node;
+        node.close(self.shared.clock.now())?;
+        // A connection's thread may outlast `STOP_TIMEOUT`, and keep the node alive.
+        node.replicas.dirs.all().filter(|dir| !dir.is_offline()).for_each(|dir| dir.log_dir.unlock());
+        Ok(())
     }
 }
 

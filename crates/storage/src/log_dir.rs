@@ -268,6 +268,12 @@ impl LogDir {
         Ok(dir)
     }
 
+    /// Releases `.lock`, which otherwise lasts until every thread has dropped the directory. Nothing may be written
+    /// afterward.
+    pub fn unlock(&self) {
+        *self.lock.lock() = None;
+    }
+
     /// Takes `.lock`, if [`open`](Self::open) had no space for it. Call this before using the metadata log; other logs
     /// do it when they are opened.
     ///

@@ -6,13 +6,9 @@ use std::{
     sync::Arc,
 };
 
-use broker::{
-    format::{self, Format, Voters},
-    node::OpenError,
-    notify::Notify,
-};
+use broker::format::{self, Format, Voters};
 use metadata::config::{BrokerLayers, ResourceType, ServerConfig, properties::Properties, resolved::Resolved};
-use milena_server::runtime::{Server, StartError};
+use milena_server::runtime::Server;
 use protocol::{
     ErrorCode,
     api::{FRAME_SIZE_LEN, request_frame},
@@ -29,8 +25,9 @@ use security::{
     login::{Login, Next},
     ssl::SslConfig,
 };
-use storage::{LogDirError, disk::OsDisk};
+use storage::disk::OsDisk;
 use tempfile::TempDir;
+use testkit::wait::assert_eventually;
 use tls::rustls::{ClientConnection, StreamOwned};
 
 use crate::{
@@ -136,13 +133,7 @@ impl Cluster {
         if !self.dir.path().join(id.to_string()).exists() {
             format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).unwrap();
         }
-        // A thread of the node's previous run may still hold the directory's lock.
-        let mut server = None;
-        until("the directory is unlocked", || match Server::start(self.config(id)) {
-            Err(StartError::Open(OpenError::Dir(LogDirError::InUse { .. }))) => false,
-            started => server.replace(started.unwrap()).is_none(),
-        });
-        server.unwrap()
+        Server::start(config).unwrap()
     }
 
     fn run<const N: usize>(&self, ids: [i32; N]) -> [Server; N] {
@@ -153,7 +144,7 @@ impl Cluster {
     fn set(&self, via: i32, id: i32, name: &str, value: &str) -> Result<(), String> {
         let mut result = Ok(());
         // On a busy machine, a voter may be silent for a while.
-        until("enough voters run", || {
+        assert_eventually("enough voters run", || {
             result = self.set_once(via, id, name, value);
             !result.as_ref().is_err_and(|refusal| refusal.contains("would lose its majority while"))
         });
@@ -258,7 +249,7 @@ fn list(issuer: &rcgen::Issuer<'_, rcgen::KeyPair>, serials: &[u64]) -> String {
 }
 
 fn open(mut server: Server) -> Server {
-    until("the node is up", || server.node().is_up());
+    assert_eventually("the node is up", || server.node().is_up());
     assert_eq!(server.open().unwrap(), None);
     server
 }
@@ -271,15 +262,15 @@ fn stop<const N: usize>(servers: [Server; N]) {
     });
 }
 
-#[track_caller]
-fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let is_soon_true = (0..600).any(|_| {
-        is_true() || {
-            Notify::default().pause(WAIT_TIMEOUT / 600);
-            false
-        }
-    });
-    assert!(is_soon_true, "{what}");
+#[test]
+fn a_node_restarts_while_a_thread_still_refers_to_its_previous_run() {
+    let cluster = Cluster::new(1, "PLAINTEXT", "PLAINTEXT", "");
+    let servers = cluster.run([1]);
+    let previous = Arc::clone(servers[0].node());
+    stop(servers);
+    let servers = cluster.run([1]);
+    assert!(servers[0].node().is_up() && !Arc::ptr_eq(&previous, servers[0].node()));
+    stop(servers);
 }
 
 #[test]
@@ -320,10 +311,10 @@ fn a_certificate_that_is_revoked_loses_its_connections() {
     cluster.write("both.ca", "half a file");
     cluster.write("lists", &revoking);
     for port in [CLIENTS, HTTP] {
-        until("the list counts", || !cluster.admits(1, port, "new", "old"));
+        assert_eventually("the list counts", || !cluster.admits(1, port, "new", "old"));
         assert!(cluster.admits(1, port, "old", "old"), "{port}");
     }
-    until("the revoked one is closed", || ask(&mut clients) == [true, false]);
+    assert_eventually("the revoked one is closed", || ask(&mut clients) == [true, false]);
     assert_eq!(ask(&mut nodes), [true; 2], "this listener has no lists");
 
     cluster.write("both.ca", &trusted);
@@ -331,7 +322,7 @@ fn a_certificate_that_is_revoked_loses_its_connections() {
     let refusal = cluster.set(1, 1, config, "DIR/none").unwrap_err();
     assert!(refusal.contains(&cluster.in_dir("milena.ssl.crl.location=DIR/none")), "{refusal}");
     cluster.set(1, 1, config, "DIR/others").unwrap();
-    until("the revoked one is closed", || ask(&mut nodes) == [true, false]);
+    assert_eventually("the revoked one is closed", || ask(&mut nodes) == [true, false]);
     stop(servers);
 
     cluster.write("lists", "");
@@ -353,7 +344,7 @@ fn a_finished_change_of_the_ca_between_nodes_survives_a_restart() {
             cluster.set(*id, *id, &format!("listener.name.{listener}.ssl.{store}.location"), file).unwrap();
         }
         for (id, _, port) in all {
-            until(file, || cluster.admits(id, port, certified_by, trusts) == is_admitted);
+            assert_eventually(file, || cluster.admits(id, port, certified_by, trusts) == is_admitted);
         }
     }
     stop(servers);
@@ -375,9 +366,9 @@ fn a_controller_closes_what_it_admitted_before_it_knew_of_a_change() {
     let cluster = Cluster::new(3, "PLAINTEXT", "SASL_PLAINTEXT", &format!("{name}={}", line("user_ann=\"a\"")));
     let [first, second, third] = cluster.run([1, 2, 3]);
     cluster.set(3, 3, name, &line("user_bob=\"b\"")).unwrap();
-    until("it knows", || cluster.log_in(3, CONTROLLER, "bob", "b").is_some());
+    assert_eventually("it knows", || cluster.log_in(3, CONTROLLER, "bob", "b").is_some());
     stop([third]);
-    until("the others go on", || cluster.set(1, 3, name, &line("user_eve=\"e\"")).is_ok());
+    assert_eventually("the others go on", || cluster.set(1, 3, name, &line("user_eve=\"e\"")).is_ok());
     stop([first, second]);
 
     let third = cluster.start(3);
@@ -397,7 +388,7 @@ fn the_login_of_a_voter_stays_while_the_quorum_depends_on_it() {
     let [first, second, third] = cluster.run([1, 2, 3]);
     stop([third]);
     let mut users = (0..).map(|at| line(&format!("user_u{at}=\"p\"")));
-    until("it is refused", || {
+    assert_eventually("it is refused", || {
         let refusal = cluster.set_once(1, 1, name, &users.next().unwrap()).err();
         refusal.is_some_and(|refusal| refusal.contains("while node 3 is down"))
     });
@@ -421,7 +412,7 @@ fn a_login_line_that_cuts_a_node_off_is_refused_or_can_be_switched_off() {
     // Another broker cannot try it.
     cluster.set(1, 3, name, &nameless).unwrap();
     let has_it = |server: &Server| server.node().published.layers(&server.node().image()).per_broker.contains_key(name);
-    until("it is on the disk", || has_it(&third));
+    assert_eventually("it is on the disk", || has_it(&third));
     stop([third]);
     cluster.more.push_str("milena.controller.listener.static=true\n");
     let [third] = cluster.run([3]);
@@ -489,7 +480,7 @@ fn a_listener_stays_closed_until_its_own_store_can_be_read() {
     let server = cluster.start(1);
     assert!(!cluster.admits(1, CONTROLLER, "old", "old"), "the store of the file does not count");
     let opening = std::thread::spawn(|| open(server));
-    until("other listeners open", || TcpStream::connect(cluster.address(1, ADMIN)).is_ok());
+    assert_eventually("other listeners open", || TcpStream::connect(cluster.address(1, ADMIN)).is_ok());
     let health = cluster.health(1);
     assert!(health.starts_with("HTTP/1.1 503") && health.contains("listener CLIENTS"), "{health}");
     assert_eq!(TcpStream::connect(cluster.address(1, CLIENTS)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
@@ -497,7 +488,7 @@ fn a_listener_stays_closed_until_its_own_store_can_be_read() {
     cluster.write("own.ca", &cluster.read("both.ca"));
     let server = opening.join().unwrap();
     assert!(cluster.admits(1, CLIENTS, "new", "old"));
-    until("the controller's, too", || cluster.admits(1, CONTROLLER, "new", "old"));
+    assert_eventually("the controller's, too", || cluster.admits(1, CONTROLLER, "new", "old"));
     stop([server]);
 }
 
@@ -507,18 +498,20 @@ fn a_broker_with_a_closed_listener_does_not_join_until_its_config_is_corrected()
     let cluster = Cluster::new(3, "SSL", "PLAINTEXT", "");
     let [first, second, third] = cluster.run([1, 2, 3]);
     stop([third]);
-    until("the others go on", || cluster.set(1, 3, name, "DIR/none.ca").is_ok());
+    assert_eventually("the others go on", || cluster.set(1, 3, name, "DIR/none.ca").is_ok());
     let registration = || first.node().image().cluster.broker(BrokerId(3)).unwrap().epoch;
     let last = registration();
 
     let third = cluster.start(3);
-    until("it has read the config", || cluster.health(3).contains("listener CLIENTS"));
+    assert_eventually("it has read the config", || cluster.health(3).contains("listener CLIENTS"));
     // Meanwhile, it would have registered.
     for round in 0..20 {
         let value = (1_000_000 + round).to_string();
-        until("it is set", || cluster.set(1, 3, "log.retention.bytes", &value).is_ok());
+        assert_eventually("it is set", || cluster.set(1, 3, "log.retention.bytes", &value).is_ok());
         let node = third.node();
-        until("it follows", || node.published.layers(&node.image()).text("log.retention.bytes") == Some(&value));
+        assert_eventually("it follows", || {
+            node.published.layers(&node.image()).text("log.retention.bytes") == Some(&value)
+        });
     }
     assert!(registration() == last && !third.node().is_up());
     cluster.set(1, 3, name, "DIR/new.ca").unwrap();
@@ -543,7 +536,7 @@ fn the_text_of_a_reference_is_never_a_password() {
 
     cluster.write("secrets/users", "app=second");
     cluster.set(1, 1, name, &line).unwrap();
-    until("the same reference renews it", || gets_in("app", "second"));
+    assert_eventually("the same reference renews it", || gets_in("app", "second"));
     cluster.write("secrets/users", "");
     assert!(cluster.set(1, 1, name, &line).unwrap_err().contains("no line app="));
     assert!(gets_in("app", "second"), "the last value stays");
@@ -552,7 +545,7 @@ fn the_text_of_a_reference_is_never_a_password() {
     let servers = cluster.run([1]);
     assert!(!gets_in("app", reference) && !gets_in("app", "") && !gets_in("ann", "a"));
     cluster.write("secrets/users", &format!("app=third\nline={PLAIN} user_app=\"fourth\";"));
-    until("the periodic check reads it", || gets_in("app", "third"));
+    assert_eventually("the periodic check reads it", || gets_in("app", "third"));
     cluster.set(1, 1, name, "${file:DIR/secrets/users:line}").unwrap();
     assert!(gets_in("app", "fourth"));
     stop(servers);
@@ -573,10 +566,10 @@ fn certificates_that_references_name_are_renewed() {
     renew("old");
     let servers = cluster.run([1]);
     renew("new");
-    until("in the file", || cluster.admits(1, CLIENTS, "old", "new"));
+    assert_eventually("in the file", || cluster.admits(1, CLIENTS, "old", "new"));
     references.iter().for_each(|(name, value)| cluster.set(1, 1, name, value).unwrap());
     renew("old");
-    until("in the metadata", || cluster.admits(1, CLIENTS, "old", "old"));
+    assert_eventually("in the metadata", || cluster.admits(1, CLIENTS, "old", "old"));
     stop(servers);
 }
 

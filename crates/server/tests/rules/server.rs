@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 
-use broker::notify::Notify;
 use metadata::config::ServerConfig;
 use milena_server::runtime::Server;
 use protocol::{

@@ -6,13 +6,11 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     sync::Arc,
-    time::Duration,
 };
 
 use broker::{
     format::{self, Format, Voters},
     node::Node,
-    notify::Notify,
 };
 use metadata::config::{
     ServerConfig,
