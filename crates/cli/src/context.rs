@@ -83,7 +83,7 @@ impl Context {
     /// Connects for a command whose `--timeout` limits a long wait. A silent broker must not use up all of it.
     pub(crate) async fn admin_for_waiting(&self) -> Result<Admin> {
         let (mut options, limit) = (self.options.clone(), std::time::Duration::from_secs(15));
-        options.retry_for = options.retry_for.min(limit);
+        (options.retry_for, options.health_timeout) = (options.retry_for.min(limit), ClusterOptions::HEALTH_TIMEOUT);
         options.connect.request_timeout = options.connect.request_timeout.min(limit);
         Ok(Admin::new(self.connect(options).await?))
     }

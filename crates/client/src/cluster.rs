@@ -62,6 +62,8 @@ pub struct ClusterOptions {
     pub connect: ConnectOptions,
     /// How long to retry an operation while the cluster answers "not yet".
     pub retry_for: Duration,
+    /// How long a health check waits for a broker of a small cluster, before it reports the broker as unresponsive.
+    pub health_timeout: Duration,
     /// Whether the bootstrap server is known to be the only broker. Then its advertised address need not work here.
     pub has_one_broker: bool,
     /// The broker that the first bootstrap server is known to be. Its advertised address need not work here.
@@ -83,6 +85,9 @@ pub struct RegistryOptions {
 }
 
 impl ClusterOptions {
+    /// The default of [`health_timeout`](Self::health_timeout).
+    pub const HEALTH_TIMEOUT: Duration = Duration::from_millis(2200);
+
     /// The default settings, with `servers` in the format of `bootstrap.servers`: `host:port,host:port`.
     ///
     /// # Errors
@@ -93,6 +98,7 @@ impl ClusterOptions {
             fallbacks: SortedMap::new(),
             connect: ConnectOptions::default(),
             retry_for: Duration::from_secs(60),
+            health_timeout: Self::HEALTH_TIMEOUT,
             has_one_broker: false,
             first_is: None,
             lacks_login: None,

@@ -33,7 +33,8 @@ pub struct Shared {
     profile: Option<String>,
     #[command(flatten)]
     pub output: OutputKind,
-    /// How long to keep retrying, such as 500ms or 2m; the default unit is seconds
+    /// How long to keep retrying, such as 500ms or 2m; the default unit is seconds. A longer timeout also gives slow
+    /// brokers more time in health checks
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = units::timeout, global = true)]
     #[arg(help_heading = CONNECTION_OPTIONS)]
     timeout: Duration,
@@ -51,6 +52,7 @@ impl Shared {
         let mut options = ClusterOptions::bootstrap("localhost").expect("it is an address");
         options.lacks_login = self.may_lack_login.then_some(false);
         options.retry_for = self.timeout;
+        options.health_timeout = health_timeout(self.timeout);
         options.connect.connect_timeout = options.connect.connect_timeout.min(self.timeout);
         options.connect.request_timeout = self.timeout;
         options.connect.client_id = "milena-cli".to_owned();
@@ -62,6 +64,11 @@ impl Shared {
         };
         Target::find(&flags, &Naming::of_environment(), &Profiles::of_user(), options, warn)
     }
+}
+
+/// Grows with `--timeout` from its default on. It has a limit, because a hung broker always costs all of it.
+fn health_timeout(timeout: Duration) -> Duration {
+    ClusterOptions::HEALTH_TIMEOUT.mul_f64((timeout.as_secs_f64() / 15.0).clamp(1.0, 8.0))
 }
 
 /// The option of every command that prints something.

@@ -62,7 +62,7 @@ pub(crate) use replica_lag::{LagQuery, explain};
 pub use sentence::{Part, Sentence};
 pub(crate) use settings::{MinIsr, TopicSettings};
 pub use snapshot::{BrokerLoad, ClusterSnapshot};
-pub(crate) use timeouts::ANSWER_TIMEOUT;
+pub(crate) use timeouts::response_timeout;
 pub use total::Total;
 pub use verdict::Verdict;
 pub use wait::{check_stop, wait_until_healthy};

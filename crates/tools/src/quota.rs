@@ -185,7 +185,7 @@ pub async fn list(admin: &Admin) -> Result<Quotas, Error> {
     let nodes = admin.repeating(async || admin.describe_cluster().await).await?.nodes;
     let asked = nodes.iter().filter(|node| !node.fenced).map(async |node| {
         let usage = async { admin.node_status(node.id, Sections::QUOTAS).await.map(|report| report.node.quota_usage) };
-        (node.id, tokio::time::timeout(crate::cluster::ANSWER_TIMEOUT, usage).await)
+        (node.id, tokio::time::timeout(crate::cluster::response_timeout(admin), usage).await)
     });
     for (id, answer) in join_all(asked).await {
         let missing = match answer {

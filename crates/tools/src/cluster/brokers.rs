@@ -17,9 +17,10 @@ use protocol::{
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ANSWER_TIMEOUT, DiskTrouble, Limits, Total, join_all,
+    DiskTrouble, Limits, Total, join_all,
     node_status::{self, NodeStatuses},
     replica_lag::holder,
+    response_timeout,
     snapshot::late,
     timeouts,
 };
@@ -139,13 +140,14 @@ impl Brokers {
 
     /// Asks brokers for their log directories. This also shows which brokers cannot be reached from here.
     pub async fn look_at(&mut self, admin: &Admin, ids: impl IntoIterator<Item = BrokerId>) {
-        self.describe_dirs(admin, ids, None, ANSWER_TIMEOUT).await;
+        self.describe_dirs(admin, ids, None, response_timeout(admin)).await;
     }
 
     /// Like [`Self::look_at`], for the brokers that host `topics`. Their directories list no other replicas.
     pub(crate) async fn describe_replicas(&mut self, admin: &Admin, topics: &[Topic]) {
         let ids = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
-        self.describe_dirs(admin, ids.copied(), Some(topics), ANSWER_TIMEOUT + timeouts::for_replicas(topics)).await;
+        self.describe_dirs(admin, ids.copied(), Some(topics), response_timeout(admin) + timeouts::for_replicas(topics))
+            .await;
     }
 
     pub(super) async fn describe_dirs(
@@ -203,7 +205,7 @@ impl Brokers {
     /// Finds out which brokers cannot be reached from here. Unlike [`Self::look_at`], it costs them next to nothing.
     pub(crate) async fn probe(&mut self, admin: &Admin, ids: impl IntoIterator<Item = BrokerId>) {
         let ids = ids.into_iter().collect::<SortedSet<_>>();
-        let connect = |id| timeout(ANSWER_TIMEOUT, admin.cluster().connection(Node::Broker(id)));
+        let connect = |id| timeout(response_timeout(admin), admin.cluster().connection(Node::Broker(id)));
         let asked = ids.iter().map(async |id| (!matches!(connect(*id).await, Ok(Ok(_)))).then_some(*id));
         self.unreachable.extend(join_all(asked).await.into_iter().flatten());
     }

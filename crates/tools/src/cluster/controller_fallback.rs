@@ -5,7 +5,7 @@ use std::future::pending;
 use client::{Admin, Cluster, cluster::ClusterOptions};
 use tokio::time::{sleep, timeout};
 
-use super::{ANSWER_TIMEOUT, join_all};
+use super::{join_all, response_timeout};
 use crate::controller::active;
 
 /// How many brokers are tried.
@@ -16,9 +16,9 @@ const TRIED_MAX: usize = 4;
 pub(super) async fn beside<T>(admin: &Admin, cluster_id: &str, request: impl Future<Output = T>) -> (T, Option<Admin>) {
     let mut found = None;
     let search = async {
-        sleep(ANSWER_TIMEOUT / 3).await;
+        sleep(response_timeout(admin) / 3).await;
         let tried = admin.cluster().advertised().addresses.into_iter().take(TRIED_MAX);
-        let tried = tried.map(|address| timeout(ANSWER_TIMEOUT / 2, through(admin, cluster_id, address)));
+        let tried = tried.map(|address| timeout(response_timeout(admin) / 2, through(admin, cluster_id, address)));
         found = join_all(tried).await.into_iter().flatten().flatten().next();
         pending().await
     };

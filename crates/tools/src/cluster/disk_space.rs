@@ -16,11 +16,11 @@ use protocol::{
 use tokio::time::{Instant, timeout};
 
 use super::{
-    ANSWER_TIMEOUT, Brokers, Limits, MinIsr, Total,
+    Brokers, Limits, MinIsr, Total,
     brokers::{is_crowded, is_crowded_volume},
     join_all,
     replica_lag::holder,
-    timeouts,
+    response_timeout, timeouts,
 };
 
 /// Why a node cannot write to a log.
@@ -37,7 +37,7 @@ impl Brokers {
     pub async fn look_at_disks(&mut self, admin: &Admin, ids: &[BrokerId], topics: &[Topic]) {
         self.look_at(admin, ids.iter().copied()).await;
         // Without an answer, the other checks still hold.
-        self.look_for_offline_logs(admin, topics, Instant::now() + ANSWER_TIMEOUT).await;
+        self.look_for_offline_logs(admin, topics, Instant::now() + response_timeout(admin)).await;
         self.ask_for_limits(admin, self.dirs.keys().copied().collect()).await;
     }
 
@@ -66,8 +66,10 @@ impl Brokers {
         topics: &[Topic],
     ) -> Vec<Total> {
         let mut asked = Self { up: self.up.clone(), unreachable: self.unreachable.clone(), ..Self::default() };
-        asked.describe_dirs(admin, ids.iter().copied(), None, ANSWER_TIMEOUT + timeouts::for_replicas(topics)).await;
-        asked.look_for_offline_logs(admin, topics, Instant::now() + ANSWER_TIMEOUT).await;
+        asked
+            .describe_dirs(admin, ids.iter().copied(), None, response_timeout(admin) + timeouts::for_replicas(topics))
+            .await;
+        asked.look_for_offline_logs(admin, topics, Instant::now() + response_timeout(admin)).await;
         let sizes = asked.topic_sizes(topics);
         for (partition, brokers) in asked.offline_logs {
             self.offline_logs.entry(partition).or_default().extend(brokers);
@@ -77,7 +79,7 @@ impl Brokers {
     }
 
     async fn ask_for_limits(&mut self, admin: &Admin, ids: Vec<BrokerId>) {
-        let ask = async |id| Some((id, timeout(ANSWER_TIMEOUT, Limits::of(admin, id)).await.ok()?.ok()?));
+        let ask = async |id| Some((id, timeout(response_timeout(admin), Limits::of(admin, id)).await.ok()?.ok()?));
         self.limits.extend(join_all(ids.into_iter().map(ask)).await.into_iter().flatten());
     }
 
@@ -164,7 +166,7 @@ impl Brokers {
 /// Whether a disk of a broker is about to be full; `None` if it does not say.
 async fn lacks_room(admin: &Admin, id: BrokerId) -> Option<bool> {
     let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
-    let answer = timeout(ANSWER_TIMEOUT, admin.cluster().call(Node::Broker(id), &request)).await.ok()?.ok()?;
+    let answer = timeout(response_timeout(admin), admin.cluster().call(Node::Broker(id), &request)).await.ok()?.ok()?;
     let response = answer.read::<DescribeLogDirsRequest<'_>>().ok()?;
     let known = response.results.iter().filter(|dir| dir.total_bytes >= 0 && dir.usable_bytes >= 0);
     known.map(|dir| is_crowded_volume(dir.total_bytes, dir.usable_bytes)).reduce(|a, b| a || b)

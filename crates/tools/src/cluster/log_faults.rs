@@ -8,7 +8,7 @@ use protocol::{
 };
 
 pub(crate) use super::render::logs::SEE_DESCRIBE;
-use super::{ANSWER_TIMEOUT, Brokers, ClusterSnapshot, DiscardObstacle, holes, join_all, node_status::NodeStatuses};
+use super::{Brokers, ClusterSnapshot, DiscardObstacle, holes, join_all, node_status::NodeStatuses, response_timeout};
 use crate::Error;
 
 /// The reports of some brokers. Nothing is known about one that does not respond, denies access, or runs Apache Kafka.
@@ -30,7 +30,7 @@ impl Faults {
     /// The log faults of these brokers. Unlike [`Self::of`], this fails if the user may not see them.
     pub(crate) async fn authorized(admin: &Admin, ids: &SortedSet<BrokerId>) -> Result<Self, Error> {
         let request = async |id: &BrokerId| {
-            tokio::time::timeout(ANSWER_TIMEOUT, admin.node_status(*id, Sections::CHECKS | Sections::STORAGE))
+            tokio::time::timeout(response_timeout(admin), admin.node_status(*id, Sections::CHECKS | Sections::STORAGE))
                 .await
                 .ok()
         };

@@ -8,7 +8,7 @@ use protocol::{
 };
 use tokio::time::timeout;
 
-use super::{ANSWER_TIMEOUT, join_all};
+use super::{join_all, response_timeout};
 
 pub(crate) struct LostEnd {
     pub(crate) offsets: OffsetRange,
@@ -37,7 +37,7 @@ pub(crate) async fn find(
         }
     }
     let requests = logs.into_iter().map(async |(id, names)| {
-        Some((id, timeout(ANSWER_TIMEOUT, admin.log_end_details(id, &names)).await.ok()?.ok()?))
+        Some((id, timeout(response_timeout(admin), admin.log_end_details(id, &names)).await.ok()?.ok()?))
     });
     let responses = join_all(requests).await.into_iter().flatten().collect::<SortedMap<_, _>>();
     let lost = offline.into_iter().filter_map(|(name, partition)| {

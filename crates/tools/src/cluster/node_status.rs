@@ -11,7 +11,7 @@ use protocol::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::{ANSWER_TIMEOUT, join_all};
+use super::{join_all, response_timeout};
 
 /// An older check says nothing about the current files, and its node may never finish another one.
 pub(super) const CHECK_OVERDUE_MS: u64 = 30_000;
@@ -30,7 +30,7 @@ pub(crate) struct NodeStatuses(pub(super) SortedMap<BrokerId, NodeStatus>);
 
 impl NodeStatuses {
     pub(crate) async fn of(admin: &Admin, ids: Vec<BrokerId>) -> Self {
-        Self::merge(request(admin, ids, Instant::now() + ANSWER_TIMEOUT).await)
+        Self::merge(request(admin, ids, Instant::now() + response_timeout(admin)).await)
     }
 
     pub(super) fn merge(reports: Vec<StatusReport>) -> Self {

@@ -6,13 +6,17 @@
 
 use std::time::Duration;
 
-use client::cluster::Topic;
+use client::{Admin, cluster::Topic};
 
 /// The time for a broker's first responses in a small cluster.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(2200);
+pub(crate) fn response_timeout(admin: &Admin) -> Duration {
+    admin.cluster().options().health_timeout
+}
 
 /// The least time for the requests that depend on the first responses.
-pub(super) const FOLLOW_UP_TIMEOUT: Duration = Duration::from_millis(700);
+pub(super) fn follow_up_timeout(admin: &Admin) -> Duration {
+    response_timeout(admin) / 3
+}
 
 /// The additional time for requests that cover every replica of `topics`.
 pub(super) fn for_replicas(topics: &[Topic]) -> Duration {

@@ -28,7 +28,7 @@ pub async fn wait_until_healthy(
 ) -> Result<Verdict, AdminError> {
     let (started, mut options) = (Instant::now(), options.clone());
     let patience = timeout.clamp(Duration::from_secs(1), REQUEST_TIMEOUT);
-    options.retry_for = patience;
+    (options.retry_for, options.health_timeout) = (patience, ClusterOptions::HEALTH_TIMEOUT);
     (options.connect.connect_timeout, options.connect.request_timeout) = (patience, patience);
     loop {
         let attempt = Instant::now();

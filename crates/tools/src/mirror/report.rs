@@ -17,7 +17,7 @@ use protocol::{
 use super::{MirrorGuard, cluster_defaults};
 use crate::{
     Error, List,
-    cluster::{ANSWER_TIMEOUT, join_all},
+    cluster::{join_all, response_timeout},
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     human,
 };
@@ -277,7 +277,7 @@ pub(crate) async fn statuses(
     brokers: impl Iterator<Item = BrokerId>,
 ) -> Vec<(BrokerId, Option<Option<Vec<MirrorStatus>>>)> {
     join_all(brokers.map(async |id| {
-        let report = tokio::time::timeout(ANSWER_TIMEOUT, admin.node_status(id, Sections::MIRRORS)).await;
+        let report = tokio::time::timeout(response_timeout(admin), admin.node_status(id, Sections::MIRRORS)).await;
         (id, report.ok().and_then(Result::ok).map(|report| report.node.mirrors))
     }))
     .await

@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     Error, ToJson,
-    cluster::ANSWER_TIMEOUT,
+    cluster::response_timeout,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     human,
     plan::{self, Change, Fingerprint, Plan, Progress},
@@ -174,7 +174,8 @@ impl TrimPlan {
 
     /// Adds the brokers that have left since the plan was made, if the cluster answers soon.
     pub async fn look_for_absent(&mut self, admin: &Admin) {
-        if let Ok(Ok(topic)) = tokio::time::timeout(ANSWER_TIMEOUT, select_one(admin, &self.topic, &[])).await {
+        if let Ok(Ok(topic)) = tokio::time::timeout(response_timeout(admin), select_one(admin, &self.topic, &[])).await
+        {
             self.note_absent(&topic);
         }
     }

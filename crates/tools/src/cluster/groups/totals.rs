@@ -5,7 +5,7 @@ use protocol::{sorted::SortedMap, types::BrokerId};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Offsets, by_leader, coordinated, ends, measure};
-use crate::cluster::{ANSWER_TIMEOUT, OVERDUE, Total, join_all, timeouts};
+use crate::cluster::{OVERDUE, Total, join_all, response_timeout, timeouts};
 
 /// The lag by group ID, or `None` for a group that consumes nothing. Groups whose coordinator does not respond are
 /// omitted. No requests go to the brokers in `silent`.
@@ -15,7 +15,7 @@ pub(crate) async fn total_lags(
 ) -> Result<SortedMap<String, Option<Total>>, AdminError> {
     let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
     let (nodes, topics) = (cluster?.nodes, topics?);
-    let (led, timeout) = (by_leader(&topics), ANSWER_TIMEOUT + timeouts::for_replicas(&topics));
+    let (led, timeout) = (by_leader(&topics), response_timeout(admin) + timeouts::for_replicas(&topics));
     let by = Instant::now() + timeout;
     let queries = nodes.iter().filter(|node| !node.fenced && !silent.contains(&node.id)).map(async |node| {
         let connection = timeout_at(by, admin.cluster().connection(Node::Broker(node.id))).await.ok()?.ok()?;

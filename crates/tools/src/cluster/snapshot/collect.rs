@@ -18,16 +18,16 @@ use tokio::time::{Instant, timeout_at};
 use super::{ClusterSnapshot, quorum::query_controller};
 use crate::{
     cluster::{
-        ANSWER_TIMEOUT, Brokers, Fact, LagQuery, Limits, Missing, MissingReason, Offsets, Part, TopicSettings,
-        acl_visibility,
+        Brokers, Fact, LagQuery, Limits, Missing, MissingReason, Offsets, Part, TopicSettings, acl_visibility,
         brokers::is_crowded,
         controller_fallback, explain, groups, handshakes,
         health::unhealthy,
         join_all,
         missing::keep,
         node_status::NodeStatuses,
+        response_timeout,
         settings::Settings,
-        timeouts::{self, FOLLOW_UP_TIMEOUT},
+        timeouts::{self, follow_up_timeout},
     },
     transaction::OPEN_STATES,
 };
@@ -70,7 +70,7 @@ impl ClusterSnapshot {
         let connect = &admin.cluster().options().connect;
         let mut snapshot = Self { overdue_ms, uses_tls: connect.tls.is_some(), ..Self::new(cluster?, topics?, now()) };
         let for_replicas = timeouts::for_replicas(&snapshot.topics);
-        let (first, waited) = (Instant::now() + ANSWER_TIMEOUT + for_replicas, connect.waits());
+        let (first, waited) = (Instant::now() + response_timeout(admin) + for_replicas, connect.waits());
 
         let (up, topics) = (snapshot.cluster.nodes.iter().filter(|node| !node.fenced), &snapshot.topics);
         let clashes = Clash::among(up.clone().map(|node| (node.id, format!("{}:{}", node.host, node.port))));
@@ -87,7 +87,7 @@ impl ClusterSnapshot {
             controller_fallback::beside(
                 admin,
                 &snapshot.cluster.id,
-                query_controller(admin, first, first + FOLLOW_UP_TIMEOUT)
+                query_controller(admin, first, first + follow_up_timeout(admin))
             ),
             join_all(queries),
             until(first, TopicSettings::of(admin, &lacking)),
@@ -95,8 +95,9 @@ impl ClusterSnapshot {
         );
 
         // Otherwise brokers that only throttle this client would be reported as frozen.
-        let is_throttled =
-            |(at, sum): (&String, &_)| *sum >= waited.get(at).copied().unwrap_or_default() + ANSWER_TIMEOUT / 2;
+        let is_throttled = |(at, sum): (&String, &_)| {
+            *sum >= waited.get(at).copied().unwrap_or_default() + response_timeout(admin) / 2
+        };
         if Instant::now() >= first && connect.waits().iter().any(is_throttled) {
             let message = "this client is throttled too heavily to determine which brokers are reachable; raise its \
                            request_percentage or the connection_creation_rate of its address: see `milena quota list`";
@@ -104,8 +105,10 @@ impl ClusterSnapshot {
         }
         snapshot.add_quorum(quorum);
         let listings = snapshot.add_brokers(responses);
-        let by =
-            first.max(Instant::now()) + FOLLOW_UP_TIMEOUT + for_replicas + timeouts::for_groups(listings.groups.len());
+        let by = first.max(Instant::now())
+            + follow_up_timeout(admin)
+            + for_replicas
+            + timeouts::for_groups(listings.groups.len());
         snapshot.drop_leader_without_majority();
         snapshot.topic_settings =
             keep(&mut snapshot.missing, None, Fact::MinInsyncReplicas, settings).unwrap_or_default();
@@ -226,7 +229,7 @@ impl ClusterSnapshot {
 
     /// Asks where the partitions begin.
     pub async fn starts(&self, admin: &Admin) -> Offsets {
-        let by = Instant::now() + ANSWER_TIMEOUT + timeouts::for_replicas(&self.topics);
+        let by = Instant::now() + response_timeout(admin) + timeouts::for_replicas(&self.topics);
         groups::starts(admin, &self.topics, &self.brokers, by).await
     }
 }

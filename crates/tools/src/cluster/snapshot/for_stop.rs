@@ -16,8 +16,8 @@ use super::{ClusterSnapshot, Scope, collect::until};
 use crate::{
     Error,
     cluster::{
-        ANSWER_TIMEOUT, Fact, TopicSettings, acl_visibility, can_stop::StopCheck, handshakes, join_all, missing::keep,
-        node_status::NodeStatuses,
+        Fact, TopicSettings, acl_visibility, can_stop::StopCheck, handshakes, join_all, missing::keep,
+        node_status::NodeStatuses, response_timeout,
     },
     controller::{active, after_election},
     error::{
@@ -97,9 +97,9 @@ async fn collect(admin: &Admin, node: BrokerId) -> Result<ClusterSnapshot, Error
 /// Opens a new connection to each broker that is not fenced, and requests its status.
 async fn probe_brokers(admin: &Admin, snapshot: &mut ClusterSnapshot) {
     let up = snapshot.cluster.nodes.iter().filter(|node| !node.fenced).collect::<Vec<_>>();
-    let (ids, deadline) = (up.iter().map(|node| node.id).collect::<Vec<_>>(), Instant::now() + ANSWER_TIMEOUT);
+    let (ids, deadline) = (up.iter().map(|node| node.id).collect::<Vec<_>>(), Instant::now() + response_timeout(admin));
     let requests = ids.into_iter().map(async |id| (id, until(deadline, admin.node_status(id, Sections::CHECKS)).await));
-    let (reports, failed) = tokio::join!(join_all(requests), handshakes::failures(admin, up, ANSWER_TIMEOUT));
+    let (reports, failed) = tokio::join!(join_all(requests), handshakes::failures(admin, up, response_timeout(admin)));
     let reports =
         reports.into_iter().filter_map(|(id, report)| keep(&mut snapshot.missing, Some(id), Fact::NodeStatus, report));
     snapshot.brokers.statuses = NodeStatuses::merge(reports.collect());
