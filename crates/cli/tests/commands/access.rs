@@ -1,13 +1,8 @@
 //! `milena user` and `milena acl` never let their user believe that a door is shut while it is open.
 
-use std::{
-    fs::{self, File},
-    path::Path,
-    process::{Command, Stdio},
-    time::{Duration, Instant},
-};
+use std::fs;
 
-use super::{MILENA, Node, SERVER_PROPERTIES, with_file};
+use super::Node;
 
 const PLAIN: &str =
     "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"a\"";

@@ -4,7 +4,7 @@ use std::{
     fs,
     io::{BufRead as _, BufReader, Write as _},
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -21,7 +21,7 @@ use testkit::{
     wait::assert_eventually,
 };
 
-use super::{MILENA, nodes::Dev, send_signal};
+use super::{MILENA, nodes::Dev};
 use crate::{product, spawn, with_file};
 
 /// Runs a command and returns its output.

@@ -1,12 +1,12 @@
 //! Certificates that expire, and `cluster can-stop` with nodes that take no new connections.
 
 use std::{
-    fs::{self, File},
+    fs,
     io::{Read as _, Write as _},
     net::TcpStream,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
-    process::{Child, Command, Output},
+    process::{Command, Output},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -20,7 +20,7 @@ use testkit::{
     wait::eventually,
 };
 
-use super::{MILENA, product, send_signal};
+use super::{MILENA, product};
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
 const DAY: u64 = 86_400;
@@ -331,9 +331,7 @@ impl Site {
     fn restart(&mut self, id: i32) {
         assert!(self.run(&format!("cluster can-stop {id} --wait")).status.success());
         self.problems(|problems| problems.iter().all(|one| one["kind"] != "stores_unusable"));
-        self.signal(id, "-TERM");
-        let at = self.nodes.iter().position(|(known, _)| *known == id).unwrap();
-        self.nodes.remove(at).1.wait().unwrap();
+        self.cluster.node_mut(id).stop().unwrap();
         self.start(id);
         eventually(|| self.run("topic create orders -r 1 --if-not-exists").status.success().then_some(()));
     }

@@ -9,7 +9,7 @@ use std::{
         process::CommandExt as _,
     },
     path::PathBuf,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
 };
 
 use tempfile::TempDir;

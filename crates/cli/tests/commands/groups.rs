@@ -2,7 +2,7 @@
 
 use std::{
     io::{BufRead as _, BufReader},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::mpsc::{Receiver, Sender, channel},
     time::Duration,
 };
@@ -12,7 +12,7 @@ use testkit::{
     wait::eventually,
 };
 
-use super::{MILENA, Node, send_signal, spawn};
+use super::{MILENA, Node, spawn};
 
 const MEMBER: [&str; 7] =
     ["consume", "orders", "--group", "billing", "--group-protocol", "consumer", "--from-beginning"];

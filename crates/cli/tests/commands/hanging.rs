@@ -1,7 +1,7 @@
 //! Transactions that no coordinator ends. The advice of `milena transaction find-hanging` must never lose committed
 //! records.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::{Cluster, ClusterOptions, cluster::Node as At};
 use protocol::{

@@ -1,20 +1,20 @@
 //! Each hint is proved by following it: a test provokes the error, does what the hint says, and sees success.
 
 use std::{
-    fs::{self, File},
+    fs,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
 };
 
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::{
-    ports::{self, free_address},
+    ports,
     process::Signal,
     wait::{assert_eventually, eventually},
 };
 
-use super::{MILENA, Node, product, send_signal};
+use super::{MILENA, Node, product};
 use crate::spawn;
 
 mod brokers;

@@ -1,18 +1,11 @@
 //! The logs of the nodes alone tell who has changed what, and what has happened to a cluster.
 
-use std::{
-    fs::{self, File},
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    time::{Duration, Instant},
-};
+use std::{fs, path::PathBuf};
 
 use client::{Admin, Cluster, ClusterOptions, cluster::Node as At};
 use protocol::{Encode, api::Request};
 use serde_json::Value;
 use testkit::wait::eventually_or;
-
-use super::{MILENA, send_signal, with_file};
 
 mod apis;
 mod changes;

@@ -3,9 +3,9 @@
 use std::{
     ffi::OsStr,
     fmt::Display,
-    io::{BufRead, BufReader, Write},
+    io::Write,
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Command, Output, Stdio},
 };
 
 use protocol::records::{Compression, CompressionType, legacy::Crc32};

@@ -4,13 +4,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{BufRead as _, BufReader, Read as _, Write as _},
+    io::{BufRead as _, Read as _, Write as _},
     net::TcpStream,
     path::Path,
-    process::{Command, Stdio},
 };
 
-use serde_json::Value;
 use testkit::dev::Dev;
 
 use crate::{MILENA, Node};

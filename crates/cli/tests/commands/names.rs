@@ -5,7 +5,7 @@ use std::{
     net::TcpStream,
     path::Path,
     process::Command,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use protocol::{api::request_frame, messages::sasl_handshake::SaslHandshakeRequest};

@@ -1,23 +1,20 @@
 //! What an operator does to a cluster: `topic trim`, `elect` and `replicas`, `controller`, `feature`, and their kin.
 
 use std::{
-    collections::BTreeMap,
-    fs,
     io::Write as _,
     path::PathBuf,
-    process::{Child, Command, Output, Stdio},
+    process::{Command, Output, Stdio},
 };
 
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::{
     cluster::{Quorum, Roles},
-    ports::free_address,
     process::Signal,
     wait::eventually,
 };
 
-use super::{MILENA, product, send_signal};
+use super::{MILENA, product};
 
 mod moves;
 mod one_node;

@@ -6,18 +6,18 @@ use std::{
     io::{Read as _, Write as _},
     net::TcpStream,
     path::Path,
-    process::{Child, Command, Output, Stdio},
+    process::{Command, Output, Stdio},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use testkit::{node::Node, wait::assert_eventually};
 
-use super::{MILENA, nodes::Dev, product, send_signal};
+use super::{MILENA, nodes::Dev, product};
 use crate::spawn;
 
 /// Starts a node of `milena dev` again, on its own.

@@ -1,12 +1,6 @@
 //! Tiered topics: `milena dev --remote`, and what the commands show of the folder.
 
-use std::{
-    fs,
-    path::Path,
-    process::Command,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{fs, path::Path, process::Command};
 
 use serde_json::{Value, json};
 use testkit::wait::assert_eventually;

@@ -3,7 +3,6 @@
 use std::{
     io::{Read as _, Write as _},
     process::{Child, Command, Stdio},
-    time::{Duration, Instant},
 };
 
 use testkit::{

@@ -12,7 +12,7 @@ use testkit::wait::eventually;
 use super::{
     MILENA, Node,
     console::Console,
-    remedies::site::{COMBINED, Site, succeeds},
+    remedies::site::{BROKER, COMBINED, Site, succeeds},
 };
 
 #[test]
@@ -21,7 +21,7 @@ fn wait_says_what_it_waits_for_and_what_remains() {
     assert_eq!(site.run("cluster wait --timeout 1s", "").status.code(), Some(3));
     assert_eq!(site.run("cluster wait --ignore broker_dwon", "").status.code(), Some(2));
     site.add(1, COMBINED, "");
-    site.add(2, "broker", "");
+    site.add(2, BROKER, "");
     site.wait_for_brokers(2);
     site.create("orders", "--replica-assignment 1:2");
     site.stop(2);

@@ -15,10 +15,7 @@ use protocol::{
     types::{Timestamp, TopicPartition},
 };
 use serde_json::{Value, json};
-use testkit::{
-    process::{Process, Signal},
-    wait::eventually,
-};
+use testkit::{process::Process, wait::eventually};
 
 use super::{MILENA, Node, Shell, brokers::begin};
 use crate::spawn;

@@ -16,10 +16,10 @@ use protocol::{
     types::{BrokerId, Offset, TopicPartition},
 };
 use serde_json::json;
-use testkit::{process::Signal, wait::eventually};
+use testkit::wait::eventually;
 
 use super::{AUDIT, AUTHORIZER, Client, JSON_LOGS, Logs, STATE, apis};
-use crate::{Node, SERVER_PROPERTIES, remedies::site::succeeds, transactions::begin};
+use crate::{Node, remedies::site::succeeds, transactions::begin};
 
 const ANN: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
                    unsecuredLoginStringClaim_sub=ann;";

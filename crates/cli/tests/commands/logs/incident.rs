@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use testkit::{
     cluster::{Cluster, Quorum, Roles},
     ports::free_address,
-    process::{Process, Signal},
+    process::Signal,
     wait::eventually,
 };
 

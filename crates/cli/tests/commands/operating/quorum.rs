@@ -4,7 +4,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
-use testkit::{cluster::Roles, ports::free_address, process::Signal, wait::eventually};
+use testkit::{cluster::Roles, process::Signal, wait::eventually};
 
 use super::Cluster;
 

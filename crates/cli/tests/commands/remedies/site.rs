@@ -1,13 +1,9 @@
 //! Nodes that a test configures, starts and stops one by one, and the problems that `milena cluster describe` sees.
 
 use std::{
-    collections::BTreeMap,
-    fs::{self, File},
     io::Write as _,
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
-    thread::sleep,
-    time::{Duration, Instant},
+    process::{Command, Output, Stdio},
 };
 
 use serde_json::Value;
@@ -15,7 +11,6 @@ use tempfile::TempDir;
 use testkit::{
     cluster::{Cluster, Quorum, Roles, node_home},
     node::CLUSTER_ID,
-    ports::free_port,
     process::Signal,
     wait::eventually_or,
 };

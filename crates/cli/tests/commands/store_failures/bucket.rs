@@ -4,10 +4,11 @@ use std::{
     collections::BTreeMap,
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::{SocketAddr, TcpListener, TcpStream},
-    process::{Command, Stdio},
     sync::{Arc, Mutex},
     thread,
 };
+
+use testkit::dev::Dev;
 
 use crate::{MILENA, Node};
 
@@ -47,15 +48,12 @@ impl Bucket {
     /// A node that has this bucket as its remote store, and knows no other.
     pub(super) fn node(&self) -> Node {
         let data = tempfile::tempdir().unwrap();
-        let mut command = Command::new(MILENA);
-        command.args(["dev", "--port", "0", "--remote", "s3://bucket/kafka", "--data-dir"]).arg(data.path());
+        let mut command = Dev::command(MILENA, data.path());
+        command.args(["--remote", "s3://bucket/kafka"]);
         command.env_clear().env("AWS_ENDPOINT_URL", format!("http://{}", self.address));
         command.envs([("AWS_ACCESS_KEY_ID", "dummy"), ("AWS_SECRET_ACCESS_KEY", "dummy"), ("AWS_ALLOW_HTTP", "true")]);
-        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
-        let mut banner = BufReader::new(process.stdout.take().unwrap()).lines().map(Result::unwrap);
-        let address =
-            banner.find_map(|line| Some(line.trim().strip_prefix("Kafka ")?.split_whitespace().next()?.to_owned()));
-        Node { process, address: address.expect("the banner says where Kafka is"), data }
+        let dev = Dev::start(&mut command).unwrap();
+        Node { process: dev.process, address: dev.bootstrap_servers, data }
     }
 }
 
