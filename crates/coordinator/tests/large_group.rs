@@ -1,19 +1,6 @@
-//! How long a very large consumer group takes: 10,000 members and 100,000 partitions. It prints, and judges nothing:
-//!
-//! ```text
-//! cargo test --release -p milena-coordinator --test large_group -- --ignored --nocapture
-//! ```
+//! Rebalances a consumer group with 1,000 members and 10,000 partitions.
 
-#![expect(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "it measures, and decides nothing by the time"
-)]
-
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
 
 use milena_coordinator::{
     group::{Body, Caller, ClusterMetadata, GroupConfig, GroupCoordinator, MetadataSource, Request, Response},
@@ -21,14 +8,15 @@ use milena_coordinator::{
 };
 use protocol::{
     messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, RequestTopicPartitions},
+    sorted::SortedSet,
     types::{Monotonic, Now, Offset, Str, Timestamp, Uuid},
 };
 
-const MEMBERS: usize = 10_000;
-const TOPICS: u8 = 100;
+const MEMBERS: usize = 1_000;
+const TOPICS: u8 = 10;
 const PARTITIONS: i32 = 1_000;
 
-/// Topics `t0` to `t99`.
+/// Topics `t0` to `t9`.
 #[derive(Debug)]
 struct Topics;
 
@@ -94,6 +82,12 @@ struct Member {
     owned: Vec<RequestTopicPartitions>,
 }
 
+impl Member {
+    fn partitions(&self) -> Vec<(Uuid, i32)> {
+        self.owned.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect()
+    }
+}
+
 struct Group {
     shard: Shard<GroupCoordinator>,
     members: Vec<Member>,
@@ -102,8 +96,7 @@ struct Group {
 }
 
 impl Group {
-    /// Sends a heartbeat of a member, and returns how long the coordinator took.
-    fn heartbeat(&mut self, at: usize, epoch: i32) -> Duration {
+    fn heartbeat(&mut self, at: usize, epoch: i32) {
         let member = &self.members[at];
         let topics =
             (epoch == 0).then(|| Topics.topic_names().iter().map(|name| Str::from(name.to_string())).collect());
@@ -119,7 +112,6 @@ impl Group {
         let caller =
             Caller { version: 1, client_id: "c", client_host: "/h", random: [0; 16], topics: &Topics, room: &|_| true };
         self.asked += 1;
-        let begin = Instant::now();
         let body = Body::ConsumerGroupHeartbeat(request);
         let step = self.shard.handle(self.now, Token(self.asked), Request { caller, body });
         let mut answers = match step {
@@ -131,7 +123,6 @@ impl Group {
                 self.shard.committed(end).complete
             }
         };
-        let took = begin.elapsed();
         let Response::ConsumerGroupHeartbeat(response) = answers.remove(0).response else { panic!("another answer") };
         assert!(response.error_code.is_none(), "{response:?}");
         let member = &mut self.members[at];
@@ -141,52 +132,41 @@ impl Group {
             let owned = owned.map(|of| RequestTopicPartitions { topic_id: of.topic_id, partitions: of.partitions });
             member.owned = owned.collect();
         }
-        took
     }
 
-    /// All members send heartbeats until nothing changes.
-    fn settle(&mut self, after: &str) {
+    /// Sends heartbeats until nothing changes. Then each partition must have one owner, and each member its share.
+    fn assert_settles(&mut self) {
         self.now = Now { mono: self.now.mono.plus_ms(2_000), wall: Timestamp(self.now.wall.0 + 2_000) };
-        let (mut with_news, mut quiet) = (Vec::new(), Vec::new());
-        loop {
-            let before = with_news.len();
-            for at in 0..self.members.len() {
-                let epoch = self.members[at].epoch;
-                let took = self.heartbeat(at, epoch);
-                if self.members[at].epoch == epoch { &mut quiet } else { &mut with_news }.push(took);
-            }
-            if with_news.len() == before {
-                break;
-            }
+        let state = |group: &Self| group.members.iter().map(|it| (it.epoch, it.partitions())).collect::<Vec<_>>();
+        let mut before = Vec::new();
+        while before != state(self) {
+            before = state(self);
+            (0..self.members.len()).for_each(|at| self.heartbeat(at, self.members[at].epoch));
         }
-        let tell = |what: &str, times: &mut Vec<Duration>| {
-            times.sort();
-            let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
-            println!("{after}: heartbeats {what} take {median:?}, the longest {longest:?}");
-        };
-        tell("with a new epoch", &mut with_news);
-        tell("without news", &mut quiet);
+        let total = usize::from(TOPICS) * PARTITIONS as usize;
+        let share = total / self.members.len()..=total.div_ceil(self.members.len());
+        assert!(self.members.iter().all(|member| share.contains(&member.partitions().len())));
+        let owned: Vec<_> = self.members.iter().flat_map(Member::partitions).collect();
+        assert_eq!([owned.len(), SortedSet::from_iter(owned).len()], [total; 2]);
     }
 }
 
 #[test]
-#[ignore = "it measures"]
-fn a_very_large_group() {
+fn a_large_group_stays_balanced_when_members_leave_and_join() {
     let core = GroupCoordinator::new(GroupConfig::default(), Arc::new(Topics));
     let now = Now { mono: Monotonic(0), wall: Timestamp(1_000_000) };
     let mut shard = Shard::new(core, Offset(0), Offset(0));
     assert!(shard.begin(now).complete.is_empty());
     let member = |at| Member { id: format!("m{at:05}"), epoch: 0, owned: Vec::new() };
     let mut group = Group { shard, members: (0..MEMBERS).map(member).collect(), now, asked: 0 };
-    (0..MEMBERS).for_each(|at| _ = group.heartbeat(at, 0));
-    group.settle("all have joined");
-    let took = group.heartbeat(5, -1);
+    (0..MEMBERS).for_each(|at| group.heartbeat(at, 0));
+    group.assert_settles();
+
+    group.heartbeat(5, -1);
     group.members.remove(5);
-    println!("to leave takes {took:?}");
-    group.settle("one has left");
-    group.members.push(Member { id: "new".to_owned(), epoch: 0, owned: Vec::new() });
-    group.now.wall.0 += 2_000;
-    let took = group.heartbeat(MEMBERS - 1, 0);
-    println!("to join takes {took:?}");
-    group.settle("one has joined");
+    group.assert_settles();
+
+    group.members.push(member(MEMBERS));
+    group.heartbeat(MEMBERS - 1, 0);
+    group.assert_settles();
 }
