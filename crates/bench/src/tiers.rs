@@ -17,7 +17,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::judges::tiers::SETTINGS;
+use conformance::checks::tiers::SETTINGS;
 use testkit::{
     kafka::Kafka,
     node::{Node, Product},

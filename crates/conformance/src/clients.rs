@@ -57,7 +57,7 @@ impl Phase {
 
 /// The environment of a client.
 #[derive(Clone, Debug)]
-pub struct Scene {
+pub struct Endpoint {
     /// The node's address.
     pub bootstrap: String,
     /// The prefix of every topic and group, so that clients do not interfere with each other.
@@ -68,7 +68,7 @@ pub struct Scene {
     pub tls: Option<Tls>,
 }
 
-impl Scene {
+impl Endpoint {
     fn name(&self, name: &str) -> String {
         format!("{}{name}", self.prefix)
     }
@@ -144,7 +144,13 @@ impl Client {
     }
 
     /// Runs one phase of the client; reports exactly one outcome for each feature of the phase.
-    pub fn walk(&self, program: &Program, scene: &Scene, phase: Phase, tell: &mut dyn FnMut(&'static str, Outcome)) {
+    pub fn walk(
+        &self,
+        program: &Program,
+        endpoint: &Endpoint,
+        phase: Phase,
+        tell: &mut dyn FnMut(&'static str, Outcome),
+    ) {
         let mut due: Vec<&'static str> = phase.features(self.name).collect();
         // The programs print names. We ignore unknown names and repetitions.
         let mut once = |feature: &str, outcome: Outcome| {
@@ -155,14 +161,14 @@ impl Client {
         let ended = match program {
             Program::Foreign(command, environment) => {
                 let phase = if phase == Phase::Before { "before" } else { "after" };
-                foreign(command, environment, scene, phase, &mut once)
+                foreign(command, environment, endpoint, phase, &mut once)
             }
             Program::Kcat => {
-                kcat::walk(scene, phase, &mut once);
+                kcat::walk(endpoint, phase, &mut once);
                 Ok(())
             }
             Program::Tools(kafka) => {
-                tools::walk(kafka, scene, phase, &mut once);
+                tools::walk(kafka, endpoint, phase, &mut once);
                 Ok(())
             }
         };
@@ -178,13 +184,14 @@ impl Program {
     ///
     /// # Errors
     /// The client fails, with what it says.
-    pub fn log_in(&self, scene: &Scene) -> Result<()> {
+    pub fn log_in(&self, endpoint: &Endpoint) -> Result<()> {
         match self {
-            Program::Kcat => kcat::log_in(scene),
+            Program::Kcat => kcat::log_in(endpoint),
             Program::Tools(_) => bail!("they log in as the Java client does"),
             Program::Foreign(command, environment) => {
                 let mut reported = None;
-                let ended = foreign(command, environment, scene, "login", &mut |_, outcome| reported = Some(outcome));
+                let ended =
+                    foreign(command, environment, endpoint, "login", &mut |_, outcome| reported = Some(outcome));
                 match reported {
                     Some(Outcome::Ok) => Ok(()),
                     Some(outcome) => bail!("{outcome:?}"),
@@ -207,14 +214,14 @@ fn cell(feature: &str, tell: &mut dyn FnMut(&str, Outcome), check: impl FnOnce()
 fn foreign(
     command: &[String],
     environment: &[(&str, String)],
-    scene: &Scene,
+    endpoint: &Endpoint,
     phase: &str,
     tell: &mut dyn FnMut(&str, Outcome),
 ) -> Result<()> {
     let mut child = Command::new(&command[0])
         .args(&command[1..])
         .arg(phase)
-        .envs(scene.variables())
+        .envs(endpoint.variables())
         .envs(environment.iter().map(|(name, value)| (name, value)))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -332,9 +339,9 @@ mod tests {
         let client = &CLIENTS[1];
         let command = ["sh", "-c", script].map(str::to_owned).to_vec();
         let program = Program::Foreign(command, Vec::new());
-        let scene = Scene { bootstrap: "nowhere".into(), prefix: "test".into(), login: None, tls: None };
+        let endpoint = Endpoint { bootstrap: "nowhere".into(), prefix: "test".into(), login: None, tls: None };
         let mut cells = Vec::new();
-        client.walk(&program, &scene, Phase::After, &mut |feature, outcome| cells.push((feature, outcome)));
+        client.walk(&program, &endpoint, Phase::After, &mut |feature, outcome| cells.push((feature, outcome)));
         cells
     }
 

@@ -11,8 +11,8 @@ mod cluster;
 mod disks;
 mod moves;
 mod network;
-pub(crate) mod repair;
-mod scenes;
+mod repair;
+mod scenarios;
 
 use std::{
     fs,
@@ -22,7 +22,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use cluster::{Cluster, Entry, Kind, Setup};
 use disks::Disks;
-use scenes::{Length, Programs};
+use scenarios::{Length, Programs};
 use testkit::cluster::Quorum;
 
 use crate::{
@@ -31,7 +31,7 @@ use crate::{
     report::{Outcome, Report, Skip},
 };
 
-pub use scenes::Scene;
+pub use scenarios::Scenario;
 
 /// Run clusters of Milena and Apache Kafka while nodes die, restart and change
 ///
@@ -44,12 +44,12 @@ pub use scenes::Scene;
                         cargo xtask clusters repair --objects --cases tiered")]
 pub struct Options {
     /// What to run [default: all but `moves` and `upgrade`]
-    scenes: Vec<Scene>,
+    scenarios: Vec<Scenario>,
     /// Binary of Milena [default: the release build]
     #[arg(long)]
     pub milena: Option<PathBuf>,
     /// Binary of the previous release, for `upgrade`
-    #[arg(long, required_if_eq("scenes", "upgrade"))]
+    #[arg(long, required_if_eq("scenarios", "upgrade"))]
     previous: Option<PathBuf>,
     /// The program `fault-disk`, for `power` [default: the debug build]
     #[arg(long)]
@@ -98,10 +98,10 @@ impl Options {
     }
 
     #[must_use]
-    pub fn scenes(&self) -> &[Scene] {
-        match &self.scenes[..] {
-            _ if self.inside => &[Scene::Links],
-            [] => Scene::ALL,
+    pub fn scenarios(&self) -> &[Scenario] {
+        match &self.scenarios[..] {
+            _ if self.inside => &[Scenario::Links],
+            [] => Scenario::ALL,
             named => named,
         }
     }
@@ -111,25 +111,25 @@ impl Options {
     /// # Errors
     /// Fails if the options conflict, or if there is no temporary directory.
     pub fn run(&self) -> Result<bool> {
-        let is_ignored = self.previous.is_some() && !self.scenes.contains(&Scene::Upgrade);
+        let is_ignored = self.previous.is_some() && !self.scenarios.contains(&Scenario::Upgrade);
         ensure!(!is_ignored, "--previous only applies to the scenario upgrade");
-        let has_repair = self.scenes.is_empty() || self.scenes.contains(&Scene::Repair);
+        let has_repair = self.scenarios.is_empty() || self.scenarios.contains(&Scenario::Repair);
         ensure!(
             has_repair || self.repair == repair::Options::default(),
             "--sample, --cases, --objects and --mixed only apply to the scenario repair"
         );
         let folder = tempfile::Builder::new().prefix("milena-clusters-").tempdir()?;
         let mut report = Report::default();
-        for &scene in self.scenes() {
-            let name = scene.to_string();
+        for &scenario in self.scenarios() {
+            let name = scenario.to_string();
             if !self.inside {
                 println!("\n== {name}");
             }
-            if matches!(scene, Scene::Chain | Scene::Repair) && (self.logins || self.tls) {
+            if matches!(scenario, Scenario::Chain | Scenario::Repair) && (self.logins || self.tls) {
                 println!("skipped: its applications do not authenticate");
                 continue;
             }
-            report.record("clusters", &name, self.run_scene(scene, &folder.path().join(&name)));
+            report.record("clusters", &name, self.run_scenario(scenario, &folder.path().join(&name)));
         }
         if report.failed() > 0 {
             println!("the nodes' directories and logs are in {}", folder.keep().display());
@@ -137,20 +137,20 @@ impl Options {
         Ok(report.cases.iter().all(|case| matches!(case.outcome, Outcome::Ok | Outcome::Skipped(Skip::Unsupported(_)))))
     }
 
-    pub(crate) fn run_scene(&self, scene: Scene, home: &Path) -> Result<String> {
+    pub(crate) fn run_scenario(&self, scenario: Scenario, home: &Path) -> Result<String> {
         let kafka = if self.tiers { KAFKA_TIERS.kafka()? } else { KAFKA.kafka()? };
-        if scene == Scene::Links && !self.inside {
+        if scenario == Scenario::Links && !self.inside {
             let status = network::run_inside("--inside")?;
             ensure!(status.success(), "in its network namespace: {status}");
             return Ok(String::new());
         }
         let milena = program(self.milena.as_deref(), "--milena")?;
         let quorum = if self.dynamic_voters { Quorum::Dynamic } else { Quorum::Static };
-        if scene == Scene::Repair {
+        if scenario == Scenario::Repair {
             return repair::run(&self.repair, &milena, quorum, home);
         }
         let previous =
-            (scene == Scene::Upgrade).then(|| program(self.previous.as_deref(), "--previous")).transpose()?;
+            (scenario == Scenario::Upgrade).then(|| program(self.previous.as_deref(), "--previous")).transpose()?;
         if let Some(previous) = &previous {
             ensure!(fs::read(previous)? != fs::read(&milena)?, "--previous and --milena are the same binary");
         }
@@ -162,17 +162,17 @@ impl Options {
         };
         let setup = Setup { quorum, is_tiered: self.tiers, entry };
         let mut disks = None;
-        if scene == Scene::Power {
+        if scenario == Scenario::Power {
             let places = cluster::homes(home).map(|home| home.join("data"));
             let fault_disk = program(self.fault_disk.as_deref(), "--fault-disk")?;
             disks = Some(Disks::mount(&fault_disk, &places)?.map_err(|what| Skip::Unsupported(what.into()))?);
         }
         let network = self.inside.then(|| network::Network::of(3)).transpose()?;
-        let is_other = self.kafka && matches!(scene, Scene::Faults | Scene::Chain);
-        let products = if is_other { [Kind::Kafka; 3] } else { scene.products() };
+        let is_other = self.kafka && matches!(scenario, Scenario::Faults | Scenario::Chain);
+        let products = if is_other { [Kind::Kafka; 3] } else { scenario.products() };
         let cluster = Cluster::format((&kafka, &milena, previous), products, setup, self.port, network, home)?;
         let length = Length { rounds: self.rounds, minutes: self.minutes };
-        scene.play(cluster, disks.as_mut(), &Programs { class_path: &class_path, home }, length)
+        scenario.play(cluster, disks.as_mut(), &Programs { class_path: &class_path, home }, length)
     }
 }
 

@@ -3,12 +3,7 @@
 //! Installing is idempotent and safe across processes, so `cargo xtask test` installs everything while Milena compiles,
 //! and a check that calls [`Dependency::install`] later only gets the path.
 
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{env, fs, path::PathBuf, process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use testkit::{
@@ -17,7 +12,7 @@ use testkit::{
     maven, process,
 };
 
-use crate::{judges, kafka_tests, report::Skip, suite};
+use crate::{checks, kafka_tests, report::Skip, suite};
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(1200);
 
@@ -27,9 +22,9 @@ pub const KAFKA_STREAMS: Dependency = Dependency::new("kafka-streams", Source::K
 pub const KAFKA_CONNECT: Dependency = Dependency::new("kafka-connect", Source::Kafka(Kafka::fetch_with_connect));
 pub const KAFKA_TIERS: Dependency = Dependency::new("kafka-tiers", Source::Kafka(Kafka::fetch_with_tiers));
 pub const KAFKA_TESTS: Dependency = Dependency::new("kafka-tests", Source::Java(kafka_tests::install));
-pub const JUNIT: Dependency = Dependency::new("junit", Source::Java(|| judges::application_tests::jars().map(drop)));
+pub const JUNIT: Dependency = Dependency::new("junit", Source::Java(|| checks::application_tests::jars().map(drop)));
 
-/// kafka-python needs the codecs; confluent-kafka includes its own.
+/// kafka-python needs the codecs; confluent-kafka includes its own. Also has the tools that check all Python scripts.
 pub const PYTHON_CLIENTS: Dependency = Dependency::new(
     "python-clients",
     Source::Pip(
@@ -48,10 +43,8 @@ pub const SHELLCHECK: Dependency = Dependency::new("shellcheck", Source::Program
 pub const OPENSSL: Dependency = Dependency::new("openssl", Source::Program { package: "openssl" });
 
 pub const CHROMIUM: Dependency = Dependency::new("chromium", Source::Program { package: "chromium" });
-pub const PLAYWRIGHT: Dependency = Dependency::new(
-    "console",
-    Source::Npm("playwright-core@1.66.1 axe-core@4.14.1 oidc-provider@9.16.1 @biomejs/biome@2.6.9"),
-);
+pub const PLAYWRIGHT: Dependency =
+    Dependency::new("console", Source::Npm("playwright-core@1.66.1 axe-core@4.14.1 oidc-provider@9.16.1"));
 
 /// The last package lets kcat use Kerberos.
 pub const KDC: Dependency = Dependency::new(
@@ -59,10 +52,10 @@ pub const KDC: Dependency = Dependency::new(
     Source::Debian(&["krb5-kdc", "krb5-admin-server", "krb5-user", "libsasl2-modules-gssapi-mit"]),
 );
 pub const OIDC_PROVIDER: Dependency =
-    Dependency::new("identity-node", Source::Npm("oidc-provider@9.16.1 typescript@7.0.2 @biomejs/biome@2.6.9"));
+    Dependency::new("identity-node", Source::Npm("oidc-provider@9.16.1 typescript@7.0.2"));
 pub const HTTP_PYTHON: Dependency = Dependency::new(
     "http-python",
-    Source::Pip("confluent-kafka[avro]==2.16.1 httpx==0.29.0 pyjwt==2.15.1 cryptography==51.0.1 ruff==0.17.8"),
+    Source::Pip("confluent-kafka[avro]==2.16.1 httpx==0.29.0 pyjwt==2.15.1 cryptography==51.0.1"),
 );
 pub const KEYCLOAK: Dependency =
     Dependency::new("keycloak", Source::Maven("org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz"));
@@ -72,9 +65,10 @@ pub const REGISTRY_PYTHON: Dependency = Dependency::new(
     "registry-python",
     Source::Pip(
         "confluent-kafka[avro,json,protobuf]==2.16.1 fastavro==1.14.0 jsonschema==4.26.0 protobuf==7.37.1 \
-         grpcio-tools==1.86.1 ruff==0.17.8 mypy==2.5.0",
+         grpcio-tools==1.86.1",
     ),
 );
+/// Also has the linter and the type checker for all JavaScript.
 pub const REGISTRY_NODE: Dependency = Dependency::new(
     "registry-node",
     Source::Npm(
@@ -91,9 +85,7 @@ pub const REGISTRY_GO: Dependency = Dependency::new("registry-go", Source::Go("r
 
 pub const SQL_PYTHON: Dependency = Dependency::new(
     "sql-python",
-    Source::Pip(
-        "confluent-kafka[avro,json,protobuf]==2.16.1 duckdb==2.0.1 psycopg[binary]==3.3.11 pytz==2026.6 ruff==0.17.8",
-    ),
+    Source::Pip("confluent-kafka[avro,json,protobuf]==2.16.1 duckdb==2.0.1 psycopg[binary]==3.3.11 pytz==2026.6"),
 );
 pub const JDBC: Dependency = Dependency::new("sql-java", Source::Maven("org.postgresql:postgresql:42.7.15"));
 pub const PSQL: Dependency = Dependency::new("psql", Source::Program { package: "postgresql-client" });

@@ -133,7 +133,7 @@ impl Options {
 
 /// Runs some quick tests that are known to pass; those that fail, twice. They are the tests of `sample.tsv`, or those
 /// that `seed` draws.
-pub fn judge(milena_binary: &Path, seed: Option<u64>, folder: &Path) -> Result<String> {
+pub fn run_sample(milena_binary: &Path, seed: Option<u64>, folder: &Path) -> Result<String> {
     KAFKA_TESTS.install()?;
     let jars = Jars::fetch()?;
     let record = Record::read()?;
@@ -163,7 +163,7 @@ pub fn judge(milena_binary: &Path, seed: Option<u64>, folder: &Path) -> Result<S
 
 /// Class and method of the tests that `cargo xtask test` runs.
 fn sample<'a>() -> impl Iterator<Item = (&'a str, &'a str)> {
-    include_str!("../kafka-tests/sample.tsv").lines().filter_map(|line| line.split_once('\t'))
+    include_str!("../suites/kafka-tests/sample.tsv").lines().filter_map(|line| line.split_once('\t'))
 }
 
 /// Keeps `count` of `items`, chosen by `seed`.

@@ -2,7 +2,7 @@
 //!
 //! `recorded.tsv` has one request, with its response if there was one, for each client, API and version in `cargo xtask
 //! test --against kafka`, which also updates the file. Each run of the clients against Milena checks their requests in
-//! the same way (`conformance/src/judges/recorded.rs`).
+//! the same way (`conformance/src/checks/recorded.rs`).
 
 use milena_protocol::{
     api::{Api, ApiKey, RequestHeader, ResponseHeader},

@@ -84,7 +84,7 @@ fn kafka_tests(time: Duration, failures: &mut Failures) -> Result<()> {
     let begin = Instant::now();
     loop {
         let (seed, scratch) = (draw(), tempfile::Builder::new().prefix("milena-kafka-tests-").tempdir()?);
-        match conformance::kafka_tests::judge(&binary, Some(seed), scratch.path()) {
+        match conformance::kafka_tests::run_sample(&binary, Some(seed), scratch.path()) {
             Ok(detail) => println!("{detail}"),
             Err(error) if error.is::<Skip>() => {
                 println!("skipped: {error:#}");

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::judges::tiers;
+use conformance::checks::tiers;
 use protocol::{
     messages::{
         describe_quorum::{DescribeQuorumRequest, RequestPartitionData, RequestTopicData},

@@ -12,7 +12,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::judges::objects::{self, Store};
+use conformance::checks::objects::{self, Store};
 use testkit::node::Node;
 
 use super::{KEEP, SIZE, copy, node};

@@ -18,7 +18,7 @@ use testkit::{
     wire,
 };
 
-use super::{Outcome, Phase, Scene, cell, lines};
+use super::{Endpoint, Outcome, Phase, cell, lines};
 use crate::features::CODECS;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
@@ -26,8 +26,8 @@ const COUNT: u32 = 100;
 /// What its messages contain after a wrong password, a certificate that it refuses, and one that the node refuses.
 const REFUSALS: [&str; 3] = ["authentication error", "SSL handshake failed", "SSL alert"];
 
-pub(super) fn walk(scene: &Scene, phase: Phase, tell: &mut dyn FnMut(&str, Outcome)) {
-    let kcat = Kcat { scene };
+pub(super) fn walk(endpoint: &Endpoint, phase: Phase, tell: &mut dyn FnMut(&str, Outcome)) {
+    let kcat = Kcat { endpoint };
     if phase == Phase::After {
         cell("restart", tell, || kcat.takes_half("restart", COUNT / 2));
         return;
@@ -50,13 +50,13 @@ pub(super) fn walk(scene: &Scene, phase: Phase, tell: &mut dyn FnMut(&str, Outco
     cell("timestamp", tell, || kcat.timestamp());
     cell("bad-name", tell, || refused(&kcat.send("bad name!", "x\n", &[])?, "Broker: Invalid topic"));
     cell("unknown-topic", tell, || {
-        let topic = scene.name("nowhere");
+        let topic = endpoint.name("nowhere");
         let read = ["-C", "-t", &topic, "-e", "-X", "allow.auto.create.topics=false"];
         refused(&kcat.run(&read, "")?, "Broker: Unknown topic or partition")
     });
     cell("too-large", tell, || {
         let large = format!("{}\n", "x".repeat(2_000_000));
-        let sent = kcat.send(&scene.name("too-large"), &large, &["-X", "message.max.bytes=3000000"])?;
+        let sent = kcat.send(&endpoint.name("too-large"), &large, &["-X", "message.max.bytes=3000000"])?;
         refused(&sent, "Broker: Message size too large")
     });
     // The feature `restart` shows a failure here.
@@ -64,8 +64,8 @@ pub(super) fn walk(scene: &Scene, phase: Phase, tell: &mut dyn FnMut(&str, Outco
 }
 
 /// Writes a topic and reads it.
-pub(super) fn log_in(scene: &Scene) -> Result<()> {
-    let kcat = Kcat { scene };
+pub(super) fn log_in(endpoint: &Endpoint) -> Result<()> {
+    let kcat = Kcat { endpoint };
     // It goes on after a refused login, so we do not wait for its end.
     let list = Background::start(&mut kcat.command(&["-L", "-m", "60"]))?;
     let answer = list.wait_for("answer", WAIT_TIMEOUT, |lines| {
@@ -79,23 +79,23 @@ pub(super) fn log_in(scene: &Scene) -> Result<()> {
 }
 
 struct Kcat<'a> {
-    scene: &'a Scene,
+    endpoint: &'a Endpoint,
 }
 
 impl Kcat<'_> {
     fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("kcat");
-        command.args(["-b", &self.scene.bootstrap]);
+        command.args(["-b", &self.endpoint.bootstrap]);
         let mut set = |name: &str, value: &str| {
             command.args(["-X", &format!("{name}={value}")]);
         };
-        set("security.protocol", self.scene.protocol());
-        if let Some(Login { mechanism, user, password }) = self.scene.login {
+        set("security.protocol", self.endpoint.protocol());
+        if let Some(Login { mechanism, user, password }) = self.endpoint.login {
             set("sasl.mechanism", mechanism);
             set("sasl.username", user);
             set("sasl.password", password);
         }
-        if let Some(Tls { ca, certificate }) = &self.scene.tls {
+        if let Some(Tls { ca, certificate }) = &self.endpoint.tls {
             set("ssl.ca.location", &ca.display().to_string());
             if let Some(certificate) = certificate {
                 set("ssl.certificate.location", &certificate.display().to_string());
@@ -115,7 +115,7 @@ impl Kcat<'_> {
     }
 
     fn produce_all(&self, name: &str, options: &[&str]) -> Result<()> {
-        let topic = self.scene.name(name);
+        let topic = self.endpoint.name(name);
         self.send(&topic, &lines(0..COUNT, |_| String::new()), options)?.success()?;
         self.expect_offset(&topic, -1, COUNT)
     }
@@ -129,15 +129,15 @@ impl Kcat<'_> {
     }
 
     fn describe(&self) -> Result<()> {
-        let topic = self.scene.name("describe");
-        wire::create_topic(&self.scene.bootstrap, &topic, 2)?;
+        let topic = self.endpoint.name("describe");
+        wire::create_topic(&self.endpoint.bootstrap, &topic, 2)?;
         let listed = self.run(&["-L", "-t", &topic], "")?.success()?;
         ensure!(listed.contains(&format!("topic \"{topic}\" with 2 partitions:")), "listed: {listed}");
         Ok(())
     }
 
     fn consume(&self, name: &str) -> Result<()> {
-        let topic = self.scene.name(name);
+        let topic = self.endpoint.name(name);
         let options = ["-C", "-t", &topic, "-p", "0", "-o", "beginning", "-e", "-f", "%o %h %k\t%s\n"];
         let seen = self.run(&options, "")?.success()?;
         let sent = lines(0..COUNT, |number| format!("{number} number=all "));
@@ -149,7 +149,7 @@ impl Kcat<'_> {
 
     /// Reads half of a topic's records in its group, which must start at `from`. kcat commits the offsets when it ends.
     fn takes_half(&self, name: &str, from: u32) -> Result<()> {
-        let (topic, half) = (self.scene.name(name), COUNT / 2);
+        let (topic, half) = (self.endpoint.name(name), COUNT / 2);
         let count = half.to_string();
         let options = ["-G", &topic, "-c", &count, "-X", "auto.offset.reset=earliest", "-f", "%o %k\n", &topic];
         let seen = self.run(&options, "")?.success()?;
@@ -159,8 +159,8 @@ impl Kcat<'_> {
     }
 
     fn group(&self) -> Result<()> {
-        let topic = self.scene.name("group");
-        wire::create_topic(&self.scene.bootstrap, &topic, 6)?;
+        let topic = self.endpoint.name("group");
+        wire::create_topic(&self.endpoint.bootstrap, &topic, 6)?;
         let options = ["-G", &topic, "-u", "-X", "auto.offset.reset=earliest", "-f", "%k\n", &topic];
         let member = || Background::start(&mut self.command(&options));
         let mut members = vec![member()?, member()?, member()?];
@@ -188,7 +188,7 @@ impl Kcat<'_> {
     }
 
     fn timestamp(&self) -> Result<()> {
-        let (topic, half) = (self.scene.name("timestamp"), COUNT / 2);
+        let (topic, half) = (self.endpoint.name("timestamp"), COUNT / 2);
         self.send(&topic, &lines(0..half, |_| String::new()), &[])?.success()?;
         // After the first half, and not after the second: kcat on this machine has set the timestamps of both.
         let between = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())? + 1;

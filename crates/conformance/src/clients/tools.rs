@@ -14,19 +14,19 @@ use testkit::{
     wait::wait_until,
 };
 
-use super::{Outcome, Phase, Scene, cell, lines};
+use super::{Endpoint, Outcome, Phase, cell, lines};
 use crate::features::CODECS;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const COUNT: u32 = 100;
 
-pub(super) fn walk(kafka: &Kafka, scene: &Scene, phase: Phase, tell: &mut dyn FnMut(&str, Outcome)) {
-    let tools = Tools { kafka, scene };
+pub(super) fn walk(kafka: &Kafka, endpoint: &Endpoint, phase: Phase, tell: &mut dyn FnMut(&str, Outcome)) {
+    let tools = Tools { kafka, endpoint };
     if phase == Phase::After {
         cell("restart", tell, || tools.takes_half("restart", COUNT / 2));
         return;
     }
-    let admin = scene.name("admin");
+    let admin = endpoint.name("admin");
     cell("broker-api-versions", tell, || {
         let versions = tools.run("broker-api-versions", &[], "")?.success()?;
         ensure!(versions.contains("\tProduce(0): ") && versions.contains("\tFetch(1): "), "{versions}");
@@ -54,8 +54,8 @@ pub(super) fn walk(kafka: &Kafka, scene: &Scene, phase: Phase, tell: &mut dyn Fn
     cell("idempotent", tell, || tools.produce_all("idempotent", &["--command-property", "enable.idempotence=true"]));
     cell("consume", tell, || CODECS.iter().try_for_each(|codec| tools.consume(codec)));
     cell("get-offsets", tell, || {
-        let wanted: String = CODECS.iter().map(|codec| format!("{}:0:100\n", scene.name(codec))).collect();
-        let pattern = format!("{}({})", scene.prefix, CODECS.join("|"));
+        let wanted: String = CODECS.iter().map(|codec| format!("{}:0:100\n", endpoint.name(codec))).collect();
+        let pattern = format!("{}({})", endpoint.prefix, CODECS.join("|"));
         let listed = tools.run("get-offsets", &["--topic", &pattern], "")?.success()?;
         ensure!(sorted(&listed) == sorted(&wanted), "{listed}");
         Ok(())
@@ -69,7 +69,7 @@ pub(super) fn walk(kafka: &Kafka, scene: &Scene, phase: Phase, tell: &mut dyn Fn
     cell("consumer-groups", tell, || tools.consumer_groups());
     cell("timestamp", tell, || tools.timestamp());
     cell("producer-perf-test", tell, || {
-        let topic = scene.name("perf");
+        let topic = endpoint.name("perf");
         let options = ["--num-records", "20000", "--record-size", "500", "--throughput", "-1", "--topic", &topic];
         let told = tools.run("producer-perf-test", &options, "")?.success()?;
         ensure!(told.contains("20000 records sent"), "{told}");
@@ -79,10 +79,10 @@ pub(super) fn walk(kafka: &Kafka, scene: &Scene, phase: Phase, tell: &mut dyn Fn
         refused(&tools.run("topics", &["--create", "--topic", "bad name!"], "")?, "InvalidTopicException")
     });
     cell("unknown-topic", tell, || {
-        refused(&tools.alter_retention(&scene.name("nowhere"))?, "UnknownTopicOrPartitionException")
+        refused(&tools.alter_retention(&endpoint.name("nowhere"))?, "UnknownTopicOrPartitionException")
     });
     cell("too-large", tell, || {
-        let topic = scene.name("too-large");
+        let topic = endpoint.name("too-large");
         let options = ["--num-records", "1", "--record-size", "2000000", "--throughput", "-1", "--topic", &topic];
         let large = ["--command-property", "max.request.size=3000000"];
         // It reports a refused record, but still ends with success.
@@ -96,13 +96,13 @@ pub(super) fn walk(kafka: &Kafka, scene: &Scene, phase: Phase, tell: &mut dyn Fn
 
 struct Tools<'a> {
     kafka: &'a Kafka,
-    scene: &'a Scene,
+    endpoint: &'a Endpoint,
 }
 
 impl Tools<'_> {
     fn command(&self, program: &str, args: &[&str]) -> Command {
         let mut command = self.kafka.program(program);
-        command.args(["--bootstrap-server", &self.scene.bootstrap]).args(args);
+        command.args(["--bootstrap-server", &self.endpoint.bootstrap]).args(args);
         command
     }
 
@@ -148,7 +148,7 @@ impl Tools<'_> {
     }
 
     fn produce_all(&self, name: &str, options: &[&str]) -> Result<()> {
-        let topic = self.scene.name(name);
+        let topic = self.endpoint.name(name);
         self.produce(&topic, 0..COUNT, options)?;
         self.expect_offsets(&topic, "-1", COUNT)
     }
@@ -177,18 +177,18 @@ impl Tools<'_> {
     }
 
     fn consume(&self, name: &str) -> Result<()> {
-        self.read(&self.scene.name(name), 0..COUNT, &["--from-beginning"])
+        self.read(&self.endpoint.name(name), 0..COUNT, &["--from-beginning"])
     }
 
     /// Reads half of a topic's records in its group, starting at `from`. The program commits the offsets when it ends.
     fn takes_half(&self, name: &str, from: u32) -> Result<()> {
-        let topic = self.scene.name(name);
+        let topic = self.endpoint.name(name);
         self.read(&topic, from..from + COUNT / 2, &["--group", &topic, "--from-beginning"])
     }
 
     /// The verifiable consumer prints which partitions it has and what it reads.
     fn group(&self) -> Result<()> {
-        let topic = self.scene.name("group");
+        let topic = self.endpoint.name("group");
         self.run("topics", &["--create", "--topic", &topic, "--partitions", "6"], "")?.success()?;
         let options = ["--topic", &topic, "--group-id", &topic, "--reset-policy", "earliest", "--verbose"];
         let member = || Background::start(&mut self.command("verifiable-consumer", &options));
@@ -216,7 +216,7 @@ impl Tools<'_> {
 
     /// Continues where `resume` left its group: at the end, and empty.
     fn consumer_groups(&self) -> Result<()> {
-        let group = self.scene.name("resume");
+        let group = self.endpoint.name("resume");
         let call = |options: &[&str]| self.run("consumer-groups", options, "")?.success();
         let listed = call(&["--list"])?;
         ensure!(listed.lines().any(|line| line == group), "{listed}");
@@ -239,7 +239,7 @@ impl Tools<'_> {
     }
 
     fn timestamp(&self) -> Result<()> {
-        let (topic, half) = (self.scene.name("timestamp"), COUNT / 2);
+        let (topic, half) = (self.endpoint.name("timestamp"), COUNT / 2);
         self.produce(&topic, 0..half, &[])?;
         // After the first half, and not after the second: this machine has set the timestamps of both.
         let between = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() + 1;

@@ -16,7 +16,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use testkit::process::{Background, Process};
 
-use super::{cluster::Cluster, scenes::Programs};
+use super::{cluster::Cluster, scenarios::Programs};
 use crate::{clients::sources, dependencies::PYTHON_CLIENTS};
 
 /// The applications: the client that they use, and the letter that they put behind each value.

@@ -21,7 +21,7 @@ use testkit::{
 };
 
 use super::network::{self, Network};
-use crate::judges::{
+use crate::checks::{
     numbers::{GROUP, TOPIC},
     tiers,
 };

@@ -11,8 +11,8 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use testkit::wait::wait_until;
 
-use super::scenes::Stage;
-use crate::judges::numbers::{PARTITIONS, TOPIC};
+use super::scenarios::Stage;
+use crate::checks::numbers::{PARTITIONS, TOPIC};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// So few bytes a second that a move does not end by itself.

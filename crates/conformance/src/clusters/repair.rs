@@ -8,29 +8,20 @@
 use std::{
     fs,
     io::{BufRead, BufReader, Write},
-    path::{Path, PathBuf},
+    path::Path,
     process::{Command, Stdio},
     thread,
-    time::Duration,
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use testkit::{
-    cache,
-    cluster::Quorum,
-    kafka::Kafka,
-    node::Node,
-    process::{self, Process},
-};
+use testkit::{cluster::Quorum, kafka::Kafka, node::Node, process::Process};
 
 use super::cluster::{Cluster, Entry, Kind, Setup};
 use crate::{
+    checks::objects::{self, Store},
     dependencies::{KAFKA, KAFKA_TIERS, PYTHON_CLIENTS},
-    judges::objects::{self, Store},
     suite,
 };
-
-const LINT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The options that only apply to `repair`.
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
@@ -59,7 +50,7 @@ pub(super) fn run(options: &Options, milena: &Path, quorum: Quorum, home: &Path)
     };
     let store = options.objects.then(objects::s3).transpose()?;
     let mut command = Command::new(PYTHON_CLIENTS.install()?);
-    command.args(["-B", "-u"]).arg(sources().join("matrix.py")).arg(milena);
+    command.args(["-B", "-u"]).arg(suite("repair/matrix.py")).arg(milena);
     command.args(options.sample.then_some("--sample")).args(options.mixed.then_some("--mixed"));
     command.args(options.cases.iter().map(|cases| format!("--cases={cases}")));
     if let Some(store) = &store {
@@ -100,23 +91,6 @@ pub(super) fn run(options: &Options, milena: &Path, quorum: Quorum, home: &Path)
     }
     ensure!(passed > 0, "no case matches the options");
     Ok(format!("{passed} cases"))
-}
-
-/// Lints and type-checks the program.
-pub(crate) fn lint() -> Result<String> {
-    let python = PYTHON_CLIENTS.install()?;
-    let mut ruff = Command::new(python.with_file_name("ruff"));
-    ruff.args(["check", "--no-cache", "--line-length=120"]);
-    let mut mypy = Command::new(python.with_file_name("mypy"));
-    mypy.args(["--strict", "--implicit-reexport", "--cache-dir"]).arg(cache::root()?.join("python-clients/mypy"));
-    for mut tool in [ruff, mypy] {
-        process::run(tool.arg(".").current_dir(sources()), "", LINT_TIMEOUT)?.success()?;
-    }
-    Ok(String::new())
-}
-
-fn sources() -> PathBuf {
-    suite("repair")
 }
 
 /// Owns the nodes of the current cluster.

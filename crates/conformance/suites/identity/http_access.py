@@ -9,10 +9,10 @@ from pathlib import Path
 
 import httpx
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
+from testkit import Wrong, attempt, expect_in, run, until
 
 from http_cluster import CLIENT_HOST, NODE_HOST, PROXY_HOST, Cluster, expect, expect_status
 from http_provider import Grant, Provider
-from servers import Wrong, attempt, expect_in, run, until
 
 ALL = {"read", "write", "describe", "configure", "create"}
 

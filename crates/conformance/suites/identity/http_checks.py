@@ -3,18 +3,17 @@
 Arguments: milena, an empty directory, Keycloak's download, Apache Kafka's class path, and optionally some cases.
 """
 
-import signal
 import sys
-import traceback
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+
+from testkit import kill_servers, run_cases
 
 import http_access
 import http_sso
 from http_cluster import Cluster
 from http_provider import Provider
-from servers import STARTED
 
 
 def main() -> None:
@@ -35,16 +34,9 @@ def main() -> None:
             "beside Apache Kafka": partial(http_access.beside_kafka, milena, home, provider, class_path),
             "Keycloak": partial(http_sso.keycloak, milena, home, Path(download)),
         }
-        for name, case in cases.items():
-            try:
-                if name in only or not only:
-                    print(f"{name}\tok\t{case()}", flush=True)
-            except Exception as error:  # noqa: BLE001 - the other cases still run
-                traceback.print_exc()
-                print(f"{name}\tfail\t{error!r}", flush=True)
+        run_cases(cases, only)
     finally:
-        for server in STARTED:
-            server.stop(signal.SIGKILL)
+        kill_servers()
 
 
 main()

@@ -7,8 +7,9 @@ import threading
 from pathlib import Path
 
 import httpx
+from testkit import CLUSTER_ID, LIMIT, Server, Wrong, attempt, free_port, run, until
 
-from servers import CLUSTER_ID, KAFKA, LIMIT, Server, Wrong, attempt, free_port, oauth_module, run, until
+from servers import KAFKA, oauth_module
 
 # The nodes, the clients and the reverse proxy each have a loopback address of their own.
 NODE_HOST, CLIENT_HOST, PROXY_HOST = "127.0.0.1", "127.0.0.2", "127.0.0.3"

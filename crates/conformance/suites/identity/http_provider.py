@@ -11,9 +11,9 @@ from urllib.parse import parse_qsl, urlsplit
 import httpx
 import jwt
 from cryptography.hazmat.primitives.asymmetric import rsa
+from testkit import free_port
 
 from http_cluster import expect_status
-from servers import free_port
 
 KEY, FOREIGN_KEY = (rsa.generate_private_key(65537, 2048) for _ in range(2))
 

@@ -10,10 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import httpx
+from testkit import LIMIT, Server, Wrong, expect_in, run, until
 
 from http_cluster import Cluster, expect, expect_status
 from http_provider import FOREIGN_KEY, Grant, Provider
-from servers import LIMIT, Server, Wrong, expect_in, run, until
 
 HTML = {"accept": "text/html"}
 GROUPS = {"groups": [str(uuid.UUID(int=number)) for number in range(200)]}

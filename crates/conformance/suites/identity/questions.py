@@ -1,14 +1,15 @@
 """Asks the questions about logins. Arguments: `milena`, a folder, Kafka's class path, the provider's script, and
 perhaps some of the questions. It prints `question TAB ok|fail TAB detail` for each."""
 
-import signal
 import sys
-import traceback
+from functools import partial
 from pathlib import Path
+
+from testkit import kill_servers, run_cases
 
 import tickets
 import tokens
-from servers import STARTED, Kdc, Provider, Site
+from servers import Kdc, Provider, Site
 
 QUESTIONS = {
     "Kerberos": tickets.kerberos,
@@ -24,16 +25,9 @@ def main() -> None:
     home = Path(folder)
     try:
         site = Site(home, milena, class_path, Kdc(home), Provider(home, script))
-        for name, question in QUESTIONS.items():
-            try:
-                if name in only or not only:
-                    print(f"{name}\tok\t{question(site)}", flush=True)
-            except Exception as error:  # noqa: BLE001 - the other questions go on
-                traceback.print_exc()
-                print(f"{name}\tfail\t{error!r}", flush=True)
+        run_cases({name: partial(question, site) for name, question in QUESTIONS.items()}, only)
     finally:
-        for server in STARTED:
-            server.stop(signal.SIGKILL)
+        kill_servers()
 
 
 main()

@@ -1,102 +1,13 @@
 """The servers that the questions start on loopback: a KDC, an OpenID provider, and nodes of both systems."""
 
 import os
-import signal
-import socket
-import subprocess
-import time
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
-# Only so that a program that hangs ends the check.
-LIMIT = 180
+from testkit import CLUSTER_ID, Server, Wrong, attempt, expect_in, free_port, run
 
 REALM = "EXAMPLE.TEST"
-CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 KAFKA = "org.apache.kafka.common.security"
-
-
-class Wrong(Exception):
-    """Milena has not done what it should."""
-
-
-def expect_in(part: str, text: str) -> None:
-    if part not in text:
-        raise Wrong(f"no '{part}' in {text[-900:]!r}")
-
-
-def until(what: str, is_so: Callable[[], bool]) -> None:
-    """Polls with backoff, because many conditions start a process."""
-    end, pause = time.monotonic() + LIMIT, 0.05
-    while not is_so():
-        if time.monotonic() > end:
-            raise Wrong(f"it does not happen that {what}")
-        time.sleep(pause)
-        pause = min(pause * 1.5, 1)
-
-
-def attempt(*command: object, given: str = "", **variables: str) -> tuple[bool, str]:
-    """Whether it succeeds, and all that it prints."""
-    words, env = [str(word) for word in command], os.environ | variables
-    done = subprocess.run(words, input=given, capture_output=True, text=True, timeout=LIMIT, env=env, check=False)
-    return done.returncode == 0, done.stdout + done.stderr
-
-
-def run(*command: object, given: str = "", **variables: str) -> str:
-    succeeds, said = attempt(*command, given=given, **variables)
-    if not succeeds:
-        raise Wrong(f"{' '.join(str(word)[:80] for word in command)}: {said[-900:]}")
-    return said
-
-
-def is_open(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
-# The test runner reserves this inclusive range, so that concurrent checks never pick the same port.
-FIRST_PORT, LAST_PORT = map(int, os.environ.get("PORTS", "20000-20199").split("-"))
-PORTS = iter(range(FIRST_PORT, LAST_PORT + 1))
-
-
-def free_port() -> int:
-    return next(port for port in PORTS if not is_open(port))
-
-
-STARTED: list["Server"] = []
-
-
-@dataclass
-class Server:
-    """A process that listens on a port."""
-
-    log: Path
-    port: int = field(default_factory=free_port)
-    process: subprocess.Popen[bytes] | None = None
-
-    def launch(self, *command: object) -> None:
-        with self.log.open("ab") as log:
-            words = [str(word) for word in command]
-            self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        STARTED.append(self)
-
-    def wait(self) -> None:
-        def is_up() -> bool:
-            if not self.process or self.process.poll() is not None:
-                raise Wrong(f"{self.log.name} ends with {self.log.read_text()[-900:]!r}")
-            return is_open(self.port)
-
-        until(f"{self.log.name} listens", is_up)
-
-    def stop(self, how: int = signal.SIGTERM) -> None:
-        if self.process:
-            self.process.send_signal(how)
-            self.process.wait(LIMIT)
-            self.process = None
-
-    def logs(self, text: str) -> None:
-        until(f"{self.log} has '{text}'", lambda: text in self.log.read_text().replace('\\"', '"'))
 
 
 class Kdc(Server):

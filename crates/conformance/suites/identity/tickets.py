@@ -4,7 +4,9 @@ import os
 import signal
 from pathlib import Path
 
-from servers import REALM, Node, Server, Site, Wrong, attempt, expect_in, run, until
+from testkit import Server, Wrong, attempt, expect_in, run, until
+
+from servers import REALM, Node, Site
 
 RULES = (
     f"sasl.kerberos.principal.to.local.rules=RULE:[2:$1@$0](etl@{REALM})s/@.*/-job/U,RULE:[1:$1]([a-m].*),RULE:[2:$1]"

@@ -7,8 +7,9 @@ import time
 import urllib.request
 
 from confluent_kafka import KafkaError, Producer
+from testkit import LIMIT, Server, Wrong, attempt, expect_in, free_port, until
 
-from servers import KAFKA, LIMIT, Node, Server, Site, Wrong, attempt, expect_in, free_port, oauth_module, until
+from servers import KAFKA, Node, Site, oauth_module
 
 OF_NODES = ["sasl.mechanism.controller.protocol=OAUTHBEARER", "sasl.mechanism.inter.broker.protocol=OAUTHBEARER"]
 KEY = "delegation.token.secret.key=dummy-key"

@@ -1,12 +1,11 @@
 """Arguments: the milena binary, an empty directory, the class paths of Kafka 4 and 3, and optionally case prefixes."""
 
-import signal
 import sys
 import time
-import traceback
+from functools import partial
 from pathlib import Path
 
-from servers import STARTED, run
+from testkit import kill_servers, run, run_cases
 
 from drill import drill
 from migration import from_secured_kafka, from_zookeeper
@@ -22,17 +21,15 @@ CASES = {
     "the drill in the guide": drill,
 }
 
-run("javac", "-Xlint:all,-path", "-Werror", "-cp", KAFKA_4, "-d", HOME, Path(__file__).with_name("Applications.java"))
-for name, case in CASES.items():
-    if not name.startswith(tuple(sys.argv[5:] or [""])):
-        continue
+
+def run_alone(name: str) -> str:
     started = time.monotonic()
     try:
-        print(name, "ok", case(), sep="\t", flush=True)
-    except Exception as error:  # noqa: BLE001 - the other cases still run
-        traceback.print_exc()
-        print(name, "fail", repr(error), sep="\t", flush=True)
+        return CASES[name]()
     finally:
-        while STARTED:
-            STARTED.pop().stop(signal.SIGKILL)
-    print(f"{name}: {time.monotonic() - started:.0f} s", file=sys.stderr)
+        kill_servers()
+        print(f"{name}: {time.monotonic() - started:.0f} s", file=sys.stderr)
+
+
+run("javac", "-Xlint:all,-path", "-Werror", "-cp", KAFKA_4, "-d", HOME, Path(__file__).with_name("Applications.java"))
+run_cases({name: partial(run_alone, name) for name in CASES if name.startswith(tuple(sys.argv[5:] or [""]))})

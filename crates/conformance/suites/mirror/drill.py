@@ -7,7 +7,7 @@ import signal
 import subprocess
 from pathlib import Path
 
-from servers import LIMIT, expect_in, free_port
+from testkit import LIMIT, expect_in, free_port
 
 from nodes import HOME, MILENA, require
 

@@ -1,6 +1,6 @@
 """Measures one partition over a link with 70 ms of round-trip time, beside a bare TCP connection.
 
-Arguments: the milena binary, an empty directory, and two empty strings. Run it under `unshare -n`, with `../identity`
+Arguments: the milena binary, an empty directory, and two empty strings. Run it under `unshare -n`, with `../python`
 in PYTHONPATH. A TUN device reflects packets after a delay, so TCP's windows behave as they do between regions.
 """
 
@@ -15,7 +15,7 @@ import threading
 import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from servers import STARTED, free_port, run, until
+from testkit import free_port, kill_servers, run, until
 
 from nodes import Cluster
 
@@ -126,5 +126,4 @@ start_link()
 try:
     measure()
 finally:
-    for server in STARTED:
-        server.stop()
+    kill_servers()

@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 
 from confluent_kafka import Producer
-from servers import LIMIT, expect_in, run, until
+from testkit import LIMIT, expect_in, run, until
 
 from nodes import HOME, JAVA, KAFKA_4, MODULES, Cluster, Kafka, Settings, ZooKeeperKafka, require, write_properties
 from records import QUICK, Place, consume, read_all

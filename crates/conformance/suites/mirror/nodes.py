@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from servers import Server, Wrong, attempt, free_port, run, until
+from testkit import Server, Wrong, attempt, free_port, run, until
 
 MILENA, HOME, KAFKA_4, KAFKA_3 = sys.argv[1], Path(sys.argv[2]), sys.argv[3], sys.argv[4]
 JAVA = ["java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]

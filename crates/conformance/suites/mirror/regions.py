@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from servers import until
+from testkit import until
 
 from nodes import Cluster, require
 from records import Ledger, Load, Place, consume, read_all

@@ -4,7 +4,7 @@ import json
 from typing import Any
 from urllib.request import Request, urlopen
 
-from servers import LIMIT, expect_in, free_port, until
+from testkit import LIMIT, expect_in, free_port, until
 
 from nodes import Cluster, require
 

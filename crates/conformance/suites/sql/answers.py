@@ -8,8 +8,9 @@ from decimal import Decimal
 from typing import Any
 
 import duckdb
+from testkit import Wrong, until
 
-from programs import Record, Row, Site, Wrong, expect, expect_in, plain, send, until
+from programs import Record, Row, Site, expect, expect_in, plain, send
 
 START = 1_700_000_000_000
 PARTITIONS = 3

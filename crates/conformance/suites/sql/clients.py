@@ -17,10 +17,11 @@ from typing import Any
 import fastavro
 import psycopg
 from psycopg.types.json import Json
+from testkit import Wrong
 
 import client_steps as steps
 import postgresql
-from programs import Record, Row, Site, Wrong, ask_all, dev, expect, plain
+from programs import Record, Row, Site, ask_all, dev, expect, plain
 
 START = datetime.datetime(2026, 3, 1, tzinfo=datetime.UTC)
 

@@ -10,11 +10,13 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from pathlib import Path
 
+from testkit import until
+
 import postgresql
 import spark
 from answers import same_rows
 from engines import listed, service, static, sync, with_duckdb
-from programs import Row, Site, expect, until
+from programs import Row, Site, expect
 
 WAREHOUSE = ("--warehouse", "cdc")
 WRITER = ("shop.public.*", *WAREHOUSE, "--mode", "debezium")

@@ -14,9 +14,10 @@ from typing import Any
 
 import duckdb
 import psycopg
+from testkit import Wrong
 
 from grammar import Grammar, Value
-from programs import Row, Site, Wrong, dev, plain, send
+from programs import Row, Site, dev, plain, send
 from server import connect
 
 # Beyond these, seed 8465 differs: DuckDB gives 24 rows for a query over a subquery with LIMIT 3.

@@ -12,9 +12,10 @@ from typing import Any
 
 import duckdb
 from pyiceberg.table import StaticTable
+from testkit import Wrong
 
 from answers import same_rows
-from programs import LIMIT, Row, Site, Wrong, expect
+from programs import LIMIT, Row, Site, expect
 
 
 def connect() -> duckdb.DuckDBPyConnection:

@@ -4,9 +4,10 @@ import json
 from decimal import Decimal
 
 from confluent_kafka.schema_registry import SchemaRegistryClient
+from testkit import until
 
 from engines import both_read, listed, service, static, sync
-from programs import Record, Site, expect, expect_in, plain, until
+from programs import Record, Site, expect, expect_in, plain
 from tables import FOLDER, in_folder
 
 

@@ -4,9 +4,11 @@ import random
 import time
 from pathlib import Path
 
+from testkit import until
+
 import catalog
 from engines import both_read, listed, service, static, sync
-from programs import Record, Row, Site, dev, expect, expect_in, plain, until
+from programs import Record, Row, Site, dev, expect, expect_in, plain
 
 PLACE = ("--warehouse", "keyed")
 UPSERT = ("--mode", "upsert", *PLACE)

@@ -4,25 +4,21 @@ import json
 import re
 import subprocess
 import threading
-import time
-import traceback
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from confluent_kafka import KafkaError, Message, Producer
+from testkit import Wrong, milena_dev, run_cases
 
 # Only so that a program that hangs ends the check.
 LIMIT = 600
 
 Row = dict[str, Any]
-
-
-class Wrong(Exception):
-    """Milena has not done what it should."""
 
 
 def expect(what: str, found: object, due: object) -> None:
@@ -33,16 +29,6 @@ def expect(what: str, found: object, due: object) -> None:
 def expect_in(what: str, part: str, text: str) -> None:
     if part not in text:
         raise Wrong(f"{what}: no '{part}' in {text[:600]!r}")
-
-
-def until(what: str, is_so: Callable[[], bool]) -> None:
-    """Polls with backoff, because many conditions start a process."""
-    end, pause = time.monotonic() + LIMIT, 0.1
-    while not is_so():
-        if time.monotonic() > end:
-            raise Wrong(f"it does not happen that {what}")
-        time.sleep(pause)
-        pause = min(pause * 1.5, 1)
 
 
 def rows_of(lines: str) -> list[Row]:
@@ -171,13 +157,10 @@ class Site:
 @contextmanager
 def dev(milena: str, home: Path, *options: str) -> Iterator[Site]:
     home.mkdir(parents=True, exist_ok=True)
-    command = [milena, "dev", "--port", "0", "--until-input-ends", "-o", "json", "--data-dir", "data", *options]
     with (
         (home / "node.log").open("w") as log,
-        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, cwd=home) as node,
+        milena_dev(milena, "--data-dir", "data", *options, cwd=home, log=log) as ready,
     ):
-        assert node.stdout
-        ready = json.loads(node.stdout.readline())
         urls, pids = (
             (ready["schema_registry_url"], ready["nodes"][0]["metrics"]),
             tuple(it["pid"] for it in ready["nodes"]),
@@ -186,13 +169,4 @@ def dev(milena: str, home: Path, *options: str) -> Iterator[Site]:
 
 
 def ask_all(questions: dict[str, Callable[[Site], str]], site: Site, wanted: list[str]) -> None:
-    """Prints a line for each: the question, `ok` or `fail`, and a detail."""
-    for name, ask in questions.items():
-        if wanted and name not in wanted:
-            continue
-        try:
-            verdict = f"ok\t{ask(site)}"
-        except Exception as error:  # noqa: BLE001 - whatever it is, the other questions go on
-            traceback.print_exc()
-            verdict = f"fail\t{error!r}"
-        print(f"{name}\t{verdict}", flush=True)
+    run_cases({name: partial(ask, site) for name, ask in questions.items()}, wanted)

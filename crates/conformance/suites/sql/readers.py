@@ -8,11 +8,12 @@ import sys
 from pathlib import Path
 
 from pyiceberg.catalog.rest import RestCatalog
+from testkit import Wrong, until
 
 import catalog
 from answers import QUERIES, START, order, same_rows
 from engines import address_in, both_read, connect, extension, listed, service, sync, with_duckdb
-from programs import LIMIT, Row, Site, Wrong, dev, expect, expect_in, plain, until
+from programs import LIMIT, Row, Site, dev, expect, expect_in, plain
 from tables import DAY, FOLDER
 
 

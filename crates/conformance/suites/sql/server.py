@@ -15,8 +15,9 @@ from typing import Any
 
 import psycopg
 from psycopg import errors
+from testkit import Wrong
 
-from programs import LIMIT, Site, Wrong, dev, expect, expect_in, plain
+from programs import LIMIT, Site, dev, expect, expect_in, plain
 
 ENDLESS = b"SELECT max(value % 7) FROM generate_series(1, 1000000000000)"
 

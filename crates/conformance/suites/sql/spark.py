@@ -7,11 +7,12 @@ from typing import Any
 
 from py4j.protocol import Py4JJavaError
 from pyspark.sql import SparkSession
+from testkit import until
 
 import catalog
 from answers import START, order, same_rows
 from engines import address_in, listed, service, sync
-from programs import Row, Site, expect, plain, until
+from programs import Row, Site, expect, plain
 from tables import DAY, FOLDER
 
 STATUSES = {"NoSuchTable": 404, "NoSuchNamespace": 404, "AlreadyExists": 409, "CommitFailed": 409}

@@ -16,8 +16,9 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf.descriptor_pb2 import UninterpretedOption
+from testkit import Wrong, until
 
-from programs import LIMIT, Record, Site, Wrong, expect, expect_in, plain, rows_of, send, until
+from programs import LIMIT, Record, Site, expect, expect_in, plain, rows_of, send
 
 
 def latest(site: Site) -> str:

@@ -15,10 +15,11 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from pyiceberg.expressions import EqualTo, GreaterThanOrEqual
+from testkit import until
 
 from answers import START
 from engines import both_read, listed, service, static, sync, with_duckdb
-from programs import Record, Row, Site, dev, expect, expect_in, plain, send, until
+from programs import Record, Row, Site, dev, expect, expect_in, plain, send
 
 FOLDER = ("--warehouse", "lake")
 DAY = 86_400_000

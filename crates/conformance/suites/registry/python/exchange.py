@@ -9,8 +9,10 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from testkit import Wrong
+
 from cases import CASES, ENDINGS, SCHEMAS, UNREADABLE, Case
-from programs import Cluster, Serializers, Wrong, dev, expect
+from programs import Cluster, Serializers, dev, expect
 
 
 def places(client: Serializers) -> list[str]:

@@ -9,15 +9,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from testkit import Wrong, milena_dev
+
 from cases import SCHEMAS, Case
 
 HEADER = "__value_schema_id"
 
 Json = dict[str, Any]
-
-
-class Wrong(Exception):
-    """Something is not as it must be."""
 
 
 def expect(what: str, found: object, wanted: object) -> None:
@@ -59,10 +57,7 @@ class Cluster:
 
 @contextmanager
 def dev(milena: str) -> Iterator[Cluster]:
-    command = [milena, "dev", "--port", "0", "--ephemeral", "--until-input-ends", "--output", "json"]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:
-        assert node.stdout
-        ready = json.loads(node.stdout.readline())
+    with milena_dev(milena, "--ephemeral") as ready:
         yield Cluster(milena, ready["bootstrap_servers"], ready["schema_registry_url"])
 
 

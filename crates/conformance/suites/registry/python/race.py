@@ -15,7 +15,9 @@ import urllib.error
 import urllib.request
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from programs import Cluster, Json, Wrong, expect
+from testkit import Wrong
+
+from programs import Cluster, Json, expect
 
 # Only so that a registry that hangs ends the check.
 LIMIT = 120

@@ -1,0 +1,12 @@
+//! The [scenarios](crate::clusters) of `cargo xtask clusters`, with their default options.
+
+use anyhow::Result;
+
+use super::Context;
+use crate::clusters::{Options, Scenario};
+
+pub fn run(cx: &mut Context, scenario: Scenario) -> Result<()> {
+    let case = if scenario == Scenario::Repair { "a sample of the fault matrix" } else { "kept, once, in order" };
+    cx.record(case, Options::with_programs(&cx.milena, &cx.fault_disk).run_scenario(scenario, &cx.home));
+    Ok(())
+}

@@ -1,0 +1,26 @@
+//! Cluster mirroring with real sources and clients. The cases are in `suites/mirror`.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use testkit::{ports::reserve_range, process};
+
+use super::{Context, python_script};
+use crate::dependencies::{KAFKA_3, KAFKA_STREAMS, OPENSSL, PYTHON_CLIENTS};
+
+const TIMEOUT: Duration = Duration::from_secs(1800);
+
+const CASES: [&str; 5] = [
+    "migration from a secured Kafka 4",
+    "migration from Kafka 3 with ZooKeeper",
+    "switchover, disaster and failback",
+    "schemas after a failback",
+    "the drill in the guide",
+];
+
+pub fn run(cx: &mut Context) -> Result<()> {
+    OPENSSL.install()?;
+    let mut script = python_script(&PYTHON_CLIENTS.install()?, "mirror/checks.py");
+    script.args([&cx.milena, &cx.home]).args([KAFKA_STREAMS.kafka()?.class_path(), KAFKA_3.kafka()?.class_path()]);
+    cx.record_output(&process::run(script.env("PORTS", reserve_range(100)?), "", TIMEOUT)?, &CASES)
+}
