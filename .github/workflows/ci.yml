@@ -25,6 +25,11 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - uses: actions/cache@v5
+        with:
+          path: ~/.cache/milena/build
+          key: build-rust-1.95-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
+          restore-keys: build-rust-1.95-
       - run: .ci/run
       - if: failure() || cancelled()
         uses: actions/upload-artifact@v6
