@@ -9,13 +9,13 @@ mod kerberos;
 mod package;
 mod suite;
 mod transcript;
+mod workspace;
 
 use std::{
     env,
     ffi::OsStr,
     path::{Path, PathBuf},
     process::{Command, ExitCode},
-    sync::OnceLock,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -67,7 +67,7 @@ fn clusters(mut options: clusters::Options) -> Result<bool> {
     if options.milena.is_none() {
         options.milena = Some(build_milena()?);
     }
-    if options.fault_disk.is_none() && options.scenes().contains(&clusters::Scene::Power) {
+    if options.fault_disk.is_none() && options.scenarios().contains(&clusters::Scenario::Power) {
         run(cargo().args(["build", "--package=milena-fault-disk"]))?;
         options.fault_disk = Some(target_directory()?.join("debug/fault-disk"));
     }
@@ -101,20 +101,26 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("crates/xtask is two below the root").to_owned()
 }
 
-/// Cargo's description of the workspace, without its dependencies.
-fn metadata() -> Result<&'static serde_json::Value> {
-    static METADATA: OnceLock<serde_json::Value> = OnceLock::new();
-    if let Some(metadata) = METADATA.get() {
-        return Ok(metadata);
+/// The files below `directory`, in order, without Git's data and build output.
+fn files_in(directory: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in directory.read_dir()? {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            files.push(entry.path());
+        } else if entry.file_type()?.is_dir()
+            && ![".git", "node_modules", "target"].iter().any(|it| entry.file_name() == *it)
+        {
+            files.extend(files_in(&entry.path())?);
+        }
     }
-    let text = package::output_of(cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
-    let metadata = serde_json::from_str(&text)?;
-    Ok(METADATA.get_or_init(|| metadata))
+    files.sort();
+    Ok(files)
 }
 
 /// Cargo's target directory.
 fn target_directory() -> Result<PathBuf> {
-    Ok(metadata()?["target_directory"].as_str().context("cargo metadata names no target directory")?.into())
+    Ok(workspace::Workspace::get()?.target_directory.clone())
 }
 
 /// A cargo command in the root of the repository.

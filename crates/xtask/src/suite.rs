@@ -1,17 +1,21 @@
 //! `cargo xtask test` runs the builds and checks of one [table]. Their input is fixed, so a commit gets the same result
 //! each time.
 //!
-//! The [scheduler] decides what starts when, and each job runs in its own [process] with its own log. A failure does
-//! not end the run, so that you see everything that is wrong.
+//! The [plan] says which of them run. The [scheduler] decides what starts when, and each job runs in its own [process]
+//! with its own log. A failure does not end the run, so that you see everything that is wrong.
 
 mod builds;
+mod changes;
 mod lints;
 mod packages;
+mod plan;
 mod process;
 mod rust;
 mod scheduler;
+mod scripts;
 mod summary;
 mod table;
+mod targets;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -24,8 +28,10 @@ use conformance::checks::{self, Against, Context};
 use conformance::clients::matrix;
 use conformance::report::Report;
 
-use self::{process::Process, scheduler::Scheduler, summary::Summary, table::Job};
-use crate::{exit_code, root, target_directory};
+use self::changes::Changes;
+use self::plan::{Job, Plan};
+use self::{process::Process, scheduler::Scheduler, summary::Summary};
+use crate::{exit_code, root, target_directory, workspace::Workspace};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
@@ -36,6 +42,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct Options {
     #[command(flatten)]
     checks: checks::Options,
+    /// Run only the checks that the changes since this Git revision can affect, including uncommitted ones
+    #[arg(long, value_name = "REV", num_args = 0..=1, default_missing_value = "HEAD")]
+    changed: Option<String>,
     /// Set in the process that runs one job
     #[arg(long, hide = true, requires = "scratch")]
     job: Option<String>,
@@ -44,14 +53,18 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: Options) -> Result<ExitCode> {
-    let jobs = table::select(&options.checks)?;
-    match options.job.zip(options.scratch) {
-        Some((name, scratch)) => {
-            let job = jobs.iter().find(|job| job.name == name).context("unknown job")?;
-            run_job(job, options.checks, scratch)
-        }
-        None => run_all(&jobs, &options.checks),
+    if let Some((name, scratch)) = options.job.zip(options.scratch) {
+        let jobs = Plan::load(&scratch)?.jobs(options.checks.against);
+        let job = jobs.iter().find(|job| job.name == name).context("unknown job")?;
+        return run_job(job, options.checks, scratch);
     }
+    let changes = match &options.changed {
+        Some(revision) => Changes::of(changes::paths_since(revision)?, Workspace::get()?)
+            .inspect_err(|path| println!("{path} has changed, which can affect every check"))
+            .ok(),
+        None => None,
+    };
+    run_all(&Plan::new(&options.checks, changes.as_ref())?, &options.checks)
 }
 
 /// Has each job's output and results.
@@ -63,14 +76,20 @@ fn is_ci() -> bool {
     env::var("CI").is_ok_and(|ci| ci == "true")
 }
 
-fn run_all(jobs: &[Job], options: &checks::Options) -> Result<ExitCode> {
+fn run_all(plan: &Plan, options: &checks::Options) -> Result<ExitCode> {
+    let jobs = plan.jobs(options.against);
+    if jobs.is_empty() {
+        println!("No check ran, because no change affects one. `--changed REV` also covers the commits since REV");
+        return Ok(ExitCode::SUCCESS);
+    }
     let logs = log_directory()?;
     fs::create_dir_all(&logs)?;
     let lock = File::create(logs.join(".lock"))?;
     ensure!(lock.try_lock().is_ok(), "another `cargo xtask test` is using {}", logs.display());
     println!("Running {} jobs. Their output goes to {}", jobs.len(), logs.display());
     let scratch = tempfile::Builder::new().prefix("milena-test-").tempdir()?;
-    let summary = execute(jobs, scratch.path())?;
+    plan.save(scratch.path())?;
+    let summary = execute(&jobs, scratch.path())?;
 
     let (report, baseline) = (summary.report(), root().join("docs/reference/clients-kafka.tsv"));
     print!("{}", matrix::render(&report));

@@ -388,7 +388,7 @@ fn what_java_refuses_is_refused_with_the_reason() {
 }
 
 #[test]
-#[ignore = "needs Java 17; run it when the table changes"]
+#[ignore = "needs Java, so the check certificate-chains runs it"]
 fn the_table_has_the_verdicts_of_java() {
     let list = |all: &[Der]| all.iter().map(|der| STANDARD.encode(der)).collect::<Vec<_>>().join(",");
     let (table, file) = (table(), tempfile::NamedTempFile::new().unwrap());

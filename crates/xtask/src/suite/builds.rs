@@ -4,7 +4,7 @@
 //! no crate compiles twice. They run Clippy while they compile, which costs a third of a separate pass. Its findings
 //! never stop a build: they are reported as a case of their own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -13,11 +13,12 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 use conformance::checks::Context;
 use conformance::report::Skip;
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::{is_ci, log_directory};
+use super::{is_ci, plan::Plan, targets::TestTarget};
 use crate::package::{self, output_of};
-use crate::{cargo, metadata, root, run};
+use crate::{cargo, root, run, workspace::Target};
 
 /// The packages and features of every build. Kerberos is built alone, because it needs system packages.
 pub(super) const WORKSPACE: [&str; 4] = [PROFILE, "--workspace", "--exclude=milena-kerberos", "--features=milena/full"];
@@ -28,6 +29,9 @@ const WITH_TEST_FEATURES: &str = "--test=profiles";
 
 /// Its dependencies take long to compile, so only the checks that need it wait for them.
 pub(super) const LAKE: &str = "--bin=milena-lake";
+
+/// The file in the scratch directory that lists what [`tests`] has built.
+const EXECUTABLES: &str = "test-executables.json";
 
 /// `--quick` builds no simulator, object stores or test tools, and so gains little from optimization.
 const QUICK: &[&str] = &[
@@ -54,17 +58,6 @@ const QUICK: &[&str] = &[
     "--test=second_opinion",
 ];
 
-/// An executable with Rust tests.
-#[derive(Debug)]
-pub(super) struct TestBinary {
-    pub path: PathBuf,
-    pub package: String,
-    /// The directory of its crate.
-    pub directory: PathBuf,
-    /// Whether it comes from the crate's `tests` directory.
-    pub is_integration: bool,
-}
-
 pub(super) fn milena(cx: &mut Context) -> Result<()> {
     if cx.options.dist {
         return dist(cx, "milena");
@@ -85,30 +78,22 @@ pub(super) fn default_features(cx: &mut Context) -> Result<()> {
 }
 
 pub(super) fn tests(cx: &mut Context) -> Result<()> {
-    let mut build = Build::default();
+    // CI does not run `--quick`, so this is where a renamed target shows.
+    for option in QUICK.iter().filter(|option| option.starts_with("--test=")) {
+        ensure!(TestTarget::all()?.any(|test| test.target.option() == *option), "--quick names no test with {option}");
+    }
+    let (plan, mut build) = (Plan::load(&cx.scratch)?, Build::default());
     if cx.options.quick {
         build.cargo(&[&["test", "--no-run"], QUICK].concat())?;
     } else {
         build.program("--bin=fault-disk")?;
-        let programs = tested_programs()?;
-        let programs: Vec<_> = programs.iter().map(String::as_str).collect();
-        build.tests(&[&["--lib", "--test=*"], &programs[..]].concat())?;
+        let options: BTreeSet<_> = plan.test_targets()?.map(|test| test.target.option()).collect();
+        if !options.is_empty() {
+            build.tests(&options.iter().map(String::as_str).collect::<Vec<_>>())?;
+        }
     }
     build.record(cx);
-    // CI does not run `--quick`, so this is where a renamed target shows.
-    for name in QUICK.iter().filter_map(|arg| arg.strip_prefix("--test=")) {
-        ensure!(build.tests.iter().any(|test| test["target"]["name"] == name), "--quick names the missing test {name}");
-    }
-    Ok(fs::write(test_list()?, Value::from(build.tests).to_string())?)
-}
-
-/// A `--bin` option for each program that has unit tests, except those with a build of their own.
-fn tested_programs() -> Result<Vec<String>> {
-    let packages = metadata()?["packages"].as_array().context("cargo metadata lists no packages")?;
-    let targets = packages.iter().filter_map(|package| package["targets"].as_array()).flatten();
-    let programs = targets.filter(|target| target["kind"][0] == "bin" && target["test"] == true);
-    let options = programs.filter_map(|target| Some(format!("--bin={}", target["name"].as_str()?)));
-    Ok(options.filter(|option| option != LAKE && option != "--bin=milena-kerberos").collect())
+    Ok(fs::write(cx.scratch.join(EXECUTABLES), serde_json::to_vec(&build.tests)?)?)
 }
 
 pub(super) fn lake(cx: &mut Context) -> Result<()> {
@@ -149,11 +134,19 @@ pub(super) fn linting_cargo() -> Command {
     cargo
 }
 
+/// Cargo's message about a target that it has built.
+#[derive(Deserialize)]
+struct Artifact {
+    manifest_path: PathBuf,
+    target: Target,
+    executable: Option<PathBuf>,
+}
+
 /// What one or more cargo commands have reported.
 #[derive(Default)]
 struct Build {
-    /// Cargo's messages about the test executables.
-    tests: Vec<Value>,
+    /// The test executables, by [ID](TestTarget::id).
+    tests: BTreeMap<String, PathBuf>,
     /// Each command repeats those of the crates that it shares with an earlier one.
     diagnostics: BTreeSet<String>,
 }
@@ -175,16 +168,16 @@ impl Build {
                 if self.diagnostics.insert(text.to_owned()) {
                     print!("{text}");
                 }
-            } else if message["profile"]["test"] == true && !self.has_test(&message["executable"]) {
-                self.tests.push(message);
+            } else if message["profile"]["test"] == true {
+                let Artifact { manifest_path, target, executable } = serde_json::from_value(message)?;
+                let is_built = |test: &TestTarget| {
+                    test.package.manifest_path == manifest_path && test.target.option() == target.option()
+                };
+                self.tests.extend(TestTarget::all()?.find(is_built).map(TestTarget::id).zip(executable));
             }
         }
         ensure!(cargo.wait()?.success(), "the build failed");
         Ok(())
-    }
-
-    fn has_test(&self, executable: &Value) -> bool {
-        self.tests.iter().any(|test| test["executable"] == *executable)
     }
 
     fn record(&self, cx: &mut Context) {
@@ -211,28 +204,12 @@ fn lint_result(version: Option<&str>, warnings: usize, is_ci: bool) -> Result<St
     Ok(String::new())
 }
 
-fn test_list() -> Result<PathBuf> {
-    Ok(log_directory()?.join("test-binaries.json"))
-}
-
-/// What [`tests`] has built.
-pub(super) fn test_binaries() -> Result<Vec<TestBinary>> {
-    let binary = |artifact: &Value| {
-        // `URL#NAME@VERSION`, or `URL#VERSION` if the directory has the package's name.
-        let (url, fragment) = artifact["package_id"].as_str()?.rsplit_once('#')?;
-        let package = fragment.split_once('@').map(|(name, _)| name).or(url.rsplit('/').next())?;
-        Some(TestBinary {
-            package: package.to_owned(),
-            path: artifact["executable"].as_str()?.into(),
-            directory: artifact["manifest_path"].as_str()?.strip_suffix("/Cargo.toml")?.into(),
-            is_integration: artifact["target"]["kind"][0] == "test",
-        })
-    };
-    let artifacts: Vec<Value> = serde_json::from_slice(&fs::read(test_list()?)?)?;
-    artifacts
-        .iter()
-        .map(|artifact| binary(artifact).with_context(|| format!("unexpected artifact {artifact}")))
-        .collect()
+/// The executables that the current check has to run. `--quick` builds only some of them.
+pub(super) fn test_executables(cx: &Context) -> Result<Vec<(TestTarget, PathBuf)>> {
+    let mut built: BTreeMap<String, PathBuf> = serde_json::from_slice(&fs::read(cx.scratch.join(EXECUTABLES))?)?;
+    let plan = Plan::load(&cx.scratch)?;
+    let tests = plan.test_targets()?.filter(|test| test.checks().contains(&cx.name.as_str()));
+    Ok(tests.filter_map(|test| Some((test, built.remove(&test.id())?))).collect())
 }
 
 #[cfg(test)]

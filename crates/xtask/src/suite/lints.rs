@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use conformance::{
     checks::Context,
-    dependencies::{ACTIONLINT, CARGO_DENY, PROMTOOL, SHELLCHECK},
+    dependencies::{ACTIONLINT, CARGO_DENY, PROMTOOL},
     report::Skip,
 };
 use testkit::process::succeeds;
@@ -25,12 +25,6 @@ pub(super) fn workflows(cx: &mut Context) -> Result<()> {
         "actionlint",
         Command::new(ACTIONLINT.install()?).arg("-shellcheck=").args(files.collect::<Result<Vec<_>>>()?),
     )
-}
-
-pub(super) fn image_scripts(cx: &mut Context) -> Result<()> {
-    let files = root().join("packaging/image").read_dir()?.map(|file| Ok(file?.path()));
-    let mut shellcheck = Command::new(SHELLCHECK.install()?);
-    lint(cx, "shellcheck", shellcheck.arg("--severity=warning").args(files.collect::<Result<Vec<_>>>()?))
 }
 
 pub(super) fn alerts(cx: &mut Context) -> Result<()> {

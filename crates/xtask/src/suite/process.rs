@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use conformance::report::{Outcome, Report};
 use rustix::process::{Pid, Signal, kill_current_process_group, kill_process_group, nice};
 
-use super::{log_directory, scheduler::Load, summary::JobResult, table::Job};
+use super::{log_directory, plan::Job, scheduler::Load, summary::JobResult};
 
 /// Only for checks that hang: the longest takes about a third of this on two cores.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(40 * 60);

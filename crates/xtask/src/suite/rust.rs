@@ -15,7 +15,10 @@ use conformance::{
 };
 use testkit::process::succeeds;
 
-use super::builds::{self, LAKE, TestBinary, WORKSPACE};
+use super::{
+    builds::{self, LAKE, WORKSPACE},
+    targets::TestTarget,
+};
 
 /// The command tests of `--quick`, besides those at the top level. They need one node and wait for no timer.
 const QUICK_COMMANDS: &[&str] = &[
@@ -29,35 +32,36 @@ const QUICK_COMMANDS: &[&str] = &[
     "transactions::",
 ];
 
-/// The check that runs an executable. All but `commands`, `server` and `unit` run in the background, so their tests
-/// must not use timeouts.
-fn check_of(binary: &TestBinary) -> &'static str {
-    match binary.package.trim_start_matches("milena-") {
-        "milena" if binary.is_integration => "commands",
-        "server" if binary.is_integration => "server",
-        "broker" if binary.is_integration => "broker",
-        "storage" if binary.is_integration => "storage",
-        "sim" => "simulator",
-        "coordinator" | "metadata" | "protocol" | "raft" | "registry" | "replication" | "schema" | "storage" => {
-            "deterministic"
-        }
-        _ => "unit",
-    }
-}
+/// The tests of `sim/tests/seeds.rs` that take the least time for what they cover.
+const FEW_SEEDS: &[&str] = &["nothing_acknowledged_is_lost", "a_cluster_loses_nothing", "a_seed_gives_the_same_run"];
 
 /// Runs the executables of the current check.
 pub(super) fn run(cx: &mut Context) -> Result<()> {
-    run_binaries(cx, &cx.name.clone(), &[])
+    run_binaries(cx, &[])
+}
+
+pub(super) fn seeds(cx: &mut Context) -> Result<()> {
+    run_binaries(cx, FEW_SEEDS)
+}
+
+pub(super) fn simulator(cx: &mut Context) -> Result<()> {
+    run_binaries(cx, &FEW_SEEDS.iter().flat_map(|name| ["--skip", name]).collect::<Vec<_>>())
+}
+
+/// This test is marked as ignored, because it needs Java.
+pub(super) fn certificate_chains(cx: &mut Context) -> Result<()> {
+    ensure!(succeeds("javac", &["--version"]), Skip::Missing("JDK 17".to_owned()));
+    run_binaries(cx, &["--ignored"])
 }
 
 pub(super) fn commands(cx: &mut Context) -> Result<()> {
     // They mostly wait for nodes.
     let threads = &format!("--test-threads={}", (2 * thread::available_parallelism()?.get()).min(12))[..];
     if cx.options.quick {
-        run_binaries(cx, "commands", &[threads, "--skip=::"])?;
-        run_binaries(cx, "commands", &[&[threads], QUICK_COMMANDS].concat())?;
+        run_binaries(cx, &[threads, "--skip=::"])?;
+        run_binaries(cx, &[&[threads], QUICK_COMMANDS].concat())?;
     } else {
-        run_binaries(cx, "commands", &[threads])?;
+        run_binaries(cx, &[threads])?;
     }
     for module in QUICK_COMMANDS {
         ensure!(cx.report.cases.iter().any(|case| case.name.starts_with(module)), "no test of {module} ran");
@@ -69,7 +73,7 @@ pub(super) fn commands(cx: &mut Context) -> Result<()> {
 pub(super) fn full_disks(cx: &mut Context) -> Result<()> {
     let can_mount = succeeds("unshare", &["-Urm", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]);
     ensure!(can_mount, Skip::Unsupported("permission to mount (unshare -Urm)".to_owned()));
-    run_binaries(cx, "commands", &["--ignored", "::with_mounts_"])
+    run_binaries(cx, &["--ignored", "::with_mounts_"])
 }
 
 pub(super) fn lake(cx: &mut Context) -> Result<()> {
@@ -86,15 +90,15 @@ fn cargo_test(target: &str) -> Command {
     cargo
 }
 
-fn run_binaries(cx: &mut Context, check: &str, args: &[&str]) -> Result<()> {
+fn run_binaries(cx: &mut Context, args: &[&str]) -> Result<()> {
     let coordinator_logs = cx.coordinator_logs();
-    let command = |binary: TestBinary| {
-        let mut command = Command::new(&binary.path);
-        command.args(args).current_dir(&binary.directory).env("CARGO_MANIFEST_DIR", &binary.directory);
-        command.env("CARGO_PKG_NAME", &binary.package).env("MILENA_KEEP_COORDINATOR_LOGS", &coordinator_logs);
+    let command = |(TestTarget { package, .. }, executable)| {
+        let mut command = Command::new(executable);
+        command.args(args).current_dir(package.directory()).env("CARGO_MANIFEST_DIR", package.directory());
+        command.env("CARGO_PKG_NAME", &package.name).env("MILENA_KEEP_COORDINATOR_LOGS", &coordinator_logs);
         command
     };
-    run_commands(cx, builds::test_binaries()?.into_iter().filter(|binary| check_of(binary) == check).map(command))
+    run_commands(cx, builds::test_executables(cx)?.into_iter().map(command))
 }
 
 fn run_commands(cx: &mut Context, commands: impl IntoIterator<Item = Command>) -> Result<()> {

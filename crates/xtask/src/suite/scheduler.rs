@@ -5,7 +5,7 @@
 
 use std::mem::discriminant;
 
-use super::table::Job;
+use super::plan::Job;
 
 /// The resource that a job occupies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +122,7 @@ impl<'a> Scheduler<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::suite::table::tests::jobs;
+    use crate::suite::plan::tests::jobs;
 
     /// Returns the jobs that ran, in the order in which they ended, and those that were blocked.
     fn simulate(jobs: &[Job], cores: usize, stride: usize, failing: &str) -> [Vec<String>; 2] {

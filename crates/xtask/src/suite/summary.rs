@@ -7,7 +7,7 @@ use std::{fmt, fs};
 
 use conformance::report::{Case, Outcome, Report, Skip};
 
-use super::table::Job;
+use super::plan::Job;
 
 /// How much of a failed job's log is printed. In CI, that may be all that survives.
 const LOG_TAIL_LINES: usize = 150;
