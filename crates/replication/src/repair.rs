@@ -127,6 +127,9 @@ pub struct Search {
     cursor: Offset,
     /// Where this log has records of an open transaction only if they come from the current source.
     outside_transactions: Option<Offset>,
+    /// How far the log is compacted together with the pieces found so far. The next source must be compatible with
+    /// that.
+    merged: Option<Compaction>,
     unavailable: Vec<Source>,
     incompatible: Vec<Source>,
     trimmed_to: Option<(BrokerId, Offset)>,
@@ -139,6 +142,7 @@ impl Search {
         assert!(mode != Mode::Replace || sources.len() == 1, "a replacement has one source");
         let (cursor, outside_transactions) = (wanted.log_start, wanted.outside_transactions);
         Self {
+            merged: wanted.compaction,
             wanted,
             mode,
             sources: sources.into(),
@@ -172,6 +176,7 @@ impl Search {
 
     fn next_source(&mut self) {
         self.sources.pop_front();
+        self.wanted.compaction = self.merged;
         (self.cursor, self.outside_transactions) = (self.wanted.log_start, self.wanted.outside_transactions);
     }
 
@@ -203,7 +208,7 @@ impl Search {
                 Vec::new()
             }
         };
-        pieces.iter().for_each(|piece| self.fill(&piece.offsets));
+        pieces.iter().for_each(|piece| self.fill(piece));
         if self.mode == Mode::Replace && self.missing().first().is_some_and(|hole| hole.start < self.cursor) {
             self.next_source();
         }
@@ -321,7 +326,11 @@ impl Search {
         if source.is_some_and(is_safe) { Trust::Gaps } else { Trust::Complete }
     }
 
-    fn fill(&mut self, offsets: &OffsetRange) {
+    fn fill(&mut self, Piece { offsets, source, .. }: &Piece) {
+        self.merged = self.merged.map(|own| Compaction {
+            cleaned: own.cleaned.min(source.cleaned.max(offsets.start)),
+            purged: own.purged.max(source.purged),
+        });
         let holes = &mut self.wanted.holes;
         let at = holes.partition_point(|hole| hole.end <= offsets.start);
         let hole = holes[at].clone();

@@ -159,6 +159,24 @@ fn outside_transactions_a_log_only_has_to_be_compacted_to_the_end_of_its_hole() 
     }
 }
 
+/// One source has a record whose tombstone the other has purged.
+#[test]
+fn the_sources_of_one_search_must_also_be_compatible_with_each_other() {
+    let at = |cleaned, purged| Some(Compaction { cleaned: Offset(cleaned), purged: Offset(purged) });
+    let restored = (with(4, Stored::BadCrc), at(0, 0));
+    let purged = ([&with(1, Stored::BadCrc)[..4], &[Stored::Absent, Stored::Intact]].concat(), at(12, 12));
+    for (sources, missing) in [([&restored, &purged], 8..10), ([&purged, &restored], 2..4)] {
+        let holes = Vec::from([Offset(2)..Offset(10)]);
+        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: at(12, 0), outside_transactions: None };
+        let mut search = Search::new(wanted, Mode::Merge, vec![replica(0), replica(1)]);
+        while let Some((Source::Replica { id, .. }, offset)) = search.next_request() {
+            let (log, compaction) = sources[id.0 as usize];
+            search.take(Response::Batches { bytes: &respond(log, offset), compaction: *compaction }, &Exact);
+        }
+        assert_eq!(search.missing(), [Offset(missing.start)..Offset(missing.end)]);
+    }
+}
+
 #[test]
 fn a_replacement_ends_at_the_first_batch_that_its_source_cannot_provide() {
     let own = Some(Compaction { cleaned: Offset(12), purged: Offset(12) });
