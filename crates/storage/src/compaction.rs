@@ -66,6 +66,9 @@ pub struct Cleanable {
     pub overdue_ms: i64,
     /// `min.cleanable.dirty.ratio`.
     pub ratio_min: f64,
+    /// How far tombstones and markers may be gone. After a repair or a copy, this can be beyond `first_dirty`, and a
+    /// follower could then fetch a record here whose tombstone the next leader no longer has.
+    pub purged: Offset,
 }
 
 impl Cleanable {
@@ -79,7 +82,7 @@ impl Cleanable {
     /// Whether the log should be cleaned now.
     #[must_use]
     pub fn is_due(&self) -> bool {
-        self.dirty_bytes > 0 && (self.overdue_ms > 0 || self.ratio() > self.ratio_min)
+        self.dirty_bytes > 0 && (self.overdue_ms > 0 || self.first_dirty < self.purged || self.ratio() > self.ratio_min)
     }
 }
 

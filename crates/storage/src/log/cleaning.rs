@@ -68,8 +68,8 @@ impl Log {
         }
         let overdue_ms = self.overdue_ms(first_dirty, bound, now);
         let overdue_ms = overdue_ms.map_err(|error| self.shared.refusal(&error))?;
-        let ratio_min = self.config.min_cleanable_ratio;
-        let cleanable = Cleanable { first_dirty, bound, clean_bytes, dirty_bytes, overdue_ms, ratio_min };
+        let (ratio_min, purged) = (self.config.min_cleanable_ratio, self.purged);
+        let cleanable = Cleanable { first_dirty, bound, clean_bytes, dirty_bytes, overdue_ms, ratio_min, purged };
         if cleanable.is_due() {
             // The entry must be on disk before this log is compacted. Setting it now lets one write cover all due logs.
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(first_dirty));

@@ -149,6 +149,8 @@ fn it_is_time_when_enough_is_dirty_or_something_waits_for_too_long() {
     assert_eq!((due(0).ratio(), due(0).is_due()), (0.5, false));
     assert_eq!((due(5000).overdue_ms, due(5000).is_due()), (0, false));
     assert_eq!((due(5001).overdue_ms, due(5001).is_due()), (1, true));
+    log.note_purged(Offset(2));
+    assert!(log.cleanable(NOW, Offset(2)).unwrap().unwrap().is_due());
 }
 
 #[test]
