@@ -98,15 +98,25 @@ fn the_header_of_a_corrupt_batch_does_not_place_the_next_one() {
     // Each flip turns 3 offsets into 1, so the two headers agree. Compaction lowers a record count in the same way.
     let both = [LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT];
     for (fields, batches) in [&both[..1], &both[1..], &both].into_iter().flat_map(|fields| [(fields, 2), (fields, 3)]) {
-        let disk = FaultDisk::new(1);
-        let mut node = Node::new(&disk);
-        let mut log = node.open(LogConfig::default());
-        (0..batches).for_each(|_| _ = append(&mut log, &batch(3)).unwrap());
-        (0..2).for_each(|_| log.age_tail());
-        let before = content(&node, &mut log);
-        fields.iter().for_each(|field| disk.flip_bit(&node.path(FILE), field + 3, 1));
-        disk.flip_bit(&node.path(FILE), batch(3).len() + 7, 1);
-        assert_no_silent_change(&before, &content(&node, &mut log), &format!("{fields:?}, {batches} batches"));
+        for has_list in [true, false] {
+            let disk = FaultDisk::new(1);
+            let mut node = Node::new(&disk);
+            let mut log = node.open(LogConfig::default());
+            (0..batches).for_each(|_| _ = append(&mut log, &batch(3)).unwrap());
+            if !has_list {
+                log.roll(log.end(), NOW).unwrap();
+                append(&mut log, &batch(1)).unwrap();
+                node.stop(log);
+                unlink(&node, |name| name == crate::segment_list::FILE_NAME);
+                log = node.open(LogConfig::default());
+            }
+            (0..2).for_each(|_| log.age_tail());
+            let before = content(&node, &mut log);
+            fields.iter().for_each(|field| disk.flip_bit(&node.path(FILE), field + 3, 1));
+            disk.flip_bit(&node.path(FILE), batch(3).len() + 7, 1);
+            let case = format!("{fields:?}, {batches} batches, list: {has_list}");
+            assert_no_silent_change(&before, &content(&node, &mut log), &case);
+        }
     }
 }
 

@@ -105,8 +105,11 @@ impl Chain<'_> {
 
     /// Whether an anchor contradicts the offsets of `found`. That outweighs the count in a corrupt header before it.
     fn has_moved(&mut self, found: &Found) -> Result<bool, DiskError> {
-        if self.anchors.layout_at(found.position) != Layout::Contiguous {
-            return Ok(self.matches_anchor(found)? == Some(false));
+        if let Some(matches) = self.matches_anchor(found)? {
+            return Ok(!matches);
+        }
+        if self.known.gaps && self.anchors.layout_at(found.position) != Layout::Contiguous {
+            return Ok(false);
         }
         let (bound, next) = (self.bound(), found.header.next_offset());
         let Expected { base, limit, mark, is_truncated, .. } = self.known;
