@@ -683,7 +683,7 @@ impl LogDir {
             clean: self.clean.is_some() && !is_metadata(partition) && !is_shortened && !is_suspended,
             is_replicated: false,
             has_corrupt_tail: corrupt_from.is_some(),
-            has_lost_list: false,
+            expects_list: false,
             is_shortened,
             checks_everything: !is_suspended && self.removed.contains(&Checkpoint::RecoveryPoint),
             lineage: self.shared.lineage().filter(|_| trusted),

@@ -71,6 +71,7 @@ impl Log {
         let is_ignored = bugs::on("segment-list-is-ignored");
         let bounds = self.shared.list_bounds(&self.partition).filter(|_| !is_ignored);
         let first = bounds.map(|bounds| bounds.first);
+        input.expects_list = first.is_some();
         let found = if is_ignored { Found::Nothing } else { self.read_list(listing, first.is_some(), warnings)? };
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
         let purged = bounds.map_or(cleaned, |bounds| bounds.purged);
@@ -80,7 +81,6 @@ impl Log {
         let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
         let oldest = listing.bases.first().copied().unwrap_or_default();
         let Found::List(found) = found else {
-            input.has_lost_list = first.is_some();
             expected.conflict = self.choose_epochs(None, true, oldest, input);
             expected.is_complete |= self.set_truncated_aside(&expected.conflict, input, &mut listing.bases)?;
             match first {

@@ -94,8 +94,8 @@ pub(crate) struct OpenInput {
     pub(crate) is_shortened: bool,
     /// Whether all batches beyond the recovery point are known to be corrupt, which their checksums may not show.
     pub(crate) has_corrupt_tail: bool,
-    /// Whether its segment list is missing or corrupt, although the manifest expects one.
-    pub(crate) has_lost_list: bool,
+    /// Whether the manifest expects a segment list, which has checksums for the indexes after a clean stop.
+    pub(crate) expects_list: bool,
     /// Whether the operator has deleted the recovery points.
     pub(crate) checks_everything: bool,
     /// The lineage, if our own files in this directory can be trusted.
@@ -528,11 +528,7 @@ impl Log {
         listed: &Listed,
     ) -> Result<Scanned, OpenError> {
         if input.clean {
-            // Whatever lost the checksums of the indexes may have hit those too.
-            if !all
-                && !input.has_lost_list
-                && let Some(scanned) = self.resume(base, size, input, listed)?
-            {
+            if !all && let Some(scanned) = self.resume(base, size, input, listed)? {
                 return Ok(scanned);
             }
             // Its indexes have to be written again.
@@ -653,9 +649,12 @@ impl Log {
     ) -> Result<Option<Scanned>, OpenError> {
         let seal = listed.active.filter(|(active, seal)| (*active, seal.size) == (base, size));
         let checksums = seal.and_then(|(_, seal)| seal.checksums);
-        if let Some(checksums) = checksums
-            && !checksums.match_files(&*self.shared.disk, &self.dir, base)?
-        {
+        let has_trusted_indexes = match checksums {
+            Some(checksums) => checksums.match_files(&*self.shared.disk, &self.dir, base)?,
+            // Whatever lost or replaced the checksums may have hit the indexes too.
+            None => !input.expects_list || size == 0,
+        };
+        if !has_trusted_indexes {
             return Ok(None);
         }
         let Some(index) = load_index(&self.shared, &self.dir, base, size, None)? else { return Ok(None) };

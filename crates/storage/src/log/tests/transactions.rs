@@ -294,6 +294,21 @@ fn check_fates(log: &Log, lost: usize, case: &str) {
 }
 
 #[test]
+fn the_active_transaction_index_is_rebuilt_if_the_segment_list_is_older() {
+    let (disk, config) = (FaultDisk::new(1), LogConfig::default());
+    let mut node = scripted(&disk, config);
+    let older = node.file(crate::segment_list::FILE_NAME);
+    let mut log = node.open(config);
+    append(&mut log, &batch(1)).unwrap();
+    node.stop(log);
+    write_file(&*node.disk, &node.path(crate::segment_list::FILE_NAME), &older).unwrap();
+    unlink(&node, |name| name.ends_with(".txnindex"));
+    let mut log = node.open(config);
+    log.truncate_to(log.end().plus(-1)).unwrap();
+    check_fates(&log, SCRIPT.len(), "older list");
+}
+
+#[test]
 fn a_transaction_index_that_has_lost_its_checksum_is_rebuilt() {
     let (sealed, active) = ((one_batch_each(), Offset(6)), (LogConfig::default(), Offset(0)));
     for (config, base) in [sealed, active] {
