@@ -88,9 +88,10 @@ impl LogEnd {
         let lost = all.iter().filter_map(|(_, other)| {
             let LostCommit { epoch, offset } = other.lost_commit?;
             // A log that has lost such a commit itself had nothing but committed records before it.
-            let is_prefix = self.lost_commit.is_some_and(|own| own.epoch >= epoch);
-            let is_outdated = (LeaderEpoch(0)..epoch).contains(&self.epoch) && !is_prefix;
-            let shared = self.offset.min(other.offset);
+            let is_prefix = |end: &Self| end.lost_commit.is_some_and(|own| own.epoch >= epoch);
+            let is_outdated = (LeaderEpoch(0)..epoch).contains(&self.epoch) && !is_prefix(self);
+            let longest_prefix = all.iter().filter(|(_, end)| is_prefix(end)).map(|(_, end)| end.offset).max()?;
+            let shared = self.offset.min(longest_prefix);
             // Records of the commit's own epoch show that all earlier ones match.
             let unconfirmed = self.uncommitted.iter().rev().take_while(|(own, _)| *own != epoch);
             let first_other = unconfirmed.map(|(_, start)| *start).min();

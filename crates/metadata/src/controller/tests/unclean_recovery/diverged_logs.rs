@@ -74,3 +74,13 @@ fn if_every_replica_lacks_committed_records_the_one_that_keeps_most_comes_first(
         assert_eq!(world.controller.longest_logs(*key, &world.partition("t", 0))[0], BrokerId(best));
     }
 }
+
+#[test]
+fn a_short_log_that_has_lost_a_commit_does_not_lower_what_the_others_keep() {
+    let lost_commit = Some(LostCommit { epoch: LeaderEpoch(2), offset: Offset(100) });
+    let end = |offset| LogEnd::new(LeaderEpoch(1), Offset(offset));
+    let outdated = LogEnd { uncommitted: vec![(LeaderEpoch(1), Offset(10))], ..end(90) };
+    let ends = [LogEnd { lost_commit, ..end(20) }, LogEnd { lost_commit, ..end(60) }, outdated.clone()];
+    let ends: Vec<_> = (1..).map(BrokerId).zip(ends).collect();
+    assert_eq!(outdated.lost_offsets(&ends), Some(Offset(60)..Offset(100)));
+}
