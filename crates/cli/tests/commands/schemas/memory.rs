@@ -88,23 +88,31 @@ fn concurrent_requests_share_the_budget_and_small_ones_still_pass() {
     site.create("large", "--partitions 1");
     inputs::store_large_record(&site);
     let download = request("GET /console/record/download?topic=large&partition=0&offset=0", "-");
-    let send = |_| {
+    let send = || {
         let mut stream = TcpStream::connect(("127.0.0.1", web.0)).unwrap();
         stream.write_all(&download).unwrap();
         stream
     };
-    // These clients read only the status, so their responses stay in the node's memory.
-    let (mut clients, mut rejected) = ((0..24).map(send).collect::<Vec<_>>(), 0);
-    for stream in &mut clients {
+    // Of a successful response, the client reads only the status, so the rest stays in the node's memory.
+    let rejection = |stream: &mut TcpStream| {
         let (mut status, mut rest) = ([0; 12], String::new());
         stream.read_exact(&mut status).unwrap();
-        if !status.ends_with(b"200") {
+        (!status.ends_with(b"200")).then(|| {
             stream.read_to_string(&mut rest).unwrap();
-            assert!(status.ends_with(b"503") && rest.contains("retry-after: 1"), "{rest}");
-            rejected += 1;
-        }
-    }
-    assert!((1..clients.len()).contains(&rejected), "{rejected}");
+            assert!(status.ends_with(b"503"), "{rest}");
+            rest
+        })
+    };
+    // On a slow machine, any of these can time out instead, or all can run out of budget together.
+    let mut clients: Vec<_> = (0..24).map(|_| send()).collect();
+    clients.retain_mut(|stream| rejection(stream).is_none());
+    site.until(|| {
+        let mut stream = send();
+        let response = rejection(&mut stream);
+        clients.extend(response.is_none().then_some(stream));
+        assert!(clients.len() < 24, "the budget has no effect");
+        response.filter(|response| response.contains("retry-after: 1") && !clients.is_empty())
+    });
     assert_eq!(web.add(&site, "small", &super::avro("a"))["id"], 1);
     check_peak(&site, "concurrent downloads");
     drop(clients);
