@@ -11,8 +11,9 @@ use crate::{
 };
 
 /// Files that the tests of a package use, although they are outside it and its dependencies.
-const TEST_INPUTS: [(&str, &[&str]); 5] = [
+const TEST_INPUTS: [(&str, &[&str]); 6] = [
     ("milena", &["docs/", "packaging/", "crates/broker/tests/released/", "crates/tls/tests/"]),
+    ("milena-conformance", &["docs/"]),
     ("milena-fuzz", &["crates/tls/tests/"]),
     ("milena-lake", &["crates/broker/tests/released/"]),
     ("milena-server", &["crates/broker/tests/rules/"]),
@@ -147,8 +148,7 @@ pub(super) mod tests {
     #[test]
     fn every_file_that_a_test_borrows_selects_that_test() {
         let mut borrowed = 0;
-        for package in Workspace::get().unwrap().packages.iter().filter(|package| package.name != "milena-conformance")
-        {
+        for package in &Workspace::get().unwrap().packages {
             let is_rust = |path: &Path| path.extension().is_some_and(|extension| extension == "rs");
             for source in crate::files_in(package.directory()).unwrap().into_iter().filter(|path| is_rust(path)) {
                 let text = fs::read_to_string(&source).unwrap();

@@ -196,6 +196,9 @@ pub(super) mod tests {
         let lake = plan_for("crates/lake/src/main.rs").checks;
         assert!(["lake", "packages", "sql"].iter().all(|name| lake.contains(*name)) && !lake.contains("commands"));
 
+        assert!(plan_for("crates/lake/tests/sql/new.slt").checks.contains("lake"));
+        assert!(plan_for("crates/conformance/src/dependencies.rs").checks.contains("scripts"));
+
         let (all, wire) = (Plan::new(&options(""), None).unwrap(), plan_for("crates/wire/src/lib.rs"));
         let unaffected: Vec<_> = all.checks.difference(&wire.checks).collect();
         assert_eq!(unaffected, ["alerts", "dependencies", "scripts", "workflows"]);

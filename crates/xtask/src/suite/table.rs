@@ -32,9 +32,9 @@ const SQL_SUITE: &str = "crates/conformance/suites/sql/";
 pub(super) const CHECKS: &[Check] = &[
     check(MILENA, Build, builds::milena).groups(&[LINT]).tests(&["milena"]),
     check(KERBEROS, Build, builds::kerberos).groups(&[LINT]).tests(&["milena-kerberos"]),
-    check(LAKE, Build, builds::lake).groups(&[LINT]).tests(&["milena-lake"]),
+    check(LAKE, Build, builds::lake).groups(&[LINT]).tests(&["milena-lake"]).builds_tests_of(&["milena-lake"]),
     check(TESTS, Build, builds::tests).groups(&[LINT]),
-    check("lake", Build, rust::lake).tests(&["milena-lake"]).reads(&["crates/broker/tests/released/"]),
+    check("lake", Build, rust::lake).builds_tests_of(&["milena-lake"]),
     check("doctests", Build, rust::doctests).groups(&[RUST]).tests(&["milena", "milena-sim"]),
 
     check("fmt", Slots(1), lints::format).groups(&[QUICK]).reads(&["*.rs"]),
@@ -89,11 +89,11 @@ pub(super) const CHECKS: &[Check] = &[
     check("workflows", Slots(1), lints::workflows).uses(&[ACTIONLINT]).reads(&[".github/"]),
     check("scripts", Slots(1), scripts::check).groups(&["image-scripts"])
         .uses(&[PYTHON_CLIENTS, REGISTRY_PYTHON, REGISTRY_NODE, REGISTRY_GO, SHELLCHECK])
-        .reads(&["*.bash", "*.go", "*.js", "*.cjs", "*.mjs", "*.py", "*.sh", "*.ts", "*.cts", "*.mts", "packaging/"]),
+        .reads(&["*.bash", "*.go", "*go.mod", "*.js", "*.cjs", "*.mjs", "*.py", "*.sh", "*.ts", "*.cts", "*.mts", "packaging/"]),
     check("alerts", Slots(1), lints::alerts).uses(&[PROMTOOL]).reads(&["packaging/prometheus/"]),
     check("dependencies", Slots(1), lints::dependencies).uses(&[CARGO_DENY]).reads(&["*.toml"]),
 
-    check("default-features", Background, builds::default_features).tests(&["milena"]).reads(&["crates/cli/"]),
+    check("default-features", Background, builds::default_features).builds_tests_of(&["milena"]),
     check("broker", Background, rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),
     check("seeds", Background, rust::seeds).needs(&[TESTS]).groups(&[RUST, "simulator"]),
     check("simulator", Background, rust::simulator).needs(&[TESTS]).groups(&[RUST]),
@@ -101,7 +101,7 @@ pub(super) const CHECKS: &[Check] = &[
     check("certificate-chains", Background, rust::certificate_chains).needs(&[TESTS]),
     check("deterministic", Background, rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),
     check("coordinators", Last, checks::coordinators::run).needs(&["deterministic"]).uses(&[KAFKA])
-        .tests(&["milena-coordinator"]),
+        .tests(&["milena"]),
 ];
 
 pub(super) struct Check {
@@ -114,12 +114,14 @@ pub(super) struct Check {
     groups: &'static [&'static str],
     /// For `--changed`: the packages that it tests, besides those of the rows that it needs.
     tests: &'static [&'static str],
+    /// For `--changed`: the packages whose Rust tests it compiles by itself.
+    builds_tests_of: &'static [&'static str],
     /// For `--changed`: patterns of the other files that it depends on.
     reads: &'static [&'static str],
 }
 
 const fn check(name: &'static str, load: Load, run: fn(&mut Context) -> Result<()>) -> Check {
-    Check { name, load, run, needs: &[], uses: &[], groups: &[], tests: &[], reads: &[] }
+    Check { name, load, run, needs: &[], uses: &[], groups: &[], tests: &[], builds_tests_of: &[], reads: &[] }
 }
 
 impl Check {
@@ -139,6 +141,10 @@ impl Check {
         Self { tests, ..self }
     }
 
+    const fn builds_tests_of(self, builds_tests_of: &'static [&'static str]) -> Self {
+        Self { builds_tests_of, ..self }
+    }
+
     const fn reads(self, reads: &'static [&'static str]) -> Self {
         Self { reads, ..self }
     }
@@ -147,12 +153,16 @@ impl Check {
         self.name == TESTS
     }
 
-    /// Does not consider the Rust tests that it runs or lints.
+    /// Does not consider the tests that `build-tests` compiles.
     pub(super) fn is_affected_by(&self, changes: &Changes) -> bool {
         let needs = CHECKS.iter().filter(|row| self.needs.contains(&row.name));
         let harness = self.matches(THIRD_PARTY).then_some(&"milena-conformance");
         let mut packages = self.tests.iter().chain(needs.flat_map(|row| row.tests)).chain(harness);
-        packages.any(|package| changes.affects_program(package)) || changes.has_any(self.reads)
+        let has_new_tools = !self.uses.is_empty() && changes.has_any(&["crates/conformance/src/dependencies.rs"]);
+        packages.any(|package| changes.affects_program(package))
+            || self.builds_tests_of.iter().any(|package| changes.affects_tests(package))
+            || changes.has_any(self.reads)
+            || has_new_tools
     }
 
     pub(super) fn matches(&self, name: &str) -> bool {

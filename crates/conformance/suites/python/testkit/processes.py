@@ -8,7 +8,7 @@ from collections.abc import Callable
 from testkit.cases import Wrong
 
 # In seconds. It only ends a check that hangs.
-LIMIT = 300
+LIMIT = 600
 
 
 def until(what: str, is_so: Callable[[], bool]) -> None:
