@@ -131,8 +131,11 @@ pub(crate) fn run(command: &DumpLog) -> Result<()> {
 fn dump(printer: &mut Printer, command: &DumpLog, path: &Path) -> Result<()> {
     let about = || format!("cannot read {}", path.display());
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-    // What a follower has truncated from its log, in `milena.truncated-*`.
-    let extension = if extension.starts_with("truncated-") { "log" } else { extension };
+    // Batches that a broker has set aside, as in `milena.truncated-*`.
+    let extension = match extension.split_once('-') {
+        Some(("corrupt" | "outdated" | "truncated", _)) => "log",
+        _ => extension,
+    };
     printer.line(|| format!("Dumping {}", path.display()), || json!({ "file": path.display().to_string() }))?;
     match extension {
         "log" | "checkpoint" => {

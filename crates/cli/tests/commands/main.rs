@@ -502,6 +502,17 @@ fn the_directory_that_has_the_data_is_found_whichever_way_its_name_was_read() {
 }
 
 #[test]
+fn dump_log_reads_the_batches_that_a_broker_has_set_aside() {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["milena.corrupt-0", "milena.outdated-0-20-1", "milena.truncated-0-20-1"] {
+        let file = dir.path().join(name);
+        std::fs::write(&file, build::log().concat()).unwrap();
+        let output = Command::new(MILENA).arg("dump-log").arg(&file).arg("--records").output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains("payload: value 19"), "{name}: {output:?}");
+    }
+}
+
+#[test]
 fn dump_log_prints_records_of_old_formats_as_kafkas_tool_does() {
     let dir = tempfile::tempdir().unwrap();
     let segment = dir.path().join("00000000000000000000.log");
