@@ -4,7 +4,8 @@
 //! may be the last, so it keeps the batches in files named `milena.truncated-*`, which Apache Kafka ignores.
 //! Whole segments are renamed, and only the end of a segment that stays in the log is copied.
 //!
-//! An outdated compacted log is kept in the same way, as `milena.outdated-*`, until it has been copied again.
+//! An outdated compacted log is kept in the same way, as `milena.outdated-*`, until it has been copied again. If
+//! the leader lacked records meanwhile, those files then become `milena.truncated-*`.
 
 use std::{
     io::IoSlice,
@@ -31,6 +32,8 @@ pub(super) struct Preserved {
     pub(super) prefix: Option<&'static str>,
     /// Whether the directory has outdated segments.
     pub(super) has_outdated: bool,
+    /// Whether they may have the last copy of some records.
+    is_outdated_needed: bool,
 }
 
 impl Log {
@@ -56,7 +59,7 @@ impl Log {
     /// # Errors
     /// As for `truncate_fully`.
     pub fn restart_outdated(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
-        self.preserved = Preserved { prefix: Some(OUTDATED_PREFIX), has_outdated: true };
+        (self.preserved.prefix, self.preserved.has_outdated) = (Some(OUTDATED_PREFIX), true);
         let truncated = self.truncate_fully(at, now);
         self.preserved.prefix = None;
         truncated
@@ -68,14 +71,25 @@ impl Log {
         self.preserved.has_outdated.then(|| self.dir.join(format!("{OUTDATED_PREFIX}*")))
     }
 
+    /// Makes [`Log::remove_outdated`] keep the files for good, because the leader may have lost some of their records.
+    pub fn keep_outdated(&mut self) {
+        self.preserved.is_outdated_needed = self.preserved.has_outdated;
+    }
+
     /// Deletes what [`Log::restart_outdated`] has kept. Call this once the log has caught up. After an error, the next
     /// start finds the remaining files.
     pub fn remove_outdated(&mut self) {
-        if std::mem::take(&mut self.preserved.has_outdated) {
-            let entries = self.shared.disk.list(&self.dir).unwrap_or_default();
-            for entry in entries.iter().filter(|entry| parse_file_name(&entry.name) == FileName::Outdated) {
-                _ = self.shared.disk.unlink(&self.dir.join(&entry.name));
-            }
+        let Preserved { has_outdated: true, is_outdated_needed, .. } = std::mem::take(&mut self.preserved) else {
+            return;
+        };
+        let disk = &self.shared.disk;
+        let entries = disk.list(&self.dir).unwrap_or_default();
+        for entry in entries.iter().filter(|entry| parse_file_name(&entry.name) == FileName::Outdated) {
+            let (path, kept) = (self.dir.join(&entry.name), entry.name.replacen(OUTDATED_PREFIX, TRUNCATED_PREFIX, 1));
+            _ = if is_outdated_needed { disk.rename(&path, &self.dir.join(kept)) } else { disk.unlink(&path) };
+        }
+        if is_outdated_needed {
+            _ = disk.sync_dir(&self.dir);
         }
     }
 
