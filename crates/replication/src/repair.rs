@@ -48,6 +48,8 @@ pub enum Response<'a> {
     },
     /// It has no intact records from there to `until`.
     Lacks { until: Offset },
+    /// Like [`Lacks`](Self::Lacks), but it has batches there that it cannot verify, and would keep in a discard.
+    Unverified { until: Offset },
     /// It has verified that the records below `log_start` were deleted on purpose.
     Trimmed { log_start: Offset },
     /// It may have them, but cannot tell now.
@@ -132,6 +134,7 @@ pub struct Search {
     merged: Option<Compaction>,
     unavailable: Vec<Source>,
     incompatible: Vec<Source>,
+    unverified: Vec<(BrokerId, OffsetRange)>,
     trimmed_to: Option<(BrokerId, Offset)>,
 }
 
@@ -150,6 +153,7 @@ impl Search {
             outside_transactions,
             unavailable: Vec::new(),
             incompatible: Vec::new(),
+            unverified: Vec::new(),
             trimmed_to: None,
         }
     }
@@ -187,8 +191,11 @@ impl Search {
             Response::Batches { bytes, compaction } if !bytes.is_empty() => {
                 self.take_batches(source, bytes, compaction, epochs)
             }
-            Response::Lacks { until } => {
+            Response::Lacks { until } | Response::Unverified { until } => {
                 self.cursor = until.max(asked.plus(1));
+                if let (Response::Unverified { .. }, Source::Replica { id, .. }) = (response, source) {
+                    self.unverified.push((id, asked..self.cursor));
+                }
                 Vec::new()
             }
             Response::Trimmed { log_start } => {
@@ -364,6 +371,18 @@ impl Search {
     #[must_use]
     pub fn unavailable(&self) -> &[Source] {
         &self.unavailable
+    }
+
+    /// Whether the replica `own` has to leave the missing offsets to another one, and copy the result of its discard.
+    ///
+    /// A discard keeps the [unverified](Response::Unverified) batches of its own log, so replicas that discarded
+    /// independently would differ. One that has such batches goes first, and among several, the lowest ID.
+    #[must_use]
+    pub fn awaits_other_discard(&self, own: BrokerId, has_unverified: bool) -> bool {
+        let missing = self.missing();
+        let is_missing =
+            |offsets: &OffsetRange| missing.iter().any(|it| it.start < offsets.end && offsets.start < it.end);
+        self.unverified.iter().any(|(id, offsets)| (!has_unverified || *id < own) && is_missing(offsets))
     }
 
     /// The in-sync replicas whose records can only [replace](Mode::Replace) the compacted part of the log.

@@ -20,6 +20,7 @@ use crate::{
     configs::{BROKER, SET, TOPIC, alter, change},
     groups::coordinating_with,
     node::TestNode,
+    repair::{discard_in, state},
     requests::{
         START, bytes, fetch_partition, fetch_request, led_by_each, only_fetched, only_produced, produce_request,
     },
@@ -202,6 +203,57 @@ pub(crate) fn a_replica_from_an_old_backup_does_not_bring_deleted_keys_back() {
 
 fn segment(offset: i64) -> std::path::PathBuf {
     format!("/data/t-0/{offset:020}.log").into()
+}
+
+/// Discards whatever is lost, as `milena topic discard-lost` does.
+fn discard_lost(cluster: &mut Cluster) {
+    for _ in 0..3 {
+        (0..3).for_each(|at| _ = discard_in(cluster, at, "t", 0..100));
+        cluster.pass(5000);
+    }
+    assert!((0..3).all(|at| state(cluster, at).is_none()));
+}
+
+#[test]
+fn after_a_discard_every_replica_has_the_records_that_one_could_not_verify() {
+    for restored in [&[0][..], &[2], &[1, 2]] {
+        let mut cluster = replicated("100");
+        let request =
+            produce_request(-1, &[("t", 0, pairs(CompressionType::None, &[("a", Some("1")), ("b", Some("1"))]))]);
+        assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
+        let backup = storage::disk::read_file(&cluster.members[0].disk, &segment(0), 1 << 20).expect("a segment");
+        (0..4).for_each(|_| write(&mut cluster, 0, "b", Some("2")));
+        (0..3).rev().for_each(|at| _ = cluster.stop(at));
+        (0..3).for_each(|at| cluster.members[at].disk.unlink(&segment(0)).expect("a segment"));
+        for at in restored {
+            storage::disk::write_file(&cluster.members[*at].disk, &segment(0), &backup).expect("space");
+        }
+        (0..3).for_each(|at| cluster.start(at));
+        cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+        discard_lost(&mut cluster);
+        (0..3).for_each(|at| assert_eq!(values_of_a(&mut cluster, at), [Some("1".to_owned())], "{restored:?}, {at}"));
+    }
+}
+
+#[test]
+fn an_outdated_log_is_kept_if_it_may_have_the_last_copy_of_discarded_records() {
+    let mut cluster = replicated("100");
+    write(&mut cluster, 0, "a", Some("1"));
+    write(&mut cluster, 0, "b", Some("1"));
+    cluster.stop(2);
+    write(&mut cluster, 0, "b", None);
+    let backup = cluster.members[2].disk.fork();
+    cluster.start(2);
+    (0..8).for_each(|_| write(&mut cluster, 0, "c", Some("2")));
+    cluster.stop(2);
+    cluster.members[2].disk = backup;
+    (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), 65, 0));
+    cluster.start(2);
+    cluster.until("a loss", |cluster| state(cluster, 0) == Some(RepairState::Lost));
+    discard_lost(&mut cluster);
+    assert_eq!(values_of_a(&mut cluster, 2), []);
+    let files = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");
+    assert!(files.iter().any(|file| file.name.starts_with("milena.truncated-00000000000000000000")), "{files:?}");
 }
 
 #[test]

@@ -60,13 +60,22 @@ fn consume(cluster: &mut Cluster, at: usize) -> Vec<String> {
     all
 }
 
-fn state(cluster: &Cluster, at: usize) -> Option<RepairState> {
+pub(crate) fn state(cluster: &Cluster, at: usize) -> Option<RepairState> {
     cluster.node(at).replicas.repairs.states().pop().map(|(_, state)| state)
 }
 
 fn discard(cluster: &mut Cluster, at: usize, offsets: std::ops::Range<i64>) -> ErrorCode {
+    discard_in(cluster, at, TOPIC, offsets)
+}
+
+pub(crate) fn discard_in(
+    cluster: &mut Cluster,
+    at: usize,
+    topic: &'static str,
+    offsets: std::ops::Range<i64>,
+) -> ErrorCode {
     let partitions = vec![DeleteRecordsPartition::discard(0, Offset(offsets.start)..Offset(offsets.end))];
-    let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
+    let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
     cluster.ask(at, 2, &DeleteRecordsRequest { topics, timeout_ms: 1000 }).topics[0].partitions[0].error_code
 }
 

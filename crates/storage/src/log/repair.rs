@@ -144,6 +144,12 @@ impl Repair {
         self.holes.iter().any(|hole| !matches!(hole.flaw, Flaw::Missing | Flaw::Replaced))
     }
 
+    /// Whether the segment has batches that it cannot verify, which [`Log::give_up`] would keep.
+    #[must_use]
+    pub fn has_unverified(&self) -> bool {
+        self.holes.iter().any(|hole| hole.flaw == Flaw::Replaced)
+    }
+
     /// How many bytes were added.
     #[must_use]
     pub fn added_bytes(&self) -> u64 {

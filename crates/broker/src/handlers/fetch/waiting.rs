@@ -416,7 +416,7 @@ impl Waiting {
             Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => {
                 Outcome { diverging: EpochEndOffset { epoch, end_offset }, ..Outcome::failed(ErrorCode::NONE, false) }
             }
-            Err(ref error @ ReadError::Lacks { until, ref aborted }) => {
+            Err(ref error @ ReadError::Lacks { until, ref aborted, .. }) => {
                 let with_marker =
                     |entry: &AbortedTxn| AbortedTransaction { marker_offset: entry.last_offset, ..listed(entry) };
                 let aborted = aborted.as_ref().map(|aborted| aborted.iter().map(with_marker).collect());

@@ -164,6 +164,8 @@ pub enum ReadError {
         until: Offset,
         /// The aborted transactions among the missing records, if it knows them.
         aborted: Option<Vec<AbortedTxn>>,
+        /// Whether it has batches there that it cannot verify. The error code tells a repair so.
+        has_unverified: bool,
     },
     /// A repair has asked for records that were deleted on purpose.
     Trimmed {
@@ -189,7 +191,9 @@ impl ReadError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Log(storage::ReadError::OutOfRange { .. }) | Self::EpochOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
-            Self::Log(storage::ReadError::Corrupt { .. }) => ErrorCode::CORRUPT_MESSAGE,
+            Self::Log(storage::ReadError::Corrupt { .. }) | Self::Lacks { has_unverified: true, .. } => {
+                ErrorCode::CORRUPT_MESSAGE
+            }
             Self::Log(
                 storage::ReadError::Offline(_)
                 | storage::ReadError::Shortage(_)
@@ -535,6 +539,7 @@ impl Inner {
                 return Err(ReadError::Lacks {
                     until: if request.offset < start { start } else { Offset(i64::MAX) },
                     aborted: None,
+                    has_unverified: false,
                 });
             }
         }
@@ -544,7 +549,7 @@ impl Inner {
             }
             // The rest of the log is a gap.
             Ok((Read { range: None, .. }, _)) if request.at_hole == AtHole::Report && request.max_bytes > 0 => {
-                Err(ReadError::Lacks { until: Offset(i64::MAX), aborted: None })
+                Err(ReadError::Lacks { until: Offset(i64::MAX), aborted: None, has_unverified: false })
             }
             found => found,
         }
@@ -564,8 +569,9 @@ impl Inner {
         }
         match (request.at_hole, error) {
             (AtHole::Report, storage::ReadError::Damaged(hole)) => {
-                let until = hole.offsets.end;
-                Err(ReadError::Lacks { until, aborted: self.log.aborted_in_hole(&(request.offset..until)) })
+                let (until, has_unverified) = (hole.offsets.end, hole.flaw == storage::Flaw::Replaced);
+                let aborted = self.log.aborted_in_hole(&(request.offset..until));
+                Err(ReadError::Lacks { until, aborted, has_unverified })
             }
             (AtHole::Wait, _) if !self.repair.is_stuck => {
                 Ok((Read { end: request.offset, is_repairing: true, ..self.read_nothing(request) }, None))

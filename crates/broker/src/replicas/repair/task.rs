@@ -321,7 +321,8 @@ impl Task {
     /// Installs what a search has found, or moves on.
     fn conclude(&self, round: &mut Round, cx: &mut Context<'_>) -> Result<(), Pause> {
         let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
-        if replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty() {
+        let is_lost = replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty();
+        if is_lost && !search.awaits_other_discard(cx.replicas.published.broker_id(), repair.has_unverified()) {
             for discard in &round.discards {
                 let lost = repair.remaining().into_iter().map(|lost| intersection(&lost, discard));
                 for offsets in lost.filter(|offsets| !offsets.is_empty()) {

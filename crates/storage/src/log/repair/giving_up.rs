@@ -71,7 +71,7 @@ impl Log {
     /// As for [`Repair::add`].
     pub fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
         let at = self.segment_under(repair).ok_or(CleanError::Aborted)?;
-        if repair.holes.iter().any(|hole| hole.flaw == Flaw::Replaced) {
+        if repair.has_unverified() {
             self.keep_valid_batches(repair, at, offsets.clone())?;
         } else {
             let markers = self.replacement_markers(repair, at, &offsets)?;

@@ -115,7 +115,10 @@ pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
                 return say!["accept the loss with ", command]
                     .then("the affected groups or transactions fall back to their previous state");
             }
-            say!["if you have a backup of these segments, restore it. Otherwise, accept the loss with ", command]
+            say![
+                "if you have a backup of these segments, restore it. If you have none, or it does not help, accept the loss with ",
+                command
+            ]
         }
         LogRemedy::ClearObstacle(obstacle) => say!["the records cannot be discarded yet: ", obstacle.to_string()],
         LogRemedy::UpgradeBrokers(ids) => say!["upgrade ", ids, " to a release of Milena that repairs its logs"]
