@@ -82,7 +82,9 @@ impl Cleanable {
     /// Whether the log should be cleaned now.
     #[must_use]
     pub fn is_due(&self) -> bool {
-        self.dirty_bytes > 0 && (self.overdue_ms > 0 || self.first_dirty < self.purged || self.ratio() > self.ratio_min)
+        // While a log is being copied, `purged` stays beyond `bound`, and the ratio spaces out the passes.
+        let can_reach_purged = self.first_dirty < self.purged && self.purged <= self.bound;
+        self.dirty_bytes > 0 && (self.overdue_ms > 0 || can_reach_purged || self.ratio() > self.ratio_min)
     }
 }
 
