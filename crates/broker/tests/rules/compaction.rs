@@ -250,6 +250,8 @@ fn an_outdated_log_is_kept_if_it_may_have_the_last_copy_of_discarded_records() {
     (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), 65, 0));
     cluster.start(2);
     cluster.until("a loss", |cluster| state(cluster, 0) == Some(RepairState::Lost));
+    cluster.stop(2);
+    cluster.start(2);
     discard_lost(&mut cluster);
     assert_eq!(values_of_a(&mut cluster, 2), []);
     let files = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");

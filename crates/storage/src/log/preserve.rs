@@ -5,7 +5,7 @@
 //! Whole segments are renamed, and only the end of a segment that stays in the log is copied.
 //!
 //! An outdated compacted log is kept in the same way, as `milena.outdated-*`, until it has been copied again. If
-//! the leader lacked records meanwhile, those files then become `milena.truncated-*`.
+//! another replica looked for lost records meanwhile, those files then become `milena.truncated-*`.
 
 use std::{
     io::IoSlice,
@@ -26,14 +26,17 @@ const COPY_BYTES: u64 = 1 << 20;
 
 const TRUNCATED_PREFIX: &str = "milena.truncated-";
 
+/// An empty file. While it exists, the outdated segments may have the last copy of some records.
+const KEEP_OUTDATED: &str = "milena.outdated-keep";
+
 #[derive(Debug, Default)]
 pub(super) struct Preserved {
     /// While this is set, removed segments are renamed instead of deleted.
     pub(super) prefix: Option<&'static str>,
     /// Whether the directory has outdated segments.
     pub(super) has_outdated: bool,
-    /// Whether they may have the last copy of some records.
-    is_outdated_needed: bool,
+    /// Whether [`KEEP_OUTDATED`] is known to exist.
+    is_outdated_kept: bool,
 }
 
 impl Log {
@@ -71,26 +74,41 @@ impl Log {
         self.preserved.has_outdated.then(|| self.dir.join(format!("{OUTDATED_PREFIX}*")))
     }
 
-    /// Makes [`Log::remove_outdated`] keep the files for good, because the leader may have lost some of their records.
-    pub fn keep_outdated(&mut self) {
-        self.preserved.is_outdated_needed = self.preserved.has_outdated;
+    /// Makes [`Log::remove_outdated`] keep the files for good, because they may have records that another replica
+    /// lacks.
+    ///
+    /// # Errors
+    /// The decision could not be saved.
+    pub fn keep_outdated(&mut self) -> Result<(), DiskError> {
+        if self.preserved.has_outdated && !self.preserved.is_outdated_kept {
+            self.shared.disk.open(&self.dir.join(KEEP_OUTDATED), Open::OrCreate)?;
+            self.shared.disk.sync_dir(&self.dir)?;
+            self.preserved.is_outdated_kept = true;
+        }
+        Ok(())
     }
 
     /// Deletes what [`Log::restart_outdated`] has kept. Call this once the log has caught up. After an error, the next
     /// start finds the remaining files.
     pub fn remove_outdated(&mut self) {
-        let Preserved { has_outdated: true, is_outdated_needed, .. } = std::mem::take(&mut self.preserved) else {
-            return;
-        };
+        if std::mem::take(&mut self.preserved).has_outdated {
+            _ = self.remove_or_rename_outdated();
+        }
+    }
+
+    fn remove_or_rename_outdated(&self) -> Result<(), DiskError> {
         let disk = &self.shared.disk;
-        let entries = disk.list(&self.dir).unwrap_or_default();
-        for entry in entries.iter().filter(|entry| parse_file_name(&entry.name) == FileName::Outdated) {
-            let (path, kept) = (self.dir.join(&entry.name), entry.name.replacen(OUTDATED_PREFIX, TRUNCATED_PREFIX, 1));
-            _ = if is_outdated_needed { disk.rename(&path, &self.dir.join(kept)) } else { disk.unlink(&path) };
+        let names = disk.list(&self.dir)?.into_iter().map(|entry| entry.name);
+        let names = names.filter(|name| parse_file_name(name) == FileName::Outdated);
+        let (markers, segments): (Vec<_>, Vec<_>) = names.partition(|name| name == KEEP_OUTDATED);
+        if markers.is_empty() {
+            return segments.iter().try_for_each(|name| disk.unlink(&self.dir.join(name)));
         }
-        if is_outdated_needed {
-            _ = disk.sync_dir(&self.dir);
+        for name in segments {
+            disk.rename(&self.dir.join(&name), &self.dir.join(name.replacen(OUTDATED_PREFIX, TRUNCATED_PREFIX, 1)))?;
         }
+        disk.sync_dir(&self.dir)?;
+        disk.unlink(&self.dir.join(KEEP_OUTDATED))
     }
 
     /// Where the batches from `base` on are kept. The log end and its epoch tell two truncations at the same offset

@@ -285,9 +285,6 @@ impl Partition {
         if bugs::on("commits-before-it-truncates") {
             _ = self.take_watermarks(inner, answer);
         }
-        if answer.error == ErrorCode::KAFKA_STORAGE_ERROR {
-            inner.log.keep_outdated();
-        }
         let own = |epoch| {
             let known = inner.log.epochs().end_offset_for(epoch, inner.log.end());
             known.map(|(epoch, end)| EpochEnd { epoch, end })

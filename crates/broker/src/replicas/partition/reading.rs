@@ -536,6 +536,8 @@ impl Inner {
             }
             let (start, end) = (self.log.local_start(), self.log.end());
             if !(start..end).contains(&request.offset) {
+                // This response allows a discard, although an outdated log may have the records.
+                self.log.keep_outdated().map_err(|error| storage::ReadError::Shortage(error.to_string().into()))?;
                 return Err(ReadError::Lacks {
                     until: if request.offset < start { start } else { Offset(i64::MAX) },
                     aborted: None,
