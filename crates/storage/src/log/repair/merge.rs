@@ -11,7 +11,7 @@ use crate::{
     log::preserve::{copy_out, corrupt_path},
     names::Kind,
     scan::{
-        Step, Walk,
+        Flaw, Step, Walk,
         chain::{Hole, Link},
     },
 };
@@ -89,7 +89,8 @@ impl Merge<'_> {
         // Offsets below the log start stay a hole too, because a crash can move the start back.
         let mut unfilled = repair.unfilled_from(hole, hole.offsets.start).into_iter().peekable();
         let is_given_up = repair.given_up.iter().any(|offsets| hole.offsets.contains(&offsets.start));
-        if !repair.unfilled(hole).is_empty() || is_given_up {
+        // The source may have discarded records that only this unverified segment still has.
+        if !repair.unfilled(hole).is_empty() || is_given_up || hole.flaw == Flaw::Replaced {
             self.keep_corrupt_bytes(hole)?;
         }
         for (start, piece) in repair.pieces.range(hole.offsets.clone()) {
