@@ -36,6 +36,9 @@ pub(super) const UNCHANGED: (Offset, Offset) = (Offset(i64::MAX), Offset::ZERO);
 /// The most transactions to send to another replica, which is about 2 MiB.
 const SHARED_ABORTS_MAX: usize = 1 << 16;
 
+/// The first offset of each producer's open transaction.
+type OpenTransactions = SortedMap<ProducerId, Offset>;
+
 /// What [`Log::aborted_in_hole`] returned on another replica.
 #[derive(Debug)]
 pub struct AbortEvidence {
@@ -71,35 +74,67 @@ impl Log {
     /// As for [`Repair::add`].
     pub fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
         let at = self.segment_under(repair).ok_or(CleanError::Aborted)?;
+        let mut open = self.find_open(at, offsets.start)?;
         if repair.has_unverified() {
-            self.keep_valid_batches(repair, at, offsets.clone())?;
+            self.keep_valid_batches(repair, at, offsets.clone(), open)?;
         } else {
-            let markers = self.replacement_markers(repair, at, &offsets)?;
-            repair.add(offsets.clone(), &markers, UNCHANGED)?;
+            self.fill_gap(repair, at, offsets.clone(), &mut open)?;
         }
         repair.given_up.push(offsets);
         Ok(())
     }
 
     /// The batches of a replaced segment may be outdated, but they are better than none.
-    fn keep_valid_batches(&self, repair: &mut Repair, at: usize, offsets: OffsetRange) -> Result<(), CleanError> {
+    fn keep_valid_batches(
+        &self,
+        repair: &mut Repair,
+        at: usize,
+        offsets: OffsetRange,
+        mut open: OpenTransactions,
+    ) -> Result<(), CleanError> {
         let segment = &self.segments[at];
         let (file, mut next) = (segment.file(&self.shared, &self.dir)?, offsets.start);
         let epochs = repair.epochs.clone();
         let known = Expected::sealed(segment.base..segment.next, segment.gaps);
         let (start, anchors) = (Cursor { position: 0, next: segment.base }, Anchors::none(Layout::Unknown));
         let mut chain = Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs);
+        // Otherwise a gap is the result of compaction, and had no marker that is still needed.
+        let mut has_skipped = false;
         loop {
             match chain.step()? {
                 Link::Batch(found) if found.header.base_offset >= next && found.header.next_offset() <= offsets.end => {
-                    repair.add(next..found.header.next_offset(), &chain.read(&found)?, (Offset::ZERO, Offset::ZERO))?;
-                    next = found.header.next_offset();
+                    let header = found.header;
+                    if std::mem::take(&mut has_skipped) {
+                        self.fill_gap(repair, at, next..header.base_offset, &mut open)?;
+                        next = header.base_offset;
+                    }
+                    repair.add(next..header.next_offset(), &chain.read(&found)?, (Offset::ZERO, Offset::ZERO))?;
+                    next = header.next_offset();
+                    if header.attributes.is_control() {
+                        open.remove(&header.producer_id);
+                    } else if header.attributes.is_transactional() {
+                        open.entry(header.producer_id).or_insert(header.base_offset);
+                    }
                 }
-                Link::Batch(_) | Link::Hole(_) => {}
-                Link::End | Link::Torn { .. } if next == offsets.end => return Ok(()),
-                Link::End | Link::Torn { .. } => return repair.add(next..offsets.end, &[], UNCHANGED),
+                Link::Batch(_) | Link::Hole(_) => has_skipped = true,
+                Link::End | Link::Torn { .. } => return self.fill_gap(repair, at, next..offsets.end, &mut open),
             }
         }
+    }
+
+    /// Replaces `offsets` with markers for the transactions that may have ended there, and removes those from `open`.
+    fn fill_gap(
+        &self,
+        repair: &mut Repair,
+        at: usize,
+        offsets: OffsetRange,
+        open: &mut OpenTransactions,
+    ) -> Result<(), CleanError> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let markers = self.replacement_markers(repair, at, &offsets, open)?;
+        repair.add(offsets, &markers, UNCHANGED)
     }
 
     /// The aborted transactions that overlap with some offsets of a hole, for another replica that may have to discard
@@ -130,7 +165,13 @@ impl Log {
         Ok(snapshot.as_ref().map_or(&self.producers, |(_, producers)| producers).open_transactions().collect())
     }
 
-    fn replacement_markers(&self, repair: &mut Repair, at: usize, offsets: &OffsetRange) -> Result<Vec<u8>, DiskError> {
+    fn replacement_markers(
+        &self,
+        repair: &mut Repair,
+        at: usize,
+        offsets: &OffsetRange,
+        open: &mut OpenTransactions,
+    ) -> Result<Vec<u8>, DiskError> {
         let aborted = self.indexed_aborts(offsets)?.or_else(|| repair.evidence.iter().find_map(|it| it.about(offsets)));
         let (is_known, aborted) = (aborted.is_some(), aborted.unwrap_or_default());
         let lost_aborts = aborted.iter().filter(|entry| offsets.contains(&entry.last_offset));
@@ -144,7 +185,7 @@ impl Log {
             aborted.iter().any(|entry| entry.producer_id == id && entry.first_offset <= start)
                 || still_open.contains(&(start, id))
         };
-        let mut others: Vec<_> = self.find_open(at, offsets.start)?.into_iter().collect();
+        let mut others: Vec<_> = open.iter().map(|(id, start)| (*id, *start)).collect();
         others.retain(|(id, start)| !is_decided(*id, *start));
         let free = (offsets.start.0..offsets.end.0).map(Offset).filter(|offset| !markers.contains_key(offset));
         let free: Vec<_> = free.take(others.len()).collect();
@@ -166,6 +207,7 @@ impl Log {
         let needs_last_batch = offsets.end == self.end && !markers.contains_key(&last);
         let mut bytes = Vec::new();
         for (offset, (id, start, kind)) in markers {
+            open.remove(&id);
             let epoch = self.epochs.epoch_of(offset).unwrap_or(LeaderEpoch::NONE);
             bytes.extend(marker((id, self.producer_epoch_at(start)?), kind, time, offset, epoch));
         }

@@ -293,6 +293,48 @@ fn check_fates(log: &Log, lost: usize, case: &str) {
     }
 }
 
+/// A compacted log whose first segment, with all of [`SCRIPT`], was lost and then restored from a backup of its first
+/// `batches`.
+fn restored_from_short_backup(disk: &FaultDisk, batches: usize) -> (Node, Log) {
+    const FILE: &str = "00000000000000000000.log";
+    let config = LogConfig { compact: true, ..LogConfig::default() };
+    let mut node = scripted(disk, config);
+    let mut log = node.open(config);
+    let backup = repair::content(&node, &mut log).batches.into_iter().take(batches).flat_map(|(_, bytes)| bytes);
+    log.roll(log.end(), NOW).unwrap();
+    for bytes in [transactional(1, 3), marker(1, ControlRecordType::Commit)] {
+        append(&mut log, &bytes).unwrap();
+    }
+    node.stop(log);
+    unlink(&node, |name| name.starts_with("00000000000000000000."));
+    let log = segment_list::open_replicated(&mut node, config);
+    node.stop(log);
+    write_file(&*node.disk, &node.path(FILE), &backup.collect::<Vec<_>>()).unwrap();
+    let log = segment_list::open_replicated(&mut node, config);
+    assert_eq!(log.damage()[0].flaw, crate::Flaw::Replaced);
+    (node, log)
+}
+
+#[test]
+fn a_discard_ends_the_transactions_that_are_open_at_the_end_of_a_restored_segment() {
+    let (_node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 5);
+    repair::repair(&mut log, &Vec::new(), &(Offset(0)..Offset(16)), true);
+    for (offset, is_aborted) in [(1, false), (3, true), (16, false)] {
+        let (_, aborted) = log.read_committed(Offset(offset), 1, log.end(), true).unwrap().unwrap();
+        let mut of_producer = aborted.iter().filter(|entry| entry.producer_id.0 == 1);
+        let is_listed = of_producer.any(|entry| (entry.first_offset..entry.last_offset).contains(&Offset(offset)));
+        assert_eq!(is_listed, is_aborted, "offset {offset}");
+    }
+}
+
+#[test]
+fn a_restored_segment_is_kept_if_another_replica_has_discarded_its_records() {
+    let (node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 5);
+    let restored = node.file("00000000000000000000.log");
+    repair::repair(&mut log, &Vec::new(), &(Offset(16)..Offset(16)), false);
+    assert!(node.files().iter().any(|name| name.starts_with("milena.corrupt-") && node.file(name) == restored));
+}
+
 #[test]
 fn the_active_transaction_index_is_rebuilt_if_the_segment_list_is_older() {
     let (disk, config) = (FaultDisk::new(1), LogConfig::default());
