@@ -441,10 +441,9 @@ impl Link {
                     Err(unsupported) => self.node.outbox.answered(outgoing.correlation_id, Err(unsupported)),
                 }
             }
-            if matches!(self.destination, Destination::Voters(_)) && under_way.is_empty() {
-                return Err(End::Used);
-            }
-            let is_ending = connected.renew_at.is_some_and(|at| at <= self.clock.now().mono);
+            // The next request about the voters may be for another address, so it must not share this connection.
+            let is_ending = matches!(self.destination, Destination::Voters(_))
+                || connected.renew_at.is_some_and(|at| at <= self.clock.now().mono);
             if is_ending && under_way.is_empty() {
                 return Err(End::Used);
             }
