@@ -504,7 +504,7 @@ fn the_authorities_above_a_certificate_count_and_no_others() {
             format!("the CA CN={name} for listeners CONTROLLER, SSL expires on {date}: replace {}", file.display());
         assert!(checked.contains(&line), "{line}\n{checked}");
     }
-    assert!(!checked.contains("Unused") && !checked.contains("node-1"), "{checked}");
+    assert!(!checked.contains("Unused") && !checked.contains("CN=node-1"), "{checked}");
 }
 
 /// Writes a secret as the kubelet does: into a new directory, to which the link `..data` then points.

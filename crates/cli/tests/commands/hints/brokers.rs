@@ -120,7 +120,7 @@ fn the_hint_for_a_storage_error_leads_to_its_cause() {
         let said =
             shell.fails_with(&format!("{command} --timeout 1"), "shows which disk, log or remote storage is failing");
         let words = eventually(|| Some(shell.follow(&said, "cluster describe").split('"').nth(1)?.to_owned()));
-        let log = shell.read("log");
+        let log = server.node.read_log();
         assert!(log.lines().any(|line| line.contains(&words) && line.contains(obstacle.to_str().unwrap())), "{log}");
     }
     assert_eq!(shell.json("topic list")["topics"][0]["leaderless"], 1, "it is not called good");
