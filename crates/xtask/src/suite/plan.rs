@@ -110,8 +110,9 @@ impl Plan {
                     jobs.push(Job { name, load: Load::Download, needs: Vec::new(), after: Vec::new(), work });
                 }
             }
-            // A new mount namespace copies the mounts of `power-cut`, which then cannot unmount its disks.
-            let conflict = jobs.iter().find(|job| check.name == "power-cut" && job.name == "full-disks");
+            // A new mount namespace copies the mounts of these checks, which then cannot unmount their disks.
+            let mounts = ["power-cut", "failing-disk"].contains(&check.name);
+            let conflict = jobs.iter().find(|job| mounts && job.name == "full-disks");
             let after = check.uses.iter().map(install).chain(conflict.map(|job| job.name.clone())).collect();
             jobs.push(Job {
                 name: check.name.to_owned(),
