@@ -11,9 +11,9 @@ pub fn run(input: &[u8]) {
 /// A store in each format.
 pub fn seeds() -> Vec<Vec<u8>> {
     let stores: [&[u8]; 3] = [
-        include_bytes!("../../crates/tls/tests/stores/one.jks"),
-        include_bytes!("../../crates/tls/tests/stores/open.p12"),
-        include_bytes!("../../crates/tls/tests/stores/app.pem"),
+        include_bytes!("../../crates/io/tls/tests/stores/one.jks"),
+        include_bytes!("../../crates/io/tls/tests/stores/open.p12"),
+        include_bytes!("../../crates/io/tls/tests/stores/app.pem"),
     ];
     stores.map(<[u8]>::to_vec).to_vec()
 }

@@ -22,7 +22,7 @@ use crate::{cargo, niced, target_directory};
 use failures::{Failure, Failures};
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "It fails if it finds something that crates/sim/failing.tsv does not list.\n\n\
+#[command(after_help = "It fails if it finds something that crates/testing/sim/failing.tsv does not list.\n\n\
                         Examples:\n  cargo xtask explore --minutes 30\n  \
                         cargo xtask explore --only sim --seeds 10000\n  \
                         cargo xtask explore --only sim --modes tiers --minutes 10\n  \

@@ -1,4 +1,4 @@
-//! Checks the layers of the project: which crate may use which, and which may not do I/O.
+//! Checks which crate may depend on which, and which may not do I/O.
 //!
 //! Change the table only together with ARCHITECTURE.md.
 
@@ -8,145 +8,57 @@ use std::process::Command;
 
 use serde_json::Value;
 
-struct Layer {
-    name: &'static str,
-    may_use: &'static [&'static str],
-    /// Libraries that neither the crate nor anything it uses may need.
-    without: &'static [&'static str],
-    /// The lints that keep it from doing the same with the standard library.
-    lints: Option<&'static str>,
-}
-
-/// No clock, thread, file, socket or chance.
-const fn pure(name: &'static str, may_use: &'static [&'static str]) -> Layer {
-    Layer { name, may_use, without: IMPURE, lints: Some("pure.toml") }
-}
-
-/// Somebody else has the clock, the threads, the sockets and the system's random numbers.
-const fn driven(name: &'static str, may_use: &'static [&'static str]) -> Layer {
-    Layer { name, may_use, without: SOCKETS_AND_CHANCE, lints: Some("driven.toml") }
-}
-
-const fn shell(name: &'static str, may_use: &'static [&'static str]) -> Layer {
-    Layer { name, may_use, without: &[], lints: None }
-}
-
-/// Package names without their prefix `milena-`; the binary's package `milena` is `cli`.
-const LAYERS: &[Layer] = &[
-    shell("protocol-derive", &[]),      // runs in the compiler; it is a part of `wire`
-    pure("wire", &["protocol-derive"]), // other crates use it through `protocol`
-    pure("protocol", &["wire"]),
-    shell("storage", &["protocol"]),
-    pure("raft", &["protocol"]),
-    pure("replication", &["protocol"]),
-    pure("security", &["protocol"]),
-    pure("metadata", &["protocol", "security"]),
-    pure("coordinator", &["protocol", "metadata"]),
-    shell("tls", &["protocol", "security"]),
-    shell("http", &[]),
-    shell("identity", &["security", "tls", "http"]),
-    shell("build-info", &[]),
-    shell("kerberos", &["build-info"]),
-    shell("providers", &["protocol", "security", "metadata"]),
-    pure("budget", &[]),
-    shell("client", &["budget", "protocol", "security", "tls", "identity"]),
-    pure("schema", &["budget"]),
-    shell("registry", &["budget", "protocol", "schema", "security", "tls", "http", "client"]),
-    shell("tools", &["budget", "protocol", "security", "tls", "metadata", "providers", "client", "schema", "registry"]),
-    driven("broker", &["protocol", "security", "storage", "raft", "replication", "metadata", "coordinator"]),
-    driven("sim", &["protocol", "storage", "raft", "metadata", "coordinator", "broker"]),
-    shell("objects", &["storage"]),
-    shell(
-        "server",
-        &[
-            "protocol",
-            "security",
-            "tls",
-            "http",
-            "identity",
-            "storage",
-            "metadata",
-            "providers",
-            "coordinator",
-            "broker",
-            "objects",
-        ],
-    ),
-    shell("options", &["client", "tools"]),
-    shell(
-        "lake",
-        &[
-            "build-info",
-            "protocol",
-            "security",
-            "tls",
-            "metadata",
-            "providers",
-            "client",
-            "schema",
-            "registry",
-            "tools",
-            "options",
-            "http",
-            "objects",
-        ],
-    ),
-    shell(
-        "web",
-        &[
-            "budget", "protocol", "security", "metadata", "tls", "identity", "http", "client", "schema", "registry",
-            "tools",
-        ],
-    ),
-    shell(
-        "cli",
-        &[
-            "build-info",
-            "protocol",
-            "security",
-            "tls",
-            "storage",
-            "metadata",
-            "providers",
-            "broker",
-            "client",
-            "tools",
-            "options",
-            "server",
-            "web",
-            "schema",
-            "registry",
-        ],
-    ),
-    shell("fault-disk", &["storage"]),
-    shell("fuzz", &["protocol", "security", "tls", "schema"]),
-    shell("testkit", &[]),
-    shell("conformance", &["testkit"]),
-    shell("bench", &["protocol", "replication", "testkit", "conformance"]),
-    shell("xtask", &["testkit", "conformance"]),
+/// Each crate's directory in `crates/`, and the crates that it may depend on.
+const CRATES: &[(&str, &str)] = &[
+    ("pure/protocol-derive", ""),
+    // Other crates use it through `protocol`.
+    ("pure/wire", "protocol-derive"),
+    ("pure/protocol", "wire"),
+    ("pure/raft", "protocol"),
+    ("pure/replication", "protocol"),
+    ("pure/security", "protocol"),
+    ("pure/metadata", "protocol security"),
+    ("pure/coordinator", "protocol metadata"),
+    ("pure/budget", ""),
+    ("pure/schema", "budget"),
+    ("node/broker", "protocol security storage raft replication metadata coordinator"),
+    ("io/storage", "protocol"),
+    ("io/objects", "storage"),
+    ("io/tls", "protocol security"),
+    ("io/http", ""),
+    ("io/identity", "security tls http"),
+    ("io/providers", "protocol security metadata"),
+    ("io/server", "protocol security tls http identity storage metadata providers coordinator objects node/"),
+    ("clients/client", "budget protocol security tls identity"),
+    ("clients/registry", "budget protocol schema security tls http client"),
+    ("clients/tools", "budget protocol security tls metadata providers client schema registry"),
+    ("clients/options", "client tools"),
+    ("clients/web", "budget protocol security metadata tls identity http client schema registry tools"),
+    ("testing/sim", "protocol storage raft metadata coordinator node/"),
+    ("testing/fault-disk", "storage"),
+    ("testing/testkit", ""),
+    ("testing/conformance", "testkit"),
+    ("testing/bench", "protocol replication testkit conformance"),
+    ("build-info", ""),
+    ("cli", "build-info protocol security tls storage metadata providers server schema node/ clients/"),
+    ("lake", "build-info protocol security tls metadata providers client schema registry tools options http objects"),
+    ("kerberos", "build-info"),
+    ("xtask", "testkit conformance"),
+    ("../fuzz", "protocol security tls schema"),
 ];
 
-/// Libraries that reach for sockets or the system's random numbers.
-const SOCKETS_AND_CHANCE: &[&str] =
+/// Libraries that use sockets or the system's random numbers.
+const NETWORK_AND_ENTROPY: &[&str] =
     &["async-std", "getrandom", "hyper", "mio", "rand", "reqwest", "rustls", "socket2", "tokio"];
 
-/// The same, and libraries for threads, files and any random numbers.
-const IMPURE: &[&str] = &[
-    "async-std",
-    "crossbeam",
-    "fastrand",
-    "getrandom",
-    "hyper",
-    "mio",
-    "rand",
-    "rayon",
-    "reqwest",
-    "rustix",
-    "rustls",
-    "socket2",
-    "tempfile",
-    "tokio",
-];
+/// Libraries for threads, files and seeded random numbers.
+const OTHER_IMPURE: &[&str] = &["crossbeam", "fastrand", "rayon", "rustix", "tempfile"];
+
+fn is_forbidden(directory: &str, library: &str) -> bool {
+    let is_pure = directory.starts_with("pure/");
+    let is_simulated = is_pure || directory.starts_with("node/") || directory == "testing/sim";
+    is_simulated && NETWORK_AND_ENTROPY.contains(&library) || is_pure && OTHER_IMPURE.contains(&library)
+}
 
 fn metadata(args: &[&str]) -> Value {
     let out = Command::new(env!("CARGO")).args(["metadata", "--format-version", "1"]).args(args).output().unwrap();
@@ -154,12 +66,14 @@ fn metadata(args: &[&str]) -> Value {
     serde_json::from_slice(&out.stdout).unwrap()
 }
 
-fn room(package: &str) -> &str {
-    if package == "milena" { "cli" } else { package.strip_prefix("milena-").unwrap_or(package) }
+/// The row of the crate in this directory.
+fn row(path: &Path) -> (&'static str, &'static str) {
+    let row = CRATES.iter().find(|(directory, _)| path.ends_with(directory.trim_start_matches("../")));
+    *row.unwrap_or_else(|| panic!("{} has no row in CRATES", path.display()))
 }
 
-fn layer(room: &str) -> &'static Layer {
-    LAYERS.iter().find(|layer| layer.name == room).unwrap_or_else(|| panic!("{room} has no row in LAYERS"))
+fn row_of(package: &Value) -> (&'static str, &'static str) {
+    row(Path::new(text(&package["manifest_path"])).parent().unwrap())
 }
 
 fn array(value: &Value) -> &[Value] {
@@ -171,28 +85,24 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
-fn every_edge_between_our_crates_is_allowed() {
+fn every_dependency_between_our_crates_is_allowed() {
     let metadata = metadata(&["--no-deps"]);
     let packages = array(&metadata["packages"]);
-    let ours: BTreeSet<&str> = packages.iter().map(|package| room(text(&package["name"]))).collect();
-    let rows: BTreeSet<&str> = LAYERS.iter().map(|layer| layer.name).collect();
-    assert_eq!(ours, rows, "every crate has a row in LAYERS, and every row is a crate");
+    assert_eq!(packages.len(), CRATES.len(), "every crate has a row in CRATES, and every row is a crate");
     for package in packages {
-        let layer = layer(room(text(&package["name"])));
-        // Tests may look further than the code they test.
-        for dependency in array(&package["dependencies"]).iter().filter(|dependency| dependency["kind"] != "dev") {
-            let to = room(text(&dependency["name"]));
-            assert!(
-                !ours.contains(to) || layer.may_use.contains(&to),
-                "{} -> {to} is not in the table of layers",
-                layer.name
-            );
+        let (from, allowed) = row_of(package);
+        // Tests may depend on more than the code that they test.
+        let dependencies = array(&package["dependencies"]).iter().filter(|dependency| dependency["kind"] != "dev");
+        for (to, _) in dependencies.filter_map(|dependency| dependency["path"].as_str()).map(Path::new).map(row) {
+            // A name with a trailing slash stands for all crates in that directory.
+            let matches = |name: &str| Path::new(to).ends_with(name) || name.ends_with('/') && to.starts_with(name);
+            assert!(allowed.split_whitespace().any(matches), "{from} may not depend on {to}");
         }
     }
 }
 
 #[test]
-fn no_crate_reaches_by_any_path_what_it_must_do_without() {
+fn simulated_crates_do_not_depend_on_io_libraries() {
     let metadata = metadata(&[]);
     let names: BTreeMap<&str, &str> =
         array(&metadata["packages"]).iter().map(|package| (text(&package["id"]), text(&package["name"]))).collect();
@@ -215,8 +125,8 @@ fn no_crate_reaches_by_any_path_what_it_must_do_without() {
         })
         .map(|package| text(&package["id"]))
         .collect();
-    for id in array(&metadata["workspace_members"]).iter().map(text) {
-        let layer = layer(room(names[id]));
+    for package in array(&metadata["packages"]).iter().filter(|package| package["source"].is_null()) {
+        let (id, (directory, _)) = (text(&package["id"]), row_of(package));
         let mut seen = BTreeSet::new();
         let mut paths = vec![vec![id]];
         while let Some(path) = paths.pop() {
@@ -224,8 +134,8 @@ fn no_crate_reaches_by_any_path_what_it_must_do_without() {
             if macros.contains(last) || !seen.insert(last) {
                 continue;
             }
-            let story = || path.iter().map(|id| names[id]).collect::<Vec<_>>().join(" -> ");
-            assert!(!layer.without.contains(&names[last]), "{} must do without: {}", layer.name, story());
+            let chain = || path.iter().map(|id| names[id]).collect::<Vec<_>>().join(" -> ");
+            assert!(!is_forbidden(directory, names[last]), "forbidden dependency: {}", chain());
             for next in &edges[last] {
                 paths.push([path.as_slice(), &[*next]].concat());
             }
@@ -233,13 +143,17 @@ fn no_crate_reaches_by_any_path_what_it_must_do_without() {
     }
 }
 
+/// Clippy reads only the nearest `clippy.toml` at or above a crate.
 #[test]
-fn every_crate_is_held_by_its_lints() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    for layer in LAYERS {
-        let Some(lints) = layer.lints else { continue };
-        let link = crates.join(layer.name).join("clippy.toml");
-        let target = std::fs::read_link(&link).unwrap_or_else(|error| panic!("{}: {error}", link.display()));
-        assert_eq!(target, Path::new("../../lints").join(lints), "{}", link.display());
+fn simulated_crates_have_their_lints() {
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    for (directory, _) in CRATES {
+        let expected = match directory.split_once('/') {
+            Some((group @ ("pure" | "node"), _)) => group,
+            Some(("testing", "sim")) => "node",
+            _ => continue,
+        };
+        let nearest = crates.join(directory).ancestors().find_map(|it| it.join("clippy.toml").canonicalize().ok());
+        assert_eq!(nearest, Some(crates.join(expected).join("clippy.toml").canonicalize().unwrap()), "{directory}");
     }
 }

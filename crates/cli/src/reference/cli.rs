@@ -110,5 +110,5 @@ fn cli_page() {
     for name in help::GROUPS.iter().flat_map(|(_, names)| *names) {
         write_command(&mut out, root.find_subcommand_mut(name).unwrap(), &shared, &[]);
     }
-    page::check("cli", "the help texts in crates/cli and crates/options", &out);
+    page::check("cli", "the help texts in crates/cli and crates/clients/options", &out);
 }

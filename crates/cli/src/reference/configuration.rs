@@ -176,5 +176,5 @@ fn values(def: &ConfigDef) -> String {
 
 #[test]
 fn configuration_page() {
-    super::page::check("configuration", "crates/metadata/src/config/table", &page());
+    super::page::check("configuration", "crates/pure/metadata/src/config/table", &page());
 }

@@ -94,5 +94,5 @@ fn health_page() {
         out.push_str(&row(&[&link, &severities.join(" or "), kind.summary()]));
     }
     out.push_str(ENDPOINTS);
-    page::check("health", "crates/tools/src/cluster/problems/kind.rs", &out);
+    page::check("health", "crates/clients/tools/src/cluster/problems/kind.rs", &out);
 }

@@ -22,7 +22,7 @@ use testkit::{
 
 use super::{MILENA, product};
 
-const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
+const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../io/tls/tests/stores");
 const DAY: u64 = 86_400;
 const CONTROLLER: i32 = 9;
 

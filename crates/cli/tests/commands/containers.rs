@@ -20,7 +20,7 @@ use super::{MILENA, spawn};
 mod rights;
 mod wrong_cluster;
 
-const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
+const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../io/tls/tests/stores");
 
 /// A container with a volume, as far as a process can tell.
 struct Container {

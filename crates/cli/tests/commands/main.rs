@@ -22,7 +22,7 @@ use testkit::{
 
 mod access;
 mod balance;
-#[path = "../../../protocol/src/records/legacy/build.rs"]
+#[path = "../../../pure/protocol/src/records/legacy/build.rs"]
 mod build;
 mod certificates;
 mod console;

@@ -144,5 +144,5 @@ fn metrics_page() {
         out.push_str(text);
         out.push_str(&table(&scrape(address, path)));
     }
-    page::check("metrics", "crates/server/src/metrics and crates/web/src/metrics.rs", &out);
+    page::check("metrics", "crates/io/server/src/metrics and crates/clients/web/src/metrics.rs", &out);
 }

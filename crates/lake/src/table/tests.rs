@@ -1,4 +1,4 @@
-//! Tables in a store in memory. `crates/conformance/suites/sql/tables.py` has real stores, and other engines as judges.
+//! Tables in a store in memory. `crates/testing/conformance/suites/sql/tables.py` has real stores, and other engines as judges.
 
 mod evolution;
 mod faults;

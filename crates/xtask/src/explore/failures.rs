@@ -1,4 +1,4 @@
-//! What `explore` has found, and whether `crates/sim/failing.tsv` lists it.
+//! What `explore` has found, and whether `crates/testing/sim/failing.tsv` lists it.
 //!
 //! That file has a line for each failure that is not fixed yet: `commit TAB command TAB what failed`. A seed gives
 //! another run once the order of events changes, so the command is sure to fail only at that commit. Another seed with
@@ -14,7 +14,7 @@ use anyhow::{Context, Result, bail};
 use crate::package::output_of;
 use crate::root;
 
-const FILE: &str = "crates/sim/failing.tsv";
+const FILE: &str = "crates/testing/sim/failing.tsv";
 
 #[derive(Debug)]
 pub(super) struct Failure {

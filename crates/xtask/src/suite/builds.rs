@@ -54,7 +54,6 @@ const QUICK: &[&str] = &[
     "--test=layering",
     "--test=profiles",
     "--test=recorded",
-    "--test=rooms",
     "--test=second_opinion",
 ];
 

@@ -12,11 +12,11 @@ use crate::{
 
 /// Files that the tests of a package use, although they are outside it and its dependencies.
 const TEST_INPUTS: [(&str, &[&str]); 6] = [
-    ("milena", &["docs/", "packaging/", "crates/broker/tests/released/", "crates/tls/tests/"]),
+    ("milena", &["docs/", "packaging/", "crates/node/broker/tests/released/", "crates/io/tls/tests/"]),
     ("milena-conformance", &["docs/"]),
-    ("milena-fuzz", &["crates/tls/tests/"]),
-    ("milena-lake", &["crates/broker/tests/released/"]),
-    ("milena-server", &["crates/broker/tests/rules/"]),
+    ("milena-fuzz", &["crates/io/tls/tests/"]),
+    ("milena-lake", &["crates/node/broker/tests/released/"]),
+    ("milena-server", &["crates/node/broker/tests/rules/"]),
     // It checks the links, comments and layering of the whole repository.
     ("xtask", &[""]),
 ];
@@ -28,10 +28,10 @@ const DATA: [&str; 9] = [
     "deny.toml",
     "docs/",
     "packaging/",
-    "crates/conformance/suites/identity/",
-    "crates/conformance/suites/mirror/",
-    "crates/conformance/suites/repair/",
-    "crates/conformance/suites/sql/",
+    "crates/testing/conformance/suites/identity/",
+    "crates/testing/conformance/suites/mirror/",
+    "crates/testing/conformance/suites/repair/",
+    "crates/testing/conformance/suites/sql/",
 ];
 
 /// The effects of a set of changed files.
@@ -119,16 +119,16 @@ pub(super) mod tests {
 
     #[test]
     fn a_change_reaches_the_dependents_of_its_package() {
-        let raft = changes("crates/raft/src/lib.rs").unwrap();
+        let raft = changes("crates/pure/raft/src/lib.rs").unwrap();
         assert!(raft.affects_program("milena") && raft.affects_tests("milena-sim"));
         assert!(!raft.affects_tests("milena-storage") && !raft.affects_program("milena-lake"));
-        let testkit = changes("crates/testkit/src/lib.rs").unwrap();
+        let testkit = changes("crates/testing/testkit/src/lib.rs").unwrap();
         assert!(testkit.affects_tests("milena") && !testkit.affects_program("milena"));
     }
 
     #[test]
     fn a_change_to_a_test_affects_no_program() {
-        let changes = changes("crates/storage/tests/proofs/main.rs").unwrap();
+        let changes = changes("crates/io/storage/tests/proofs/main.rs").unwrap();
         assert_eq!((changes.programs, changes.tests), ([].into(), ["milena-storage", "xtask"].into()));
     }
 

@@ -187,20 +187,20 @@ pub(super) mod tests {
 
     #[test]
     fn a_change_selects_the_checks_that_it_can_affect() {
-        let plan = plan_for("crates/storage/tests/proofs/main.rs");
+        let plan = plan_for("crates/io/storage/tests/proofs/main.rs");
         assert_eq!(words(&plan.checks), ["build-tests", "deterministic", "fmt", "storage", "unit"]);
         assert!(plan.tests.iter().all(|id| id.starts_with("milena-storage ") || id.starts_with("xtask ")), "{plan:?}");
 
-        let plan = plan_for("crates/conformance/suites/repair/cases.py");
+        let plan = plan_for("crates/testing/conformance/suites/repair/cases.py");
         assert_eq!(words(&plan.checks), ["build", "build-tests", "repair", "scripts", "unit"]);
 
         let lake = plan_for("crates/lake/src/main.rs").checks;
         assert!(["lake", "packages", "sql"].iter().all(|name| lake.contains(*name)) && !lake.contains("commands"));
 
         assert!(plan_for("crates/lake/tests/sql/new.slt").checks.contains("lake"));
-        assert!(plan_for("crates/conformance/src/dependencies.rs").checks.contains("scripts"));
+        assert!(plan_for("crates/testing/conformance/src/dependencies.rs").checks.contains("scripts"));
 
-        let (all, wire) = (Plan::new(&options(""), None).unwrap(), plan_for("crates/wire/src/lib.rs"));
+        let (all, wire) = (Plan::new(&options(""), None).unwrap(), plan_for("crates/pure/wire/src/lib.rs"));
         let unaffected: Vec<_> = all.checks.difference(&wire.checks).collect();
         assert_eq!(unaffected, ["alerts", "dependencies", "scripts", "workflows"]);
     }

@@ -19,7 +19,7 @@ use testkit::cache;
 
 use crate::{files_in, package::output_of, root, run};
 
-const SUITES: &str = "crates/conformance/suites";
+const SUITES: &str = "crates/testing/conformance/suites";
 
 /// Scripts that predate the checks. Each line has a path, and `lint` if only the type check is waived.
 const EXEMPTIONS: &str = include_str!("scripts/exemptions.tsv");

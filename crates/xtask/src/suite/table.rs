@@ -24,8 +24,8 @@ const DUMP_LOG: &str = "dump-log";
 const THIRD_PARTY: &str = "clients";
 const GROUPS: [&str; 4] = [RUST, LINT, DUMP_LOG, THIRD_PARTY];
 
-const IDENTITY_SUITE: &str = "crates/conformance/suites/identity/";
-const SQL_SUITE: &str = "crates/conformance/suites/sql/";
+const IDENTITY_SUITE: &str = "crates/testing/conformance/suites/identity/";
+const SQL_SUITE: &str = "crates/testing/conformance/suites/sql/";
 
 /// Rows that are ready start in this order, so long checks come before short ones.
 #[rustfmt::skip]
@@ -55,9 +55,9 @@ pub(super) const CHECKS: &[Check] = &[
     check("takeover", Slots(1), |cx| checks::clusters::run(cx, Scenario::Takeover)).needs(&[MILENA]).uses(&[KAFKA]),
     check("faults", Slots(1), |cx| checks::clusters::run(cx, Scenario::Faults)).needs(&[MILENA]).uses(&[KAFKA]),
     check("mirror", Slots(1), checks::mirror::run).needs(&[MILENA]).uses(&[KAFKA_STREAMS, KAFKA_3, OPENSSL, PYTHON_CLIENTS])
-        .reads(&["crates/conformance/suites/mirror/", "docs/guides/backup-and-disaster-recovery.md"]),
+        .reads(&["crates/testing/conformance/suites/mirror/", "docs/guides/backup-and-disaster-recovery.md"]),
     check("repair", Slots(1), |cx| checks::clusters::run(cx, Scenario::Repair)).needs(&[MILENA])
-        .uses(&[KAFKA, PYTHON_CLIENTS]).reads(&["crates/conformance/suites/repair/"]),
+        .uses(&[KAFKA, PYTHON_CLIENTS]).reads(&["crates/testing/conformance/suites/repair/"]),
     check("identity", Slots(2), checks::identity::run).needs(&[MILENA, KERBEROS])
         .uses(&[KAFKA, KDC, KCAT, OPENSSL, PYTHON_CLIENTS, OIDC_PROVIDER]).reads(&[IDENTITY_SUITE]),
     check("http-auth", Slots(1), checks::http_auth::run).needs(&[MILENA])
@@ -158,7 +158,8 @@ impl Check {
         let needs = CHECKS.iter().filter(|row| self.needs.contains(&row.name));
         let harness = self.matches(THIRD_PARTY).then_some(&"milena-conformance");
         let mut packages = self.tests.iter().chain(needs.flat_map(|row| row.tests)).chain(harness);
-        let has_new_tools = !self.uses.is_empty() && changes.has_any(&["crates/conformance/src/dependencies.rs"]);
+        let has_new_tools =
+            !self.uses.is_empty() && changes.has_any(&["crates/testing/conformance/src/dependencies.rs"]);
         packages.any(|package| changes.affects_program(package))
             || self.builds_tests_of.iter().any(|package| changes.affects_tests(package))
             || changes.has_any(self.reads)

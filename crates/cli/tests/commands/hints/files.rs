@@ -7,7 +7,7 @@ use testkit::ports::free_address;
 use super::{Server, Shell, after};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
-const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
+const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../io/tls/tests/stores");
 
 /// Everything that `--check` says about a node with these further lines. They begin at line 10.
 fn check(server: &Server, more: &str, variables: &str) -> (bool, String) {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::remedies::site::{COMBINED, Site, succeeds};
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/tests/released");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/broker/tests/released");
 
 fn start(release: &str, archives: &[&str]) -> Site {
     let mut site = Site::new(&[1, 2, 3][..archives.len()]);

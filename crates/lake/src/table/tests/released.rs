@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/tests/released");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/broker/tests/released");
 
 /// Iceberg's paths are absolute, so the in-memory store serves the files under their original URLs.
 fn unpack(store: &Memory, release: &str, table: &str) -> Warehouse {

@@ -5,7 +5,7 @@ pub(super) type Route = (&'static str, Vec<Option<&'static str>>);
 
 macro_rules! source {
     ($file:literal) => {
-        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../", $file))
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/", $file))
     };
 }
 
