@@ -2,10 +2,7 @@
 
 use std::sync::OnceLock;
 
-use broker::{
-    loggers::{AUTHORIZER, Filter, REQUESTS},
-    node::Node,
-};
+use broker::{loggers::Filter, node::Node};
 use tracing::Level;
 use tracing_subscriber::{
     Registry,
@@ -13,25 +10,19 @@ use tracing_subscriber::{
     reload::{Handle, Layer},
 };
 
+use super::filter::Directives;
+
 static LEVELS: OnceLock<Levels> = OnceLock::new();
 
 #[derive(Clone)]
 struct Levels {
-    at_start: Targets,
+    at_start: Directives,
     handle: Handle<Targets, Registry>,
 }
 
-/// These two would write lines for each request, so a level for all does not reach them.
-fn quiet(filter: Targets) -> Targets {
-    let is_named = |name: &str| filter.iter().any(|(target, _)| name.starts_with(target));
-    let unnamed = [AUTHORIZER, REQUESTS].into_iter().filter(|name| !is_named(name)).collect::<Vec<_>>();
-    let level = filter.default_level().unwrap_or(LevelFilter::OFF).min(LevelFilter::INFO);
-    filter.with_targets(unnamed.into_iter().map(|name| (name, level)))
-}
-
 /// The filter of the start, as a layer that [`attach`] can change.
-pub(super) fn changeable(at_start: Targets) -> Layer<Targets, Registry> {
-    let (layer, handle) = Layer::new(quiet(at_start.clone()));
+pub(super) fn changeable(at_start: Directives) -> Layer<Targets, Registry> {
+    let (layer, handle) = Layer::new(at_start.to_filter());
     _ = LEVELS.set(Levels { at_start, handle });
     layer
 }
@@ -44,13 +35,31 @@ pub(super) fn attach(node: &Node) {
 
 impl Filter for Levels {
     fn change(&self, root: Option<LevelFilter>, targets: &[(&str, LevelFilter)]) {
-        let filter = self.at_start.clone().with_targets(targets.iter().copied());
-        _ = self.handle.reload(quiet(root.into_iter().fold(filter, Targets::with_default)));
+        let mut directives = self.at_start.clone();
+        directives.default = root.or(directives.default);
+        directives.targets.extend(targets.iter().map(|(target, level)| ((*target).to_owned(), *level)));
+        _ = self.handle.reload(directives.to_filter());
     }
 
     fn level_of(&self, target: &str) -> LevelFilter {
         let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
         let find = |filter: &Targets| levels.into_iter().find(|level| filter.would_enable(target, level));
         self.handle.with_current(find).ok().flatten().into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_level_set_at_runtime_reaches_the_same_lines_as_at_startup() {
+        let at_start = Directives::parse("off");
+        let (_layer, handle) = Layer::new(at_start.to_filter());
+        let (levels, moved) = (Levels { at_start, handle }, "milena_broker::replicas::checks::meta_properties");
+        levels.change(None, &[("milena_server::net", LevelFilter::DEBUG)]);
+        assert_eq!(levels.level_of(moved), LevelFilter::DEBUG);
+        levels.change(None, &[]);
+        assert_eq!(levels.level_of(moved), LevelFilter::OFF);
     }
 }
