@@ -23,8 +23,7 @@ use security::node_key::{NodeIdentity, NodeKey};
 use storage::{Disk, DiskError, LogDirError};
 
 use crate::{
-    answer::Promise,
-    answer::Room,
+    answer::{Promise, Room},
     authenticator::Logins,
     broker::{
         Broker,
@@ -57,6 +56,7 @@ use crate::{
         Replicas,
         log_dirs::LogDirs,
         partition::{Follows, Partition},
+        remote::RemoteLogManager,
     },
     request::{Authorizer, Outdated, Principal},
     shares::Shares,
@@ -171,6 +171,8 @@ pub struct Node {
     pub published: Arc<Published>,
     /// The partitions that this node hosts.
     pub replicas: Arc<Replicas>,
+    /// Their segments in tiered storage.
+    pub remote: Arc<RemoteLogManager>,
     /// Its replica of the metadata log.
     pub quorum: Arc<Quorum>,
     /// Decides on metadata changes while this node leads the quorum.
@@ -259,12 +261,13 @@ impl Node {
         let is_early = !quorum.is_alone() && config.needs_security_at_start();
         let on_disk = is_early.then(|| quorum.with_logged_access(image.clone(), mark.end)).transpose()?;
         published.begin(mark, image);
+        let remote = Arc::new(RemoteLogManager::new(dirs.metadata().log_dir.disk(), &config, &cluster_id));
         let replicas = Arc::new(Replicas::new(
             Arc::clone(&config),
             Arc::clone(&published),
             Arc::clone(&quorum),
-            dirs,
-            leftovers,
+            remote.clone(),
+            (dirs, leftovers),
             Arc::clone(&random),
             now,
         ));
@@ -328,6 +331,7 @@ impl Node {
             random,
             published,
             replicas,
+            remote,
             quorum,
             controller,
             registrar: RegistrationManager::new(registration),

@@ -17,10 +17,11 @@ use std::sync::Arc;
 
 use metadata::config::ServerConfig;
 use parking_lot::Mutex;
-use protocol::types::{Now, Timestamp, Uuid};
+use protocol::types::{Monotonic, Now, Timestamp, Uuid};
+use replication::remote_log::PartitionKey;
 use storage::DeletedDir;
 
-use crate::{failures::FailureTracker, published::Published, random::Random};
+use crate::{failures::FailureTracker, published::Published, random::Random, stall::LockTimeout};
 
 mod assigned;
 mod calls;
@@ -44,6 +45,7 @@ mod opening;
 pub mod partition;
 mod ranking;
 pub mod remote;
+pub mod remote_log;
 pub mod repair;
 mod retention;
 pub mod scrubber;
@@ -71,7 +73,7 @@ use self::{
     mover::Mover,
     opening::ToOpen,
     partition::{Follows, Partition},
-    remote::RemoteLogManager,
+    remote_log::{Download, RemoteLog},
     repair::Repairs,
     retention::Urgent,
     scrubber::Scrubber,
@@ -111,8 +113,7 @@ pub struct Replicas {
     pub checks: Checks,
     /// What the node keeps failing to do.
     pub failures: Arc<FailureTracker>,
-    /// Old segments that are not on the disk any more.
-    pub remote: Arc<RemoteLogManager>,
+    remote: Arc<dyn RemoteLog>,
     /// Directories of partitions that the controller does not know yet.
     pub dir_assignments: DirAssignments,
     /// Partitions that want to propose another ISR to the controller.
@@ -143,15 +144,14 @@ impl Replicas {
         config: Arc<ServerConfig>,
         published: Arc<Published>,
         quorum: Arc<crate::quorum::Quorum>,
-        dirs: LogDirs,
-        leftovers: Vec<DeletedDir>,
+        remote: Arc<dyn RemoteLog>,
+        (dirs, leftovers): (LogDirs, Vec<DeletedDir>),
         random: Arc<Random>,
         now: Now,
     ) -> Self {
         let metadata = &dirs.metadata().log_dir;
-        let remote = RemoteLogManager::new(metadata.disk(), &config, &metadata.meta().cluster_id);
         let replicas = Self {
-            remote: Arc::new(remote),
+            remote,
             scrubber: Scrubber::new(quorum, metadata),
             config,
             published,
@@ -204,6 +204,13 @@ impl Replicas {
         follows.tell();
     }
 
+    /// Starts the downloads that the reads of one response need; see [`RemoteLog::download`].
+    pub fn download_remote(&self, missing: Vec<(Download, i64)>, response_bytes: i64, now: Monotonic) {
+        if !missing.is_empty() {
+            self.remote.download(missing, response_bytes, now);
+        }
+    }
+
     /// The partitions that have wanted to propose another ISR since the last call.
     #[must_use]
     pub fn take_proposing(&self) -> Vec<Arc<Partition>> {
@@ -251,6 +258,19 @@ impl Replicas {
     #[must_use]
     pub fn clock_ahead_ms(&self) -> i64 {
         self.clock.lock().ahead_ms()
+    }
+
+    /// An open partition of this node.
+    pub(crate) fn held(&self, (topic_id, index): PartitionKey) -> Option<Arc<Partition>> {
+        let topic = self.topics.by_id(topic_id)?;
+        topic.partition(index).filter(|partition| partition.is_open()).cloned()
+    }
+
+    /// The open partitions of this node whose topics are tiered, without those that are stalled.
+    pub(crate) fn tiered(&self) -> Vec<Arc<Partition>> {
+        let mut partitions = self.topics.tiered_partitions();
+        partitions.retain(|partition| partition.config().remote.is_some() && !partition.is_stalled(LockTimeout::Long));
+        partitions
     }
 
     /// Notes where a partition is, for the controller.

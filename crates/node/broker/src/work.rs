@@ -21,6 +21,7 @@ use crate::{
         checks::{DirectoryChecker, FollowerChecker, LogChecker},
         cleaner, fetcher, mirror, mover,
         remote::{copier, expirer, reader, scrubber::RemoteScrubber},
+        remote_log::RemoteLog,
         repair::Repairer,
     },
     shares::persister::Reach,
@@ -261,37 +262,37 @@ pub const LIST: &[Work] = &[
     // Reads and writes the topic that says which segments are in the remote store.
     Work {
         name: "remote-metadata",
-        workers: |node| usize::from(node.replicas.remote.is_on()),
+        workers: |node| usize::from(node.remote.is_enabled()),
         new: |_| Box::new(Plain(follow_copies)),
-        notify: |node, _| &node.replicas.remote.metadata,
+        notify: |node, _| &node.remote.metadata,
     },
     // Copies segments to the remote store.
     Work {
         name: "remote-copier",
-        workers: |node| node.replicas.remote.threads(&node.replicas, copier::WORKERS),
-        new: |_| Box::new(Plain(|node, now| node.replicas.remote.copy_next(&node.replicas, now))),
-        notify: |node, _| &node.replicas.remote.copying,
+        workers: |node| node.remote.threads(&node.replicas, copier::WORKERS),
+        new: |_| Box::new(Plain(|node, now| node.remote.copy_next(&node.replicas, now))),
+        notify: |node, _| &node.remote.copying,
     },
     // Looks for copies in the remote store, before their segments leave the disk.
     Work {
         name: "remote-inspector",
-        workers: |node| node.replicas.remote.threads(&node.replicas, copier::WORKERS),
-        new: |_| Box::new(Plain(|node, now| node.replicas.remote.inspect_next(&node.replicas, now))),
-        notify: |node, _| &node.replicas.remote.inspecting,
+        workers: |node| node.remote.threads(&node.replicas, copier::WORKERS),
+        new: |_| Box::new(Plain(|node, now| node.remote.inspect_next(&node.replicas, now))),
+        notify: |node, _| &node.remote.inspecting,
     },
     // Deletes copies that nobody needs any more.
     Work {
         name: "remote-expirer",
-        workers: |node| node.replicas.remote.threads(&node.replicas, expirer::WORKERS),
+        workers: |node| node.remote.threads(&node.replicas, expirer::WORKERS),
         new: |_| Box::new(Plain(expire_copy)),
-        notify: |node, _| &node.replicas.remote.expiring,
+        notify: |node, _| &node.remote.expiring,
     },
     // Opens copies for readers.
     Work {
         name: "remote-opener",
-        workers: |node| node.replicas.remote.threads(&node.replicas, reader::WORKERS),
-        new: |_| Box::new(Plain(|node, now| node.replicas.remote.open_next(&node.replicas, now))),
-        notify: |node, _| &node.replicas.remote.opening,
+        workers: |node| node.remote.threads(&node.replicas, reader::WORKERS),
+        new: |_| Box::new(Plain(|node, now| node.remote.open_next(&node.replicas, now))),
+        notify: |node, _| &node.remote.opening,
     },
     // Fills the holes of logs from other replicas and the remote store, and rebuilds index files.
     Work {
@@ -305,7 +306,7 @@ pub const LIST: &[Work] = &[
     // Does the same for the segments that only the remote store has.
     Work {
         name: "remote-scrubber",
-        workers: |node| node.replicas.remote.is_on().into(),
+        workers: |node| node.remote.is_enabled().into(),
         new: |_| Box::<RemoteScrubber>::default(),
         notify: |node, _| &node.stopping,
     },
@@ -335,11 +336,11 @@ pub const LIST: &[Work] = &[
 ];
 
 fn follow_copies(node: &Node, now: Now) -> Step {
-    if let Some(topic) = node.replicas.remote.missing_topic(&node.image()) {
+    if let Some(topic) = node.remote.missing_topic(&node.image()) {
         node.broker.new_topics.want(&topic, NEW_TOPIC_REST_MS, now.mono);
     }
-    let due = node.replicas.remote.update_forecast(&node.replicas, now.mono);
-    match node.replicas.remote.follow(&node.replicas, &node.outbox, now) {
+    let due = node.remote.update_forecast(&node.replicas, now.mono);
+    match node.remote.follow(&node.replicas, &node.outbox, now) {
         Step::Rest(until) => Step::Rest(until.min(due)),
         step => step,
     }
@@ -351,7 +352,7 @@ fn is_in_doubt(node: &Node, now: Now) -> bool {
 }
 
 fn expire_copy(node: &Node, now: Now) -> Step {
-    node.replicas.remote.expire_next(&node.replicas, is_in_doubt(node, now), now)
+    node.remote.expire_next(&node.replicas, is_in_doubt(node, now), now)
 }
 
 fn tick(node: &Node, now: Now) -> Step {
@@ -365,7 +366,7 @@ fn shares(node: &Node, now: Now) -> Step {
 
 impl Worker for RemoteScrubber {
     fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
-        self.scrub(&node.replicas, now)
+        self.scrub(&node.remote, &node.replicas, now)
     }
 }
 

@@ -90,7 +90,7 @@ fn judge(question: Question, shared: &Shared) -> Result<String, Unhealthy> {
 
 /// A line about what is wrong with the remote store; empty if nothing is.
 fn warning(node: &Node, now: Monotonic) -> String {
-    let Some(Failure { reason, left, .. }) = node.replicas.remote.failure(now) else { return String::new() };
+    let Some(Failure { reason, left, .. }) = node.remote.failure(now) else { return String::new() };
     let left = left.map(|left| format!(" ({})", forecast(left))).unwrap_or_default();
     format!("warning: remote storage is failing: {reason}{left}\n")
 }

@@ -2,19 +2,22 @@
 
 use std::sync::Arc;
 
-use broker::{node::Node, replicas::partition::Partition};
+use broker::{
+    node::Node,
+    replicas::{partition::Partition, remote_log::RemoteLog},
+};
 use http::metrics::Writer;
 
 /// Writes all metrics of the store. A node without one has none.
 pub(super) fn write(node: &Node, partitions: &[Arc<Partition>], out: &mut Writer) {
-    let remote = &node.replicas.remote;
+    let remote = &node.remote;
     let name = "milena_remote_storage_failure";
     let help = "1 while remote storage is failing or a partition cannot be uploaded, labeled with the reason";
     let mut family = out.gauges(name, help);
     if let Some(reason) = remote.activity.failure() {
         family.series(&[("reason", &reason)], 1);
     }
-    if !remote.is_on() {
+    if !remote.is_enabled() {
         return;
     }
     let done = &remote.activity;

@@ -65,7 +65,7 @@ pub fn handle(
             }
             let deleted = if is_internal(&name) {
                 Err(ErrorCode::INVALID_TOPIC_EXCEPTION)
-            } else if name == REMOTE_LOG_METADATA && node.replicas.remote.is_needed(&node.image()) {
+            } else if name == REMOTE_LOG_METADATA && node.remote.is_needed(&node.image()) {
                 Err(ErrorCode::POLICY_VIOLATION)
             } else {
                 delete(node, cx, &key, asked.partition_index, asked.offset)
@@ -167,7 +167,7 @@ fn discard(
     let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
     let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);
     node.replicas.repairs.discard(&partition, offsets.clone()).map_err(|_| ErrorCode::INVALID_REQUEST)?;
-    node.replicas.remote.discard(&partition, &offsets, now);
+    node.remote.discard(&partition, &offsets, now);
     cx.asker().did(&Change::of("discarded lost offsets", "topic", topic).is(description));
     Ok(())
 }

@@ -149,7 +149,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
     }
     let deadline = match (attempt.held_until, follower) {
         (Some(until), _) => until.min(wait.deadline),
-        _ if attempt.opens_copy => now.mono.plus_ms(node.replicas.remote.wait_ms(&node.replicas)),
+        _ if attempt.opens_copy => now.mono.plus_ms(node.remote.wait_ms(&node.replicas)),
         (None, Some(follower)) => node.replicas.calls.deadline(follower, wait.deadline, now.mono),
         (None, None) => wait.deadline,
     };

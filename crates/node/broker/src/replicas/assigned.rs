@@ -31,7 +31,6 @@ use super::{
     Replicas,
     opening::LogOpener,
     partition::{Opener, Partition, PartitionConfig, Term},
-    remote::activity::Cause,
     topics::Topic,
 };
 use crate::stall::LockTimeout;
@@ -107,10 +106,7 @@ impl Replicas {
                 self.delete(partition, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, now);
             }
         }
-        if !self.remote.is_on() && self.remote.activity.failure().is_some() && !self.remote.is_needed(&image) {
-            // The last topic is gone that needed a store.
-            self.remote.activity.works(Cause::Copying);
-        }
+        self.remote.on_topics_changed(&image);
         for (id, changed) in &delta.partitions_changed {
             if let Some(topic) = image.topics.by_id(*id) {
                 self.place_topic(&image, topic, &mut changed.iter().copied(), true, now);
@@ -332,15 +328,7 @@ impl Replicas {
         let retention = self.update_schedule(id, &topic, now.mono);
         self.topics.set_tiered(id, topic.remote_storage);
         let remote = topic.remote_storage.then(|| Arc::clone(&self.remote));
-        if remote.as_ref().is_some_and(|remote| !remote.is_on()) {
-            self.remote.activity.fails(
-                Cause::Copying,
-                format!(
-                    "topic {name} has remote.storage.enable=true, but this node has no remote storage; set \
-                     milena.remote.storage in its server.properties, or start milena dev with --remote"
-                ),
-            );
-        }
+        remote.iter().for_each(|remote| remote.on_tiered_topic(name));
         let grace_clock = Arc::clone(&self.urgent.grace_clock);
         Arc::new(PartitionConfig::new(topic, retention, grace_clock, producer_id_expiration_ms, lag_max, remote))
     }

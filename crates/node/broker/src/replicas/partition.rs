@@ -39,7 +39,7 @@ use storage::{
 };
 
 use crate::{
-    replicas::{log_dirs::DataDir, remote::RemoteLogManager},
+    replicas::{log_dirs::DataDir, remote_log::RemoteLog},
     stall::{DiskLock, LockTimeout},
 };
 
@@ -179,7 +179,7 @@ struct Inner {
     repair: RepairWaits,
     absence: following::Absence,
     /// As in the configuration.
-    remote: Option<Arc<RemoteLogManager>>,
+    remote: Option<Arc<dyn RemoteLog>>,
     /// Set for mirror topics.
     mirroring: Option<Box<Mirroring>>,
 }

@@ -34,23 +34,20 @@
 
 use std::{
     fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, atomic::AtomicBool},
 };
 
 use ::metadata::config::ServerConfig;
 use parking_lot::Mutex;
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::{LeaderEpoch, Monotonic, Offset, Timestamp, Uuid},
+    types::{Monotonic, Offset, Timestamp, Uuid},
 };
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadata_partition};
 use storage::{Disk, disk::OpenFileLimits};
 
 use super::{Replicas, partition::Partition};
-use crate::{notify::Notify, stall::LockTimeout};
+use crate::notify::Notify;
 
 pub mod activity;
 pub(crate) mod copier;
@@ -64,6 +61,7 @@ pub mod metadata;
 mod quota;
 pub(crate) mod reader;
 mod rebuild;
+mod remote_log;
 mod repair_source;
 pub(crate) mod scrubber;
 pub mod store;
@@ -77,14 +75,10 @@ use copier::Copier;
 use expirer::Expirer;
 use forecast::DiskForecast;
 use index_cache::RemoteIndexCache;
-pub use index_cache::Wanted;
 use inspector::Inspector;
 use metadata::Progress;
 use quota::Reads;
-pub(super) use reader::Searched;
-pub(super) use repair_source::StoreRead;
 use store::{CopyName, ExpectedContent, RemoteStore};
-pub(super) use tier_state::TierState;
 
 /// The remote log metadata, as far as this node has read them. Kafka has a `RemoteLogMetadataCache` for each partition.
 #[derive(Default)]
@@ -178,7 +172,7 @@ impl fmt::Debug for RemoteLogManager {
 }
 
 impl RemoteLogManager {
-    pub(super) fn new(disk: &Arc<dyn Disk>, config: &ServerConfig, cluster_id: &str) -> Self {
+    pub fn new(disk: &Arc<dyn Disk>, config: &ServerConfig, cluster_id: &str) -> Self {
         let path = config.remote_storage.as_deref();
         Self {
             store: path.map(|path| RemoteStore::new(Arc::clone(disk), path, config, cluster_id)),
@@ -211,25 +205,12 @@ impl RemoteLogManager {
         u64::try_from(replicas.published.layers(&image).long("remote.log.manager.task.interval.ms")).unwrap_or(1)
     }
 
-    /// Lets the workers turn to a partition before their next round. `is_news` if its retention has just changed.
-    pub(super) fn hurry(&self, key: PartitionKey, is_news: bool) {
-        if !self.is_on() {
-            return;
-        }
-        self.copy_soon(key);
-        self.inspect(key);
-        if is_news {
-            self.has_news.store(true, Ordering::Relaxed);
-            self.expiring.notify_one();
-        }
-    }
-
     /// How many workers there are of a kind, by the config that says it. Without a store, there is nothing to do.
     #[must_use]
     pub(crate) fn threads(&self, replicas: &Replicas, config: &str) -> usize {
         let image = replicas.published.image();
         let threads = usize::try_from(replicas.published.layers(&image).int(config)).unwrap_or(1);
-        if self.is_on() { threads } else { 0 }
+        if self.store.is_some() { threads } else { 0 }
     }
 
     /// How long a fetch waits for a copy.
@@ -260,12 +241,6 @@ impl RemoteLogManager {
             }
             expected => expected,
         }
-    }
-
-    /// Whether there is a store.
-    #[must_use]
-    pub fn is_on(&self) -> bool {
-        self.store.is_some()
     }
 
     /// How many complete copies there are of a partition, and their bytes.
@@ -317,30 +292,5 @@ impl RemoteLogManager {
             .copies
             .get_mut(&copy.key)
             .is_some_and(|copies| copies.set_missing(copy.id, is_missing))
-    }
-
-    /// From which offset on there are copies of everything before `offset`.
-    pub(super) fn copied_from(&self, key: PartitionKey, epochs: &[(LeaderEpoch, Offset)], offset: Offset) -> Offset {
-        self.metadata_cache.lock().copies.get(&key).map_or(offset, |copies| copies.start(epochs, offset))
-    }
-
-    /// The last offset of a partition that was copied. `None` if there was no copy.
-    pub(super) fn last_copied(&self, key: PartitionKey, epochs: &[(LeaderEpoch, Offset)]) -> Option<Offset> {
-        self.metadata_cache.lock().copies.get(&key)?.last(epochs)
-    }
-}
-
-impl Replicas {
-    /// An open partition of this node.
-    pub(super) fn held(&self, (topic_id, index): PartitionKey) -> Option<Arc<Partition>> {
-        let topic = self.topics.by_id(topic_id)?;
-        topic.partition(index).filter(|partition| partition.is_open()).cloned()
-    }
-
-    /// The open partitions of this node whose topics are tiered, without those that are stalled.
-    fn tiered(&self) -> Vec<Arc<Partition>> {
-        let mut partitions = self.topics.tiered_partitions();
-        partitions.retain(|partition| partition.config().remote.is_some() && !partition.is_stalled(LockTimeout::Long));
-        partitions
     }
 }

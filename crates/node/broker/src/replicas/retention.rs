@@ -185,7 +185,7 @@ impl Replicas {
         }
         let is_tiered = wanted.is_changed && config.remote.is_some();
         if is_tiered {
-            self.remote.hurry(partition.key(), wanted.looks == 0);
+            self.remote.request_tasks(partition.key(), wanted.looks == 0);
         }
         wanted.looks = wanted.looks.saturating_add(1);
         wanted.due = if wanted.looks < QUICK_LOOKS { now.mono } else { now.mono.plus_ms(REST_MS) };

@@ -319,7 +319,7 @@ impl LeaderSharePartition {
             };
             window.log_starts_at(read.log_start);
             if let (Some(missing), Some(remote)) = (read.missing, &self.partition.config().remote) {
-                remote.download([(missing, max_bytes)], max_bytes, now.mono);
+                remote.download(vec![(missing, max_bytes)], max_bytes, now.mono);
             }
             let Some(range) = read.range else { return Ok(nothing(&mut inner, waker, true)) };
             let aborted = if settings.isolation == Isolation::Committed { &read.aborted[..] } else { &[] };

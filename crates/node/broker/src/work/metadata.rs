@@ -137,7 +137,7 @@ impl Node {
             }
             // Also while the node starts: it may have stopped before it had deleted their copies.
             let deleted = delta.topics_deleted.keys().chain(&delta.topics_passed);
-            deleted.for_each(|id| self.replicas.remote.forget_topic(*id, now.mono));
+            deleted.for_each(|id| self.remote.forget_topic(*id, now.mono));
             if self.is_up() {
                 self.publisher.in_broker(|| self.apply(&delta, now));
             }
@@ -161,9 +161,9 @@ impl Node {
         self.coordinators_apply(delta, now);
         self.mirrors.apply(&self.image(), delta);
         self.note_places();
-        if self.replicas.remote.missing_topic(&self.image()).is_some() {
+        if self.remote.missing_topic(&self.image()).is_some() {
             // The first topic became tiered, and its copies need `__remote_log_metadata`.
-            self.replicas.remote.metadata.notify_one();
+            self.remote.metadata.notify_one();
         }
     }
 }

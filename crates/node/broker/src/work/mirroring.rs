@@ -9,6 +9,7 @@ use crate::{
     mirrors::{Context, Manager, Mirrors, OffsetCopier},
     node::Node,
     notify::Notify,
+    replicas::remote_log::RemoteLog,
 };
 
 pub(super) fn workers(node: &Node) -> usize {
@@ -27,7 +28,7 @@ fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&
         groups: &node.groups,
         new_topics: &node.broker.new_topics,
         has_authorizer: node.authorizer.is_some(),
-        has_remote_storage: node.replicas.remote.is_on(),
+        has_remote_storage: node.remote.is_enabled(),
         now,
         next_step: Cell::new(None),
     })

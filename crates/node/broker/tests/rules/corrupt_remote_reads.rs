@@ -60,7 +60,7 @@ fn failing(node: &TestNode) -> Vec<i64> {
 }
 
 fn unreadable(node: &TestNode) -> Vec<(i64, i64)> {
-    let all = node.node.replicas.remote.unreadable(9).into_iter();
+    let all = node.node.remote.unreadable(9).into_iter();
     all.map(|(_, records)| (records.offsets.start.0, records.offsets.end.0)).collect()
 }
 
@@ -74,11 +74,11 @@ fn only_the_corrupt_batch_fails_until_the_file_is_restored() {
         assert_eq!(failing(&node), [at], "byte {byte}");
         settle(&node);
         assert_eq!(unreadable(&node), [(at, at + 1)]);
-        let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+        let failure = node.node.remote.activity.failure().expect("a reason");
         assert!(failure.contains(&format!("is corrupt at offsets {at} to {at}")), "{failure}");
         node.disk.flip_bit(&path, position, 0);
         settle(&node);
-        assert_eq!((node.node.replicas.remote.activity.failure(), read(&node, 0, 1)), (None, numbers(10..31)));
+        assert_eq!((node.node.remote.activity.failure(), read(&node, 0, 1)), (None, numbers(10..31)));
     }
 }
 
@@ -104,7 +104,7 @@ fn the_scrubber_reports_lost_records_that_no_consumer_reads() {
         fault(&node.disk, &path);
         scrub(&node);
         assert_eq!(unreadable(&node), [lost]);
-        let remote = &node.node.replicas.remote;
+        let remote = &node.node.remote;
         assert!(remote.unreadable(1)[0].1.is_discardable() && remote.activity.failure().is_some());
         write_file(&node.disk, &path, &intact).expect("a file");
         settle(&node);
@@ -159,11 +159,11 @@ fn consumers_skip_only_the_lost_offsets_that_are_discarded() {
     assert_eq!(failing(&node), [4].into_iter().chain(10..20).collect::<Vec<_>>());
     discard(&node);
     let rest = [numbers(10..14), numbers(15..20), numbers(30..31)].concat();
-    assert_eq!((node.node.replicas.remote.activity.failure(), read(&node, 0, 1)), (None, rest.clone()));
+    assert_eq!((node.node.remote.activity.failure(), read(&node, 0, 1)), (None, rest.clone()));
     let node = node.restart();
     assert_eq!(read(&node, 0, 0), rest);
     settle(&node);
-    assert_eq!(node.node.replicas.remote.activity.failure(), None);
+    assert_eq!(node.node.remote.activity.failure(), None);
 
     node.disk.flip_bit(&first, 7 * batch_size() + 68, 0);
     assert_eq!(fetch(&node, 7).error_code, ErrorCode::KAFKA_STORAGE_ERROR, "it was intact at the time");
@@ -288,9 +288,8 @@ fn a_follower_replaces_a_segment_that_the_leader_cannot_read() {
         assert_eq!(data.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
         cluster.until("it is uploaded again", |cluster| files(&cluster.archive, base, ".snapshot").len() == 2);
     }
-    cluster.until("nothing fails", |cluster| {
-        cluster.running().all(|(_, node)| node.replicas.remote.activity.failure().is_none())
-    });
+    cluster
+        .until("nothing fails", |cluster| cluster.running().all(|(_, node)| node.remote.activity.failure().is_none()));
     assert_eq!((tiered_clusters::read(&mut cluster, at), leader(&cluster)), (numbers(0..6), Some(at)));
 }
 
@@ -336,6 +335,6 @@ fn a_restarted_broker_loads_remote_log_metadata_that_its_leader_has_to_repair_fi
     cluster.start(other);
     cluster.until("all three are in sync", |cluster| is_agreed(cluster) && is_in_sync(cluster));
     let key = replica(&cluster, other).key();
-    cluster.until("it knows all segments", |cluster| cluster.node(other).replicas.remote.size(key).0 == 3);
+    cluster.until("it knows all segments", |cluster| cluster.node(other).remote.size(key).0 == 3);
     assert_eq!(tiered_clusters::read(&mut cluster, other), numbers(0..4));
 }

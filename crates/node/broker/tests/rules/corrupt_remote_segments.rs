@@ -37,7 +37,7 @@ pub(crate) fn a_corrupt_remote_segment_is_replaced_before_the_local_one_is_delet
         node.disk.flip_bit(&corrupt.with_extension(extension), byte, 1);
         assert_eq!(alter(&node, &[("local.retention.bytes", "0")]), ErrorCode::NONE);
         settle(&node);
-        assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![3], None));
+        assert_eq!((node.segments("t"), node.node.remote.activity.failure()), (vec![3], None));
         let left = second_segments(&node.disk, corrupt.parent().expect("a directory"));
         assert!(left.len() == 1 && left[0] != corrupt, "byte {byte} of .{extension}: {left:?}");
         assert_eq!(read(&node.restart(), 0, 1), numbers(0..4));
@@ -65,6 +65,6 @@ fn uploads_that_are_always_corrupt_stop_and_are_reported() {
     }
     let uploads = second_segments(&node.disk, &dir);
     assert_eq!((node.segments("t"), uploads.len()), (vec![1, 2, 3], 3));
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    let failure = node.node.remote.activity.failure().expect("a reason");
     assert!(failure.contains("the batch at byte 0 is corrupt"), "{failure}");
 }

@@ -89,7 +89,7 @@ fn its_copies_are_read_and_deleted_and_not_made_again() {
     settle(&node);
     let node = listed_by_kafka(node);
     clear_disk(&node);
-    assert_eq!((node.segments("t"), copies(&node), node.node.replicas.remote.activity.failure()), (vec![5], 5, None));
+    assert_eq!((node.segments("t"), copies(&node), node.node.remote.activity.failure()), (vec![5], 5, None));
     assert_eq!((read(&node, 0, 1), read(&node, 0, 0)), (numbers(0..6), numbers(0..6)));
     assert_eq!(alter(&node, &[("retention.ms", "1000")]), ErrorCode::NONE);
     settle(&node);

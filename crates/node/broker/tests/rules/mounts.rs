@@ -229,11 +229,11 @@ fn a_node_says_that_the_mount_is_gone_before_anybody_needs_it() {
     let (node, mount) = node();
     mount.go_away(0, u64::MAX);
     wait(&node);
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    let failure = node.node.remote.activity.failure().expect("a reason");
     assert!(failure.contains("mounted"), "{failure}");
     mount.come_back();
     wait(&node);
-    assert_eq!(node.node.replicas.remote.activity.failure(), None);
+    assert_eq!(node.node.remote.activity.failure(), None);
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn a_folder_that_is_read_only_can_be_read() {
         let node = open(&mount, settings, now);
         write(&node, 4..6);
         assert_eq!((node.segments("t"), read(&node, 0, 1)), (vec![3, 4, 5], numbers(0..6)));
-        let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+        let failure = node.node.remote.activity.failure().expect("a reason");
         assert!(failure.contains("read-only"), "{failure}");
     }
 }

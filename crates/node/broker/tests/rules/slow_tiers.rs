@@ -61,7 +61,7 @@ fn copies(node: &TestNode, topic: &str) -> usize {
 }
 
 fn failure(node: &TestNode) -> Option<String> {
-    node.node.replicas.remote.activity.failure()
+    node.node.remote.activity.failure()
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn many_partitions_that_fail_are_tried_once_a_second_and_all_go_on_once_one_does
     write(&node, "slow", 60, 0..2);
     (0..100).for_each(|_| node.pass_ms(1000));
     // Each try leaves a record in the remote log metadata.
-    let tries = node.node.replicas.remote.activity.copy_errors.get();
+    let tries = node.node.remote.activity.copy_errors.get();
     assert!((60..=2 * 60 + 100).contains(&tries), "{tries}");
     *store.refused.lock() = None;
     (0..25).for_each(|_| node.pass_ms(1000));

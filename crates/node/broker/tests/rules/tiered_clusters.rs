@@ -262,7 +262,7 @@ pub(crate) fn a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why
         cluster.until("the others delete theirs", |cluster| (0..2).all(|at| local_start(cluster, at) == 5));
         (0..1000).for_each(|_| cluster.step());
         assert_eq!(local_start(&cluster, 2), 1, "milena.cluster: {has_owner}");
-        let failure = cluster.node(2).replicas.remote.activity.failure().expect("a reason");
+        let failure = cluster.node(2).remote.activity.failure().expect("a reason");
         assert!(failure.contains("the same remote storage"), "{failure}");
 
         cluster.stop(2);

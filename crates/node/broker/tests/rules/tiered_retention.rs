@@ -72,7 +72,7 @@ fn retention_goes_on_while_copies_cannot_be_deleted() {
         assert_eq!(node.list_offset(11, topic, -2).offset.0, 4, "{topic}");
     }
     assert_eq!(copies(&node), 3, "those of u are gone");
-    assert!(node.node.replicas.remote.activity.failure().is_some_and(|reason| reason.contains("cannot remove")));
+    assert!(node.node.remote.activity.failure().is_some_and(|reason| reason.contains("cannot remove")));
 }
 
 #[test]
@@ -183,7 +183,7 @@ pub(crate) fn a_copy_that_takes_hours_is_not_taken_for_an_abandoned_one() {
         node.keeps_own_requests.set(false);
         settle(&node);
         assert_eq!((read(&node, 0, 0), copies(&node)), (numbers(0..3), 2), "after {steps} steps");
-        assert_eq!(node.node.replicas.remote.activity.deletions.get(), 0, "after {steps} steps");
+        assert_eq!(node.node.remote.activity.deletions.get(), 0, "after {steps} steps");
     }
 }
 
@@ -194,7 +194,7 @@ fn an_incomplete_copy_goes_an_hour_after_another_one_has_replaced_it() {
     node.disk.fail(FaultRule { operation: Some("write"), path_contains, skip: 0, times: 1 });
     write(&node, "t", 2..3);
     settle(&node);
-    let deletions = || node.node.replicas.remote.activity.deletions.get();
+    let deletions = || node.node.remote.activity.deletions.get();
     assert_eq!((copies(&node), deletions()), (2, 0));
     node.pass_ms(3_600_000);
     settle(&node);

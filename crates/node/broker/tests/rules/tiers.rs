@@ -261,7 +261,7 @@ fn a_node_without_the_store_says_so_and_loses_nothing() {
     let mut without = settings.clone();
     without.remove("milena.remote.storage");
     let node = TestNode::open(disk, without, now).expect("it starts");
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    let failure = node.node.remote.activity.failure().expect("a reason");
     assert!(failure.contains("milena.remote.storage") && failure.contains("topic t"), "{failure}");
     let request = fetch_request(&[("t", &[fetch_partition(0, 2)])]);
     assert_eq!(only_fetched(node.ask(12, &request)).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
@@ -283,16 +283,16 @@ fn copies_leave_room_for_the_logs() {
     let (free, all) = node.disk.space("/archive".as_ref()).expect("the disk works");
     node.disk.set_capacity(all - free + (1 << 20));
     settle(&node);
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    let failure = node.node.remote.activity.failure().expect("a reason");
     assert!(failure.contains("milena.disk.reserve.bytes"), "{failure}");
     assert_eq!(node.segments("t"), [2, 3]);
     assert_eq!(alter(&node, &[("remote.log.copy.disable", "true"), ("local.retention.bytes", "-2")]), ErrorCode::NONE);
     settle(&node);
-    assert_eq!(node.node.replicas.remote.activity.failure(), None, "copying is disabled");
+    assert_eq!(node.node.remote.activity.failure(), None, "copying is disabled");
     assert_eq!(alter(&node, &[("remote.log.copy.disable", "false"), ("local.retention.bytes", "0")]), ErrorCode::NONE);
     node.disk.set_capacity(all);
     settle(&node);
-    assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![3], None));
+    assert_eq!((node.segments("t"), node.node.remote.activity.failure()), (vec![3], None));
 }
 
 #[test]
@@ -468,7 +468,7 @@ fn a_segment_whose_copy_was_lost_is_copied_again() {
     write_file(&node.disk, &copy_at(&node, 5).with_extension("snapshot"), b"").expect("the disk works");
     assert_eq!(alter(&node, &[("local.retention.bytes", "0")]), ErrorCode::NONE);
     settle(&node);
-    assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![7], None));
+    assert_eq!((node.segments("t"), node.node.remote.activity.failure()), (vec![7], None));
     assert_eq!((copies(&node), read(&node, 0, 0)), (11, numbers(0..8)));
     // Which of two copies is lost is not in the remote log metadata.
     let node = node.restart();
@@ -483,11 +483,11 @@ fn a_copy_that_a_consumer_has_missed_is_reported_until_it_is_back() {
     let request = FetchRequest { max_wait_ms: 500, min_bytes: 1, ..fetch_request(&[("t", &[fetch_partition(0, 0)])]) };
     assert_eq!(only_fetched(node.ask(12, &request)).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     settle(&node);
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    let failure = node.node.remote.activity.failure().expect("a reason");
     assert!(failure.contains(path.to_str().expect("text")), "{failure}");
     node.disk.rename(&away, &path).expect("the disk works");
     settle(&node);
-    assert_eq!((node.node.replicas.remote.activity.failure(), read(&node, 0, 0)), (None, numbers(0..4)));
+    assert_eq!((node.node.remote.activity.failure(), read(&node, 0, 0)), (None, numbers(0..4)));
 }
 
 #[test]
@@ -502,7 +502,7 @@ fn a_new_folder_is_used_once_an_operator_vouches_for_it_and_gets_what_the_disk_s
     let (root, owner) = (Path::new("/archive/kafka-tiered-storage"), Path::new("/archive/milena.cluster"));
     node.disk.rename(root, Path::new("/archive/lost")).expect("the disk works");
     settle(&node);
-    let failure = || node.node.replicas.remote.activity.failure();
+    let failure = || node.node.remote.activity.failure();
     assert!(failure().is_some_and(|reason| reason.contains("empty the file milena.cluster")), "{:?}", failure());
     write_file(&node.disk, owner, b"").expect("the disk works");
     settle(&node);
@@ -538,7 +538,7 @@ fn copies_can_be_named_as_by_aivens_plugin() {
     let node = TestNode::open(disk, other, now).expect("it starts");
     ends(&node);
     settle(&node);
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    let failure = node.node.remote.activity.failure().expect("a reason");
     assert!(failure.contains(&format!("set {CLASS}=io.aiven")), "{failure}");
 
     let (disk, _, now) = node.die();
@@ -561,14 +561,14 @@ fn a_damaged_segment_is_not_copied_and_holds_up_no_other_partition() {
     assert_eq!(alter(&node, &[("remote.log.copy.disable", "false"), ("local.retention.bytes", "0")]), ErrorCode::NONE);
     (0..2).for_each(|_| settle(&node));
     assert_eq!((node.segments("t"), copies(&node)), (vec![1, 2, 3], 1 + 3));
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    let failure = node.node.remote.activity.failure().expect("a reason");
     assert!(failure.contains("t-0") && failure.contains("corrupt"), "{failure}");
 
     let partitions = vec![DeleteRecordsPartition::before(0, Offset(2))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     settle(&node);
-    assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![3], None));
+    assert_eq!((node.segments("t"), node.node.remote.activity.failure()), (vec![3], None));
 }
 
 #[test]

@@ -80,7 +80,7 @@ impl World {
         while !is_true(self)? {
             if self.time_ns > until {
                 let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
-                let failures: Vec<_> = nodes.map(|node| node.replicas.remote.activity.failure()).collect();
+                let failures: Vec<_> = nodes.map(|node| node.remote.activity.failure()).collect();
                 return Err(format!("timed out waiting until {what}; the nodes say {failures:?}"));
             }
             self.call_workers();

@@ -86,7 +86,7 @@ impl World {
     /// Counts what a node has done in the store. It is about to end.
     pub(super) fn count_copies(&mut self, host: usize) {
         let Some(node) = self.hosts[host].node.clone().filter(|_| self.options.tiers) else { return };
-        let activity = &node.replicas.remote.activity;
+        let activity = &node.remote.activity;
         for (what, counter) in [
             ("copies of segments", &activity.copies),
             ("copies that failed", &activity.copy_errors),

@@ -99,13 +99,13 @@ fn checks(node: &Node, now: Monotonic) -> StatusReport {
 
 fn storage(node: &Node, now: Monotonic) -> StorageStatus {
     let replicas = &node.replicas;
-    let remote_failure = replicas.remote.failure(now).map(|failure| RemoteStorageFailure {
+    let remote_failure = node.remote.failure(now).map(|failure| RemoteStorageFailure {
         reason: failure.reason,
         duration_ms: millis(failure.lasted),
         disk_full_in_ms: failure.left.map(millis),
         unreadable: unreadable(node),
     });
-    let untracked = replicas.remote.forgotten(REMOTE_PARTITIONS_MAX).into_iter();
+    let untracked = node.remote.forgotten(REMOTE_PARTITIONS_MAX).into_iter();
     let untracked = untracked
         .map(|(topic, index, count)| UntrackedSegments { partition: TopicPartition::new(&*topic, index), count });
     let uncompacted = Bounded::first(ROWS_MAX, replicas.cleaner.without_space(replicas));
@@ -117,7 +117,7 @@ fn storage(node: &Node, now: Monotonic) -> StorageStatus {
 }
 
 fn unreadable(node: &Node) -> Vec<UnreadableRecords> {
-    let all = node.replicas.remote.unreadable(REMOTE_PARTITIONS_MAX).into_iter();
+    let all = node.remote.unreadable(REMOTE_PARTITIONS_MAX).into_iter();
     let named = all.filter_map(|((topic_id, index), records)| {
         Some(UnreadableRecords {
             partition: TopicPartition::new(&*node.replicas.topics.by_id(topic_id)?.name, index),

@@ -336,7 +336,7 @@ impl Waiting {
         if attempt.is_any_stalled() {
             attempt.held_until = Some(now.plus_ms(stall::AGAIN_MS));
         }
-        replicas.remote.download(missing, room, now);
+        replicas.download_remote(missing, room, now);
         if !attempt.is_enough(self) {
             self.look_ahead(&mut attempt);
         }

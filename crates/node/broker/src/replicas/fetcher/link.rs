@@ -49,7 +49,7 @@ use crate::{
             Partition,
             following::{Continues, Fetched, Why},
         },
-        remote::TierState,
+        remote_log::TierState,
     },
 };
 
@@ -590,7 +590,10 @@ impl Link {
             } else {
                 epoch
             };
-            around.replicas.remote.begin(partition, TierState { asked: Some(asked), log_start, from, epoch });
+            around
+                .replicas
+                .remote
+                .request_tier_state(partition.key(), TierState { asked: Some(asked), log_start, from, epoch });
             // It is woken once it has begun.
             self.resting.insert(key, around.settings.after_error(around.now.mono));
             self.changed.insert(key);

@@ -24,7 +24,7 @@ use replication::{
 use storage::{LocalRetention, Log, LogConfig};
 
 use super::{Inner, Partition, Term};
-use crate::replicas::{remote::RemoteLogManager, retention::GraceClock};
+use crate::replicas::{remote_log::RemoteLog, retention::GraceClock};
 
 /// The limit on the decompressed size of a batch, where the broker has to look inside.
 const DECOMPRESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -44,7 +44,7 @@ pub struct PartitionConfig {
     /// How long a follower may lag and stay in sync: `replica.lag.time.max.ms`.
     pub lag_max: Duration,
     /// The remote store, if the topic is tiered.
-    pub remote: Option<Arc<RemoteLogManager>>,
+    pub remote: Option<Arc<dyn RemoteLog>>,
 }
 
 impl PartitionConfig {
@@ -56,7 +56,7 @@ impl PartitionConfig {
         grace_clock: Arc<GraceClock>,
         producer_id_expiration_ms: i64,
         lag_max: Duration,
-        remote: Option<Arc<RemoteLogManager>>,
+        remote: Option<Arc<dyn RemoteLog>>,
     ) -> Self {
         let codec = |compression: &topic::Compression| -> Option<Compression> {
             let at = |codec, level: i32| Some(Compression::at_level(codec, level).unwrap_or(Compression::of(codec)));
@@ -102,7 +102,7 @@ impl PartitionConfig {
     /// Whether segments are copied to the remote store.
     #[must_use]
     pub fn copies(&self) -> bool {
-        self.remote.as_ref().is_some_and(|remote| remote.is_on()) && !self.topic.copy_disabled
+        self.remote.as_ref().is_some_and(|remote| remote.is_enabled()) && !self.topic.copy_disabled
     }
 
     /// The settings for the log of one partition. `draw` is any number: it varies the time at which logs begin a new

@@ -72,7 +72,7 @@ pub enum Fetched {
     /// [`Partition::out_of_range`].
     AskForOffsets,
     /// The leader has what comes next only in the remote store, and its log begins at this offset. Find out where its
-    /// disk begins, and pass that to [`RemoteLogManager::begin`](crate::replicas::remote::RemoteLogManager::begin).
+    /// disk begins, and pass that to [`RemoteLog::request_tier_state`](crate::replicas::remote_log::RemoteLog).
     Moved(Offset),
     /// The partition has to wait before it fetches again.
     BackOff(Why),

@@ -143,7 +143,7 @@ impl Partition {
             return range.read().map(Some).map_err(|error| failed(&error));
         }
         if let (Some(remote), Some(wanted)) = (&self.config.load().remote, read.missing) {
-            remote.download([(wanted, 1)], 1, now);
+            remote.download(vec![(wanted, 1)], 1, now);
         }
         if read.is_remote { Err(failed(&"waiting for remote storage")) } else { Ok(None) }
     }

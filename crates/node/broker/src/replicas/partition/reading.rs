@@ -19,7 +19,7 @@ use storage::{
 
 use super::{FetchWaiter, Inner, Partition, Role, locking::Locked};
 use crate::{
-    replicas::remote::{Searched, Wanted},
+    replicas::remote_log::{Download, TimestampLookup},
     stall::LockTimeout,
 };
 
@@ -133,7 +133,7 @@ pub struct Read {
     /// them.
     pub is_remote: bool,
     /// What has to come from the remote store first. The reader has to ask for it.
-    pub missing: Option<Box<Wanted>>,
+    pub missing: Option<Download>,
 }
 
 /// Why a reader gets nothing.
@@ -335,7 +335,7 @@ impl Partition {
     #[must_use]
     pub fn last_remote(&self) -> Option<(Offset, LeaderEpoch)> {
         let remote = self.config.load().remote.clone()?;
-        let last = remote.last_copied(self.key(), &self.view().epochs)?;
+        let last = remote.last_copied_offset(self.key(), &self.view().epochs)?;
         Some(self.with_epoch(last))
     }
 
@@ -427,10 +427,10 @@ impl Partition {
         };
         loop {
             let view = self.view();
-            match remote.search(self.key(), &view, timestamp)? {
-                Searched::Found(found) => return Ok(Some(found)),
-                Searched::Opening => return Err(ReadError::Opening),
-                Searched::Nothing => {}
+            match remote.offset_for_timestamp(self.key(), &view, timestamp)? {
+                TimestampLookup::Found(found) => return Ok(Some(found)),
+                TimestampLookup::Pending => return Err(ReadError::Opening),
+                TimestampLookup::NotFound => {}
             }
             let log = &self.inner().log;
             // Otherwise retention has just taken a segment that neither search would see.
@@ -455,10 +455,10 @@ impl Partition {
             // Otherwise retention has just taken a segment.
             if view.on_disk.start == local_start {
                 let least = on_disk.as_ref().map_or(Timestamp(0), |found| found.timestamp);
-                return match remote.search_newest(self.key(), &view, least)? {
-                    Searched::Found(found) => Ok(Some(found)),
-                    Searched::Opening => Err(ReadError::Opening),
-                    Searched::Nothing => Ok(on_disk),
+                return match remote.offset_of_max_timestamp(self.key(), &view, least)? {
+                    TimestampLookup::Found(found) => Ok(Some(found)),
+                    TimestampLookup::Pending => Err(ReadError::Opening),
+                    TimestampLookup::NotFound => Ok(on_disk),
                 };
             }
         }

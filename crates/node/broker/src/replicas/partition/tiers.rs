@@ -25,7 +25,7 @@ pub(crate) struct RetentionView {
 }
 
 /// What decides which copies count for a log, as it was at one moment.
-pub(crate) struct LogView {
+pub struct LogView {
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     pub start: Offset,
     pub on_disk: OffsetRange,
@@ -66,10 +66,10 @@ impl Inner {
         }
         let Some(remote) = &self.remote else { return false };
         if self.lacks_markers() {
-            remote.abort_soon(self.key());
+            remote.request_abort(self.key());
             return true;
         }
-        self.lacks_records() && remote.may_continue(self.key(), self.log.end())
+        self.lacks_records() && remote.may_extend_beyond(self.key(), self.log.end())
     }
 
     fn key(&self) -> PartitionKey {
@@ -81,7 +81,7 @@ impl Inner {
         let was_tiered = std::mem::replace(&mut self.remote, config.remote.clone()).is_some();
         if let Some(remote) = config.remote.as_ref().filter(|_| !was_tiered && !config.topic.delete_on_disable) {
             // Metadata from an old backup did not know that the topic was tiered. Its copies are still its history.
-            self.log.begin_below(remote.copied_from(self.key(), &epochs(&self.log), self.log.start()));
+            self.log.begin_below(remote.contiguous_start(self.key(), &epochs(&self.log), self.log.start()));
         }
     }
 }

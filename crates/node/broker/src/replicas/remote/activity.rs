@@ -9,7 +9,7 @@ use crate::metrics::Counter;
 
 /// What can fail, the gravest first.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::replicas) enum Cause {
+pub(super) enum Cause {
     /// The store is out of reach, or lacks a copy.
     Store,
     /// The remote log metadata cannot be read or written.
@@ -83,7 +83,7 @@ impl Activity {
     }
 
     /// Notes a failure. The log says so once, however often it is tried again.
-    pub(in crate::replicas) fn fails(&self, cause: Cause, reason: String) {
+    pub(super) fn fails(&self, cause: Cause, reason: String) {
         let failure = &mut self.failures.lock()[cause as usize];
         if failure.is_none() {
             tracing::error!("{}: {reason}", cause.lines()[0]);
@@ -101,7 +101,7 @@ impl Activity {
     }
 
     /// Notes that a failure is over, if there was one.
-    pub(in crate::replicas) fn works(&self, cause: Cause) {
+    pub(super) fn works(&self, cause: Cause) {
         if self.failures.lock()[cause as usize].take().is_some() {
             tracing::info!("{}", cause.lines()[1]);
         }

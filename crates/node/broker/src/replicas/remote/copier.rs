@@ -197,8 +197,9 @@ impl RemoteLogManager {
         let claimed = store.claim(&self.expected_content_for(store, key, now.mono), true);
         let concerns_all =
             claimed.as_ref().is_err_and(|error| !matches!(error, StoreError::Disk(_)) || !store.is_there());
-        let begun =
-            claimed.and_then(|()| store.check_room(room)).and_then(|()| Ok(begin(replicas, &partition, segment, now)?));
+        let begun = claimed
+            .and_then(|()| store.check_room(room))
+            .and_then(|()| Ok(begin(self, replicas, &partition, segment, now)?));
         let is_metadata_behind = !self.progress.lock().is_up_to_date(now.mono);
         let mut copier = self.copier.lock();
         let rest_ms = match begun {
@@ -311,7 +312,13 @@ impl RemoteLogManager {
 }
 
 /// Announces a copy.
-fn begin(replicas: &Replicas, partition: &Partition, segment: SealedSegment, now: Now) -> Result<Task, DiskError> {
+fn begin(
+    remote: &RemoteLogManager,
+    replicas: &Replicas,
+    partition: &Partition,
+    segment: SealedSegment,
+    now: Now,
+) -> Result<Task, DiskError> {
     let offsets = segment.info.offsets.clone();
     let entries = segment.epochs.entries();
     let first = entries.partition_point(|entry| entry.start <= offsets.start).saturating_sub(1);
@@ -331,6 +338,6 @@ fn begin(replicas: &Replicas, partition: &Partition, segment: SealedSegment, now
     };
     let key = partition.key();
     let name = CopyName::of(key, &partition.topic().into(), &copy);
-    let written = replicas.remote.write(key, partition.topic(), &Record::Began(copy), now);
+    let written = remote.write(key, partition.topic(), &Record::Began(copy), now);
     Ok(Task { segment, copy: name, written, is_copied: false })
 }

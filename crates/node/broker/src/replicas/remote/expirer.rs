@@ -268,7 +268,7 @@ impl RemoteLogManager {
 
     /// Notes that a topic was deleted, so that its copies go, too.
     pub(crate) fn forget_topic(&self, topic: Uuid, now: Monotonic) {
-        if !self.is_on() {
+        if self.store.is_none() {
             return;
         }
         let mut cache = self.metadata_cache.lock();

@@ -40,7 +40,7 @@ const SLOW_MS: u64 = 3_000;
 
 /// What a reader needs from the store.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub(super) struct Wanted {
     pub(super) copy: CopyName,
     pub(super) need: Need,
 }

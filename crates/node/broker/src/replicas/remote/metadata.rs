@@ -126,7 +126,7 @@ impl RemoteLogManager {
     /// The topic, if it has to be created because another one is tiered.
     #[must_use]
     pub fn missing_topic(&self, image: &Image) -> Option<InternalTopic> {
-        if !self.is_on() || image.topics.by_name(REMOTE_LOG_METADATA).is_some() || !self.is_needed(image) {
+        if self.store.is_none() || image.topics.by_name(REMOTE_LOG_METADATA).is_some() || !self.is_needed(image) {
             return None;
         }
         // Not only those that are up: nothing else says which copies exist.
@@ -145,7 +145,7 @@ impl RemoteLogManager {
 
     /// Continues to read and write the topic.
     pub(crate) fn follow(&self, replicas: &Replicas, outbox: &Outbox, now: Now) -> Step {
-        if !self.is_on() {
+        if self.store.is_none() {
             return Step::Wait;
         }
         let image = replicas.published.image();

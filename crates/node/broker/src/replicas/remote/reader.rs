@@ -4,7 +4,7 @@
 //! wakes the partition's readers. So fetches, share groups and searches by time need no other way to wait. The same
 //! worker fetches the bytes that they need, if the store is on another machine.
 //!
-//! A read only says what it lacks, and the reader [asks for it](RemoteLogManager::download). A fetch may name a
+//! A read only says what it lacks, and the reader [asks for it](RemoteLogManager::queue_downloads). A fetch may name a
 //! thousand partitions, and have room for three. What is downloaded for the others would leave the cache before it is
 //! read.
 //!
@@ -20,9 +20,7 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{Epochs, PartitionKey, State};
-use storage::{
-    FileRange, LogRead, RemoteSegment, RemoteSegmentError, TimestampOffset, disk::read_exact, txn_index::AbortedTxn,
-};
+use storage::{FileRange, LogRead, RemoteSegment, RemoteSegmentError, disk::read_exact, txn_index::AbortedTxn};
 
 use super::{
     RemoteLogManager,
@@ -35,6 +33,7 @@ use crate::{
     replicas::{
         Replicas,
         partition::{Isolation, LogView, Partition, Read, ReadError, ReadRequest},
+        remote_log::{Download, TimestampLookup},
     },
 };
 
@@ -43,15 +42,6 @@ pub(crate) const WORKERS: &str = "remote.log.reader.threads";
 
 /// How much is read at a time to look at the headers of batches.
 const HEADERS_BYTES: u64 = 16 << 10;
-
-/// The result of a search by time in copies.
-pub(in crate::replicas) enum Searched {
-    Found(TimestampOffset),
-    /// No copy has such a record.
-    Nothing,
-    /// A copy has to be opened or fetched first.
-    Opening,
-}
 
 /// Why a copy gives no result.
 pub(super) enum Miss {
@@ -78,7 +68,7 @@ impl RemoteLogManager {
     ///
     /// # Errors
     /// [`ReadError::Remote`].
-    pub(in crate::replicas) fn read(
+    pub(super) fn read_records(
         &self,
         partition: &Partition,
         request: &ReadRequest,
@@ -115,7 +105,9 @@ impl RemoteLogManager {
         let (until, max_bytes) = (until.min(read.end), u64::try_from(request.max_bytes).unwrap_or(0));
         let (segment, found) = match self.read_copy(&copy, offset..until, max_bytes) {
             Ok(found) => found,
-            Err(Miss::Wants(wanted)) => return Ok(Completed::Read(Read { missing: Some(wanted), ..read })),
+            Err(Miss::Wants(wanted)) => {
+                return Ok(Completed::Read(Read { missing: Some(Download(Arc::new(*wanted))), ..read }));
+            }
             Err(Miss::Exhausted) if offset < until => return Ok(Completed::Skips(until)),
             Err(Miss::Exhausted) => return Ok(Completed::Read(read)),
             Err(Miss::Lost(lost)) => return self.pass_lost(&copy, &view, offset, lost).map(Completed::Skips),
@@ -187,7 +179,7 @@ impl RemoteLogManager {
         offset: Offset,
     ) -> Result<Option<(CopyName, Offset)>, ReadError> {
         let epochs = &view.epochs;
-        if !self.is_on() {
+        if self.store.is_none() {
             return Err(ReadError::Remote);
         }
         let mut cache = self.metadata_cache.lock();
@@ -255,7 +247,7 @@ impl RemoteLogManager {
     /// # Arguments
     /// - `missing`: what each read lacks, and the most bytes that it may return.
     /// - `room`: the bytes of a response, without those that it has from copies. More of these are probably here.
-    pub(crate) fn download(&self, missing: impl IntoIterator<Item = (Box<Wanted>, i64)>, room: i64, now: Monotonic) {
+    pub(super) fn queue_downloads(&self, missing: impl IntoIterator<Item = (Wanted, i64)>, room: i64, now: Monotonic) {
         // Without the first, partitions whose bytes are fetched ahead would keep the others waiting.
         let mut room = room.max(1);
         for (wanted, max_bytes) in missing {
@@ -265,7 +257,7 @@ impl RemoteLogManager {
             if !self.index_cache.lock().is_stalled(wanted.copy.key, now) {
                 room -= max_bytes.min(i64::try_from(wanted.copy.size).unwrap_or(i64::MAX));
             }
-            self.want(*wanted);
+            self.want(wanted);
         }
     }
 
@@ -360,15 +352,15 @@ impl RemoteLogManager {
     }
 
     /// Finds the first record with `timestamp` or a later one, among those that are only in the store.
-    pub(in crate::replicas) fn search(
+    pub(super) fn search(
         &self,
         key: PartitionKey,
         view: &LogView,
         timestamp: Timestamp,
-    ) -> Result<Searched, ReadError> {
+    ) -> Result<TimestampLookup, ReadError> {
         let mut at = view.start;
         while at < view.on_disk.start {
-            let Some((copy, until)) = self.serving(key, view, at)? else { return Ok(Searched::Opening) };
+            let Some((copy, until)) = self.serving(key, view, at)? else { return Ok(TimestampLookup::Pending) };
             if copy.newest < timestamp {
                 at = until;
                 continue;
@@ -378,11 +370,11 @@ impl RemoteLogManager {
                 found.map_err(|error| self.miss(&copy, segment, Attempt::Time(timestamp, at), error))
             });
             at = match found {
-                Ok(Some(found)) if found.offset < until => return Ok(Searched::Found(found)),
+                Ok(Some(found)) if found.offset < until => return Ok(TimestampLookup::Found(found)),
                 Ok(_) | Err(Miss::Exhausted) => until,
                 Err(Miss::Wants(wanted)) => {
                     self.want(*wanted);
-                    return Ok(Searched::Opening);
+                    return Ok(TimestampLookup::Pending);
                 }
                 // No earlier record is wanted, and another copy or the disk may have these.
                 Err(Miss::Lost(lost)) if lost.start > at => lost.start.min(until),
@@ -390,33 +382,35 @@ impl RemoteLogManager {
                 Err(Miss::Failed) => return Err(ReadError::Remote),
             };
         }
-        Ok(Searched::Nothing)
+        Ok(TimestampLookup::NotFound)
     }
 
     /// Finds the first record with the largest timestamp among those that are only in the store, if that is at least
     /// `least`.
-    pub(in crate::replicas) fn search_newest(
+    pub(super) fn search_newest(
         &self,
         key: PartitionKey,
         view: &LogView,
         least: Timestamp,
-    ) -> Result<Searched, ReadError> {
+    ) -> Result<TimestampLookup, ReadError> {
         let (mut at, mut times) = (view.start, Vec::new());
         while at < view.on_disk.start {
-            let Some((copy, until)) = self.serving(key, view, at)? else { return Ok(Searched::Opening) };
+            let Some((copy, until)) = self.serving(key, view, at)? else { return Ok(TimestampLookup::Pending) };
             times.push(copy.newest);
             at = until;
         }
-        let Some(Timestamp(mut high)) = times.into_iter().max() else { return Ok(Searched::Nothing) };
+        let Some(Timestamp(mut high)) = times.into_iter().max() else { return Ok(TimestampLookup::NotFound) };
         // The first search usually finds it. But the newest record of the first copy may be below the start of the log,
         // and then the range of times is halved until the largest one is known.
-        let (mut low, mut wanted, mut newest) = (least.0, high, Searched::Nothing);
+        let (mut low, mut wanted, mut newest) = (least.0, high, TimestampLookup::NotFound);
         while low <= high {
             match self.search(key, view, Timestamp(wanted))? {
-                Searched::Opening => return Ok(Searched::Opening),
-                Searched::Nothing => high = wanted.saturating_sub(1),
-                Searched::Found(found) if found.timestamp.0 >= high => return Ok(Searched::Found(found)),
-                Searched::Found(found) => (low, newest) = (found.timestamp.0.max(wanted) + 1, Searched::Found(found)),
+                TimestampLookup::Pending => return Ok(TimestampLookup::Pending),
+                TimestampLookup::NotFound => high = wanted.saturating_sub(1),
+                TimestampLookup::Found(found) if found.timestamp.0 >= high => return Ok(TimestampLookup::Found(found)),
+                TimestampLookup::Found(found) => {
+                    (low, newest) = (found.timestamp.0.max(wanted) + 1, TimestampLookup::Found(found))
+                }
             }
             wanted = low.midpoint(high);
         }

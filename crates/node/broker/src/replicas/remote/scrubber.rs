@@ -13,6 +13,7 @@ use replication::remote_log::PartitionKey;
 use storage::{RemoteSegment, Verification, VerifyCursor, files};
 
 use super::{
+    RemoteLogManager,
     index_cache::{Need, Wanted},
     store::{CopyName, RemoteStore, StoreError},
     unreadable::Attempt,
@@ -51,9 +52,10 @@ pub(crate) struct RemoteScrubber {
 }
 
 impl RemoteScrubber {
-    pub(crate) fn scrub(&mut self, replicas: &Replicas, now: Now) -> Step {
-        let Some(store) = &replicas.remote.store else { return Step::Over };
-        let schedule = Schedule::remote(&replicas.published.layers(&replicas.published.image()));
+    pub(crate) fn scrub(&mut self, remote: &RemoteLogManager, replicas: &Replicas, now: Now) -> Step {
+        let cx = Context { remote, replicas };
+        let Some(store) = &cx.remote.store else { return Step::Over };
+        let schedule = Schedule::remote(&cx.replicas.published.layers(&cx.replicas.published.image()));
         if std::mem::replace(&mut self.schedule, schedule) != schedule {
             self.pace.begin_again();
         }
@@ -68,25 +70,31 @@ impl RemoteScrubber {
         if now.mono < due {
             return Step::Rest(due.min(later));
         }
-        if !replicas.remote.metadata_cache.lock().is_all_loaded() {
+        if !cx.remote.metadata_cache.lock().is_all_loaded() {
             return Step::Rest(later);
         }
-        let plan = self.plan.get_or_insert_with(|| Plan::load(replicas));
-        let Some(mut scrub) = self.current.take().or_else(|| plan.next_segment(replicas, schedule, now)) else {
+        let plan = self.plan.get_or_insert_with(|| Plan::load(cx));
+        let Some(mut scrub) = self.current.take().or_else(|| plan.next_segment(cx, schedule, now)) else {
             return Step::Rest(later);
         };
         let before = scrub.bytes_read();
-        let outcome = scrub.step(replicas, store, now);
+        let outcome = scrub.step(cx, store, now);
         let bytes = scrub.bytes_read() - before;
-        replicas.remote.activity.scrubbed_bytes.add(bytes);
+        cx.remote.activity.scrubbed_bytes.add(bytes);
         self.pace.pay(bytes.max(STEP_BYTES_MIN), schedule.bytes_per_second as f64, now.mono);
         match outcome {
             Outcome::Unfinished => self.current = Some(scrub),
             Outcome::Failed => (self.current, self.retry_at) = (Some(scrub), now.mono.plus_ms(RETRY_MS)),
-            Outcome::Done { next } => plan.advance(replicas, next),
+            Outcome::Done { next } => plan.advance(cx, next),
         }
         Step::Again
     }
+}
+
+#[derive(Clone, Copy)]
+struct Context<'a> {
+    remote: &'a RemoteLogManager,
+    replicas: &'a Replicas,
 }
 
 /// What is left to scrub.
@@ -99,18 +107,18 @@ struct Plan {
 }
 
 impl Plan {
-    fn load(replicas: &Replicas) -> Self {
-        let progress = Progress::load(&replicas.dirs.metadata().log_dir, files::REMOTE_SCRUB);
-        let left = tiered_from(replicas, progress.partition);
-        let cache = replicas.remote.metadata_cache.lock();
+    fn load(cx: Context<'_>) -> Self {
+        let progress = Progress::load(&cx.replicas.dirs.metadata().log_dir, files::REMOTE_SCRUB);
+        let left = tiered_from(cx, progress.partition);
+        let cache = cx.remote.metadata_cache.lock();
         let corrupt =
             cache.copies.iter().flat_map(|(key, copies)| copies.corrupt().map(|lost| (*key, lost.end.plus(-1))));
         Self { suspects: corrupt.collect(), progress, left }
     }
 
-    fn next_segment(&mut self, replicas: &Replicas, schedule: Schedule, now: Now) -> Option<SegmentScrub> {
+    fn next_segment(&mut self, cx: Context<'_>, schedule: Schedule, now: Now) -> Option<SegmentScrub> {
         while let Some(&(key, offset)) = self.suspects.last() {
-            if let Some(scrub) = SegmentScrub::first_from(replicas, key, offset) {
+            if let Some(scrub) = SegmentScrub::first_from(cx, key, offset) {
                 return Some(scrub);
             }
             self.suspects.pop();
@@ -119,42 +127,42 @@ impl Plan {
             if !schedule.is_due(self.progress.started, now.wall) {
                 return None;
             }
-            (self.progress, self.left) = (self.progress.begin(now.wall), tiered_from(replicas, None));
+            (self.progress, self.left) = (self.progress.begin(now.wall), tiered_from(cx, None));
         }
         while let Some(&key) = self.left.front() {
             if self.progress.partition.replace(key) != Some(key) {
                 self.progress.offset = Offset::ZERO;
             }
-            if replicas.held(key).is_some_and(|partition| partition.is_led())
-                && let Some(scrub) = SegmentScrub::first_from(replicas, key, self.progress.offset)
+            if cx.replicas.held(key).is_some_and(|partition| partition.is_led())
+                && let Some(scrub) = SegmentScrub::first_from(cx, key, self.progress.offset)
             {
                 return Some(scrub);
             }
             self.left.pop_front();
         }
         self.progress = self.progress.complete(now.wall);
-        self.save(replicas);
+        self.save(cx);
         None
     }
 
     /// Moves past the result of [`next_segment`](Self::next_segment).
-    fn advance(&mut self, replicas: &Replicas, next: Offset) {
+    fn advance(&mut self, cx: Context<'_>, next: Offset) {
         if self.suspects.pop().is_none() {
             self.progress.offset = next;
-            self.save(replicas);
+            self.save(cx);
         }
     }
 
     /// A failure only makes the next start repeat some work.
-    fn save(&self, replicas: &Replicas) {
-        if let Err(error) = self.progress.save(&replicas.dirs.metadata().log_dir, files::REMOTE_SCRUB) {
+    fn save(&self, cx: Context<'_>) {
+        if let Err(error) = self.progress.save(&cx.replicas.dirs.metadata().log_dir, files::REMOTE_SCRUB) {
             tracing::debug!(%error, "cannot save the remote scrubber's position");
         }
     }
 }
 
-fn tiered_from(replicas: &Replicas, first: Option<PartitionKey>) -> VecDeque<PartitionKey> {
-    let cache = replicas.remote.metadata_cache.lock();
+fn tiered_from(cx: Context<'_>, first: Option<PartitionKey>) -> VecDeque<PartitionKey> {
+    let cache = cx.remote.metadata_cache.lock();
     cache.copies.keys().copied().filter(|key| Some(*key) >= first).collect()
 }
 
@@ -182,10 +190,10 @@ struct SegmentScrub {
 
 impl SegmentScrub {
     /// The segment that serves the first remote-only record from `offset` on.
-    fn first_from(replicas: &Replicas, key: PartitionKey, offset: Offset) -> Option<Self> {
-        let view = replicas.held(key)?.view();
+    fn first_from(cx: Context<'_>, key: PartitionKey, offset: Offset) -> Option<Self> {
+        let view = cx.replicas.held(key)?.view();
         let wanted = Some(offset.max(view.start)..view.on_disk.start).filter(|wanted| !wanted.is_empty())?;
-        let cache = replicas.remote.metadata_cache.lock();
+        let cache = cx.remote.metadata_cache.lock();
         let copies = cache.copies.get(&key)?;
         let (_, first) = copies.overlapping(&view.epochs, wanted).next()?;
         let serving = copies.serving(&view.epochs, first.start)?;
@@ -198,18 +206,18 @@ impl SegmentScrub {
     }
 
     /// Whether consumers at `offset` depend on this segment. Retention may have deleted it, or another may be better.
-    fn serves(&self, replicas: &Replicas, offset: Offset) -> bool {
-        Self::first_from(replicas, self.copy.key, offset).is_some_and(|first| first.copy.id == self.copy.id)
+    fn serves(&self, cx: Context<'_>, offset: Offset) -> bool {
+        Self::first_from(cx, self.copy.key, offset).is_some_and(|first| first.copy.id == self.copy.id)
     }
 
-    fn step(&mut self, replicas: &Replicas, store: &RemoteStore, now: Now) -> Outcome {
+    fn step(&mut self, cx: Context<'_>, store: &RemoteStore, now: Now) -> Outcome {
         let scrubbed = self.verify(store).and_then(|verification| match verification {
             Verification::Unfinished => Ok(Outcome::Unfinished),
             Verification::Intact => Ok(Outcome::Done { next: self.offsets.end }),
-            Verification::Corrupt(_) => self.survey(replicas, store, now),
+            Verification::Corrupt(_) => self.survey(cx, store, now),
         });
         self.failures = if scrubbed.is_err() && store.is_there() { self.failures + 1 } else { 0 };
-        scrubbed.unwrap_or_else(|error| self.report(replicas, store, &error, now))
+        scrubbed.unwrap_or_else(|error| self.report(cx, store, &error, now))
     }
 
     fn verify(&mut self, store: &RemoteStore) -> Result<Verification, StoreError> {
@@ -220,12 +228,12 @@ impl SegmentScrub {
     }
 
     /// Finds and reports the records that are lost. There are none if only an index is corrupt.
-    fn survey(&mut self, replicas: &Replicas, store: &RemoteStore, now: Now) -> Result<Outcome, StoreError> {
-        let (remote, copy) = (&replicas.remote, &self.copy);
+    fn survey(&mut self, cx: Context<'_>, store: &RemoteStore, now: Now) -> Result<Outcome, StoreError> {
+        let (remote, copy) = (cx.remote, &self.copy);
         self.surveyed_bytes += copy.size;
         let segment = remote.get(store, &Wanted { copy: copy.clone(), need: Need::Survey }, now)?;
         let mut next = self.offsets.end;
-        let Some(view) = replicas.held(copy.key).map(|partition| partition.view()) else {
+        let Some(view) = cx.replicas.held(copy.key).map(|partition| partition.view()) else {
             return Ok(Outcome::Done { next });
         };
         if segment.aborted().is_none() {
@@ -233,7 +241,7 @@ impl SegmentScrub {
         }
         for lost in segment.corrupt().filter(|lost| lost.end > self.offsets.start && lost.start < self.offsets.end) {
             let at = lost.start.max(self.offsets.start);
-            if self.serves(replicas, at) {
+            if self.serves(cx, at) {
                 _ = remote.pass_lost(copy, &view, at, lost);
             } else {
                 // The segment that takes over has to be verified too.
@@ -243,14 +251,14 @@ impl SegmentScrub {
         Ok(Outcome::Done { next })
     }
 
-    fn report(&self, replicas: &Replicas, store: &RemoteStore, error: &StoreError, now: Now) -> Outcome {
-        let (remote, copy, start) = (&replicas.remote, &self.copy, self.offsets.start);
+    fn report(&self, cx: Context<'_>, store: &RemoteStore, error: &StoreError, now: Now) -> Outcome {
+        let (remote, copy, start) = (cx.remote, &self.copy, self.offsets.start);
         let (all, is_lost) = (copy.base..copy.end, matches!(error, StoreError::Lost { .. }));
-        if is_lost && self.serves(replicas, start) {
+        if is_lost && self.serves(cx, start) {
             remote.set_corrupt(store, copy, slice::from_ref(&all), now);
             remote.set_missing(copy, true);
         }
-        if !self.serves(replicas, start) {
+        if !self.serves(cx, start) {
             return Outcome::Done { next: start };
         }
         if !is_lost && self.failures < ATTEMPTS_MAX {

@@ -19,90 +19,34 @@ use std::sync::Arc;
 
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::{LeaderEpoch, Now, Offset},
+    types::{LeaderEpoch, Now},
 };
-use replication::{
-    follower::Position,
-    remote_log::{Copies, PartitionKey},
-};
+use replication::remote_log::PartitionKey;
 
 use super::RemoteLogManager;
-use crate::replicas::{Replicas, partition::Partition};
-
-/// Where a follower can begin.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::replicas) struct TierState {
-    /// Where it was when it asked; `None` for a leader.
-    pub(in crate::replicas) asked: Option<Position>,
-    /// The start of the leader's log.
-    pub(in crate::replicas) log_start: Offset,
-    /// The first offset that it will fetch, or one shortly before.
-    pub(in crate::replicas) from: Offset,
-    /// The leader epoch of the record before that.
-    pub(in crate::replicas) epoch: LeaderEpoch,
-}
+use crate::replicas::{
+    Replicas,
+    partition::Partition,
+    remote_log::{RemoteLog, TierState},
+};
 
 /// The replicas that wait to begin behind their copies.
 #[derive(Debug, Default)]
 pub(super) struct TierStates {
-    wanted: SortedMap<PartitionKey, TierState>,
+    pub(super) wanted: SortedMap<PartitionKey, TierState>,
     /// The leaders that have to abort transactions first.
-    aborting: SortedSet<PartitionKey>,
+    pub(super) aborting: SortedSet<PartitionKey>,
     /// The replicas that have lost the producer snapshot at their first local segment.
-    restoring: SortedSet<PartitionKey>,
+    pub(super) restoring: SortedSet<PartitionKey>,
     /// Why they cannot continue. Each reason is logged once.
-    stuck: SortedMap<PartitionKey, String>,
+    pub(super) stuck: SortedMap<PartitionKey, String>,
 }
 
 impl RemoteLogManager {
-    /// Lets a follower begin behind a copy. Its fetcher is woken then.
-    pub(in crate::replicas) fn begin(&self, partition: &Partition, state: TierState) {
-        self.tier_states.lock().wanted.insert(partition.key(), state);
-        self.opening.notify_one();
-    }
-
-    /// Lets a leader abort the transactions that are open in its copies.
-    pub(in crate::replicas) fn abort_soon(&self, key: PartitionKey) {
-        if self.tier_states.lock().aborting.insert(key) {
-            self.opening.notify_one();
-        }
-    }
-
-    /// Requests the producer snapshot that a replica has lost. Its repair repeats the request.
-    pub(in crate::replicas) fn restore_snapshot_soon(&self, key: PartitionKey) {
-        if self.tier_states.lock().restoring.insert(key) {
-            self.opening.notify_one();
-        }
-    }
-
-    /// Whether a leader without records, whose log ends at `end`, must not serve yet: the copies may say where its log
-    /// continues.
-    pub(in crate::replicas) fn may_continue(&self, key: PartitionKey, end: Offset) -> bool {
-        let cache = self.metadata_cache.lock();
-        if !cache.is_loaded(key) {
-            return self.is_on();
-        }
-        let has_more = cache.copies.get(&key).and_then(Copies::newest).is_some_and(|newest| newest.offsets.end > end);
-        drop(cache);
-        // A client is waiting, so look now. After a failure, retry only at the usual interval.
-        if has_more && !self.tier_states.lock().stuck.contains_key(&key) {
-            self.inspect(key);
-        }
-        has_more
-    }
-
-    /// The last leader epoch and the end offset of a partition's remote segments; `None` until that is known.
-    pub(in crate::replicas) fn remote_end(&self, key: PartitionKey) -> Option<(LeaderEpoch, Offset)> {
-        let cache = self.metadata_cache.lock();
-        let newest = cache.copies.get(&key).and_then(Copies::newest);
-        let end = newest.and_then(|newest| Some((newest.epochs.last()?.0, newest.offsets.end)));
-        (cache.is_loaded(key) || !self.is_on()).then(|| end.unwrap_or((LeaderEpoch::NONE, Offset::ZERO)))
-    }
-
     /// Lets a leader without records begin behind the last copy, if there is one.
     pub(super) fn continue_leader(&self, partition: &Partition) {
         if partition.lacks_markers() {
-            self.abort_soon(partition.key());
+            self.request_abort(partition.key());
         }
         if !partition.lacks_records() {
             return;
@@ -115,7 +59,7 @@ impl RemoteLogManager {
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
         drop(cache);
-        self.begin(partition, state);
+        self.request_tier_state(partition.key(), state);
     }
 
     /// Why a leader cannot begin behind its copies, and so serves nobody.

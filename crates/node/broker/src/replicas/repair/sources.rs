@@ -13,7 +13,7 @@ use storage::{AbortEvidence, epochs::EpochCheck, txn_index::AbortedTxn};
 use super::Context;
 use crate::{
     outbox::{Destination, PendingResponse, Purpose},
-    replicas::{Replicas, partition::Partition, remote::StoreRead},
+    replicas::{Replicas, partition::Partition, remote_log::RepairRead},
 };
 
 /// The size of one response, unless its first batch is larger.
@@ -172,12 +172,12 @@ impl Request {
             }
             Self::Store { offset, deadline } => {
                 Polled::Ready(match cx.replicas.remote.read_for_repair(partition, *offset, FETCH_BYTES, cx.now) {
-                    StoreRead::Pending if cx.now.mono < *deadline => {
+                    RepairRead::Pending if cx.now.mono < *deadline => {
                         return Polled::Pending(cx.now.mono.plus_ms(STORE_POLL_MS));
                     }
-                    StoreRead::Records(bytes) => take(Response::Batches { bytes: &bytes, compaction: None }),
-                    StoreRead::Lacks { until } => take(Response::Lacks { until }),
-                    StoreRead::Pending | StoreRead::Unavailable => take(Response::Unavailable),
+                    RepairRead::Records(bytes) => take(Response::Batches { bytes: &bytes, compaction: None }),
+                    RepairRead::Lacks { until } => take(Response::Lacks { until }),
+                    RepairRead::Pending | RepairRead::Unavailable => take(Response::Unavailable),
                 })
             }
         }

@@ -423,7 +423,7 @@ impl Task {
         let (replicas, partition) = (cx.replicas, &self.partition);
         self.save_list();
         if let Ok(Some(_)) = partition.with_log(|log| Ok(log.missing_snapshot())) {
-            replicas.remote.restore_snapshot_soon(partition.key());
+            replicas.remote.request_producer_snapshot(partition.key());
         }
         // A repair may have added leader epochs.
         if !round.lacks_files {
