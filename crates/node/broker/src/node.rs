@@ -55,6 +55,7 @@ use crate::{
     replicas::{
         Replicas,
         log_dirs::LogDirs,
+        mirror::Copiers,
         partition::{Follows, Partition},
         remote::RemoteLogManager,
     },
@@ -201,6 +202,8 @@ pub struct Node {
     pub share_states: Host<ShareCoordinator>,
     /// The partitions that this node leads, as share groups read them.
     pub shares: Arc<Shares>,
+    /// Fetches records from the sources of mirrors.
+    pub copiers: Arc<Copiers>,
     /// The status of the tasks that copy metadata for mirrors.
     pub mirrors: Mirrors,
     /// Wake the coordinators' workers.
@@ -262,11 +265,12 @@ impl Node {
         let on_disk = is_early.then(|| quorum.with_logged_access(image.clone(), mark.end)).transpose()?;
         published.begin(mark, image);
         let remote = Arc::new(RemoteLogManager::new(dirs.metadata().log_dir.disk(), &config, &cluster_id));
+        let copiers = Arc::new(Copiers::default());
         let replicas = Arc::new(Replicas::new(
             Arc::clone(&config),
             Arc::clone(&published),
-            Arc::clone(&quorum),
             remote.clone(),
+            copiers.clone(),
             (dirs, leftovers),
             Arc::clone(&random),
             now,
@@ -345,6 +349,7 @@ impl Node {
             runs_after_crash,
             share_states,
             shares: Arc::new(shares),
+            copiers,
             mirrors: Mirrors::default(),
             notifies,
             errands: Arc::default(),
@@ -403,6 +408,11 @@ impl Node {
         self.groups.host.committed(partition, high_watermark);
         self.transactions.host.committed(partition, high_watermark);
         self.share_states.committed(partition, high_watermark);
+    }
+
+    /// Scrubs the next part of the metadata log or of the partitions, if that is due. Returns when to call again.
+    pub fn scrub(&self, now: Now) -> Monotonic {
+        self.replicas.scrub(&|budget| self.quorum.scrub(budget), now)
     }
 
     /// Whether there are share groups in this cluster: `share.version` is at least 1.

@@ -65,7 +65,6 @@ use messages::Here;
 pub use configured::check_voters;
 pub use exchange::Told;
 
-pub(crate) use checks::MetadataCursor;
 pub(crate) use load::replay_batch;
 pub use load::{Loaded, load};
 pub use load_error::LoadError;
@@ -158,6 +157,7 @@ pub struct Quorum {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     retention: Retention,
+    scrub_cursor: Mutex<Option<checks::MetadataCursor>>,
 }
 
 impl std::fmt::Debug for Quorum {

@@ -69,7 +69,6 @@ use self::{
     log_dirs::{DataDir, LogDirs},
     log_starts::LogStarts,
     lost_ends::LostEnds,
-    mirror::Copiers,
     mover::Mover,
     opening::ToOpen,
     partition::{Follows, Partition},
@@ -80,6 +79,15 @@ use self::{
     throttles::Throttles,
     topics::Topics,
 };
+
+/// Is told about changes to the partitions that this node hosts. No partition is locked during these calls.
+pub trait PartitionListener: std::fmt::Debug + Send + Sync {
+    /// The partition is new, or its leader, leader epoch or config may have changed.
+    fn on_changed(&self, partition: &Arc<Partition>);
+
+    /// The partition was deleted or went offline.
+    fn on_removed(&self, partition: &Partition);
+}
 
 /// The replicas of a node. See the [module](self).
 #[derive(Debug)]
@@ -96,8 +104,7 @@ pub struct Replicas {
     pub log_starts: LogStarts,
     /// Fetch from the leaders of partitions.
     pub fetchers: Fetchers,
-    /// Fetch from the sources of mirrors.
-    pub copiers: Copiers,
+    listener: Arc<dyn PartitionListener>,
     /// Followers that have yet to fetch partitions that this node has begun to lead.
     pub(crate) calls: Calls,
     led: Led,
@@ -143,16 +150,15 @@ impl Replicas {
     pub fn new(
         config: Arc<ServerConfig>,
         published: Arc<Published>,
-        quorum: Arc<crate::quorum::Quorum>,
         remote: Arc<dyn RemoteLog>,
+        listener: Arc<dyn PartitionListener>,
         (dirs, leftovers): (LogDirs, Vec<DeletedDir>),
         random: Arc<Random>,
         now: Now,
     ) -> Self {
-        let metadata = &dirs.metadata().log_dir;
         let replicas = Self {
             remote,
-            scrubber: Scrubber::new(quorum, metadata),
+            scrubber: Scrubber::new(&dirs.metadata().log_dir),
             config,
             published,
             topics: Topics::default(),
@@ -160,7 +166,7 @@ impl Replicas {
             log_starts: LogStarts::new(&dirs),
             dirs,
             fetchers: Fetchers::default(),
-            copiers: Copiers::default(),
+            listener,
             calls: Calls::default(),
             led: Led::default(),
             throttles: Throttles::default(),
@@ -297,7 +303,7 @@ impl Replicas {
                 let follows = partition.go_offline();
                 self.follow(partition, follows);
                 self.fetchers.forget(partition);
-                self.copiers.forget(partition);
+                self.listener.on_removed(partition);
             }
             tracing::error!(
                 dir = dir.name, %reason, partitions = here.len(),

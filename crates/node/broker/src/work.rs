@@ -227,9 +227,9 @@ pub const LIST: &[Work] = &[
     // Fetches the records of mirror topics from their sources.
     Work {
         name: "mirror-fetcher",
-        workers: |node| mirror::workers(&node.replicas),
+        workers: |node| node.copiers.workers(&node.image()),
         new: |index| Box::new(mirror::Worker::new(index)),
-        notify: |node, index| node.replicas.copiers.notify(index),
+        notify: |node, index| node.copiers.notify(index),
     },
     // Copies the topics and ACLs of mirrors and completes their state transitions, on one broker of the cluster.
     Work {
@@ -433,7 +433,7 @@ fn fetch(node: &Node, now: Now) -> Step {
 
 impl Worker for mirror::Worker {
     fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
-        self.copy(&node.replicas, &node.outbox, now)
+        self.copy(&node.copiers, &node.replicas, &node.outbox, now)
     }
 }
 
@@ -448,7 +448,7 @@ impl Worker for Repairer {
 }
 
 fn scrub(node: &Node, now: Now) -> Step {
-    let due = node.replicas.scrub(now);
+    let due = node.scrub(now);
     if due <= now.mono { Step::Again } else { Step::Rest(due) }
 }
 

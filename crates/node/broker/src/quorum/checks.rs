@@ -37,13 +37,13 @@ impl Checked {
 
 /// Where a scrub of the metadata continues.
 #[derive(Clone, Debug)]
-pub(crate) enum MetadataCursor {
+pub(super) enum MetadataCursor {
     Snapshot { id: SnapshotId, position: u64 },
     Log(Range<Offset>),
 }
 
 impl MetadataCursor {
-    pub(crate) const START: Self = Self::Snapshot { id: SnapshotId::BOOTSTRAP, position: 0 };
+    const START: Self = Self::Snapshot { id: SnapshotId::BOOTSTRAP, position: 0 };
 }
 
 impl Quorum {
@@ -85,8 +85,17 @@ impl Quorum {
         }
     }
 
-    /// Verifies about `budget` bytes. Returns how many it has read, and where to continue if anything is left.
-    pub(crate) fn scrub(&self, cursor: MetadataCursor, budget: u64) -> (u64, Option<MetadataCursor>) {
+    /// Verifies about `budget` more bytes of the snapshot and the log. Returns how many it has read, and whether it has
+    /// reached the end. The next call then starts over.
+    pub(crate) fn scrub(&self, budget: u64) -> (u64, bool) {
+        let cursor = self.scrub_cursor.lock().take().unwrap_or(MetadataCursor::START);
+        let (bytes, next) = self.scrub_from(cursor, budget);
+        let is_done = next.is_none();
+        *self.scrub_cursor.lock() = next;
+        (bytes, is_done)
+    }
+
+    fn scrub_from(&self, cursor: MetadataCursor, budget: u64) -> (u64, Option<MetadataCursor>) {
         let budget = budget.clamp(1, READ_BYTES.into()) as u32;
         let (from, position) = match cursor {
             MetadataCursor::Snapshot { id, position } => (id, position),

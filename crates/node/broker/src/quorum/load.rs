@@ -152,6 +152,7 @@ pub fn load(
         electing_since: None,
     };
     let quorum = Quorum {
+        scrub_cursor: Mutex::default(),
         replica: Mutex::new(replica),
         exchange: Mutex::default(),
         election_times: <_>::default(),

@@ -72,7 +72,7 @@ impl Replicas {
                 here.with_assigned(|after| self.led.update(here, Some(&before), Some(after)));
                 self.follow(here, follows);
                 self.fetchers.follow(here, per_leader);
-                self.copiers.follow(here);
+                self.listener.on_changed(here);
             }
         }
         self.calls.end_waits();
@@ -174,7 +174,7 @@ impl Replicas {
                 let partition = self.take_up(topic, index, term, config, is_new, now);
                 partition.with_assigned(|term| self.led.update(&partition, None, Some(term)));
                 self.fetchers.follow(&partition, per_leader);
-                self.copiers.follow(&partition);
+                self.listener.on_changed(&partition);
                 partition
             });
             gone.extend(here);
@@ -245,7 +245,7 @@ impl Replicas {
     pub(super) fn delete(&self, partition: &Arc<Partition>, code: ErrorCode, now: Now) {
         self.mover.forget(partition);
         self.fetchers.forget(partition);
-        self.copiers.forget(partition);
+        self.listener.on_removed(partition);
         partition.with_assigned(|term| self.led.update(partition, Some(term), None));
         let Some((deleted, follows)) = partition.delete(self.random.uuid(), code) else {
             return self.stalled.note_deletion(partition, code);
@@ -373,7 +373,7 @@ impl Replicas {
                 self.follow(partition, follows);
                 // The partition may now have to sync before it fetches more, or need another connection.
                 self.fetchers.follow(partition, per_leader);
-                self.copiers.follow(partition);
+                self.listener.on_changed(partition);
             }
         }
     }

@@ -19,14 +19,14 @@ use std::{
     task::Waker,
 };
 
-use metadata::{image::Configs, mirror::MirrorConfig};
+use metadata::{Image, image::Configs, mirror::MirrorConfig};
 use parking_lot::Mutex;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Now, Uuid},
 };
 
-use super::{Replicas, partition::Partition};
+use super::{PartitionListener, Replicas, partition::Partition};
 use crate::{
     notify::Notify,
     outbox::Outbox,
@@ -87,11 +87,10 @@ pub struct Copiers {
     faults: FaultLog,
 }
 
-impl Copiers {
-    /// Call this whenever a partition's leader, epoch or config may have changed.
-    pub(crate) fn follow(&self, partition: &Arc<Partition>) {
+impl PartitionListener for Copiers {
+    fn on_changed(&self, partition: &Arc<Partition>) {
         if partition.mirror_term().is_none() {
-            return self.forget(partition);
+            return self.on_removed(partition);
         }
         self.is_used.store(true, Ordering::Release);
         let (key, mut all) = (partition.key(), self.tracked.lock());
@@ -104,13 +103,14 @@ impl Copiers {
         self.tell(key);
     }
 
-    /// Stops copying a partition that this node no longer holds.
-    pub(super) fn forget(&self, partition: &Partition) {
+    fn on_removed(&self, partition: &Partition) {
         if self.is_used.load(Ordering::Acquire) && self.tracked.lock().remove(&partition.key()).is_some() {
             self.tell(partition.key());
         }
     }
+}
 
+impl Copiers {
     fn tell(&self, key: Key) {
         let inbox = &self.inboxes[(usize::from(key.0.0[15]) + key.1 as usize) % WORKERS];
         inbox.changed.lock().insert(key);
@@ -130,18 +130,18 @@ impl Copiers {
         buckets.insert(Arc::clone(mirror), Arc::downgrade(&bucket));
         bucket
     }
-}
 
-/// How many workers to run. They keep running, because they own the connections that have to be closed.
-#[must_use]
-pub fn workers(replicas: &Replicas) -> usize {
-    let is_needed = replicas.copiers.is_used.load(Ordering::Acquire)
-        || replicas.published.image().configs.mirror_topics().next().is_some();
-    if is_needed { WORKERS } else { 0 }
+    /// How many workers to run. They keep running, because they own the connections that have to be closed.
+    #[must_use]
+    pub fn workers(&self, image: &Image) -> usize {
+        let is_needed = self.is_used.load(Ordering::Acquire) || image.configs.mirror_topics().next().is_some();
+        if is_needed { WORKERS } else { 0 }
+    }
 }
 
 /// What a step works with.
 struct Context<'a> {
+    copiers: &'a Copiers,
     replicas: &'a Replicas,
     outbox: &'a Outbox,
     waker: &'a Waker,
@@ -163,9 +163,9 @@ impl Worker {
     }
 
     /// Handles changes and responses, and sends the next requests.
-    pub fn copy(&mut self, replicas: &Replicas, outbox: &Outbox, now: Now) -> Step {
-        let inbox = &replicas.copiers.inboxes[self.index];
-        let context = Context { replicas, outbox, waker: &Waker::from(Arc::clone(&inbox.notify)), now };
+    pub fn copy(&mut self, copiers: &Copiers, replicas: &Replicas, outbox: &Outbox, now: Now) -> Step {
+        let inbox = &copiers.inboxes[self.index];
+        let context = Context { copiers, replicas, outbox, waker: &Waker::from(Arc::clone(&inbox.notify)), now };
         let changed = std::mem::take(&mut *inbox.changed.lock());
         // A change of the defaults reconfigures every partition.
         if !changed.is_empty() {
@@ -198,7 +198,7 @@ impl Worker {
 
     /// Gives a partition to the source of its mirror, and takes it from any other.
     fn assign(&mut self, key: Key, context: &Context<'_>) {
-        let tracked = context.replicas.copiers.tracked.lock().get(&key).cloned();
+        let tracked = context.copiers.tracked.lock().get(&key).cloned();
         let wanted = tracked.and_then(|tracked| {
             let term = tracked.partition.mirror_term()?;
             Some((self.configs.1.get(&term.mirror.name)?, term, tracked))

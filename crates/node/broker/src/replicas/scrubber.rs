@@ -5,8 +5,6 @@
 //! the disk to clients, and keeps data that no client asked for out of the page cache. Its [`progress`] survives
 //! restarts. What it finds is [repaired](super::repair).
 
-use std::sync::Arc;
-
 use parking_lot::Mutex;
 use protocol::{
     status::ScrubStatus,
@@ -17,7 +15,6 @@ use storage::{LogDir, ScrubCursor, files};
 use crate::{
     metrics::Counter,
     pace::Pace,
-    quorum::Quorum,
     replicas::{Replicas, partition::Partition},
 };
 
@@ -41,7 +38,6 @@ const MEASURE_MS_PER_PARTITION: u64 = 2;
 /// The progress of the scrubbing.
 #[derive(Debug)]
 pub struct Scrubber {
-    quorum: Arc<Quorum>,
     /// Locked during a whole step, which may wait for a disk.
     state: Mutex<State>,
     /// The progress after the last step, and how much of the running pass that is in percent.
@@ -113,10 +109,9 @@ impl State {
 
 impl Scrubber {
     /// Continues with the progress that is saved in `dir`.
-    pub(super) fn new(quorum: Arc<Quorum>, dir: &LogDir) -> Self {
+    pub(super) fn new(dir: &LogDir) -> Self {
         let progress = Progress::load(dir, files::SCRUB);
         Self {
-            quorum,
             state: Mutex::new(State { progress, ..State::default() }),
             reported: Mutex::new((progress, 0)),
             bytes: Counter::default(),
@@ -134,11 +129,11 @@ impl Scrubber {
 }
 
 impl Replicas {
-    /// Scrubs the next part of the logs, if it is time for it.
+    /// Scrubs the next part of the logs, if it is time for it. Returns when to call again.
     ///
-    /// # Returns
-    /// When to call again.
-    pub fn scrub(&self, now: Now) -> Monotonic {
+    /// `scrub_metadata` verifies about the given number of bytes of the metadata log. It returns how many it has read,
+    /// and whether it has reached the end.
+    pub fn scrub(&self, scrub_metadata: &dyn Fn(u64) -> (u64, bool), now: Now) -> Monotonic {
         let (scrubber, schedule) = (&self.scrubber, self.scrub_schedule());
         let state = &mut *scrubber.state.lock();
         if std::mem::replace(&mut state.schedule, schedule) != schedule {
@@ -154,7 +149,7 @@ impl Replicas {
         state.ensure_pass(self, now);
         let rate = state.rate(now);
         let budget = STEP_BYTES.min(rate);
-        let bytes = self.continue_pass(state, budget, now);
+        let bytes = self.continue_pass(state, scrub_metadata, budget, now);
         *scrubber.reported.lock() = (state.progress, state.percent());
         match bytes {
             Some(bytes) => scrubber.pace.pay(bytes, rate as f64, now.mono).unwrap_or(now.mono).min(later),
@@ -163,9 +158,15 @@ impl Replicas {
     }
 
     /// Returns how many bytes it has read; `None` if there is nothing more to do.
-    fn continue_pass(&self, state: &mut State, budget: u64, now: Now) -> Option<u64> {
+    fn continue_pass(
+        &self,
+        state: &mut State,
+        scrub_metadata: &dyn Fn(u64) -> (u64, bool),
+        budget: u64,
+        now: Now,
+    ) -> Option<u64> {
         let pass = state.pass.as_mut()?;
-        let Some(bytes) = pass.step(self, &self.scrubber.quorum, &mut state.progress, budget) else {
+        let Some(bytes) = pass.step(self, scrub_metadata, &mut state.progress, budget) else {
             state.complete_pass(self, now);
             self.scrubber.passes.add(1);
             return None;

@@ -9,7 +9,7 @@ use storage::{DiskError, SmallSync, SyncJob};
 
 use crate::{
     node::Node,
-    replicas::{changes::Task, log_dirs::working_dir, partition::Partition},
+    replicas::{PartitionListener, changes::Task, log_dirs::working_dir, partition::Partition},
     stall,
 };
 
@@ -62,7 +62,7 @@ impl Node {
             follows.into_iter().for_each(|follows| self.follow(&partition, follows));
             self.replicas.fetchers.look_anew(&partition, self.replicas.fetchers_per_leader(&self.image()));
             if partition.dir().is_some() {
-                self.replicas.copiers.follow(&partition);
+                self.copiers.on_changed(&partition);
             }
             if let Some(dir) = partition.dir().filter(|_| partition.config().remote.is_some()) {
                 // It may just have become tiered: see `Replicas::reconfigure`.

@@ -384,7 +384,7 @@ fn records_with_a_flipped_bit_are_refused_and_all_others_are_served() {
     node.disk.flip_bit(&path, 300_000, 3);
     // A pass of the scrubber.
     for _ in 0..100 {
-        node.node.replicas.scrub(node.now());
+        node.node.scrub(node.now());
         node.pass_ms(1000);
     }
     for round in 0..2 {
@@ -463,7 +463,7 @@ fn a_flipped_bit_anywhere_makes_nobody_panic_and_no_record_another_one() {
             }
         };
         for _ in 0..100 {
-            node.node.replicas.scrub(node.now());
+            node.node.scrub(node.now());
             node.pass_ms(1000);
         }
         let (mut offset, mut read) = (1, Vec::new());

@@ -148,7 +148,7 @@ fn corrupt_records_are_reported() {
     let file = path(&segment(1));
     node.disk.flip_bit(&file, node.disk.size(&file).unwrap() as usize - 2, 3);
     for _ in 0..100 {
-        node.node.replicas.scrub(node.now());
+        node.node.scrub(node.now());
         run(&node, 1);
     }
     assert_eq!(log_faults(&node), [LogFaultKind::Corrupt { first: 1, end: 2, is_copied: false }]);

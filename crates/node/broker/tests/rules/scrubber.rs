@@ -25,7 +25,7 @@ fn scrub(node: &TestNode, ms: u64) -> u64 {
     let (replicas, end) = (&node.node.replicas, node.now().mono.plus_ms(ms));
     let before = replicas.scrubber.bytes.get();
     while node.now().mono < end {
-        let due = replicas.scrub(node.now()).min(end);
+        let due = node.node.scrub(node.now()).min(end);
         if due > node.now().mono {
             node.pass_ms(due.since(node.now().mono).as_millis().max(1) as u64);
         }

@@ -129,7 +129,7 @@ impl Link {
             behind: SortedSet::new(),
             fetch: None,
             queries: Queries::default(),
-            size: FetchSize::new(&context.replicas.copiers.demand),
+            size: FetchSize::new(&context.copiers.demand),
             heartbeat: Arc::default(),
             throttled_until: now,
             next_fetch_at: now,

@@ -221,7 +221,7 @@ impl Slot {
     }
 
     pub(super) fn publish(&mut self, context: &Context<'_>) {
-        let (fault, log) = (self.copier.fault().filter(|_| !self.is_stopped()), &context.replicas.copiers.faults);
+        let (fault, log) = (self.copier.fault().filter(|_| !self.is_stopped()), &context.copiers.faults);
         if fault.map(|fault| fault.kind) != self.logged.as_ref().map(|logged| logged.kind) {
             if let Some(logged) = self.logged.take() {
                 log.end(logged, self.copier.fault().is_none());
@@ -288,7 +288,7 @@ impl Slots {
             self.timers.remove(&(at, key));
         }
         if let Some(logged) = slot.logged.take() {
-            context.replicas.copiers.faults.end(logged, false);
+            context.copiers.faults.end(logged, false);
         }
         Some(slot)
     }

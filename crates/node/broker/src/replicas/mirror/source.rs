@@ -38,7 +38,7 @@ impl Source {
         Self {
             config: Arc::clone(config),
             client: SourceClient::new(Arc::clone(config)),
-            bucket: context.replicas.copiers.bucket(&config.name),
+            bucket: context.copiers.bucket(&config.name),
             slots: Slots::default(),
             routes: Routes::default(),
             roles: Roles::default(),

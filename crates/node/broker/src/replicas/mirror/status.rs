@@ -13,13 +13,10 @@ use protocol::{
 };
 use replication::mirror::Progress;
 
-use super::Tracked;
+use super::{Copiers, Tracked};
 use crate::{
     metrics::Counter,
-    replicas::{
-        Replicas,
-        partition::{MirrorReadiness, MirrorTerm},
-    },
+    replicas::partition::{MirrorReadiness, MirrorTerm},
 };
 
 /// After this long without a response, facts about the source are unknown.
@@ -124,9 +121,9 @@ impl Tracked {
     }
 }
 
-impl Replicas {
+impl Copiers {
     fn tracked_mirror_partitions(&self) -> Vec<Arc<Tracked>> {
-        self.copiers.tracked.lock().values().cloned().collect()
+        self.tracked.lock().values().cloned().collect()
     }
 
     /// The mirror partitions that this node leads, by mirror. Those whose logs are not open or stalled are missing.

@@ -12,15 +12,12 @@ use protocol::{types::Offset, visits};
 use storage::ScrubCursor;
 
 use super::progress::Progress;
-use crate::{
-    quorum::{MetadataCursor, Quorum},
-    replicas::{Replicas, changes::Task, partition::Partition},
-};
+use crate::replicas::{Replicas, changes::Task, partition::Partition};
 
 /// A pass that is running.
 #[derive(Debug)]
 pub(super) struct Pass {
-    metadata: Option<MetadataCursor>,
+    is_at_metadata: bool,
     /// The partitions that are left, starting with the current one. A pass takes days, and a deleted log must not keep
     /// its files open, and so its space, until then.
     left: VecDeque<Weak<Partition>>,
@@ -44,9 +41,9 @@ impl Pass {
         let mut left = replicas.topics.all_partitions();
         left.retain(|partition| Some(partition.key()) >= progress.partition);
         left.sort_by_key(|partition| partition.key());
-        let metadata = progress.partition.is_none().then_some(MetadataCursor::START);
+        let is_at_metadata = progress.partition.is_none();
         let left = left.iter().map(Arc::downgrade).collect();
-        let mut pass = Self { metadata, left, current: None, bytes_left: 0, is_underestimated: false };
+        let mut pass = Self { is_at_metadata, left, current: None, bytes_left: 0, is_underestimated: false };
         pass.measure();
         pass
     }
@@ -73,13 +70,13 @@ impl Pass {
     pub(super) fn step(
         &mut self,
         replicas: &Replicas,
-        quorum: &Quorum,
+        scrub_metadata: &dyn Fn(u64) -> (u64, bool),
         progress: &mut Progress,
         budget: u64,
     ) -> Option<u64> {
-        if let Some(cursor) = self.metadata.take() {
-            let bytes;
-            (bytes, self.metadata) = quorum.scrub(cursor, budget);
+        if self.is_at_metadata {
+            let (bytes, is_done) = scrub_metadata(budget);
+            self.is_at_metadata = !is_done;
             return Some(bytes);
         }
         let partition = self.left.front()?.upgrade();

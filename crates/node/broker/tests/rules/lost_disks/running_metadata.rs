@@ -110,7 +110,7 @@ fn the_only_voter_repairs_every_fault_of_every_file() {
             let intact = read(&node.disk, &path);
             fault(&node.disk, &path);
             while node.node.replicas.scrubber.passes.get() == 0 {
-                node.node.replicas.scrub(node.now());
+                node.node.scrub(node.now());
                 node.pass_ms(1000);
             }
             node.pass_ms(CHECK_MS);
