@@ -8,121 +8,34 @@
 //! | [`membership`] | BrokerRegistration, BrokerHeartbeat |
 //! | [`producer_ids`] | AllocateProducerIds |
 //! | [`assignments`] | AssignReplicasToDirs |
-//! | [`new_topics`] | CreateTopics |
+//! | [`crate::auto_topic_creation`] | CreateTopics |
 //! | [`isr`] | AlterPartition |
-//! | [`forwarding`] | Envelope |
+//! | [`crate::forwarding`] | Envelope |
 //!
 //! The worker `errands` handles requests from one broker to another where both are this node.
 //!
 //! Source: Kafka `BrokerServer`.
 
-use std::{
-    sync::Arc,
-    task::{Poll, Waker},
-};
+use std::{sync::Arc, task::Waker};
 
 use metadata::Image;
 use parking_lot::Mutex;
-use protocol::{
-    Encode,
-    api::Request,
-    types::{BrokerId, Monotonic, Offset},
-};
+use protocol::types::Monotonic;
 
 use crate::{
-    failures::FailureTracker,
-    outbox::{Destination, NoResponse, Outbox, OwnRequest, PendingResponse, RawResponse},
+    auto_topic_creation::NewTopics, controller_channel::ControllerChannel, failures::FailureTracker,
+    forwarding::Forwarding, outbox::OwnRequest,
 };
 
 pub mod assignments;
-pub mod forwarding;
 pub mod isr;
 pub mod membership;
-pub mod new_topics;
 pub mod producer_ids;
 
 use assignments::Assignments;
-use forwarding::Forwarding;
 use isr::IsrChanges;
 use membership::Membership;
-use new_topics::NewTopics;
 use producer_ids::ProducerIds;
-
-/// How long a broker waits for the controller's response to requests for which Kafka has no timeout config.
-const ANSWER_MS: u64 = 30_000;
-
-/// How long a part waits before it repeats a failed request.
-const RETRY_MS: u64 = 100;
-
-/// What a part needs to send requests to the controller.
-#[derive(Clone, Copy)]
-pub(crate) struct ControllerChannel<'a> {
-    pub(crate) outbox: &'a Outbox,
-    /// `None` while no controller is known.
-    pub(crate) controller: Option<BrokerId>,
-    pub(crate) id: BrokerId,
-    /// The epoch of this broker's registration; -1 before it has registered.
-    pub(crate) epoch: i64,
-    /// The offset of the last metadata record that this broker has applied.
-    pub(crate) applied: Offset,
-    pub(crate) now: Monotonic,
-    /// Wakes the worker that talks to the controller when a response arrives.
-    pub(crate) waker: &'a Waker,
-}
-
-impl ControllerChannel<'_> {
-    pub(crate) fn now(&self) -> Monotonic {
-        self.now
-    }
-
-    /// Whether another node is the active controller.
-    pub(crate) fn is_remote(&self) -> bool {
-        self.controller.is_some_and(|controller| controller != self.id)
-    }
-
-    /// Sends a request to the controller. `None` if none is known.
-    pub(crate) fn ask<R: Request<'static> + Encode + Send + 'static>(&self, request: R) -> Option<PendingResponse> {
-        self.ask_on(Destination::Controller, request)
-    }
-
-    /// Like [`ask`](Self::ask), for changes of the voters. They have a connection of their own, because ISR changes
-    /// cannot wait for them.
-    pub(crate) fn ask_for_voters<R: Request<'static> + Encode + Send + 'static>(
-        &self,
-        request: R,
-    ) -> Option<PendingResponse> {
-        self.ask_on(Destination::Voters, request)
-    }
-
-    fn ask_on<R: Request<'static> + Encode + Send + 'static>(
-        &self,
-        destination: fn(BrokerId) -> Destination,
-        request: R,
-    ) -> Option<PendingResponse> {
-        let asked = self.outbox.ask(destination(self.controller?), request, self.now.plus_ms(ANSWER_MS));
-        asked.notify(self.waker);
-        Some(asked)
-    }
-
-    /// Takes the response, if it has arrived. Once another node is the controller, the old request counts as
-    /// disconnected: a dead machine does not close its connections.
-    pub(crate) fn answer(&self, asked: &mut Option<PendingResponse>) -> Option<Result<RawResponse, NoResponse>> {
-        let request = asked.as_mut()?;
-        let answer = match request.poll(self.now, self.waker) {
-            Poll::Ready(answer) => answer,
-            Poll::Pending
-                if self.controller.is_some_and(|id| {
-                    !request.destination().is_controller(id) && request.destination() != Destination::Voters(id)
-                }) =>
-            {
-                Err(NoResponse::Disconnected)
-            }
-            Poll::Pending => return None,
-        };
-        *asked = None;
-        Some(answer)
-    }
-}
 
 /// Everything that a node does as a broker.
 #[derive(Debug)]
@@ -187,51 +100,5 @@ impl Broker {
             self.forwarding.retry_at(),
         ];
         retries.into_iter().flatten().min()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
-
-    use super::*;
-    use crate::notify::Notify;
-
-    #[test]
-    fn the_answer_of_another_node_wakes_who_asked() {
-        let (outbox, notify) = (Outbox::default(), Arc::new(Notify::default()));
-        let speaker = ControllerChannel {
-            outbox: &outbox,
-            controller: Some(BrokerId(2)),
-            id: BrokerId(1),
-            epoch: 0,
-            applied: Offset(0),
-            now: Monotonic(0),
-            waker: &Waker::from(Arc::clone(&notify)),
-        };
-        let _asked = speaker.ask(AllocateProducerIdsRequest::default()).expect("there is a controller");
-        let outgoing = outbox.take(Destination::Controller(BrokerId(2))).expect("it is on its way");
-        assert!(!notify.take());
-        outbox.answered(outgoing.correlation_id, Err(NoResponse::Disconnected));
-        assert!(notify.take(), "nobody looks for the answer before something else happens");
-    }
-
-    #[test]
-    fn nobody_waits_for_the_answer_of_a_former_controller() {
-        let outbox = Outbox::default();
-        let speaker = |controller| ControllerChannel {
-            outbox: &outbox,
-            controller,
-            id: BrokerId(1),
-            epoch: 0,
-            applied: Offset(0),
-            now: Monotonic(0),
-            waker: Waker::noop(),
-        };
-        let mut asked = speaker(Some(BrokerId(2))).ask(AllocateProducerIdsRequest::default());
-        assert!(speaker(Some(BrokerId(2))).answer(&mut asked).is_none());
-        assert!(speaker(None).answer(&mut asked).is_none(), "it may be elected again");
-        let answer = speaker(Some(BrokerId(3))).answer(&mut asked);
-        assert!(matches!(answer, Some(Err(NoResponse::Disconnected))) && asked.is_none());
     }
 }

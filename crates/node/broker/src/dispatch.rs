@@ -36,8 +36,8 @@ use protocol::{
 use crate::{
     answer::{Addressed, Answer, Body, Reply, Room},
     authenticator::Authenticator,
-    broker::forwarding,
     controller::{Decision, NotController},
+    forwarding,
     handlers::{
         self as h,
         authorization::{Checked, Guarded, check, guard},

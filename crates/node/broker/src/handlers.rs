@@ -7,73 +7,16 @@
 
 use std::sync::Arc;
 
-use ::metadata::{Image, image::quotas::QuotaType};
-use protocol::{
-    ErrorCode,
-    types::{BrokerId, Monotonic, Str},
-};
+use ::metadata::Image;
+use protocol::{ErrorCode, types::BrokerId};
 use replication::fetch_session::TopicKey;
 
 use crate::{
-    coordinators::groups::Client,
-    logging::{Asker, cut},
     node::Node,
-    quotas::Meter,
     replicas::{Replicas, partition::Partition},
-    request::{Context, Rights},
+    request::Rights,
     stall::LockTimeout,
 };
-
-impl Context<'_> {
-    /// The client, as coordinators need it.
-    pub(crate) fn client(&self) -> Client<'_> {
-        Client {
-            version: self.version(),
-            id: self.client_id.as_ref(),
-            host: self.peer.host(),
-            room: &self.room,
-            rights: self.rights.as_ref(),
-        }
-    }
-
-    /// The sender, as the log names it beside a change.
-    pub(crate) fn asker(&self) -> Asker {
-        Asker {
-            principal: (!self.is_own).then(|| Arc::clone(&self.peer.principal)),
-            address: self.peer.address,
-            client_id: self.client_id.as_ref().map(|id| cut(&id.to_text())),
-            api: self.to.api.key,
-        }
-    }
-
-    /// The meter of the sender, if a quota of this type counts for its request.
-    pub(crate) fn meter(&self, node: &Node, of: QuotaType, now: Monotonic) -> Option<Arc<Meter>> {
-        if !node.quotas.are_set() || self.is_free() {
-            return None;
-        }
-        let client = (&*self.peer.principal.name, self.client_id.as_ref().map_or(&[][..], Str::as_bytes));
-        node.quotas.meter(&mut self.peer.tenant.borrow_mut(), of, client, now)
-    }
-
-    /// How many bytes a consumer's quota lets it fetch now: what is left, but at least its share of a second. `None`
-    /// if it has yet to wait for a debt.
-    fn fetch_bytes_max(&self, node: &Node, now: Monotonic) -> Option<i32> {
-        let most = node.settings.fetch_bytes_max;
-        let Some(meter) = self.meter(node, QuotaType::Fetch, now) else { return Some(most) };
-        let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.tenant.borrow_mut());
-        let paid_at = now.plus_ms((-balance / limit * 1000.0).min(i32::MAX.into()) as u64);
-        tenant.turn_at = Some(tenant.turn_at.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
-        // Each connection that uses the meter holds it, and so do the node and this function.
-        let consumers = Arc::strong_count(&meter).saturating_sub(2).max(1);
-        let bytes = balance.max(limit / consumers as f64).max(1.0);
-        tenant.turn_at.is_none().then(|| most.min(bytes as i32))
-    }
-
-    /// The metadata to answer from: those that the sender's rights follow from.
-    fn image(&self, node: &Node) -> Arc<Image> {
-        self.rights.as_ref().map_or_else(|| node.image(), |rights| Arc::clone(rights.image()))
-    }
-}
 
 /// The partition that a request names, if its topic is the one that `rights` know by that name or id. The replicas
 /// follow the metadata a moment later, so they may still have a deleted topic, or already have a newer one.

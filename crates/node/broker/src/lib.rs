@@ -49,12 +49,15 @@
 
 pub mod answer;
 pub mod authenticator;
+pub mod auto_topic_creation;
 pub mod broker;
 pub mod controller;
+pub mod controller_channel;
 pub mod coordinators;
 pub mod dispatch;
 pub mod failures;
 pub mod format;
+pub mod forwarding;
 pub mod handlers;
 pub mod loggers;
 pub mod logging;

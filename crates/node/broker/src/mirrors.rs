@@ -44,7 +44,8 @@ use self::{
     transitions::Transitions,
 };
 use crate::{
-    broker::{ControllerChannel, new_topics::NewTopics},
+    auto_topic_creation::NewTopics,
+    controller_channel::ControllerChannel,
     coordinators::groups::Groups,
     logging::cut,
     notify::Notify,

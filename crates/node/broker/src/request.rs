@@ -13,7 +13,11 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use metadata::authorizer::{Operation, Resource};
+use metadata::{
+    Image,
+    authorizer::{Operation, Resource},
+    image::quotas::QuotaType,
+};
 use protocol::{
     api::{Api, ApiKey},
     types::{BrokerId, Monotonic, Str, Uuid},
@@ -22,8 +26,10 @@ use security::node_key::NodeIdentity;
 
 use crate::{
     answer::{Addressed, Room},
+    logging::{Asker, cut},
     metrics::{Connected, Named},
-    quotas::Tenant,
+    published::Published,
+    quotas::{Meter, Quotas, Tenant},
     telemetry::Instance,
 };
 
@@ -214,6 +220,43 @@ impl Context<'_> {
             _ => self.peer.is_node(),
         };
         is_of_node && self.sees(Operation::ClusterAction, Resource::CLUSTER)
+    }
+
+    /// The sender, as the log names it beside a change.
+    pub(crate) fn asker(&self) -> Asker {
+        Asker {
+            principal: (!self.is_own).then(|| Arc::clone(&self.peer.principal)),
+            address: self.peer.address,
+            client_id: self.client_id.as_ref().map(|id| cut(&id.to_text())),
+            api: self.to.api.key,
+        }
+    }
+
+    /// The meter of the sender, if a quota of this type counts for its request.
+    pub(crate) fn meter(&self, quotas: &Quotas, of: QuotaType, now: Monotonic) -> Option<Arc<Meter>> {
+        if !quotas.are_set() || self.is_free() {
+            return None;
+        }
+        let client = (&*self.peer.principal.name, self.client_id.as_ref().map_or(&[][..], Str::as_bytes));
+        quotas.meter(&mut self.peer.tenant.borrow_mut(), of, client, now)
+    }
+
+    /// How many bytes a consumer's quota lets it fetch now: what is left, but at least its share of a second. `None`
+    /// if it has yet to wait for a debt.
+    pub(crate) fn fetch_bytes_max(&self, quotas: &Quotas, most: i32, now: Monotonic) -> Option<i32> {
+        let Some(meter) = self.meter(quotas, QuotaType::Fetch, now) else { return Some(most) };
+        let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.tenant.borrow_mut());
+        let paid_at = now.plus_ms((-balance / limit * 1000.0).min(i32::MAX.into()) as u64);
+        tenant.turn_at = Some(tenant.turn_at.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
+        // Each connection that uses the meter holds it, and so do the node and this function.
+        let consumers = Arc::strong_count(&meter).saturating_sub(2).max(1);
+        let bytes = balance.max(limit / consumers as f64).max(1.0);
+        tenant.turn_at.is_none().then(|| most.min(bytes as i32))
+    }
+
+    /// The metadata to answer from: those that the sender's rights follow from.
+    pub(crate) fn image(&self, published: &Published) -> Arc<Image> {
+        self.rights.as_ref().map_or_else(|| published.image(), |rights| Arc::clone(rights.image()))
     }
 
     /// The broker that sends this request, if `replica_id` names one: a follower, not a consumer.

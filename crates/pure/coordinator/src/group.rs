@@ -31,6 +31,7 @@ use std::sync::Arc;
 use protocol::{
     ErrorCode,
     group_status::DescribedRebalance,
+    internal_topic::InternalTopic,
     sorted::{SortedMap, SortedSet},
     status::legacy::groups::encode_rebalances,
     types::{Monotonic, Now, ProducerId, Str, Timestamp},
@@ -86,7 +87,7 @@ pub use self::{
     past::Before,
     request::{Body, Caller, Request, Response},
     share::offsets::{ShareBody, ShareEffect, ShareResponse},
-    state::{State, share::Topics, streams::InternalTopic},
+    state::{State, share::Topics},
     streams::Aside,
     transactional::refuse as refuse_txn_offset_commit,
 };

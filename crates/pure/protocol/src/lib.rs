@@ -2,6 +2,7 @@
 //!
 //! - [`records`]: record batches and their compression.
 //! - [`hash`]: the hash that assigns keys to partitions.
+//! - [`internal_topic`]: topics that brokers create on demand.
 //! - [`otlp`]: the metrics that clients push.
 //! - [`bugs`]: known bugs of other systems, which tests switch on.
 //! - [`sorted`]: maps and sets that compile quickly.
@@ -13,6 +14,7 @@
 
 pub mod bugs;
 pub mod hash;
+pub mod internal_topic;
 pub mod otlp;
 pub mod records;
 pub mod sorted;

@@ -13,8 +13,8 @@ use protocol::{
     types::{Monotonic, Uuid},
 };
 
-use super::{ControllerChannel, RETRY_MS};
 use crate::{
+    controller_channel::{ControllerChannel, RETRY_MS},
     failures::{FailureTracker, Operation},
     outbox::PendingResponse,
 };

@@ -16,8 +16,8 @@ use protocol::{
 };
 use replication::isr::{Proposal, Verdict};
 
-use super::{ControllerChannel, RETRY_MS};
 use crate::{
+    controller_channel::{ControllerChannel, RETRY_MS},
     failures::{FailureTracker, Operation},
     outbox::{NoResponse, PendingResponse, RawResponse},
     replicas::partition::{Follows, Partition},

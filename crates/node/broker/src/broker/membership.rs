@@ -28,8 +28,8 @@ use protocol::{
     types::{BrokerId, Monotonic, Offset, Uuid},
 };
 
-use super::{ControllerChannel, RETRY_MS};
 use crate::{
+    controller_channel::{ControllerChannel, RETRY_MS},
     outbox::{Destination, NoResponse, PendingResponse, RawResponse},
     replicas::log_dirs::LogDirs,
 };

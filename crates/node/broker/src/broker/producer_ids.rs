@@ -11,9 +11,9 @@ use protocol::{
     types::{Monotonic, ProducerId},
 };
 
-use super::ControllerChannel;
 use crate::{
     answer::{Promise, Reply, promise},
+    controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
     outbox::PendingResponse,
 };

@@ -17,7 +17,7 @@ use protocol::{
 };
 use raft::{ReplicaKey, Voter, VoterChange};
 
-use crate::{broker::ControllerChannel, outbox::PendingResponse};
+use crate::{controller_channel::ControllerChannel, outbox::PendingResponse};
 
 /// How long to wait before asking again: this node may have to catch up, or another change may be in progress.
 const RETRY_MS: u64 = 1000;

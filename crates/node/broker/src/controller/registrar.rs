@@ -11,7 +11,7 @@ use protocol::{
     types::{Monotonic, Uuid},
 };
 
-use crate::{broker::ControllerChannel, outbox::PendingResponse};
+use crate::{controller_channel::ControllerChannel, outbox::PendingResponse};
 
 /// How long to wait before asking again, if the registration is not there.
 const RETRY_MS: u64 = 100;

@@ -27,7 +27,7 @@ use crate::{
     published::Published,
     random::Random,
     replicas::Replicas,
-    request::Rights,
+    request::{Context, Rights},
 };
 
 impl Kind for GroupCoordinator {
@@ -60,6 +60,13 @@ pub struct Client<'a> {
     pub room: &'a Room,
     /// What it may do; `None` for everything.
     pub rights: Option<&'a Rights>,
+}
+
+impl<'a> From<&'a Context<'_>> for Client<'a> {
+    fn from(cx: &'a Context<'_>) -> Self {
+        let (version, id, host) = (cx.version(), cx.client_id.as_ref(), cx.peer.host());
+        Self { version, id, host, room: &cx.room, rights: cx.rights.as_ref() }
+    }
 }
 
 /// The group coordinators of this broker.

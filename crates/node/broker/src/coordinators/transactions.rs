@@ -17,9 +17,13 @@ use super::{
 };
 use crate::{answer::Ticket, logging::Asker, outbox::Outbox, published::Published, replicas::Replicas};
 
-impl Features for Published {
+/// The feature levels in the current metadata.
+#[derive(Debug)]
+struct CurrentFeatures(Arc<Published>);
+
+impl Features for CurrentFeatures {
     fn transaction_version(&self) -> i16 {
-        self.image().features.level("transaction.version")
+        self.0.image().features.level("transaction.version")
     }
 }
 
@@ -28,7 +32,7 @@ impl Kind for TransactionCoordinator {
     type Settings = (TransactionConfig, Arc<Published>);
 
     fn new((config, published): &(TransactionConfig, Arc<Published>)) -> Self {
-        Self::new(config.clone(), Arc::<Published>::clone(published))
+        Self::new(config.clone(), Arc::new(CurrentFeatures(Arc::clone(published))))
     }
 
     fn has_state_of(&self, other: &Self) -> bool {

@@ -31,7 +31,7 @@ pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotoni
     if !node.quotas.are_set() || cx.is_free() {
         return answer;
     }
-    let (to, meter) = (cx.to, |of| cx.meter(node, of, now));
+    let (to, meter) = (cx.to, |of| cx.meter(&node.quotas, of, now));
     // Nothing could tell a producer with acks=0 why it waits, and its bytes are limited anyway.
     let timed = meter(QuotaType::Request).filter(|_| !matches!(answer, Answer::None));
     let mut until = timed.as_ref().map_or(now, |meter| meter.throttle(node.quotas.window(), now));

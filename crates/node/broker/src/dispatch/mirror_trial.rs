@@ -30,7 +30,7 @@ use protocol::{
 
 use crate::{
     answer::{Broken, Reply, Wait},
-    broker::forwarding::{Forwarded, enclose},
+    forwarding::{Forwarded, enclose},
     handlers::mirror_configs::{self, DENIED, OWN_SOURCE, SET},
     logging::cut_at,
     node::Node,

@@ -108,7 +108,7 @@ pub(super) fn mutate<Q: Decide<Response: Send + 'static>>(
     throttle_time_ms: fn(&mut Q::Response) -> &mut i32,
     now: Now,
 ) -> Reply<Decision<Q::Response>> {
-    let Some(meter) = cx.meter(node, QuotaType::Mutation, now.mono) else {
+    let Some(meter) = cx.meter(&node.quotas, QuotaType::Mutation, now.mono) else {
         return node.controller.decide(request, cx.asker(), now);
     };
     let balance = (cx.version() >= refusable_since).then(|| meter.balance(now.mono).0);

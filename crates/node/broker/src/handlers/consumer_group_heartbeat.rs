@@ -30,7 +30,7 @@ pub fn handle(
         return ConsumerGroupHeartbeatResponse { error_code, ..ConsumerGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.groups.ask(cx.client(), &group, Body::ConsumerGroupHeartbeat(request), now, |response| match response {
+    node.groups.ask(cx.into(), &group, Body::ConsumerGroupHeartbeat(request), now, |response| match response {
         Response::ConsumerGroupHeartbeat(response) => response,
         other => unreachable!("a ConsumerGroupHeartbeat was answered with {other:?}"),
     })

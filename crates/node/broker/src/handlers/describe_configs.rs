@@ -85,7 +85,7 @@ fn entries(
     if !node.published.is_loaded() {
         return Err(super::NOT_LOADED);
     }
-    let image = cx.image(node);
+    let image = cx.image(&node.published);
     let name = resource.resource_name.to_text();
     // Nodes relay each other's checks and read their mirror status, and need no ACL for that beyond ClusterAction.
     if resource.resource_type == ResourceType::Broker.code()

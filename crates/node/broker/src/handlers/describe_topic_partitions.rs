@@ -31,7 +31,7 @@ pub fn handle(
     request: DescribeTopicPartitionsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeTopicPartitionsResponse<'static>> {
-    let image = cx.image(node);
+    let image = cx.image(&node.published);
     let (first_topic, first_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.to_text().into_owned(), cursor.partition_index),
         None => (String::new(), 0),

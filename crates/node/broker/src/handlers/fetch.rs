@@ -88,7 +88,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
     };
     let metrics = &node.metrics;
     if is_replica { &metrics.follower_fetches } else { &metrics.consumer_fetches }.add(1);
-    let allowed = cx.fetch_bytes_max(node, now.mono);
+    let allowed = cx.fetch_bytes_max(&node.quotas, node.settings.fetch_bytes_max, now.mono);
     let max_bytes = request.max_bytes.min(allowed.unwrap_or(0));
     let wait = Waiting {
         version: cx.version(),

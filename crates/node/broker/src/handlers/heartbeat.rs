@@ -13,7 +13,7 @@ use crate::{answer::Reply, node::Node, request::Context};
 /// Answers Heartbeat.
 pub fn handle(node: &Node, cx: &Context<'_>, request: HeartbeatRequest<'_>, now: Now) -> Reply<HeartbeatResponse> {
     let group = request.group_id.clone();
-    node.groups.ask(cx.client(), &group, Body::Heartbeat(request), now, |response| match response {
+    node.groups.ask(cx.into(), &group, Body::Heartbeat(request), now, |response| match response {
         Response::Heartbeat(response) => response,
         other => unreachable!("a Heartbeat was answered with {other:?}"),
     })

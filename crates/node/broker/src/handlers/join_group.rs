@@ -19,7 +19,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<JoinGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask(cx.client(), &group, Body::JoinGroup(request), now, |response| match response {
+    node.groups.ask(cx.into(), &group, Body::JoinGroup(request), now, |response| match response {
         Response::JoinGroup(response) => response,
         other => unreachable!("a JoinGroup was answered with {other:?}"),
     })

@@ -18,7 +18,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<LeaveGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask_as(&cx.asker(), cx.client(), &group, Body::LeaveGroup(request), now, |response| match response {
+    node.groups.ask_as(&cx.asker(), cx.into(), &group, Body::LeaveGroup(request), now, |response| match response {
         Response::LeaveGroup(response) => response,
         other => unreachable!("a LeaveGroup was answered with {other:?}"),
     })

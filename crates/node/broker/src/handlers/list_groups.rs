@@ -20,7 +20,7 @@ pub fn handle(
     request: ListGroupsRequest<'_>,
     now: Now,
 ) -> Reply<ListGroupsResponse<'static>> {
-    let tickets = node.groups.ask_all(cx.client(), &Body::ListGroups(request), now);
+    let tickets = node.groups.ask_all(cx.into(), &Body::ListGroups(request), now);
     Gather::reply(tickets, |responses| {
         let mut answer = ListGroupsResponse::default();
         for response in responses {

@@ -55,7 +55,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<MetadataResponse<'static>> {
     let version = cx.version();
-    let image = cx.image(node);
+    let image = cx.image(&node.published);
     let with_operations = request.include_topic_authorized_operations;
     let all = match &request.topics {
         None => true,

@@ -24,7 +24,7 @@ pub fn handle(
     };
     // The log never names the commits of members.
     if request.generation_id_or_member_epoch >= 0 {
-        return node.groups.ask(cx.client(), &group, Body::OffsetCommit(request), now, answer);
+        return node.groups.ask(cx.into(), &group, Body::OffsetCommit(request), now, answer);
     }
-    node.groups.ask_as(&cx.asker(), cx.client(), &group, Body::OffsetCommit(request), now, answer)
+    node.groups.ask_as(&cx.asker(), cx.into(), &group, Body::OffsetCommit(request), now, answer)
 }

@@ -18,7 +18,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<OffsetDeleteResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask_as(&cx.asker(), cx.client(), &group, Body::OffsetDelete(request), now, |response| match response {
+    node.groups.ask_as(&cx.asker(), cx.into(), &group, Body::OffsetDelete(request), now, |response| match response {
         Response::OffsetDelete(response) => response,
         other => unreachable!("a OffsetDelete was answered with {other:?}"),
     })

@@ -115,7 +115,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ShareFetchRequest<'_>, now
         Acknowledged::default()
     };
     // A consumer in debt acquires nothing, so it loses no delivery attempt.
-    let bytes_max = cx.fetch_bytes_max(node, now.mono).unwrap_or(0);
+    let bytes_max = cx.fetch_bytes_max(&node.quotas, node.settings.fetch_bytes_max, now.mono).unwrap_or(0);
     let fetches = !request.is_renew_ack
         && request.share_session_epoch != FINAL_EPOCH
         && request.max_records > 0

@@ -23,7 +23,7 @@ pub fn handle(
         return ShareGroupHeartbeatResponse { error_code, ..ShareGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.groups.ask(cx.client(), &group, Body::ShareGroupHeartbeat(request), now, |response| match response {
+    node.groups.ask(cx.into(), &group, Body::ShareGroupHeartbeat(request), now, |response| match response {
         Response::ShareGroupHeartbeat(response) => response,
         other => unreachable!("a ShareGroupHeartbeat was answered with {other:?}"),
     })

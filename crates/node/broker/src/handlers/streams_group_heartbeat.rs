@@ -42,7 +42,7 @@ pub fn handle(
         return refuse(ErrorCode::STREAMS_INVALID_TOPOLOGY, Some(reason)).into();
     }
     let (group, failures) = (request.group_id.clone(), node.broker.new_topics.failures());
-    node.groups.ask(cx.client(), &group, Body::StreamsGroupHeartbeat(request), now, move |response| match response {
+    node.groups.ask(cx.into(), &group, Body::StreamsGroupHeartbeat(request), now, move |response| match response {
         Response::StreamsGroupHeartbeat(mut response, missing) => {
             let mut statuses = response.status.iter_mut().flatten();
             if let Some(status) = statuses.find(|status| status.status_code == MISSING_INTERNAL_TOPICS)

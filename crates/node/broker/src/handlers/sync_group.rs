@@ -18,7 +18,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<SyncGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask(cx.client(), &group, Body::SyncGroup(request), now, |response| match response {
+    node.groups.ask(cx.into(), &group, Body::SyncGroup(request), now, |response| match response {
         Response::SyncGroup(response) => response,
         other => unreachable!("a SyncGroup was answered with {other:?}"),
     })

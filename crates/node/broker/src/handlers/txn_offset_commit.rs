@@ -58,7 +58,7 @@ pub fn handle(
         Ok(Begun::Verified(guard)) => {
             let ticket = node.groups.ask_in_transaction(
                 partition,
-                cx.client(),
+                cx.into(),
                 Body::TxnOffsetCommit(request),
                 guard.as_ref(),
                 now,

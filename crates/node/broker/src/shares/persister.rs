@@ -24,7 +24,7 @@ use protocol::{
 use super::{Shares, share_partition::LeaderSharePartition};
 use crate::{
     answer::{Promise, Ticket},
-    broker::new_topics::NewTopics,
+    auto_topic_creation::NewTopics,
     coordinators::host::Host,
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
 };

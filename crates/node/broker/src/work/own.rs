@@ -14,7 +14,7 @@ use protocol::{
 use super::{Pay, Step, Worker};
 use crate::{
     answer::Answer,
-    broker::ControllerChannel,
+    controller_channel::ControllerChannel,
     dispatch,
     node::Node,
     outbox::{Destination, NoResponse, OutgoingRequest, OwnRequest, RawResponse, Versions},

@@ -8,11 +8,11 @@
 
 use std::{sync::Arc, task::Poll, task::Waker};
 
-use coordinator::group::InternalTopic;
 use metadata::{Image, topic_name::REMOTE_LOG_METADATA};
 use protocol::{
     ErrorCode, bugs,
     codec::Records,
+    internal_topic::InternalTopic,
     messages::{
         fetch::{FetchPartition, FetchRequest, FetchTopic},
         list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use protocol::{
     DecodeError,
     codec::Message,
+    internal_topic::InternalTopic,
     sorted::{SortedMap, SortedSet},
     stored::streams_groups::{
         CurrentTaskIds, StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue,
@@ -87,19 +88,6 @@ pub(in crate::group) struct Subtopology {
     pub changelogs: Vec<InternalTopic>,
     /// Topics that need the same number of partitions: their places in `sources` and in `repartition_sources`.
     pub copartitioned: Vec<(Vec<i16>, Vec<i16>)>,
-}
-
-/// A topic that belongs to an application.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InternalTopic {
-    /// Its name.
-    pub name: Arc<str>,
-    /// How many partitions it has; 0 if that depends on other topics.
-    pub partitions: i32,
-    /// How many replicas; 0 for the default.
-    pub replication_factor: i16,
-    /// Its configs.
-    pub configs: Vec<(Arc<str>, Arc<str>)>,
 }
 
 /// A member of a streams group.

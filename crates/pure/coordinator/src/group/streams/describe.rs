@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use protocol::{
+    internal_topic::InternalTopic,
     messages::streams_group_describe::{
         Assignment, DescribedGroup, Endpoint, KeyValue, Member as DescribedMember, Subtopology, TaskIds, TopicInfo,
         Topology as DescribedTopology,
@@ -23,7 +24,7 @@ use crate::{
         sent,
         state::{
             LaterGroup,
-            streams::{InternalTopic, Member, ROLES, StreamsGroup, Topology},
+            streams::{Member, ROLES, StreamsGroup, Topology},
         },
     },
     runtime::Token,

@@ -15,9 +15,12 @@ use std::{fmt, sync::Arc};
 use super::error::StreamsError;
 use crate::group::{
     ClusterMetadata,
-    state::streams::{InternalTopic, Subtopology, Topology},
+    state::streams::{Subtopology, Topology},
 };
-use protocol::sorted::{SortedMap, SortedSet};
+use protocol::{
+    internal_topic::InternalTopic,
+    sorted::{SortedMap, SortedSet},
+};
 
 /// The most names in a message.
 const NAMES_MAX: usize = 3;

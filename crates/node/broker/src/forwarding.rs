@@ -26,12 +26,14 @@ use protocol::{
     types::Monotonic,
 };
 
-use super::ControllerChannel;
+use super::controller_channel::ControllerChannel;
 use crate::{
     answer::{Addressed, Body, Promise, Reply, Response, Ticket, promise},
     outbox::{NoResponse, PendingResponse, RawResponse},
     request::{Context, Principal},
 };
+
+const LOG_TARGET: &str = "milena_broker::broker::forwarding";
 
 /// How long a request may take, including the wait for a controller.
 const WAIT_MS: u64 = 60_000;
@@ -107,7 +109,7 @@ fn read(answer: Result<RawResponse, NoResponse>) -> Option<Outcome> {
         Ok(EnvelopeResponse { error_code: ErrorCode::NOT_CONTROLLER, .. }) => return None,
         Ok(EnvelopeResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, .. }) => Outcome::Misled,
         Ok(EnvelopeResponse { error_code, .. }) => {
-            tracing::warn!(error = %error_code, "the controller rejected a forwarded request");
+            tracing::warn!(target: LOG_TARGET, error = %error_code, "the controller rejected a forwarded request");
             Outcome::RawResponse(Err(Failure::Refused))
         }
         Err(_) => Outcome::RawResponse(Err(Failure::Refused)),
@@ -128,7 +130,7 @@ impl std::fmt::Debug for Forwarding {
 }
 
 impl Forwarding {
-    pub(super) fn new(waker: Waker) -> Self {
+    pub(crate) fn new(waker: Waker) -> Self {
         Self { requests: Mutex::default(), waker }
     }
 
@@ -145,7 +147,7 @@ impl Forwarding {
         Some(ticket)
     }
 
-    pub(super) fn step(&self, speaker: ControllerChannel<'_>) -> bool {
+    pub(crate) fn step(&self, speaker: ControllerChannel<'_>) -> bool {
         let requests = &mut *self.requests.lock();
         let (mut index, mut has_answer) = (0, false);
         while let Some(request) = requests.get_mut(index) {
@@ -172,7 +174,7 @@ impl Forwarding {
         has_answer
     }
 
-    pub(super) fn retry_at(&self) -> Option<Monotonic> {
+    pub(crate) fn retry_at(&self) -> Option<Monotonic> {
         let requests = self.requests.lock();
         let is_full = requests.iter().filter(|request| request.asked.is_some()).count() >= UNDER_WAY_MAX;
         let next = |request: &Request| {
@@ -209,7 +211,7 @@ impl Forwarding {
         let timed_out = refuse(ErrorCode::REQUEST_TIMED_OUT);
         let refused = refuse(ErrorCode::UNKNOWN_SERVER_ERROR);
         let Some(ticket) = self.add(envelope, now) else {
-            tracing::warn!("rejected a request because the controller forwarding queue is full");
+            tracing::warn!(target: LOG_TARGET, "rejected a request because the controller forwarding queue is full");
             return Reply::Now(timed_out);
         };
         Reply::later(ticket).map(move |answer| match answer {
@@ -296,7 +298,7 @@ pub(crate) fn answer<R: Body>(response: Option<R>, to: Addressed) -> EnvelopeRes
             EnvelopeResponse { response_data: Some(response.into()), error_code: ErrorCode::NONE }
         }
         Err(error) => {
-            tracing::error!(api = to.api.name, error, "cannot encode a response");
+            tracing::error!(target: LOG_TARGET, api = to.api.name, error, "cannot encode a response");
             failed(ErrorCode::UNKNOWN_SERVER_ERROR)
         }
     }

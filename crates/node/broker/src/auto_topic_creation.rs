@@ -5,7 +5,6 @@
 
 use std::{collections::VecDeque, fmt, net::IpAddr, sync::Arc, task::Waker};
 
-use coordinator::group::InternalTopic;
 use metadata::{
     Image,
     config::BrokerLayers,
@@ -16,6 +15,7 @@ use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
     api::{self, FRAME_SIZE_LEN},
+    internal_topic::InternalTopic,
     messages::{
         create_topics::{CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest},
         envelope::{EnvelopeRequest, EnvelopeResponse},
@@ -25,7 +25,7 @@ use protocol::{
 };
 
 use self::{failures::Failures, reserved::ReservedNames};
-use super::{ControllerChannel, forwarding::enclose};
+use super::{controller_channel::ControllerChannel, forwarding::enclose};
 use crate::{
     answer::{Promise, Ticket, promise},
     failures::{FailureTracker, has_brokers_for},
@@ -36,6 +36,8 @@ use crate::{
 
 pub mod failures;
 mod reserved;
+
+const LOG_TARGET: &str = "milena_broker::broker::new_topics";
 
 /// The most topics that may wait to be created, and the most that clients may wait for. Beyond it, clients have to ask
 /// again.
@@ -124,9 +126,9 @@ impl fmt::Debug for NewTopics {
 }
 
 impl NewTopics {
-    pub(super) fn new(waker: Waker) -> Self {
+    pub(crate) fn new(waker: Waker) -> Self {
         let log_limit = LogLimit::per_minute(|topic, count| {
-            tracing::info!(topic, count, "suppressed log messages that exceeded the per-minute limit");
+            tracing::info!(target: LOG_TARGET, topic, count, "suppressed log messages that exceeded the per-minute limit");
         });
         Self { state: Mutex::default(), waker, log_limit, reserved: ReservedNames::default() }
     }
@@ -205,11 +207,11 @@ impl NewTopics {
         }
     }
 
-    pub(super) fn retry_at(&self) -> Option<Monotonic> {
+    pub(crate) fn retry_at(&self) -> Option<Monotonic> {
         self.state.lock().asked.as_ref().map(PendingResponse::deadline)
     }
 
-    pub(super) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
+    pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
         self.log_limit.tick(speaker.now());
         let is_enclosed = state.is_enclosed;
@@ -253,7 +255,7 @@ impl NewTopics {
         state.names = topics.iter().map(|topic| topic.name.to_string()).collect();
         let internal = topics.iter().filter(|topic| client.is_none() && has_state_of_brokers(&topic.name.to_text()));
         state.internal = internal.map(|topic| (topic.name.to_string(), topic.replication_factor)).collect();
-        tracing::debug!(topics = state.names.join(", "), "auto-creating topics that clients requested");
+        tracing::debug!(target: LOG_TARGET, topics = state.names.join(", "), "auto-creating topics that clients requested");
         let request = CreateTopicsRequest { topics, timeout_ms: 30_000, validate_only: false };
         state.is_enclosed = client.is_some();
         state.asked = match client {
@@ -304,13 +306,13 @@ fn tell_failures<'a>(
     let topics = match response {
         Ok(response) => response.topics,
         Err(error) => {
-            tracing::warn!(%error, "automatic topic creation may have failed");
+            tracing::warn!(target: LOG_TARGET, %error, "automatic topic creation may have failed");
             return Vec::new();
         }
     };
     for failed in topics.iter().filter(|topic| !is_there(topic) && limit.allows(&topic.name.to_text(), now)) {
         let reason = failed.error_message.as_ref().map(ToString::to_string).unwrap_or_default();
-        tracing::warn!(topic = %failed.name, reason, "cannot create a topic");
+        tracing::warn!(target: LOG_TARGET, topic = %failed.name, reason, "cannot create a topic");
     }
     topics
 }
@@ -328,7 +330,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        broker::forwarding,
+        forwarding,
         outbox::{Destination, Outbox, Versions},
     };
 
