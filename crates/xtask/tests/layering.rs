@@ -26,7 +26,7 @@ const CRATES: &[(&str, &str)] = &[
     ("io/objects", "storage"),
     ("io/tls", "protocol security"),
     ("io/http", ""),
-    ("io/identity", "security tls http"),
+    ("io/identity", "protocol security tls http"),
     ("io/providers", "protocol security metadata"),
     ("io/server", "protocol security tls http identity storage metadata providers coordinator objects node/"),
     ("clients/client", "budget protocol security tls identity"),

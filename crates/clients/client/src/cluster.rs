@@ -16,6 +16,7 @@ use std::{
 use protocol::{
     Encode, ErrorCode,
     api::Request,
+    backoff::ExponentialBackoff,
     messages::{
         find_coordinator::FindCoordinatorRequest,
         metadata::{MetadataRequest, MetadataRequestTopic},
@@ -41,8 +42,7 @@ pub use identity::AdvertisedBrokers;
 pub use metadata::owned;
 pub use metadata::{Broker, Clash, Metadata, Partition, Topic};
 
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: ExponentialBackoff = ExponentialBackoff::new(20, 1000);
 /// How long to wait for a bootstrap server before the next one is tried as well.
 const HEAD_START: Duration = Duration::from_millis(500);
 /// A silent node costs the time of a request and of a connection. A third part is left for the node that replaces it.
@@ -131,23 +131,23 @@ impl ClusterOptions {
 #[derive(Debug)]
 pub struct Retry {
     deadline: Instant,
-    delay: Duration,
+    backoff: ExponentialBackoff,
 }
 
 impl Retry {
     /// Retries for this long.
     #[must_use]
     pub fn within(time: Duration) -> Self {
-        Self { deadline: Instant::now() + time, delay: RETRY_DELAY_MIN }
+        Self { deadline: Instant::now() + time, backoff: RETRY_BACKOFF }
     }
 
     /// Waits before the next attempt. Returns `false` if there is no time left.
     pub async fn again(&mut self) -> bool {
-        if Instant::now() + self.delay > self.deadline {
+        let delay = Duration::from_millis(self.backoff.delay_ms(self.backoff.failures()));
+        if Instant::now() + delay > self.deadline {
             return false;
         }
-        sleep(self.delay).await;
-        self.delay = (self.delay * 2).min(RETRY_DELAY_MAX);
+        sleep(self.backoff.next_delay()).await;
         true
     }
 }

@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use protocol::backoff::ExponentialBackoff;
 use security::{
     jwt::Signed,
     oauth::{self, Place},
@@ -111,7 +112,8 @@ async fn fetch(config: &oauth::KeySet) -> Result<Keys, Failure> {
 
 async fn keep_current(config: oauth::KeySet, latest: watch::Sender<Latest>, wanted: Arc<Notify>) {
     let (from, pause) = (config.endpoint.to_string(), Duration::from_millis(config.pause_ms));
-    let (mut backoff_ms, mut warned) = (config.backoff_ms.0, None::<Instant>);
+    let (mut backoff, mut warned) =
+        (ExponentialBackoff::new(config.backoff_ms.0, config.backoff_ms.1), None::<Instant>);
     loop {
         let began = Instant::now();
         let wait_ms = match fetch(&config).await {
@@ -120,7 +122,7 @@ async fn keep_current(config: oauth::KeySet, latest: watch::Sender<Latest>, want
                     tracing::info!(from, keys = keys.len(), "fetched identity provider keys");
                 }
                 latest.send_replace(Latest { keys: Some((keys.into(), began)), attempt: Some((began, None)) });
-                backoff_ms = config.backoff_ms.0;
+                backoff.reset();
                 config.refresh_ms
             }
             Err(failure) => {
@@ -130,8 +132,7 @@ async fn keep_current(config: oauth::KeySet, latest: watch::Sender<Latest>, want
                     tracing::warn!(from, reason = %failure, has_old_keys, "cannot fetch identity provider keys");
                 }
                 latest.send_modify(|latest| latest.attempt = Some((began, Some(failure.to_string()))));
-                let longer = backoff_ms.saturating_mul(2).min(config.backoff_ms.1);
-                std::mem::replace(&mut backoff_ms, longer)
+                backoff.next_ms()
             }
         };
         _ = timeout(Duration::from_millis(wait_ms), wanted.notified()).await;

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use protocol::backoff::ExponentialBackoff;
 use security::{
     Secret,
     jwt::{self, Claims, Jwt},
@@ -118,7 +119,8 @@ async fn fetch(request: &TokenRequest) -> Result<(Secret, u64), Failure> {
 }
 
 async fn keep_current(request: Box<TokenRequest>, latest: watch::Sender<Latest>, wanted: Arc<Notify>) {
-    let (mut backoff_ms, mut warned) = (request.backoff_ms.0, None::<Instant>);
+    let (mut backoff, mut warned) =
+        (ExponentialBackoff::new(request.backoff_ms.0, request.backoff_ms.1), None::<Instant>);
     loop {
         match fetch(&request).await {
             Ok((token, life_ms)) => {
@@ -126,7 +128,7 @@ async fn keep_current(request: Box<TokenRequest>, latest: watch::Sender<Latest>,
                     tracing::info!(from = %request.endpoint, "token renewal recovered");
                 }
                 latest.send_replace(Latest { token: Some((token, now_ms() + life_ms as i64)), failure: None });
-                backoff_ms = request.backoff_ms.0;
+                backoff.reset();
                 let after =
                     Duration::from_millis(request.refresh.after_ms(life_ms, f64::from(random::<1>()[0]) / 255.0));
                 sleep(PAUSE).await;
@@ -139,8 +141,7 @@ async fn keep_current(request: Box<TokenRequest>, latest: watch::Sender<Latest>,
                     tracing::warn!(reason = %failure, "cannot renew the token; authentication fails once it expires");
                 }
                 latest.send_modify(|latest| latest.failure = Some(failure));
-                sleep(Duration::from_millis(backoff_ms)).await;
-                backoff_ms = backoff_ms.saturating_mul(2).min(request.backoff_ms.1);
+                sleep(backoff.next_delay()).await;
             }
         }
     }

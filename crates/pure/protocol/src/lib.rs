@@ -1,6 +1,7 @@
 //! Kafka's protocol: messages, stored records, record batches and error codes.
 //!
 //! - [`records`]: record batches and their compression.
+//! - [`backoff`]: delays between retries.
 //! - [`hash`]: the hash that assigns keys to partitions.
 //! - [`internal_topic`]: topics that brokers create on demand.
 //! - [`otlp`]: the metrics that clients push.
@@ -12,6 +13,7 @@
 //! Pure: no IO, no clock, no randomness. Memory is only allocated for bytes that have actually arrived, whatever size a
 //! peer announces.
 
+pub mod backoff;
 pub mod bugs;
 pub mod hash;
 pub mod internal_topic;

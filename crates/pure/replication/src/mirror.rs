@@ -15,6 +15,7 @@
 use std::{borrow::Cow, time::Duration};
 
 use protocol::{
+    backoff::ExponentialBackoff,
     bugs,
     status::{MirrorFault, MirrorFaultKind},
     types::{Monotonic, Offset},
@@ -260,7 +261,7 @@ impl Copier {
         use MirrorFaultKind::{Diverged, Unreachable};
         let backoff_ms = match is_in_records(&fault) {
             true => RECHECK_MS,
-            false => (MIN_BACKOFF_MS << self.failures.min(16)).min(MAX_BACKOFF_MS),
+            false => ExponentialBackoff::new(MIN_BACKOFF_MS, MAX_BACKOFF_MS).delay_ms(self.failures),
         };
         self.failures = self.failures.saturating_add(1);
         self.is_aligned &= !matches!(fault.kind, Diverged { .. });

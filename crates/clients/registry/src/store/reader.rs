@@ -4,7 +4,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use protocol::types::{LeaderEpoch, Offset, Uuid};
+use protocol::{
+    backoff::ExponentialBackoff,
+    types::{LeaderEpoch, Offset, Uuid},
+};
 use tokio::{
     sync::{Mutex, mpsc},
     time::{Instant, sleep, timeout},
@@ -16,8 +19,7 @@ use crate::{ApiError, Code, TOPIC, state::State};
 /// How long it waits before it reads by itself: with the topic, and without.
 const PERIODS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(10)];
 
-/// The first and the longest pause after a failure.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(10, 500);
 
 /// Someone who waits for a read to the end that begins after now.
 pub(crate) struct Waiter {
@@ -159,7 +161,7 @@ pub(crate) async fn follow<T: Topic>(
     is_eager: bool,
 ) {
     let shared = Arc::clone(&reader.lock().await.shared);
-    let (mut waiting, mut pause) = (Vec::new(), PAUSES.0);
+    let (mut waiting, mut backoff) = (Vec::new(), BACKOFF);
     let mut period = if is_eager { Duration::ZERO } else { Duration::MAX };
     loop {
         if waiting.is_empty() {
@@ -183,10 +185,9 @@ pub(crate) async fn follow<T: Topic>(
         let now = Instant::now();
         waiting.extract_if(.., |one| is_final || one.deadline <= now).for_each(|one| (one.done)(result.clone()));
         if is_final {
-            pause = PAUSES.0;
+            backoff.reset();
         } else {
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSES.1);
+            sleep(backoff.next_delay()).await;
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use protocol::types::Offset;
+use protocol::{backoff::ExponentialBackoff, types::Offset};
 use serde_json::Value;
 use tokio::{
     sync::{Mutex, mpsc, oneshot},
@@ -23,8 +23,8 @@ use crate::{
 /// After so long, a node looks again at the topic's configs, and for other registries.
 const CLAIM_LIFETIME: Duration = Duration::from_secs(10);
 
-/// The bounds of the random pause before another claim. It doubles.
-const PAUSES_MS: (u64, u64) = (10, 1000);
+/// The upper bound of the random delay before another claim.
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(10, 1000);
 
 /// What a batch adds to its only record, with some to spare.
 const BATCH_OVERHEAD: usize = 128;
@@ -72,19 +72,19 @@ impl<'a, T: Topic> Writer<'a, T> {
 
     /// Carries out jobs until their channel closes.
     pub(crate) async fn run(mut self, mut jobs: mpsc::UnboundedReceiver<Job>) {
-        let mut pause_ms = PAUSES_MS.0;
+        let mut backoff = BACKOFF;
         loop {
             self.waiting.retain(|job| !job.reply.is_closed());
             if self.waiting.is_empty() && self.in_doubt.is_none() {
                 let Some(job) = jobs.recv().await else { return };
                 self.waiting.push_back(job);
-                pause_ms = PAUSES_MS.0;
+                backoff.reset();
             }
             let failure = self.attempt(&mut jobs).await.err();
             self.claim = self.claim.filter(|_| failure.is_none());
             self.shared.status().unwritten = None;
             match failure {
-                None => pause_ms = PAUSES_MS.0,
+                None => backoff.reset(),
                 Some(Failure::Final(error)) => {
                     self.waiting.drain(..).for_each(|job| _ = job.reply.send(Err(error.clone())));
                     self.give_up(&ApiError { code: Code::STORE, ..error });
@@ -93,8 +93,8 @@ impl<'a, T: Topic> Writer<'a, T> {
                     if let Failure::Again(why) = failure {
                         self.shared.status().unwritten = Some(why);
                     }
-                    sleep(Duration::from_millis(self.random.u64(pause_ms / 2..=pause_ms))).await;
-                    pause_ms = (pause_ms * 2).min(PAUSES_MS.1);
+                    let delay_ms = backoff.next_ms();
+                    sleep(Duration::from_millis(self.random.u64(delay_ms / 2..=delay_ms))).await;
                 }
             }
         }

@@ -31,6 +31,7 @@ use broker::{
 use metadata::config::BrokerLayers;
 use protocol::{
     api::{self, Api, ApiKey, NextFrame},
+    backoff::ExponentialBackoff,
     messages::api_versions::ApiVersionsRequest,
     status::{ConnectCause, ConnectStage},
     types::Monotonic,
@@ -71,7 +72,7 @@ const HANDSHAKES: Duration = Duration::from_secs(10);
 
 /// The first and the longest wait after a failed connection. Kafka waits longer, but a node that has come back should
 /// be found at once, and a refused connection costs little.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(10, 200);
 
 /// How often the log says that a connection has ended. A controller that starts may close each at its first request.
 const TOLD_EVERY_MS: u64 = 10_000;
@@ -253,12 +254,12 @@ impl Link {
     }
 
     async fn carry(&self) {
-        let (mut backoff, mut quiet_until, mut failed) = (BACKOFF.0, Monotonic::default(), 0);
+        let (mut backoff, mut quiet_until, mut failed) = (BACKOFF, Monotonic::default(), 0);
         loop {
             let outgoing = self.next().await;
             match self.connect(failed).await {
                 Ok(connected) => {
-                    (backoff, failed) = (BACKOFF.0, 0);
+                    (backoff, failed) = (BACKOFF, 0);
                     self.serve(connected, outgoing, &mut quiet_until).await;
                 }
                 Err(Unconnected(unanswered, error)) => {
@@ -267,8 +268,7 @@ impl Link {
                     if unanswered == NoResponse::NotLoggedIn {
                         self.refuse_waiting();
                     }
-                    sleep(backoff).await;
-                    backoff = (backoff * 2).min(BACKOFF.1);
+                    sleep(backoff.next_delay()).await;
                     failed += u32::from(error.kind() == io::ErrorKind::TimedOut);
                 }
             }
@@ -295,8 +295,8 @@ impl Link {
         const MOST: &str = "socket.connection.setup.timeout.max.ms";
         let first = ms("socket.connection.setup.timeout.ms");
         // Long attempts find a node late that has come back, so they only grow if the operator asks for it.
-        let doublings = if self.node.config.file.contains_key(MOST) { timed_out.min(16) } else { 0 };
-        let limit = first.saturating_mul(1 << doublings).min(ms(MOST));
+        let doublings = if self.node.config.file.contains_key(MOST) { timed_out } else { 0 };
+        let limit = ExponentialBackoff::new(first, ms(MOST)).delay_ms(doublings);
         let connected = self.open(Duration::from_millis(limit)).await;
         match &connected {
             Ok(_) => self.failures.connected(self.destination),

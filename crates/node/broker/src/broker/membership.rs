@@ -21,6 +21,7 @@ use metadata::{
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
+    backoff::ExponentialBackoff,
     messages::{
         broker_heartbeat::BrokerHeartbeatRequest,
         broker_registration::{self, BrokerRegistrationRequest},
@@ -41,6 +42,8 @@ const CATCHES_UP_MS: u64 = 3000;
 /// After a crash, the controller refuses the new process until it is sure that the old one is dead. The log mentions
 /// that only after this many refusals in a row.
 const QUIET_REFUSALS: u32 = 2;
+
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(RETRY_MS, 64 * RETRY_MS);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -376,8 +379,8 @@ impl Membership {
             Err(_) => {}
         }
         // Someone waits for a broker that is leaving, so do not back off.
-        let wait_ms = if state.stage == Stage::Leaving { RETRY_MS } else { RETRY_MS << state.failures.min(6) };
-        state.due = now.plus_ms(wait_ms.min(self.interval_ms));
+        let delay_ms = if state.stage == Stage::Leaving { RETRY_MS } else { BACKOFF.delay_ms(state.failures) };
+        state.due = now.plus_ms(delay_ms.min(self.interval_ms));
         state.failures += 1;
     }
 }

@@ -25,6 +25,7 @@ use std::{net::SocketAddr, task::Poll};
 use metadata::{Image, image::BrokerRegistration};
 use parking_lot::Mutex;
 use protocol::{
+    backoff::ExponentialBackoff,
     messages::{api_versions::ApiVersionsRequest, broker_registration::BrokerRegistrationRequest},
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, Offset},
@@ -48,8 +49,8 @@ const REFUSALS: u8 = 2;
 /// How long to ask a broker that neither answers nor refuses. After that, its session decides.
 const SUSPICION_MS: u64 = 1000;
 
-/// The first and the longest pause between questions to a broker that has never answered. Each pause is twice the last.
-const UNKNOWN_MS: (u64, u64) = (50, 60_000);
+/// The delay between probes of a broker that has never responded.
+const UNKNOWN_BACKOFF: ExponentialBackoff = ExponentialBackoff::new(50, 60_000);
 
 /// What the controller thinks of a broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -77,8 +78,7 @@ struct Known {
     opinion: Opinion,
     asked: Option<PendingResponse>,
     ask_at: Monotonic,
-    /// The next pause, if the broker has never answered.
-    wait_ms: u64,
+    backoff: ExponentialBackoff,
     /// Whether another process wants to register in its place.
     is_claimed: bool,
 }
@@ -92,7 +92,7 @@ impl Known {
             opinion: Opinion::Lives,
             asked: None,
             ask_at: now,
-            wait_ms: UNKNOWN_MS.0,
+            backoff: UNKNOWN_BACKOFF,
             is_claimed: false,
         }
     }
@@ -127,8 +127,8 @@ impl Known {
 
     /// Takes the result of the last question.
     fn hear(&mut self, answer: Result<(), NoResponse>, now: Monotonic) {
-        self.ask_at = now.plus_ms(if self.has_answered || self.is_claimed { AGAIN_MS } else { self.wait_ms });
-        self.wait_ms = (self.wait_ms * 2).min(UNKNOWN_MS.1);
+        let delay_ms = self.backoff.next_ms();
+        self.ask_at = now.plus_ms(if self.has_answered || self.is_claimed { AGAIN_MS } else { delay_ms });
         let answers = !matches!(
             answer,
             Err(NoResponse::Refused

@@ -14,6 +14,7 @@ use coordinator::{
 use metadata::topic_name::SHARE_GROUP_STATE;
 use protocol::{
     ErrorCode,
+    backoff::ExponentialBackoff,
     messages::{
         delete_share_group_state as delete, initialize_share_group_state as initialize, read_share_group_state as read,
         read_share_group_state_summary as summary, write_share_group_state as write,
@@ -35,8 +36,7 @@ const RETRY_TIMEOUT_MS: u64 = 30_000;
 /// How long one attempt may take.
 const ANSWER_MS: u64 = 10_000;
 
-/// How long to wait before the second attempt, and the most before later ones.
-const BACKOFF_MS: (u64, u64) = (20, 1_000);
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(20, 1_000);
 
 /// Where the response goes.
 pub(super) enum To {
@@ -60,7 +60,7 @@ pub(super) struct StateRequest {
     body: Body,
     to: To,
     state: RequestState,
-    backoff_ms: u64,
+    backoff: ExponentialBackoff,
     give_up_at: Monotonic,
 }
 
@@ -68,8 +68,7 @@ impl Shares {
     /// Queues a request to a share coordinator for the worker.
     pub(super) fn send(&self, key: SharePartitionKey, body: Body, to: To, now: Now) {
         let give_up_at = now.mono.plus_ms(RETRY_TIMEOUT_MS);
-        let errand =
-            StateRequest { key, body, to, state: RequestState::Due(now.mono), backoff_ms: BACKOFF_MS.0, give_up_at };
+        let errand = StateRequest { key, body, to, state: RequestState::Due(now.mono), backoff: BACKOFF, give_up_at };
         self.errands.lock().push(errand);
         self.notify.notify_one();
     }
@@ -185,10 +184,7 @@ impl StateRequest {
                     let error = ErrorCode::COORDINATOR_NOT_AVAILABLE;
                     return Poll::Ready(Response::error(error, Some(error.message())));
                 }
-                _ => {
-                    self.state = RequestState::Due(now.mono.plus_ms(self.backoff_ms));
-                    self.backoff_ms = (self.backoff_ms * 2).min(BACKOFF_MS.1);
-                }
+                _ => self.state = RequestState::Due(now.mono.plus_ms(self.backoff.next_ms())),
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The settings for fetching from leaders.
 
-use protocol::types::Monotonic;
+use protocol::{backoff::ExponentialBackoff, types::Monotonic};
 use replication::follower::fetch_size::{FetchSize, Limit};
 
 use crate::replicas::Replicas;
@@ -63,8 +63,7 @@ impl Settings {
     /// When to try again after the leader and this node have disagreed about who leads, `times` times in a row.
     #[must_use]
     pub fn after_disagreement(&self, times: u32, now: Monotonic) -> Monotonic {
-        let pause_ms = FIRST_PAUSE_MS << times.saturating_sub(1).min(16);
-        now.plus_ms(pause_ms.min(self.backoff_ms.max(1)))
+        now.plus_ms(ExponentialBackoff::new(FIRST_PAUSE_MS, self.backoff_ms.max(1)).delay_ms(times.saturating_sub(1)))
     }
 
     /// When to stop waiting for a response.
