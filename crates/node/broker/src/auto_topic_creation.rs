@@ -30,8 +30,9 @@ use crate::{
     answer::{Promise, Ticket, promise},
     failures::{FailureTracker, has_brokers_for},
     logging::{Asker, Change},
-    outbox::{NoResponse, PendingResponse, RawResponse},
+    outbox::{NoResponse, RawResponse},
     request::{LogLimit, Principal},
+    request_slot::RequestSlot,
 };
 
 pub mod failures;
@@ -74,9 +75,8 @@ struct State {
     wanted: VecDeque<Wanted>,
     /// The names in `wanted` and in the last request.
     known: SortedSet<String>,
-    asked: Option<PendingResponse>,
-    /// Whether the last request was in an Envelope, in the name of a client.
-    is_enclosed: bool,
+    /// With whether the request is in an Envelope, on behalf of a client.
+    slot: RequestSlot<bool>,
     /// The topics in the last request.
     names: Vec<String>,
     /// The internal topics among them that this broker needs itself, with their replication factors.
@@ -208,15 +208,15 @@ impl NewTopics {
     }
 
     pub(crate) fn retry_at(&self) -> Option<Monotonic> {
-        self.state.lock().asked.as_ref().map(PendingResponse::deadline)
+        self.state.lock().slot.next_deadline(false)
     }
 
     pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
         self.log_limit.tick(speaker.now());
-        let is_enclosed = state.is_enclosed;
-        let answer = speaker.answer(&mut state.asked);
-        let answer = answer.map(|answer| if is_enclosed { answer.and_then(|answer| unwrap(&answer)) } else { answer });
+        let answer = speaker.answer(&mut state.slot);
+        let answer = answer
+            .map(|(answer, is_enclosed)| if is_enclosed { answer.and_then(|answer| unwrap(&answer)) } else { answer });
         let has_answer = answer.is_some();
         let mut refused = SortedSet::new();
         if let Some(answer) = answer {
@@ -241,7 +241,7 @@ impl NewTopics {
             state.forget_asked();
         }
         state.answer_waiting(image, &refused, speaker.now());
-        if state.asked.is_some() || state.wanted.is_empty() || speaker.controller.is_none() {
+        if state.slot.is_in_flight() || state.wanted.is_empty() || speaker.controller.is_none() {
             return has_answer;
         }
         let (mut topics, mut partitions) = (Vec::new(), 0);
@@ -257,14 +257,14 @@ impl NewTopics {
         state.internal = internal.map(|topic| (topic.name.to_string(), topic.replication_factor)).collect();
         tracing::debug!(target: LOG_TARGET, topics = state.names.join(", "), "auto-creating topics that clients requested");
         let request = CreateTopicsRequest { topics, timeout_ms: 30_000, validate_only: false };
-        state.is_enclosed = client.is_some();
-        state.asked = match client {
-            Some(client) => speaker.ask(wrap(&request, &client)),
+        let pending = match &client {
+            Some(client) => speaker.ask(wrap(&request, client)),
             None => speaker.ask(request),
         };
-        if state.asked.is_none() {
+        match pending {
+            Some(pending) => state.slot.send(pending, client.is_some()),
             // Clients will ask again.
-            state.forget_asked();
+            None => state.forget_asked(),
         }
         has_answer
     }

@@ -2,7 +2,7 @@
 //!
 //! Source: Kafka `NodeToControllerChannelManager`.
 
-use std::task::{Poll, Waker};
+use std::task::Waker;
 
 use protocol::{
     Encode,
@@ -10,13 +10,13 @@ use protocol::{
     types::{BrokerId, Monotonic, Offset},
 };
 
-use crate::outbox::{Destination, NoResponse, Outbox, PendingResponse, RawResponse};
+use crate::{
+    outbox::{Destination, NoResponse, Outbox, PendingResponse, RawResponse},
+    request_slot::RequestSlot,
+};
 
 /// How long a broker waits for the controller's response to requests for which Kafka has no timeout config.
 const ANSWER_MS: u64 = 30_000;
-
-/// How long a part waits before it repeats a failed request.
-pub(crate) const RETRY_MS: u64 = 100;
 
 /// What a part needs to send requests to the controller.
 #[derive(Clone, Copy)]
@@ -70,21 +70,13 @@ impl ControllerChannel<'_> {
 
     /// Takes the response, if it has arrived. Once another node is the controller, the old request counts as
     /// disconnected: a dead machine does not close its connections.
-    pub(crate) fn answer(&self, asked: &mut Option<PendingResponse>) -> Option<Result<RawResponse, NoResponse>> {
-        let request = asked.as_mut()?;
-        let answer = match request.poll(self.now, self.waker) {
-            Poll::Ready(answer) => answer,
-            Poll::Pending
-                if self.controller.is_some_and(|id| {
-                    !request.destination().is_controller(id) && request.destination() != Destination::Voters(id)
-                }) =>
-            {
-                Err(NoResponse::Disconnected)
-            }
-            Poll::Pending => return None,
-        };
-        *asked = None;
-        Some(answer)
+    pub(crate) fn answer<T>(&self, slot: &mut RequestSlot<T>) -> Option<(Result<RawResponse, NoResponse>, T)> {
+        slot.poll(self.now, self.waker).or_else(|| {
+            let controller = self.controller?;
+            let context =
+                slot.cancel_if(|to| !to.is_controller(controller) && to != Destination::Voters(controller))?;
+            Some((Err(NoResponse::Disconnected), context))
+        })
     }
 }
 
@@ -128,10 +120,11 @@ mod tests {
             now: Monotonic(0),
             waker: Waker::noop(),
         };
-        let mut asked = speaker(Some(BrokerId(2))).ask(AllocateProducerIdsRequest::default());
-        assert!(speaker(Some(BrokerId(2))).answer(&mut asked).is_none());
-        assert!(speaker(None).answer(&mut asked).is_none(), "it may be elected again");
-        let answer = speaker(Some(BrokerId(3))).answer(&mut asked);
-        assert!(matches!(answer, Some(Err(NoResponse::Disconnected))) && asked.is_none());
+        let mut slot = RequestSlot::default();
+        slot.send(speaker(Some(BrokerId(2))).ask(AllocateProducerIdsRequest::default()).unwrap(), ());
+        assert!(speaker(Some(BrokerId(2))).answer(&mut slot).is_none());
+        assert!(speaker(None).answer(&mut slot).is_none(), "it may be elected again");
+        let answer = speaker(Some(BrokerId(3))).answer(&mut slot);
+        assert!(matches!(answer, Some((Err(NoResponse::Disconnected), ()))) && !slot.is_in_flight());
     }
 }

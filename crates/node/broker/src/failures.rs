@@ -192,15 +192,6 @@ impl FailureTracker {
         self.0.lock().remove(operation);
     }
 
-    /// Records the error code of a response, which may be `NONE`.
-    pub(crate) fn record_response(&self, operation: Operation, error: ErrorCode, now: Monotonic) {
-        match error {
-            ErrorCode::NONE => self.clear(&operation),
-            ErrorCode::NOT_CONTROLLER => {}
-            error => self.record_failure(operation, error.into(), now),
-        }
-    }
-
     /// Records an attempt to create an internal topic. `excessive_factor` is the requested replication factor, if the
     /// cluster has fewer brokers than that.
     pub(crate) fn record_creation(
@@ -272,7 +263,7 @@ mod tests {
     fn a_success_ends_the_streak() {
         let tracker = FailureTracker::default();
         fail(&tracker, &Operation::AlterPartition, &[0, 5, 10]);
-        tracker.record_response(Operation::AlterPartition, ErrorCode::NONE, at(11));
+        tracker.clear(&Operation::AlterPartition);
         fail(&tracker, &Operation::AlterPartition, &[12]);
         assert_eq!(report(&tracker, 25), []);
     }

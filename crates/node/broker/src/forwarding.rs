@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use protocol::{
     EncodeError, ErrorCode,
     api::FRAME_SIZE_LEN,
+    backoff::ExponentialBackoff,
     codec::{self, Reader},
     messages::envelope::{EnvelopeRequest, EnvelopeResponse},
     stored::{self, principal::DefaultPrincipalData},
@@ -29,8 +30,9 @@ use protocol::{
 use super::controller_channel::ControllerChannel;
 use crate::{
     answer::{Addressed, Body, Promise, Reply, Response, Ticket, promise},
-    outbox::{NoResponse, PendingResponse, RawResponse},
+    outbox::{NoResponse, RawResponse},
     request::{Context, Principal},
+    request_slot::RequestSlot,
 };
 
 const LOG_TARGET: &str = "milena_broker::broker::forwarding";
@@ -63,9 +65,7 @@ type Answer = Result<Vec<u8>, Failure>;
 struct Request {
     envelope: EnvelopeRequest<'static>,
     deadline: Monotonic,
-    asked: Option<PendingResponse>,
-    /// The earliest time to send it again.
-    again_at: Option<Monotonic>,
+    slot: RequestSlot,
     promise: Promise<Answer>,
 }
 
@@ -75,10 +75,10 @@ impl Request {
         if self.deadline <= speaker.now {
             return Some(Outcome::RawResponse(Err(Failure::TimedOut)));
         }
-        let answer = speaker.answer(&mut self.asked)?;
+        let (answer, ()) = speaker.answer(&mut self.slot)?;
         let outcome = read(answer);
         if outcome.is_none() {
-            self.again_at = Some(speaker.now.plus_ms(RETRY_MS));
+            self.slot.back_off(speaker.now);
         }
         outcome
     }
@@ -142,7 +142,12 @@ impl Forwarding {
             return None;
         }
         let (promise, ticket) = promise();
-        requests.push(Request { envelope, deadline: now.plus_ms(WAIT_MS), asked: None, again_at: None, promise });
+        requests.push(Request {
+            envelope,
+            deadline: now.plus_ms(WAIT_MS),
+            slot: RequestSlot::new(ExponentialBackoff::fixed(RETRY_MS)),
+            promise,
+        });
         self.waker.wake_by_ref();
         Some(ticket)
     }
@@ -163,26 +168,24 @@ impl Forwarding {
                 Outcome::Misled => drop(promise),
             }
         }
-        let free = UNDER_WAY_MAX.saturating_sub(requests.iter().filter(|request| request.asked.is_some()).count());
-        let is_due = |request: &&mut Request| {
-            request.asked.is_none() && request.again_at.is_none_or(|again_at| again_at <= speaker.now)
-        };
-        for request in requests.iter_mut().filter(is_due).take(free) {
-            request.asked = speaker.ask(request.envelope.clone());
-            request.again_at = request.asked.is_none().then(|| speaker.now.plus_ms(RETRY_MS));
+        let free = UNDER_WAY_MAX.saturating_sub(requests.iter().filter(|request| request.slot.is_in_flight()).count());
+        for request in requests.iter_mut().filter(|request| request.slot.is_ready(speaker.now)).take(free) {
+            match speaker.ask(request.envelope.clone()) {
+                Some(pending) => request.slot.send(pending, ()),
+                None => request.slot.back_off(speaker.now),
+            }
         }
         has_answer
     }
 
     pub(crate) fn retry_at(&self) -> Option<Monotonic> {
         let requests = self.requests.lock();
-        let is_full = requests.iter().filter(|request| request.asked.is_some()).count() >= UNDER_WAY_MAX;
-        let next = |request: &Request| {
-            let again_at = request.again_at.filter(|_| !is_full);
-            let answer_by = request.asked.as_ref().map(PendingResponse::deadline);
-            [Some(request.deadline), again_at, answer_by].into_iter().flatten().min()
-        };
-        requests.iter().filter_map(next).min()
+        let is_full = requests.iter().filter(|request| request.slot.is_in_flight()).count() >= UNDER_WAY_MAX;
+        requests
+            .iter()
+            .flat_map(|request| [Some(request.deadline), request.slot.next_deadline(!is_full)])
+            .flatten()
+            .min()
     }
 }
 

@@ -74,6 +74,7 @@ pub mod quotas;
 pub mod random;
 pub mod replicas;
 pub mod request;
+pub mod request_slot;
 pub mod shares;
 pub mod sources;
 pub mod stall;

@@ -5,7 +5,6 @@
 
 use parking_lot::Mutex;
 use protocol::{
-    ErrorCode,
     messages::assign_replicas_to_dirs::{
         AssignReplicasToDirsRequest, RequestDirectoryData, RequestPartitionData, RequestTopicData,
     },
@@ -14,9 +13,9 @@ use protocol::{
 };
 
 use crate::{
-    controller_channel::{ControllerChannel, RETRY_MS},
+    controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
-    outbox::PendingResponse,
+    request_slot::{RequestError, RequestSlot},
 };
 
 /// The most replicas in one request.
@@ -29,10 +28,8 @@ type Places = SortedMap<(Uuid, i32), Uuid>;
 struct State {
     /// Replicas that the controller does not know about yet.
     placed: Places,
-    /// The replicas in the last request, until the controller confirms them.
-    told: Places,
-    asked: Option<PendingResponse>,
-    retry_at: Option<Monotonic>,
+    /// With the replicas in the request.
+    slot: RequestSlot<Places>,
 }
 
 /// The log directories that the controller has yet to learn.
@@ -47,53 +44,42 @@ impl Assignments {
 
     pub(super) fn retry_at(&self) -> Option<Monotonic> {
         let state = self.0.lock();
-        state.asked.as_ref().map(PendingResponse::deadline).or(state.retry_at.filter(|_| !state.placed.is_empty()))
+        state.slot.next_deadline(!state.placed.is_empty())
     }
 
     pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
-        let answer = speaker.answer(&mut state.asked);
-        let has_answer = answer.is_some();
-        if let Some(answer) = answer {
-            let told = std::mem::take(&mut state.told);
-            let result = answer.and_then(|answer| Ok(answer.read::<AssignReplicasToDirsRequest>()?.error_code));
-            if let Ok(error) = result {
-                failures.record_response(Operation::AssignReplicasToDirs, error, speaker.now);
+        let response = speaker.answer(&mut state.slot);
+        let has_response = response.is_some();
+        if let Some((response, sent)) = response {
+            // The controller ignores partitions that it does not know: they were deleted, or will be reported again.
+            let code = response.and_then(|response| Ok(response.read::<AssignReplicasToDirsRequest>()?.error_code));
+            let result = code.map_err(Into::into).and_then(RequestError::check);
+            if let Some(error) = state.slot.record(result, (failures, Operation::AssignReplicasToDirs), speaker.now) {
+                tracing::warn!(refused = %error, replicas = sent.len(), "failed to report log directory assignments to the controller");
             }
-            match result {
-                // The controller ignores partitions that it does not know: they were deleted, or will be reported
-                // again.
-                Ok(ErrorCode::NONE) => {}
-                refused => {
-                    tracing::warn!(
-                        ?refused,
-                        replicas = told.len(),
-                        "failed to report log directory assignments to the controller"
-                    );
-                    told.into_iter().for_each(|(partition, dir)| _ = state.placed.entry(partition).or_insert(dir));
-                    state.retry_at = Some(speaker.now.plus_ms(RETRY_MS));
-                }
+            if result.is_err() {
+                sent.into_iter().for_each(|(partition, dir)| _ = state.placed.entry(partition).or_insert(dir));
             }
         }
-        let may_ask = state.asked.is_none() && state.retry_at.is_none_or(|at| at <= speaker.now);
-        if may_ask && !state.placed.is_empty() {
+        if state.slot.is_ready(speaker.now) && !state.placed.is_empty() {
             let later = state.placed.keys().nth(REPLICAS_MAX).copied();
             let later = later.map_or_else(Places::new, |first| state.placed.split_off(&first));
-            let told = std::mem::replace(&mut state.placed, later);
-            let directories = by_directory(&told);
-            state.asked = speaker.ask(AssignReplicasToDirsRequest {
+            let batch = std::mem::replace(&mut state.placed, later);
+            let directories = by_directory(&batch);
+            match speaker.ask(AssignReplicasToDirsRequest {
                 broker_id: speaker.id,
                 broker_epoch: speaker.epoch,
                 directories,
-            });
-            if state.asked.is_some() {
-                (state.told, state.retry_at) = (told, None);
-            } else {
-                state.placed.extend(told);
-                state.retry_at = Some(speaker.now.plus_ms(RETRY_MS));
+            }) {
+                Some(pending) => state.slot.send(pending, batch),
+                None => {
+                    state.placed.extend(batch);
+                    state.slot.back_off(speaker.now);
+                }
             }
         }
-        has_answer
+        has_response
     }
 }
 

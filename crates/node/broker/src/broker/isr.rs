@@ -17,10 +17,11 @@ use protocol::{
 use replication::isr::{Proposal, Verdict};
 
 use crate::{
-    controller_channel::{ControllerChannel, RETRY_MS},
+    controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
-    outbox::{NoResponse, PendingResponse, RawResponse},
+    outbox::{NoResponse, RawResponse},
     replicas::partition::{Follows, Partition},
+    request_slot::{RequestError, RequestSlot},
 };
 
 /// The most partitions in one request.
@@ -34,10 +35,7 @@ struct State {
     proposing: SortedMap<Key, Arc<Partition>>,
     /// The proposals in the last request, until they are answered, each with the size of the ISR at that time.
     sent: SortedMap<Key, (Arc<Partition>, Proposal, usize)>,
-    asked: Option<PendingResponse>,
-    retry_at: Option<Monotonic>,
-    /// Why the last request has failed. The log has each reason once.
-    last_refusal: Option<Result<ErrorCode, NoResponse>>,
+    slot: RequestSlot,
     /// Effects of the controller's answers, for the caller to apply.
     follows: Vec<(Arc<Partition>, Follows)>,
     /// How many times an ISR shrank, and how many times one grew.
@@ -71,20 +69,20 @@ impl IsrChanges {
 
     pub(super) fn retry_at(&self) -> Option<Monotonic> {
         let state = self.0.lock();
-        state.asked.as_ref().map(PendingResponse::deadline).or(state.retry_at.filter(|_| !state.proposing.is_empty()))
+        state.slot.next_deadline(!state.proposing.is_empty())
     }
 
     pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
-        let answer = speaker.answer(&mut state.asked);
+        let answer = speaker.answer(&mut state.slot);
         let has_answer = answer.is_some();
-        if let Some(answer) = answer {
+        if let Some((answer, ())) = answer {
             state.hear(answer, failures, speaker.now);
         }
-        if state.asked.is_none() && state.retry_at.is_none_or(|at| at <= speaker.now) {
+        if state.slot.is_ready(speaker.now) {
             state.ask(speaker);
         }
-        if state.last_refusal.is_some() && state.sent.is_empty() && state.proposing.is_empty() {
+        if state.slot.is_failing() && state.sent.is_empty() && state.proposing.is_empty() {
             // The rejected proposals are obsolete.
             failures.clear(&Operation::AlterPartition);
         }
@@ -107,7 +105,7 @@ impl State {
         }
         if !stalled.is_empty() {
             self.proposing.extend(stalled);
-            self.retry_at = Some(speaker.now.plus_ms(RETRY_MS));
+            self.slot.back_off(speaker.now);
         }
         if self.sent.is_empty() {
             return;
@@ -117,44 +115,30 @@ impl State {
             topics.entry(*topic_id).or_default().push(asked_of(*index, proposal, speaker));
         }
         let topics = topics.into_iter().map(|(topic_id, partitions)| RequestTopicData { topic_id, partitions });
-        self.asked = speaker.ask(AlterPartitionRequest {
-            broker_id: speaker.id,
-            broker_epoch: speaker.epoch,
-            topics: topics.collect(),
-        });
-        self.retry_at = None;
-        if self.asked.is_none() {
-            self.again(speaker.now);
+        let request =
+            AlterPartitionRequest { broker_id: speaker.id, broker_epoch: speaker.epoch, topics: topics.collect() };
+        if let Some(pending) = speaker.ask(request) {
+            self.slot.send(pending, ());
+        } else {
+            self.requeue(speaker.now);
         }
     }
 
-    /// Queues everything that was sent, to send it again after `RETRY_MS`.
-    fn again(&mut self, now: Monotonic) {
+    /// Queues everything that was sent, to retry it after a backoff.
+    fn requeue(&mut self, now: Monotonic) {
         let sent = std::mem::take(&mut self.sent);
         self.proposing.extend(sent.into_iter().map(|(key, (partition, ..))| (key, partition)));
-        self.retry_at = Some(now.plus_ms(RETRY_MS));
+        self.slot.back_off(now);
     }
 
-    fn hear(&mut self, answer: Result<RawResponse, NoResponse>, failures: &FailureTracker, now: Monotonic) {
-        let heard = answer.and_then(|answer| answer.read::<AlterPartitionRequest>());
-        if let Ok(response) = &heard {
-            failures.record_response(Operation::AlterPartition, response.error_code, now);
+    fn hear(&mut self, response: Result<RawResponse, NoResponse>, failures: &FailureTracker, now: Monotonic) {
+        let response = response.and_then(|response| response.read::<AlterPartitionRequest>()).map_err(Into::into);
+        let response = response.and_then(|response| RequestError::check(response.error_code).map(|()| response));
+        let result = response.as_ref().map(drop).map_err(|error| *error);
+        if let Some(error) = self.slot.record(result, (failures, Operation::AlterPartition), now) {
+            tracing::warn!(refused = %error, partitions = self.sent.len(), "the controller did not apply an ISR change");
         }
-        let response = match heard {
-            Ok(response) if response.error_code == ErrorCode::NONE => response,
-            refused => {
-                let refused = refused.map(|response| response.error_code);
-                if self.last_refusal.replace(refused) != Some(refused) {
-                    tracing::warn!(
-                        refused = refused.map_or_else(|error| error.to_string(), |code| format!("{code:?}")),
-                        partitions = self.sent.len(),
-                        "the controller did not apply an ISR change"
-                    );
-                }
-                return self.again(now);
-            }
-        };
-        self.last_refusal = None;
+        let Ok(response) = response else { return self.requeue(now) };
         for topic in response.topics {
             for answered in topic.partitions {
                 let key = (topic.topic_id, answered.partition_index);
@@ -168,12 +152,12 @@ impl State {
                 self.follows.push((Arc::clone(&partition), follows));
                 if again {
                     self.proposing.insert(key, partition);
-                    self.retry_at = Some(now.plus_ms(RETRY_MS));
+                    self.slot.back_off(now);
                 }
             }
         }
         if !self.sent.is_empty() {
-            self.again(now);
+            self.requeue(now);
         }
     }
 }

@@ -30,9 +30,10 @@ use protocol::{
 };
 
 use crate::{
-    controller_channel::{ControllerChannel, RETRY_MS},
-    outbox::{Destination, NoResponse, PendingResponse, RawResponse},
+    controller_channel::ControllerChannel,
+    outbox::{Destination, NoResponse, RawResponse},
     replicas::log_dirs::LogDirs,
+    request_slot::{RETRY_MS, RequestSlot},
 };
 
 /// After its session may have ended, a broker needs at most this long to catch up on the metadata: a lost fetch is
@@ -89,7 +90,7 @@ struct State {
     failed_dirs: Vec<Uuid>,
     /// Log directories that get no new partitions; `None` while the cluster cannot note them.
     cordoned_dirs: Option<Vec<Uuid>>,
-    asked: Option<PendingResponse>,
+    slot: RequestSlot,
     /// When the broker began to leave.
     leaves_since: Monotonic,
     /// When it sent the last request.
@@ -138,7 +139,7 @@ impl Membership {
             is_amended: false,
             failed_dirs: Vec::new(),
             cordoned_dirs: None,
-            asked: None,
+            slot: RequestSlot::default(),
             leaves_since: begun,
             asked_at: begun,
             due: begun,
@@ -256,12 +257,8 @@ impl Membership {
 
     pub(crate) fn due(&self) -> Option<Monotonic> {
         let state = self.state.lock();
-        match (&state.asked, state.stage) {
-            (Some(asked), _) => Some(asked.deadline()),
-            (None, Stage::Gone) => None,
-            _ if state.has_nobody => None,
-            (None, _) => Some(state.due),
-        }
+        let is_due = state.stage != Stage::Gone && !state.has_nobody;
+        state.slot.next_deadline(false).or(is_due.then_some(state.due))
     }
 
     /// Handles the last response, and sends the next request if it is due. Returns whether there was a response.
@@ -275,23 +272,23 @@ impl Membership {
                 .broker(speaker.id)
                 .is_some_and(|known| known.log_dirs.is_empty() && known.incarnation_id == self.incarnation());
         let state = &mut *self.state.lock();
-        let answer = speaker.answer(&mut state.asked);
+        let answer = speaker.answer(&mut state.slot);
         let has_answer = answer.is_some();
-        if let Some(answer) = answer {
+        if let Some((answer, ())) = answer {
             self.hear(state, answer, speaker.now);
         }
         if let Some(since) = stalled_since {
             state.session.ends = state.session.ends.min(since.plus_ms(self.session_ms));
         }
-        if lacks_dirs && !state.is_amended && state.asked.is_none() && state.stage == Stage::Member {
+        if lacks_dirs && !state.is_amended && !state.slot.is_in_flight() && state.stage == Stage::Member {
             (state.stage, state.due, state.is_amended) = (Stage::Joining, speaker.now, true);
         }
         // A broker can be unfenced once it has applied its own registration. Report that now, not with the next regular
         // heartbeat.
         let has_news = state.is_fenced && state.told.0 < state.epoch && state.epoch <= speaker.applied.0;
-        if state.asked.is_none() && (state.due <= speaker.now || has_news) {
+        if !state.slot.is_in_flight() && (state.due <= speaker.now || has_news) {
             state.told = speaker.applied;
-            state.asked = match state.stage {
+            let pending = match state.stage {
                 Stage::Joining => speaker.ask(BrokerRegistrationRequest {
                     previous_broker_epoch: self.previous_epoch.load(Ordering::Acquire),
                     ..self.introduction.clone()
@@ -311,8 +308,9 @@ impl Membership {
                 ),
                 Stage::Gone => return has_answer,
             };
-            state.has_nobody = state.asked.is_none();
-            if !state.has_nobody {
+            state.has_nobody = pending.is_none();
+            if let Some(pending) = pending {
+                state.slot.send(pending, ());
                 (state.asked_at, state.due) = (speaker.now, speaker.now.plus_ms(self.interval_ms));
             }
         }

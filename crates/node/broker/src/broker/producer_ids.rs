@@ -7,7 +7,7 @@ use std::{collections::VecDeque, ops::Range, task::Waker};
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
-    messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
+    messages::allocate_producer_ids::AllocateProducerIdsRequest,
     types::{Monotonic, ProducerId},
 };
 
@@ -15,7 +15,7 @@ use crate::{
     answer::{Promise, Reply, promise},
     controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
-    outbox::PendingResponse,
+    request_slot::{RequestError, RequestSlot},
 };
 
 /// A producer id, or the reason why there is none.
@@ -26,9 +26,8 @@ struct State {
     left: Range<i64>,
     /// Callers that wait for the next block, oldest first.
     waiting: VecDeque<Promise<Given>>,
-    asked: Option<PendingResponse>,
-    /// Whether the last request got no ids.
-    is_failing: bool,
+    /// Its backoff is unused: each producer that retries causes the next request.
+    slot: RequestSlot,
 }
 
 /// The producer ids that this broker hands out.
@@ -62,43 +61,29 @@ impl ProducerIds {
     }
 
     pub(super) fn retry_at(&self) -> Option<Monotonic> {
-        self.state.lock().asked.as_ref().map(PendingResponse::deadline)
+        self.state.lock().slot.next_deadline(false)
     }
 
     pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
-        let answer = speaker.answer(&mut state.asked);
-        let has_answer = answer.is_some();
-        if let Some(answer) = answer {
-            let response = answer.and_then(|answer| answer.read::<AllocateProducerIdsRequest>());
-            if let Ok(response) = &response {
-                failures.record_response(Operation::AllocateProducerIds, response.error_code, speaker.now);
+        let response = speaker.answer(&mut state.slot);
+        let has_response = response.is_some();
+        if let Some((response, ())) = response {
+            let response = response.and_then(|response| response.read::<AllocateProducerIdsRequest>());
+            let result = response.map_err(Into::into).and_then(|response| {
+                RequestError::check(response.error_code)?;
+                let start = response.producer_id_start.0;
+                state.left = start..start + i64::from(response.producer_id_len);
+                Ok(())
+            });
+            if result.is_err() {
+                // Producers retry on this error.
+                state.waiting.drain(..).for_each(|waiting| waiting.keep(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
+            } else if state.slot.is_failing() {
+                tracing::info!("the controller is allocating producer IDs again");
             }
-            match response {
-                Ok(AllocateProducerIdsResponse {
-                    error_code: ErrorCode::NONE,
-                    producer_id_start,
-                    producer_id_len,
-                    ..
-                }) => {
-                    state.left = producer_id_start.0..producer_id_start.0 + i64::from(producer_id_len);
-                    if std::mem::take(&mut state.is_failing) {
-                        tracing::info!("the controller is allocating producer IDs again");
-                    }
-                }
-                response => {
-                    // Each producer that retries causes another request.
-                    if !std::mem::replace(&mut state.is_failing, true) {
-                        let reason = response.map_or_else(|why| why.to_string(), |said| said.error_code.to_string());
-                        tracing::warn!(
-                            reason,
-                            "cannot get producer IDs from the controller, so new producers must wait"
-                        );
-                    }
-                    // Producers retry on this error.
-                    let refused = Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
-                    state.waiting.drain(..).for_each(|waiting| waiting.keep(refused));
-                }
+            if let Some(reason) = state.slot.record(result, (failures, Operation::AllocateProducerIds), speaker.now) {
+                tracing::warn!(%reason, "cannot get producer IDs from the controller, so new producers must wait");
             }
         }
         while !state.waiting.is_empty()
@@ -106,10 +91,13 @@ impl ProducerIds {
         {
             state.waiting.pop_front().into_iter().for_each(|waiting| waiting.keep(Ok(ProducerId(id))));
         }
-        if !state.waiting.is_empty() && state.asked.is_none() {
-            state.asked =
-                speaker.ask(AllocateProducerIdsRequest { broker_id: speaker.id, broker_epoch: speaker.epoch });
+        if !state.waiting.is_empty()
+            && !state.slot.is_in_flight()
+            && let Some(pending) =
+                speaker.ask(AllocateProducerIdsRequest { broker_id: speaker.id, broker_epoch: speaker.epoch })
+        {
+            state.slot.send(pending, ());
         }
-        has_answer
+        has_response
     }
 }

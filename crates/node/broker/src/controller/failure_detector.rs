@@ -20,7 +20,7 @@
 //! A false alarm loses no records: the broker is not fenced, and loses leadership only where another replica is in
 //! sync. After a false alarm, the broker is left alone until it registers again.
 
-use std::{net::SocketAddr, task::Poll};
+use std::net::SocketAddr;
 
 use metadata::{Image, image::BrokerRegistration};
 use parking_lot::Mutex;
@@ -33,8 +33,9 @@ use protocol::{
 
 use super::QuorumController;
 use crate::{
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose},
+    outbox::{Destination, NoResponse, Outbox, Purpose},
     published::Published,
+    request_slot::RequestSlot,
 };
 
 /// How long a broker may take to answer.
@@ -76,7 +77,7 @@ struct Known {
     /// Whether that address has answered this process.
     has_answered: bool,
     opinion: Opinion,
-    asked: Option<PendingResponse>,
+    probe: RequestSlot,
     ask_at: Monotonic,
     backoff: ExponentialBackoff,
     /// Whether another process wants to register in its place.
@@ -90,7 +91,7 @@ impl Known {
             address,
             has_answered: false,
             opinion: Opinion::Lives,
-            asked: None,
+            probe: RequestSlot::default(),
             ask_at: now,
             backoff: UNKNOWN_BACKOFF,
             is_claimed: false,
@@ -231,8 +232,8 @@ impl FailureDetector {
     /// When the next question or the deadline of an answer is due.
     pub(crate) fn due(&self) -> Option<Monotonic> {
         let state = self.state.lock();
-        let known = state.brokers.values().filter(|known| known.asked.is_some() || known.is_in_question());
-        known.map(|known| known.asked.as_ref().map_or(known.ask_at, PendingResponse::deadline)).min()
+        let known = state.brokers.values().filter(|known| known.probe.is_in_flight() || known.is_in_question());
+        known.map(|known| known.probe.next_deadline(false).unwrap_or(known.ask_at)).min()
     }
 }
 
@@ -259,10 +260,7 @@ impl QuorumController {
             if becomes_active {
                 known.suspect(now.mono);
             }
-            if let Some(asked) = &mut known.asked
-                && let Poll::Ready(answer) = asked.poll(now.mono, &waker)
-            {
-                known.asked = None;
+            if let Some((answer, ())) = known.probe.poll(now.mono, &waker) {
                 known.hear(answer.map(drop), now.mono);
                 match known.opinion {
                     Opinion::Dead if is_connected && known.has_answered => refusing.push((id, known.epoch)),
@@ -271,7 +269,7 @@ impl QuorumController {
                     _ => {}
                 }
             }
-            if known.asked.is_none() && known.is_in_question() && known.ask_at <= now.mono {
+            if !known.probe.is_in_flight() && known.is_in_question() && known.ask_at <= now.mono {
                 let question = ApiVersionsRequest {
                     client_software_name: "milena".into(),
                     client_software_version: env!("CARGO_PKG_VERSION").into(),
@@ -282,7 +280,7 @@ impl QuorumController {
                 known.ask_at = now.mono.plus_ms(AGAIN_MS);
                 // Poll once, so that the answer wakes the caller.
                 if asked.poll(now.mono, &waker).is_pending() {
-                    known.asked = Some(asked);
+                    known.probe.send(asked, ());
                 }
             }
         }

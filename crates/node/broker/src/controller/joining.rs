@@ -9,6 +9,7 @@
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
+    backoff::ExponentialBackoff,
     messages::{
         add_raft_voter::{AddRaftVoterRequest, Listener},
         remove_raft_voter::RemoveRaftVoterRequest,
@@ -17,7 +18,7 @@ use protocol::{
 };
 use raft::{ReplicaKey, Voter, VoterChange};
 
-use crate::{controller_channel::ControllerChannel, outbox::PendingResponse};
+use crate::{controller_channel::ControllerChannel, request_slot::RequestSlot};
 
 /// How long to wait before asking again: this node may have to catch up, or another change may be in progress.
 const RETRY_MS: u64 = 1000;
@@ -26,13 +27,14 @@ const RETRY_MS: u64 = 1000;
 #[derive(Debug)]
 pub struct AutoJoin {
     cluster_id: String,
-    state: Mutex<(Option<(PendingResponse, bool)>, Monotonic)>,
+    /// With whether the request adds a voter.
+    slot: Mutex<RequestSlot<bool>>,
 }
 
 impl AutoJoin {
     #[must_use]
     pub fn new(cluster_id: String) -> Self {
-        Self { cluster_id, state: Mutex::default() }
+        Self { cluster_id, slot: Mutex::new(RequestSlot::new(ExponentialBackoff::fixed(RETRY_MS))) }
     }
 
     fn add(&self, voter: Voter) -> AddRaftVoterRequest<'static> {
@@ -62,38 +64,34 @@ impl AutoJoin {
     /// Asks for the change that this controller needs to become a voter; `None` if it is one. Returns whether a
     /// response has arrived.
     pub(crate) fn step(&self, speaker: ControllerChannel<'_>, wish: Option<VoterChange>) -> bool {
-        let (asked, retry_at) = &mut *self.state.lock();
-        let mut has_answer = false;
-        if let Some((request, adds)) = asked.take() {
-            let mut request = Some(request);
-            match speaker.answer(&mut request) {
-                Some(answer) => {
-                    has_answer = true;
-                    let code = answer.and_then(|answer| match adds {
-                        true => Ok(answer.read::<AddRaftVoterRequest<'_>>()?.error_code),
-                        false => Ok(answer.read::<RemoveRaftVoterRequest<'_>>()?.error_code),
-                    });
-                    if code != Ok(ErrorCode::NONE) {
-                        tracing::info!(?code, "this controller is not a voter yet; retrying");
-                    }
-                    *retry_at = speaker.now().plus_ms(RETRY_MS);
-                }
-                None => *asked = request.map(|request| (request, adds)),
+        let slot = &mut *self.slot.lock();
+        let answer = speaker.answer(slot);
+        let has_answer = answer.is_some();
+        if let Some((answer, adds)) = answer {
+            let code = answer.and_then(|answer| match adds {
+                true => Ok(answer.read::<AddRaftVoterRequest<'_>>()?.error_code),
+                false => Ok(answer.read::<RemoveRaftVoterRequest<'_>>()?.error_code),
+            });
+            if code != Ok(ErrorCode::NONE) {
+                tracing::info!(?code, "this controller is not a voter yet; retrying");
             }
+            slot.back_off(speaker.now());
         }
-        if asked.is_none() && *retry_at <= speaker.now() && speaker.is_remote() {
-            *asked = match wish {
-                Some(VoterChange::Add(voter)) => speaker.ask_for_voters(self.add(voter)).map(|asked| (asked, true)),
-                Some(VoterChange::Remove(key)) => speaker.ask_for_voters(self.remove(key)).map(|asked| (asked, false)),
+        if slot.is_ready(speaker.now()) && speaker.is_remote() {
+            let adds = matches!(wish, Some(VoterChange::Add(_)));
+            let pending = match wish {
+                Some(VoterChange::Add(voter)) => speaker.ask_for_voters(self.add(voter)),
+                Some(VoterChange::Remove(key)) => speaker.ask_for_voters(self.remove(key)),
                 _ => None,
             };
+            pending.into_iter().for_each(|pending| slot.send(pending, adds));
         }
         has_answer
     }
 
     /// When to call [`step`](Self::step), if nothing happens earlier.
     pub(crate) fn retry_at(&self, now: Monotonic) -> Option<Monotonic> {
-        let (asked, retry_at) = &*self.state.lock();
-        asked.as_ref().map(|(asked, _)| asked.deadline()).or_else(|| Some(*retry_at).filter(|at| *at > now))
+        let slot = self.slot.lock();
+        slot.next_deadline(!slot.is_ready(now))
     }
 }

@@ -11,22 +11,19 @@ use protocol::{
     types::{Monotonic, Uuid},
 };
 
-use crate::{controller_channel::ControllerChannel, outbox::PendingResponse};
-
-/// How long to wait before asking again, if the registration is not there.
-const RETRY_MS: u64 = 100;
+use crate::{controller_channel::ControllerChannel, request_slot::RequestSlot};
 
 /// See the [module](self).
 #[derive(Debug)]
 pub struct RegistrationManager {
     own: ControllerRegistration,
-    state: Mutex<(Option<PendingResponse>, Monotonic)>,
+    slot: Mutex<RequestSlot>,
 }
 
 impl RegistrationManager {
     #[must_use]
     pub fn new(own: ControllerRegistration) -> Self {
-        Self { own, state: Mutex::default() }
+        Self { own, slot: Mutex::default() }
     }
 
     fn request(&self) -> ControllerRegistrationRequest<'static> {
@@ -54,32 +51,32 @@ impl RegistrationManager {
     /// Asks the active controller for the registration, unless the metadata have it. Returns whether a response has
     /// arrived.
     pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image) -> bool {
-        let (asked, retry_at) = &mut *self.state.lock();
-        let answer = speaker.answer(asked);
+        let slot = &mut *self.slot.lock();
+        let answer = speaker.answer(slot);
         let has_answer = answer.is_some();
-        if let Some(answer) = answer {
+        if let Some((answer, ())) = answer {
             let code = answer.and_then(|answer| Ok(answer.read::<ControllerRegistrationRequest<'_>>()?.error_code));
             if code != Ok(ErrorCode::NONE) {
                 tracing::debug!(?code, "failed to register this controller with the active controller");
             }
             // The metadata show the registration a little later.
-            *retry_at = speaker.now().plus_ms(RETRY_MS);
+            slot.back_off(speaker.now());
         }
         let known = image.cluster.controllers.get(&self.own.id);
-        if asked.is_none()
-            && *retry_at <= speaker.now()
+        if slot.is_ready(speaker.now())
             && known.is_none_or(|known| known.incarnation_id != self.own.incarnation_id)
             && image.metadata_version().has_controllers()
+            && let Some(pending) = speaker.ask(self.request())
         {
-            *asked = speaker.ask(self.request());
+            slot.send(pending, ());
         }
         has_answer
     }
 
     /// When to call [`step`](Self::step), if nothing happens earlier.
     pub(crate) fn retry_at(&self, now: Monotonic) -> Option<Monotonic> {
-        let (asked, retry_at) = &*self.state.lock();
-        asked.as_ref().map(PendingResponse::deadline).or_else(|| Some(*retry_at).filter(|at| *at > now))
+        let slot = self.slot.lock();
+        slot.next_deadline(!slot.is_ready(now))
     }
 }
 

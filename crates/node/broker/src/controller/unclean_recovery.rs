@@ -3,10 +3,7 @@
 //! It sends ListOffsets as a debugging client (replica id -2). Any broker answers that, even one of Apache Kafka, and
 //! without leading the partition. The decisions are in `metadata::controller::unclean_recovery`.
 
-use std::{
-    sync::Arc,
-    task::{Poll, Waker},
-};
+use std::{sync::Arc, task::Waker};
 
 use metadata::{
     Controller,
@@ -20,7 +17,10 @@ use protocol::{
 };
 
 use super::QuorumController;
-use crate::outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse};
+use crate::{
+    outbox::{Destination, NoResponse, Outbox, Purpose, RawResponse},
+    request_slot::RequestSlot,
+};
 
 /// How many logs to ask for at once. A broker that was killed opens them one after the other.
 const LOGS_MAX: usize = 200;
@@ -44,7 +44,7 @@ type Named = Vec<(Question, Arc<str>)>;
 #[derive(Debug, Default)]
 struct Inquiry {
     /// The request in progress, with the broker epoch in which it was sent.
-    asked: Option<(PendingResponse, i64, Named)>,
+    slot: RequestSlot<(i64, Named)>,
     /// The last partition that the broker was asked for.
     after: Option<PartitionKey>,
     /// Whether the broker was asked for all partitions.
@@ -77,16 +77,14 @@ impl Inquiries {
     fn listen(&mut self, controller: &mut Controller, now: Monotonic, waker: &Waker) -> Vec<PartitionKey> {
         let mut known = Vec::new();
         for (&id, inquiry) in &mut self.brokers {
-            let Some((asked, epoch, partitions)) = &mut inquiry.asked else { continue };
-            let Poll::Ready(answer) = asked.poll(now, waker) else { continue };
-            let (ends, unknown) = answer.and_then(|answer| ends(&answer, partitions)).unwrap_or_default();
+            let Some((answer, (epoch, partitions))) = inquiry.slot.poll(now, waker) else { continue };
+            let (ends, unknown) = answer.and_then(|answer| ends(&answer, &partitions)).unwrap_or_default();
             if ends.len() < partitions.len() || ends.iter().any(|(_, end)| end.is_none()) {
                 (inquiry.is_incomplete, inquiry.retry_at) = (true, Some(now.plus_ms(RETRY_MS)));
             }
-            controller.note_log_ends(id, *epoch, &ends);
-            controller.note_unknown_logs(id, *epoch, &unknown);
+            controller.note_log_ends(id, epoch, &ends);
+            controller.note_unknown_logs(id, epoch, &unknown);
             known.extend(ends.into_iter().map(|(question, _)| question).chain(unknown).map(|question| question.key));
-            inquiry.asked = None;
             inquiry.end_page(now);
         }
         known
@@ -103,7 +101,7 @@ impl Inquiries {
             if is_new || inquiry.retry_at.is_some_and(|at| at <= now) && inquiry.is_done {
                 (inquiry.after, inquiry.is_done, inquiry.is_incomplete) = (None, false, false);
             }
-            if inquiry.asked.is_some() || inquiry.is_done || inquiry.retry_at.is_some_and(|at| now < at) {
+            if inquiry.slot.is_in_flight() || inquiry.is_done || inquiry.retry_at.is_some_and(|at| now < at) {
                 continue;
             }
             inquiry.retry_at = None;
@@ -118,7 +116,7 @@ impl Inquiries {
             let mut asked = outbox.ask(destination, question(&partitions), now.plus_ms(ANSWER_MS));
             // Poll once, so that the response wakes the caller.
             if asked.poll(now, waker).is_pending() {
-                inquiry.asked = Some((asked, broker.epoch, partitions));
+                inquiry.slot.send(asked, (broker.epoch, partitions));
             } else {
                 (inquiry.after, inquiry.is_done, inquiry.retry_at) = (None, true, Some(now.plus_ms(RETRY_MS)));
             }
@@ -127,7 +125,7 @@ impl Inquiries {
 
     /// When to go on, if no response arrives earlier.
     fn due(&self) -> Option<Monotonic> {
-        let due = |inquiry: &Inquiry| inquiry.asked.as_ref().map(|(asked, ..)| asked.deadline()).or(inquiry.retry_at);
+        let due = |inquiry: &Inquiry| inquiry.slot.next_deadline(false).or(inquiry.retry_at);
         self.brokers.values().filter_map(due).min()
     }
 }

@@ -20,7 +20,8 @@ use protocol::{
 use super::{Context, fault};
 use crate::{
     logging::cut,
-    outbox::{NoResponse, PendingResponse, RawResponse},
+    outbox::{NoResponse, RawResponse},
+    request_slot::RequestSlot,
 };
 
 /// The most topics or ACLs in one request.
@@ -57,12 +58,12 @@ impl Written {
 /// A request that is sent when it is first polled.
 pub(super) struct ControllerCall {
     pub(super) write: Write,
-    pending: Option<PendingResponse>,
+    slot: RequestSlot,
 }
 
 impl ControllerCall {
     pub(super) fn new(write: Write) -> Self {
-        Self { write, pending: None }
+        Self { write, slot: RequestSlot::default() }
     }
 
     pub(super) fn alter_configs(resources: &[AlterConfigsResource<'static>]) -> impl Iterator<Item = Self> {
@@ -71,20 +72,21 @@ impl ControllerCall {
     }
 
     pub(super) fn poll(&mut self, cx: &Context<'_>) -> Poll<Result<Vec<Written>, MirrorFault>> {
-        if self.pending.is_none() {
-            self.pending = match &self.write {
+        if !self.slot.is_in_flight() {
+            let pending = match &self.write {
                 Write::CreateTopics(request) => cx.channel.ask(request.clone()),
                 Write::CreatePartitions(request) => cx.channel.ask(request.clone()),
                 Write::AlterConfigs(request) => cx.channel.ask(request.clone()),
                 Write::CreateAcls(request) => cx.channel.ask(request.clone()),
                 Write::DeleteAcls(request) => cx.channel.ask(request.clone()),
             };
-            if self.pending.is_none() {
+            let Some(pending) = pending else {
                 return Poll::Ready(Err(fault(MirrorFaultKind::Destination, "this cluster has no active controller")));
-            }
+            };
+            self.slot.send(pending, ());
             cx.controller_waker.wake_by_ref();
         }
-        let Some(response) = cx.channel.answer(&mut self.pending) else {
+        let Some((response, ())) = cx.channel.answer(&mut self.slot) else {
             cx.wake_at(cx.now.mono.plus_ms(CHECK_MS));
             return Poll::Pending;
         };

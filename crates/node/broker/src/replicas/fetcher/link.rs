@@ -14,10 +14,7 @@
 //! Truncation needs no request of its own: every broker that can join a cluster without ZooKeeper compares epochs in
 //! Fetch (KIP-595), and knows topics by their ids (version 13).
 
-use std::{
-    sync::Arc,
-    task::{Poll, Waker},
-};
+use std::{sync::Arc, task::Waker};
 
 use protocol::{
     ErrorCode, bugs,
@@ -51,6 +48,7 @@ use crate::{
         },
         remote_log::TierState,
     },
+    request_slot::RequestSlot,
 };
 
 /// Partitions that have changed: `Some` if they use this link from now on, `None` if they no longer do.
@@ -126,7 +124,7 @@ pub(super) struct Link {
     lost: SortedMap<Key, Position>,
     /// Partitions that have to begin behind what is only in the remote store.
     moved: SortedMap<Key, Moved>,
-    asked: Option<(Request, PendingResponse)>,
+    slot: RequestSlot<Request>,
     /// Until when to send nothing, after the leader did not answer or refused a request.
     rests_until: Option<Monotonic>,
     /// Whether the leader refused the last request as a whole.
@@ -159,7 +157,7 @@ impl Link {
             stuck: SortedMap::new(),
             lost: SortedMap::new(),
             moved: SortedMap::new(),
-            asked: None,
+            slot: RequestSlot::default(),
             rests_until: None,
             is_refused: false,
             is_silent: false,
@@ -172,7 +170,7 @@ impl Link {
 
     /// Whether the link has no partitions and no request in progress.
     pub(super) fn is_idle(&self) -> bool {
-        self.partitions.is_empty() && self.asked.is_none()
+        self.partitions.is_empty() && !self.slot.is_in_flight()
     }
 
     /// Does everything that is possible without waiting.
@@ -197,15 +195,11 @@ impl Link {
             self.changed.insert(key);
         }
         loop {
-            while let Some((request, mut asked)) = self.asked.take() {
-                match asked.poll(around.now.mono, around.waker) {
-                    Poll::Pending => {
-                        let deadline = asked.deadline();
-                        self.asked = Some((request, asked));
-                        return Some(deadline);
-                    }
-                    Poll::Ready(answer) => self.take(request, answer, around),
-                }
+            while let Some((answer, request)) = self.slot.poll(around.now.mono, around.waker) {
+                self.take(request, answer, around);
+            }
+            if self.slot.is_in_flight() {
+                return self.slot.next_deadline(false);
             }
             if let Some(until) = self.rests_until.filter(|until| *until > around.now.mono) {
                 return Some(until);
@@ -251,7 +245,7 @@ impl Link {
         if !self.lost.is_empty() {
             let asked = std::mem::take(&mut self.lost);
             let request = self.list_offsets(asked.iter(), messages::END, around);
-            self.asked = Some((Request::Ends(asked), request));
+            self.slot.send(request, Request::Ends(asked));
         } else if !self.moved.is_empty() {
             let skips_all =
                 |moved: &Moved| around.settings.begins_behind_all_copies && moved.asked.offset <= moved.log_start;
@@ -266,13 +260,13 @@ impl Link {
             };
             let positions = asked.iter().map(|(key, moved)| (key, &moved.asked));
             let request = self.list_offsets(positions, timestamp, around);
-            self.asked = Some((Request::LocalStarts(asked), request));
+            self.slot.send(request, Request::LocalStarts(asked));
         } else if !self.session.is_empty() {
             let replica = around.replicas.published.broker_id();
             let size = self.sizing.as_ref().map_or(around.settings.fetch_size, Sizing::size);
             let request = messages::fetch(self.session.request(), replica, around.broker_epoch, size, &around.settings);
             let asked = around.outbox.ask(self.destination, request, around.settings.deadline(now));
-            self.asked = Some((Request::Fetch(now), asked));
+            self.slot.send(asked, Request::Fetch(now));
             self.fetches += 1;
         } else {
             return Err(self.resting.next_end());
@@ -507,7 +501,7 @@ impl Link {
         if !ends.is_empty() {
             let positions = ends.iter().map(|(key, (position, _))| (key, position));
             let request = self.list_offsets(positions, messages::START, around);
-            self.asked = Some((Request::Starts(ends), request));
+            self.slot.send(request, Request::Starts(ends));
         }
         Ok(())
     }
@@ -559,7 +553,7 @@ impl Link {
             let request = messages::ends_of_epochs(named, around.replicas.published.broker_id());
             let deadline = around.settings.deadline(around.now.mono);
             let request = around.outbox.ask(self.destination, request, deadline);
-            self.asked = Some((Request::EpochsBefore(starts), request));
+            self.slot.send(request, Request::EpochsBefore(starts));
         }
         Ok(())
     }
