@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use broker::format::{self, Format, FormatError, Voters};
+use broker::format::{self, FormatError, Formatter, InitialVoters};
 use clap::Args;
 use client::{ClusterOptions, admin::NewTopic, cluster::Topic, escape::for_shell};
 use metadata::config::{
@@ -282,7 +282,7 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     if command.restore {
         let found = restore::find(&config, None)?;
         let brokers = [BrokerId(config.node_id)];
-        restore::format(&config, &found, &brokers, Voters::Standalone, format::default_records())?;
+        restore::format(&config, &found, &brokers, InitialVoters::Standalone, format::default_records())?;
         command.say(&restore::report(&found));
     } else {
         format_if_new(&config).map_err(|error| needs.explain(error))?;
@@ -308,7 +308,11 @@ fn format_if_new(config: &ServerConfig) -> Result<()> {
         }
         let now: Timestamp = runtime::Clock::start().now().wall;
         let cluster_id = runtime::new_uuid().to_string();
-        let wanted = Format { cluster_id: &cluster_id, voters: Voters::Standalone, records: format::default_records() };
+        let wanted = Formatter {
+            cluster_id: &cluster_id,
+            voters: InitialVoters::Standalone,
+            records: format::default_records(),
+        };
         format::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now).map(|_| ())
     };
     prepare().with_context(|| format!("cannot prepare {}", config.metadata_log_dir))

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::PathBuf};
 
 use anyhow::{Result, bail};
-use broker::format::{self, Format as Wanted, Formatted, VoterSet, Voters};
+use broker::format::{self, Formatted, Formatter, InitialVoters, VoterSet};
 use clap::Args;
 use metadata::{MetadataRecord, MetadataVersion, config::ServerConfig, controller::features};
 use protocol::{sorted::SortedMap, types::BrokerId};
@@ -100,7 +100,7 @@ pub(crate) fn run(command: &Format) -> Result<()> {
         crate::terminal::to_stdout(&restore::report(&found));
         return Ok(());
     }
-    let wanted = Wanted { cluster_id: &command.cluster_id, voters, records };
+    let wanted = Formatter { cluster_id: &command.cluster_id, voters, records };
     let now = runtime::Clock::start().now().wall;
     let done = format::format(&OsDisk, &config, &wanted, command.ignore_formatted, &mut runtime::new_uuid, now)?;
     for (dir, formatted) in done {
@@ -142,7 +142,7 @@ fn restored_on(command: &Format, config: &ServerConfig) -> Result<Vec<BrokerId>>
 }
 
 /// The first voters of the quorum, according to the rules of Kafka's formatter.
-fn voters(command: &Format, config: &ServerConfig) -> Result<Voters> {
+fn voters(command: &Format, config: &ServerConfig) -> Result<InitialVoters> {
     let is_static = !config.quorum_voters.is_empty();
     if is_static && (command.standalone || command.initial_controllers.is_some()) {
         let option = if command.standalone { "--standalone" } else { "--initial-controllers" };
@@ -154,16 +154,16 @@ fn voters(command: &Format, config: &ServerConfig) -> Result<Voters> {
         if !config.roles.controller {
             bail!(Usage("--standalone is for controllers, and process.roles makes this node a broker only".into()));
         }
-        Voters::Standalone
+        InitialVoters::Standalone
     } else if let Some(text) = &command.initial_controllers {
         let voters = VoterSet::from_initial(text, &config.controller_listener_name);
         let voters = voters.map_err(|error| Usage(format!("--initial-controllers: {error}")))?;
         if voters.is_empty() {
             bail!(Usage("--initial-controllers: no voters specified".into()));
         }
-        Voters::Initial(voters)
+        InitialVoters::Initial(voters)
     } else if command.no_initial_controllers || is_static || !config.roles.controller {
-        Voters::Elsewhere
+        InitialVoters::Elsewhere
     } else {
         bail!(Usage(
             "no voters specified; add --standalone to make this node the only one, --initial-controllers to list \

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use broker::{
-    format::{self, Format, Voters},
-    replicas::remote::store::restore::{Aborted, Restorable, Summary},
+    format::{self, Formatter, InitialVoters},
+    replicas::remote::store::restore::{AbortedTransaction, Restorable, RestorableTopic},
 };
 use metadata::{MetadataRecord, config::ServerConfig};
 use protocol::types::BrokerId;
@@ -55,7 +55,7 @@ pub(super) fn format(
     config: &ServerConfig,
     found: &Restorable,
     brokers: &[BrokerId],
-    voters: Voters,
+    voters: InitialVoters,
     mut records: Vec<MetadataRecord>,
 ) -> Result<()> {
     refuse_data(config)?;
@@ -64,17 +64,17 @@ pub(super) fn format(
         found.write(&OsDisk, Path::new(&config.log_dirs[0]), BrokerId(config.node_id), brokers, now)?;
     }
     records.extend(found.records(brokers, now));
-    let wanted = Format { cluster_id: &found.cluster_id, voters, records };
+    let wanted = Formatter { cluster_id: &found.cluster_id, voters, records };
     format::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now)?;
     Ok(())
 }
 
 /// What was restored, in lines for people.
 pub(super) fn report(found: &Restorable) -> String {
-    let line = |topic: &Summary| {
+    let line = |topic: &RestorableTopic| {
         let partitions = text::counted(i64::from(topic.partitions), "partition");
         let name = client::escape::controls(&topic.name);
-        let aborted = |Aborted { partition, producer_id, start }: &Aborted| {
+        let aborted = |AbortedTransaction { partition, producer_id, start }: &AbortedTransaction| {
             format!(
                 "  {name}-{partition}: aborted the transaction of producer {producer_id} starting at offset {start}, \
                  because its end marker was not uploaded\n"

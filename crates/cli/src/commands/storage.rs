@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use broker::replicas::remote::store::check::{Differences, Inventory, StoredCopy};
+use broker::replicas::remote::store::check::{Differences, Inventory, StoredSegment};
 use clap::{Args, Subcommand};
 use client::{
     Admin, Consumer,
@@ -107,7 +107,7 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
 
 fn show(context: &mut Context, found: &Differences) -> Result<()> {
     if context.out.is_json() {
-        let list = |copies: &[StoredCopy]| copies.iter().map(to_json).collect::<Vec<_>>();
+        let list = |copies: &[StoredSegment]| copies.iter().map(to_json).collect::<Vec<_>>();
         let Differences { complete, bytes, unlisted, missing, orphaned } = found;
         let found = json!({
             "copies": complete,
@@ -157,7 +157,7 @@ fn copies(count: usize) -> String {
 }
 
 /// A line for each partition.
-fn table(of: &[StoredCopy]) -> Table {
+fn table(of: &[StoredSegment]) -> Table {
     let mut partitions = SortedMap::<(&str, i32, String), (usize, u64, Offset)>::new();
     for copy in of {
         let sum = partitions.entry((&copy.topic, copy.partition, copy.topic_id.to_string()));
@@ -172,7 +172,7 @@ fn table(of: &[StoredCopy]) -> Table {
     table
 }
 
-fn to_json(copy: &StoredCopy) -> Value {
+fn to_json(copy: &StoredSegment) -> Value {
     json!({
         "topic": copy.topic,
         "partition": copy.partition,

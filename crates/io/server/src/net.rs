@@ -75,10 +75,10 @@ pub struct Shared {
     /// What connections reserve before they read a large request.
     pub request_budget: request_budget::RequestBudget,
     /// The memory for incoming requests.
-    pub buffers: Arc<buffers::Buffers>,
+    pub buffers: Arc<buffers::BufferPool>,
     /// The same for clients before their login. It has no budget: [`unauthenticated::LoginMemory`] limits what they
     /// hold.
-    pub login_buffers: Arc<buffers::Buffers>,
+    pub login_buffers: Arc<buffers::BufferPool>,
     /// The budget for unfinished logins that all listeners for clients share.
     pub logins_of_clients: Arc<unauthenticated::LoginMemory>,
     /// The connections that count for `max.connections`.
@@ -91,7 +91,7 @@ pub struct Shared {
     /// How many connections the limit on open files allows.
     pub connection_limits: ConnectionLimits,
     /// The seats that all listeners for clients share.
-    pub seats_of_clients: Arc<seats::Seats>,
+    pub seats_of_clients: Arc<seats::ConnectionSlots>,
     /// The number of open connections.
     pub connections: AtomicUsize,
     /// The same by listener.

@@ -39,12 +39,12 @@ use crate::{
     net::{
         BindError, Limits, Listener, Shared,
         authorities::Authorities,
-        buffers::Buffers,
+        buffers::BufferPool,
         certificates::{CertificateError, Certificates},
         host, listener, peers,
         pool::Pool,
         request_budget::RequestBudget,
-        seats::Seats,
+        seats::ConnectionSlots,
         unauthenticated::LoginMemory,
     },
 };
@@ -399,14 +399,14 @@ impl Server {
             authorities,
             outdated: Arc::clone(&reconfiguration.outdated),
             clock,
-            buffers: Buffers::new(request_budget.read_ahead_bytes()).into(),
+            buffers: BufferPool::new(request_budget.read_ahead_bytes()).into(),
             request_budget,
-            login_buffers: Buffers::new(usize::MAX).into(),
+            login_buffers: BufferPool::new(usize::MAX).into(),
             logins_of_clients: LoginMemory::new(UNAUTHENTICATED_BYTES),
             quotas: Arc::default(),
             limits,
             connection_limits,
-            seats_of_clients: Seats::new(connection_limits.of_clients),
+            seats_of_clients: ConnectionSlots::new(connection_limits.of_clients),
             connections: AtomicUsize::new(0),
             of_listeners: Mutex::default(),
             clients: Arc::clone(&runtimes.pools.clients),
@@ -472,7 +472,7 @@ impl Server {
         if let Some(end) = self.wait_for(|_| node.is_up() && reconfiguration.is_current(), missing)? {
             return Ok(Some(end));
         }
-        let refused = metadata::config::access::refused_in_metadata(node.published.layers(&node.image()));
+        let refused = metadata::config::access::refused_in_metadata(node.published.config_layers(&node.image()));
         if !refused.is_empty() {
             return Err(StartError::Configs(refused));
         }

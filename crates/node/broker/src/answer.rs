@@ -1,10 +1,10 @@
 //! The answers of handlers, and how the node waits for those that take time.
 //!
-//! A handler is a plain function. It answers at once, or it returns a [`Wait`]: a value that can be polled for the
+//! A handler is a plain function. It answers at once, or it returns a [`DelayedOperation`]: a value that can be polled for the
 //! answer, and that names a deadline. A connection's task polls it under tokio, the simulator on its single thread.
 //! Both can use the same value, because it holds all that the answer is made from and needs only a [`Waker`].
 //!
-//! The most common `Wait` is a [`Ticket`]: it gets its answer from the holder of the matching [`Promise`].
+//! The most common `DelayedOperation` is a [`PendingResult`]: it gets its answer from the holder of the matching [`Promise`].
 
 use std::{
     sync::Arc,
@@ -24,15 +24,15 @@ use storage::disk::FileRange;
 mod fields;
 mod room;
 
-pub use fields::Errors;
-pub use room::{Listed, Room};
+pub use fields::ErrorCounts;
+pub use room::{EncodedList, ResponseBudget};
 
 /// A handler's answer.
 pub enum Reply<R> {
     /// This answer.
     Now(R),
     /// An answer that takes time.
-    Later(Box<dyn Wait<Answer = R> + Send>),
+    Later(Box<dyn DelayedOperation<Output = R> + Send>),
     /// No answer, because the client does not expect one (acks=0).
     None,
     /// No answer. The connection is closed, because the client could not understand an answer or expects none.
@@ -41,7 +41,7 @@ pub enum Reply<R> {
 
 impl<R> Reply<R> {
     /// Replies with the answer of `wait`.
-    pub fn later(wait: impl Wait<Answer = R> + Send + 'static) -> Self {
+    pub fn later(wait: impl DelayedOperation<Output = R> + Send + 'static) -> Self {
         Self::Later(Box::new(wait))
     }
 }
@@ -72,24 +72,24 @@ impl<R: 'static> Reply<R> {
 
 /// Two waits, one after the other. The answer to the first makes the second.
 enum Chained<R, S, F> {
-    First(Box<dyn Wait<Answer = R> + Send>, Option<F>),
-    Second(Box<dyn Wait<Answer = S> + Send>),
+    First(Box<dyn DelayedOperation<Output = R> + Send>, Option<F>),
+    Second(Box<dyn DelayedOperation<Output = S> + Send>),
 }
 
-impl<R, S, F: FnOnce(R, Now) -> Reply<S>> Wait for Chained<R, S, F> {
-    type Answer = S;
+impl<R, S, F: FnOnce(R, Now) -> Reply<S>> DelayedOperation for Chained<R, S, F> {
+    type Output = S;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<S, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<S, BrokenPromise>> {
         if let Self::First(wait, next) = self {
             let answer = match wait.poll(now, waker) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Err(Broken)) => return Poll::Ready(Err(Broken)),
+                Poll::Ready(Err(BrokenPromise)) => return Poll::Ready(Err(BrokenPromise)),
                 Poll::Ready(Ok(answer)) => answer,
             };
             match next.take().map(|next| next(answer, now)) {
                 Some(Reply::Now(answer)) => return Poll::Ready(Ok(answer)),
                 Some(Reply::Later(second)) => *self = Self::Second(second),
-                _ => return Poll::Ready(Err(Broken)),
+                _ => return Poll::Ready(Err(BrokenPromise)),
             }
         }
         if let Self::Second(wait) = self { wait.poll(now, waker) } else { Poll::Pending }
@@ -104,24 +104,24 @@ impl<R, S, F: FnOnce(R, Now) -> Reply<S>> Wait for Chained<R, S, F> {
 }
 
 struct Mapped<R, F> {
-    wait: Box<dyn Wait<Answer = R> + Send>,
+    wait: Box<dyn DelayedOperation<Output = R> + Send>,
     then: Option<F>,
 }
 
-impl<R, S, F: FnOnce(R) -> S> Wait for Mapped<R, F> {
-    type Answer = S;
+impl<R, S, F: FnOnce(R) -> S> DelayedOperation for Mapped<R, F> {
+    type Output = S;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<S, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<S, BrokenPromise>> {
         let Poll::Ready(answer) = self.wait.poll(now, waker) else { return Poll::Pending };
-        Poll::Ready(answer.and_then(|answer| self.then.take().map(|then| then(answer)).ok_or(Broken)))
+        Poll::Ready(answer.and_then(|answer| self.then.take().map(|then| then(answer)).ok_or(BrokenPromise)))
     }
 
     fn deadline(&self) -> Option<Monotonic> {
         self.wait.deadline()
     }
 
-    fn is_silent(&self) -> bool {
-        self.wait.is_silent()
+    fn expects_no_response(&self) -> bool {
+        self.wait.expects_no_response()
     }
 }
 
@@ -133,27 +133,27 @@ impl<R> From<R> for Reply<R> {
 
 /// There will be no answer, because its [`Promise`] was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Broken;
+pub struct BrokenPromise;
 
 /// An answer that takes time.
-pub trait Wait {
-    type Answer;
+pub trait DelayedOperation {
+    type Output;
 
     /// Returns the answer, if it is ready. Otherwise it calls `waker` when polling again is worthwhile. Poll again at
     /// the [`deadline`](Self::deadline) too, even if `waker` was not called.
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>>;
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>>;
 
     /// When to poll at the latest; `None` if there is no time limit.
     fn deadline(&self) -> Option<Monotonic>;
 
     /// Whether the request has nothing left to append to a log. Then the client's next Produce may start; see
     /// [`pipeline`](crate::pipeline).
-    fn is_appended(&self) -> bool {
+    fn has_appended_all(&self) -> bool {
         false
     }
 
     /// Whether the client expects no answer (acks=0). Its next request still has to wait.
-    fn is_silent(&self) -> bool {
+    fn expects_no_response(&self) -> bool {
         false
     }
 
@@ -163,29 +163,29 @@ pub trait Wait {
     }
 }
 
-enum Promised<R> {
+enum PromiseState<R> {
     Waiting(Option<Waker>),
-    Kept(R),
+    Complete(R),
     Broken,
 }
 
-/// The sending end of a [`Ticket`]. If it is dropped before [`keep`](Self::keep), the ticket gets [`Broken`].
-pub struct Promise<R>(Arc<Mutex<Promised<R>>>);
+/// The sending end of a [`PendingResult`]. If it is dropped before [`complete`](Self::complete), the ticket gets [`Broken`].
+pub struct Promise<R>(Arc<Mutex<PromiseState<R>>>);
 
 /// The receiving end of a [`Promise`].
-pub struct Ticket<R>(Arc<Mutex<Promised<R>>>);
+pub struct PendingResult<R>(Arc<Mutex<PromiseState<R>>>);
 
 /// Makes a promise, and the ticket for it.
 #[must_use]
-pub fn promise<R>() -> (Promise<R>, Ticket<R>) {
-    let shared = Arc::new(Mutex::new(Promised::Waiting(None)));
-    (Promise(Arc::clone(&shared)), Ticket(shared))
+pub fn promise<R>() -> (Promise<R>, PendingResult<R>) {
+    let shared = Arc::new(Mutex::new(PromiseState::Waiting(None)));
+    (Promise(Arc::clone(&shared)), PendingResult(shared))
 }
 
 impl<R> Promise<R> {
     /// Sends the answer to the ticket.
-    pub fn keep(self, answer: R) {
-        self.settle(Promised::Kept(answer));
+    pub fn complete(self, answer: R) {
+        self.settle(PromiseState::Complete(answer));
     }
 
     /// Whether the ticket was dropped.
@@ -193,9 +193,9 @@ impl<R> Promise<R> {
         Arc::strong_count(&self.0) == 1
     }
 
-    fn settle(&self, outcome: Promised<R>) {
+    fn settle(&self, outcome: PromiseState<R>) {
         let mut state = self.0.lock();
-        if let Promised::Waiting(waker) = &mut *state {
+        if let PromiseState::Waiting(waker) = &mut *state {
             let waker = waker.take();
             *state = outcome;
             drop(state);
@@ -208,42 +208,42 @@ impl<R> Promise<R> {
 
 impl<R> Drop for Promise<R> {
     fn drop(&mut self) {
-        self.settle(Promised::Broken);
+        self.settle(PromiseState::Broken);
     }
 }
 
-impl<R> Ticket<R> {
+impl<R> PendingResult<R> {
     /// Wakes `waker` when there is an answer, or at once if there is one.
     pub fn notify(&self, waker: &Waker) {
         match &mut *self.0.lock() {
-            Promised::Waiting(registered) => *registered = Some(waker.clone()),
-            Promised::Kept(_) | Promised::Broken => waker.wake_by_ref(),
+            PromiseState::Waiting(registered) => *registered = Some(waker.clone()),
+            PromiseState::Complete(_) | PromiseState::Broken => waker.wake_by_ref(),
         }
     }
 
-    /// Returns the answer, if it is ready, as [`Wait::poll`] does.
-    pub fn poll(&mut self, waker: &Waker) -> Poll<Result<R, Broken>> {
+    /// Returns the answer, if it is ready, as [`DelayedOperation::poll`] does.
+    pub fn poll(&mut self, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
         let mut state = self.0.lock();
         match &mut *state {
-            Promised::Waiting(registered) => {
+            PromiseState::Waiting(registered) => {
                 if !registered.as_ref().is_some_and(|known| known.will_wake(waker)) {
                     *registered = Some(waker.clone());
                 }
                 Poll::Pending
             }
-            Promised::Kept(_) => match std::mem::replace(&mut *state, Promised::Broken) {
-                Promised::Kept(answer) => Poll::Ready(Ok(answer)),
+            PromiseState::Complete(_) => match std::mem::replace(&mut *state, PromiseState::Broken) {
+                PromiseState::Complete(answer) => Poll::Ready(Ok(answer)),
                 _ => unreachable!("it was kept a line ago"),
             },
-            Promised::Broken => Poll::Ready(Err(Broken)),
+            PromiseState::Broken => Poll::Ready(Err(BrokenPromise)),
         }
     }
 }
 
-impl<R> Wait for Ticket<R> {
-    type Answer = R;
+impl<R> DelayedOperation for PendingResult<R> {
+    type Output = R;
 
-    fn poll(&mut self, _: Now, waker: &Waker) -> Poll<Result<R, Broken>> {
+    fn poll(&mut self, _: Now, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
         Self::poll(self, waker)
     }
 
@@ -254,7 +254,7 @@ impl<R> Wait for Ticket<R> {
 
 /// A whole frame for the socket: bytes, with ranges of files between them.
 #[derive(Debug, Default)]
-pub struct Response {
+pub struct ResponseFrame {
     /// The frame without the ranges.
     pub bytes: Vec<u8>,
     /// The ranges in ascending order, each with the position in `bytes` where it is inserted.
@@ -262,13 +262,13 @@ pub struct Response {
     /// The next request of the connection has to wait until then.
     pub muted_until: Monotonic,
     /// For the metrics: its errors, and when it was ready if it had to wait.
-    pub errors: Errors,
+    pub errors: ErrorCounts,
     pub ready_at: Option<Monotonic>,
 }
 
-impl Response {
-    fn of(bytes: Vec<u8>, message: &dyn Reflect, to: Addressed) -> Self {
-        let mut errors = Errors::new();
+impl ResponseFrame {
+    fn new(bytes: Vec<u8>, message: &dyn Reflect, to: RequestInfo) -> Self {
+        let mut errors = ErrorCounts::new();
         if to.counts_errors {
             fields::count_errors(message, &mut errors);
         }
@@ -298,11 +298,11 @@ impl Response {
 }
 
 /// The initial capacity of a frame. Most responses fit without growing it.
-const FRAME_ROOM: usize = 256;
+const FRAME_CAPACITY: usize = 256;
 
 /// Identifies the request that a response answers.
 #[derive(Clone, Copy, Debug)]
-pub struct Addressed {
+pub struct RequestInfo {
     pub api: &'static Api,
     pub version: i16,
     /// The client's number for the request.
@@ -312,19 +312,19 @@ pub struct Addressed {
 }
 
 /// The body of a response, which can be encoded as a frame.
-pub trait Body {
+pub trait ResponseBody {
     /// Encodes the frame that answers `to`.
     ///
     /// # Errors
     /// The version cannot express a value: a bug in the handler.
-    fn respond(self, to: Addressed) -> Result<Response, EncodeError>;
+    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError>;
 }
 
-impl<M: Message + Encode + Reflect> Body for M {
-    fn respond(self, to: Addressed) -> Result<Response, EncodeError> {
-        let mut writer = Writer::over(Vec::with_capacity(FRAME_ROOM));
+impl<M: Message + Encode + Reflect> ResponseBody for M {
+    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError> {
+        let mut writer = Writer::over(Vec::with_capacity(FRAME_CAPACITY));
         api::write_response(&mut writer, to.api, to.version, to.correlation_id, &self)?;
-        Ok(Response::of(writer.into_bytes(), &self, to))
+        Ok(ResponseFrame::new(writer.into_bytes(), &self, to))
     }
 }
 
@@ -336,24 +336,24 @@ pub struct Throttled<M> {
     pub until: Monotonic,
 }
 
-impl<M: Message + Encode + Reflect> Body for Throttled<M> {
-    fn respond(self, to: Addressed) -> Result<Response, EncodeError> {
-        Ok(Response { muted_until: self.until, ..self.message.respond(to)? })
+impl<M: Message + Encode + Reflect> ResponseBody for Throttled<M> {
+    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError> {
+        Ok(ResponseFrame { muted_until: self.until, ..self.message.into_frame(to)? })
     }
 }
 
 /// A message whose records are in files: each [`Records::Elsewhere`](protocol::codec::Records::Elsewhere) in it stands
 /// for the next of `ranges`.
 #[derive(Debug)]
-pub struct WithRanges<M> {
+pub struct WithFileRanges<M> {
     pub message: M,
     /// In the order in which the message mentions them.
     pub ranges: Vec<FileRange>,
 }
 
-impl<M: Message + Encode + Reflect> Body for WithRanges<M> {
-    fn respond(self, to: Addressed) -> Result<Response, EncodeError> {
-        let mut writer = Writer::over(Vec::with_capacity(FRAME_ROOM));
+impl<M: Message + Encode + Reflect> ResponseBody for WithFileRanges<M> {
+    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError> {
+        let mut writer = Writer::over(Vec::with_capacity(FRAME_CAPACITY));
         api::write_response(&mut writer, to.api, to.version, to.correlation_id, &self.message)?;
         let (bytes, splices) = writer.into_parts();
         assert_eq!(splices.len(), self.ranges.len(), "a range for each place in the message");
@@ -362,52 +362,52 @@ impl<M: Message + Encode + Reflect> Body for WithRanges<M> {
             (splice.position, range)
         };
         let ranges = splices.into_iter().zip(self.ranges).map(place).collect();
-        Ok(Response { ranges, ..Response::of(bytes, &self.message, to) })
+        Ok(ResponseFrame { ranges, ..ResponseFrame::new(bytes, &self.message, to) })
     }
 }
 
 /// What a connection does about one request.
 pub enum Answer {
     /// Send this.
-    Now(Response),
+    Send(ResponseFrame),
     /// Poll this until it has a response to send.
-    Later(Box<dyn Pending>),
+    Delay(Box<dyn DelayedResponse>),
     /// Send nothing.
-    None,
+    NoResponse,
     /// Send the response that this has, once it has one, and close the connection for this reason.
-    Last(Box<dyn Pending>, &'static str),
+    SendAndClose(Box<dyn DelayedResponse>, &'static str),
     /// Close the connection once all earlier responses are sent. The reason is for the log.
     Close(&'static str),
 }
 
-/// A [`Wait`] whose answer is a frame.
-pub trait Pending: Send {
-    /// As [`Wait::poll`], but an error is the reason for closing the connection.
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, &'static str>>;
+/// A [`DelayedOperation`] whose answer is a frame.
+pub trait DelayedResponse: Send {
+    /// As [`DelayedOperation::poll`], but an error is the reason for closing the connection.
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<ResponseFrame, &'static str>>;
 
-    /// As [`Wait::deadline`].
+    /// As [`DelayedOperation::deadline`].
     fn deadline(&self) -> Option<Monotonic>;
 
-    /// As [`Wait::is_appended`].
-    fn is_appended(&self) -> bool;
+    /// As [`DelayedOperation::is_appended`].
+    fn has_appended_all(&self) -> bool;
 
-    /// As [`Wait::may_grow`].
+    /// As [`DelayedOperation::may_grow`].
     fn may_grow(&self) -> bool {
         false
     }
 }
 
-struct Framed<R> {
-    wait: Box<dyn Wait<Answer = R> + Send>,
-    to: Addressed,
+struct EncodingResponse<R> {
+    wait: Box<dyn DelayedOperation<Output = R> + Send>,
+    to: RequestInfo,
 }
 
-impl<R: Body> Pending for Framed<R> {
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, &'static str>> {
+impl<R: ResponseBody> DelayedResponse for EncodingResponse<R> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
         self.wait.poll(now, waker).map(|answer| match answer {
-            Ok(_) if self.wait.is_silent() => Ok(Response::default()),
-            Ok(body) => framed(body, self.to),
-            Err(Broken) => Err("the response was dropped"),
+            Ok(_) if self.wait.expects_no_response() => Ok(ResponseFrame::default()),
+            Ok(body) => encode_frame(body, self.to),
+            Err(BrokenPromise) => Err("the response was dropped"),
         })
     }
 
@@ -415,8 +415,8 @@ impl<R: Body> Pending for Framed<R> {
         self.wait.deadline()
     }
 
-    fn is_appended(&self) -> bool {
-        self.wait.is_appended()
+    fn has_appended_all(&self) -> bool {
+        self.wait.has_appended_all()
     }
 
     fn may_grow(&self) -> bool {
@@ -424,21 +424,21 @@ impl<R: Body> Pending for Framed<R> {
     }
 }
 
-fn framed<R: Body>(body: R, to: Addressed) -> Result<Response, &'static str> {
-    body.respond(to).map_err(|error| {
+fn encode_frame<R: ResponseBody>(body: R, to: RequestInfo) -> Result<ResponseFrame, &'static str> {
+    body.into_frame(to).map_err(|error| {
         tracing::error!(api = to.api.name, version = to.version, %error, "cannot encode a response");
         "cannot encode a response"
     })
 }
 
 /// A response that is changed once it is there.
-struct Changed<F> {
-    pending: Box<dyn Pending>,
+struct ModifiedResponse<F> {
+    pending: Box<dyn DelayedResponse>,
     change: Option<F>,
 }
 
-impl<F: FnOnce(&mut Response, Monotonic) + Send> Pending for Changed<F> {
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, &'static str>> {
+impl<F: FnOnce(&mut ResponseFrame, Monotonic) + Send> DelayedResponse for ModifiedResponse<F> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
         self.pending.poll(now, waker).map_ok(|mut response| {
             self.change.take().into_iter().for_each(|change| change(&mut response, now.mono));
             response
@@ -449,8 +449,8 @@ impl<F: FnOnce(&mut Response, Monotonic) + Send> Pending for Changed<F> {
         self.pending.deadline()
     }
 
-    fn is_appended(&self) -> bool {
-        self.pending.is_appended()
+    fn has_appended_all(&self) -> bool {
+        self.pending.has_appended_all()
     }
 
     fn may_grow(&self) -> bool {
@@ -460,26 +460,30 @@ impl<F: FnOnce(&mut Response, Monotonic) + Send> Pending for Changed<F> {
 
 impl Answer {
     /// Calls `change` with the response once it is there, and with the time.
-    pub(crate) fn then(self, now: Monotonic, change: impl FnOnce(&mut Response, Monotonic) + Send + 'static) -> Self {
+    pub(crate) fn modify_frame(
+        self,
+        now: Monotonic,
+        change: impl FnOnce(&mut ResponseFrame, Monotonic) + Send + 'static,
+    ) -> Self {
         match self {
-            Self::Now(mut response) => {
+            Self::Send(mut response) => {
                 change(&mut response, now);
-                Self::Now(response)
+                Self::Send(response)
             }
-            Self::Later(pending) => Self::Later(Box::new(Changed { pending, change: Some(change) })),
+            Self::Delay(pending) => Self::Delay(Box::new(ModifiedResponse { pending, change: Some(change) })),
             other => other,
         }
     }
 
     /// Encodes a handler's reply as the answer to `to`.
-    pub fn of<R: Body + Send + 'static>(reply: Reply<R>, to: Addressed) -> Self {
+    pub fn from_reply<R: ResponseBody + Send + 'static>(reply: Reply<R>, to: RequestInfo) -> Self {
         match reply {
-            Reply::Now(body) => match framed(body, to) {
-                Ok(response) => Self::Now(response),
+            Reply::Now(body) => match encode_frame(body, to) {
+                Ok(response) => Self::Send(response),
                 Err(reason) => Self::Close(reason),
             },
-            Reply::Later(wait) => Self::Later(Box::new(Framed { wait, to })),
-            Reply::None => Self::None,
+            Reply::Later(wait) => Self::Delay(Box::new(EncodingResponse { wait, to })),
+            Reply::None => Self::NoResponse,
             Reply::Close(reason) => Self::Close(reason),
         }
     }

@@ -39,7 +39,7 @@ use security::{
 };
 
 use crate::{
-    answer::{Addressed, Answer, Body, Pending, Reply, Response, Wait},
+    answer::{Answer, DelayedOperation, DelayedResponse, Reply, RequestInfo, ResponseBody, ResponseFrame},
     request::Peer,
 };
 
@@ -100,7 +100,7 @@ struct Exchange {
     /// Whether the messages are in SaslAuthenticate requests. After SaslHandshake 0, they come alone.
     are_requests: bool,
     /// The request with the last message.
-    to: Option<Addressed>,
+    to: Option<RequestInfo>,
     /// When the last login on this connection began.
     since: Monotonic,
     /// Whether the client has learnt that its token is not valid.
@@ -108,13 +108,13 @@ struct Exchange {
 }
 
 impl Exchange {
-    fn respond(&self, response: SaslAuthenticateResponse<'static>) -> Option<Response> {
+    fn respond(&self, response: SaslAuthenticateResponse<'static>) -> Option<ResponseFrame> {
         match self.to {
-            Some(to) => response.respond(to).ok(),
+            Some(to) => response.into_frame(to).ok(),
             None if response.error_code.is_error() => None,
             None => {
                 let size = (response.auth_bytes.len() as i32).to_be_bytes();
-                Some(Response { bytes: [&size[..], &response.auth_bytes].concat(), ..Response::default() })
+                Some(ResponseFrame { bytes: [&size[..], &response.auth_bytes].concat(), ..ResponseFrame::default() })
             }
         }
     }
@@ -127,10 +127,10 @@ impl Exchange {
             error_message: None,
             ..SaslAuthenticateResponse::default()
         };
-        self.respond(response).map_or(Answer::Close("cannot encode a response"), Answer::Now)
+        self.respond(response).map_or(Answer::Close("cannot encode a response"), Answer::Send)
     }
 
-    fn refusal(&self, message: String) -> Option<Response> {
+    fn refusal(&self, message: String) -> Option<ResponseFrame> {
         self.respond(SaslAuthenticateResponse {
             error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
             error_message: Some(message.into()),
@@ -181,18 +181,18 @@ impl Authenticator {
 
     /// Whether the client has logged in.
     #[must_use]
-    pub fn is_done(&self) -> bool {
+    pub fn is_authenticated(&self) -> bool {
         self.is_again || matches!(self.state, State::LoggedIn { .. })
     }
 
     /// When the connection must close if the client has not logged in.
     #[must_use]
     pub fn deadline(&self) -> Option<Monotonic> {
-        (!self.is_done()).then_some(self.deadline)
+        (!self.is_authenticated()).then_some(self.deadline)
     }
 
     /// Handles a request of the login. `None` if it is an ordinary request that may be served.
-    pub fn take(&mut self, logins: &Logins, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Answer> {
+    pub fn handle(&mut self, logins: &Logins, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Answer> {
         if matches!(&self.state, State::Exchanges(exchange) if !exchange.are_requests) {
             return Some(self.exchange(logins, peer, frame, None, now));
         }
@@ -228,14 +228,14 @@ impl Authenticator {
         if header.decode_rest(&mut reader, api.request_header_version(version)).is_err() {
             return Some(self.close(unreadable));
         }
-        let to = Addressed { api, version, correlation_id: header.correlation_id, counts_errors: true };
+        let to = RequestInfo { api, version, correlation_id: header.correlation_id, counts_errors: true };
         if header.api_key == ApiKey::API_VERSIONS {
             let response = ApiVersionsResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE, ..Default::default() };
             return Some(self.fail(
                 logins,
                 peer,
                 "unexpected ApiVersions request during authentication",
-                response.respond(to).ok(),
+                response.into_frame(to).ok(),
                 now,
             ));
         }
@@ -257,7 +257,7 @@ impl Authenticator {
     }
 
     /// Answers SaslHandshake.
-    fn choose(&mut self, logins: &Logins, peer: &Peer, name: &str, to: Addressed, now: Now) -> Answer {
+    fn choose(&mut self, logins: &Logins, peer: &Peer, name: &str, to: RequestInfo, now: Now) -> Answer {
         let enabled = logins.enabled(&peer.listener);
         let chosen = Mechanism::from_name(name).filter(|mechanism| enabled.contains(mechanism));
         let last = match self.state {
@@ -279,14 +279,14 @@ impl Authenticator {
                         Exchange { mechanism, server, number, are_requests, to: None, since, is_refused: false };
                     (self.state, self.frame_max) =
                         (State::Exchanges(exchange.into()), logins.frame_max(&peer.listener, mechanism));
-                    Answer::of(response.into(), to)
+                    Answer::from_reply(response.into(), to)
                 }
                 Err(error) => self.give_up(logins, peer, &error.to_string(), now),
             },
             None => {
                 response.error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM;
                 let reason = format!("the mechanism {name} is not enabled");
-                self.fail(logins, peer, &reason, response.respond(to).ok(), now)
+                self.fail(logins, peer, &reason, response.into_frame(to).ok(), now)
             }
         }
     }
@@ -297,7 +297,7 @@ impl Authenticator {
         logins: &Logins,
         peer: &mut Peer,
         message: &[u8],
-        to: Option<Addressed>,
+        to: Option<RequestInfo>,
         now: Now,
     ) -> Answer {
         let State::Exchanges(mut exchange) = std::mem::replace(&mut self.state, State::Over) else {
@@ -337,7 +337,7 @@ impl Authenticator {
                     Reply::Later(wait) => {
                         let place = Arc::default();
                         self.state = State::Waits(exchange, Arc::clone(&place));
-                        Answer::Later(Box::new(Asked { wait, place }))
+                        Answer::Delay(Box::new(Asked { wait, place }))
                     }
                     Reply::None | Reply::Close(_) => self.close("the credential check returned no result"),
                 };
@@ -365,12 +365,12 @@ impl Authenticator {
         let ends_at = lifetime_ms.map(|ms| now.mono.plus_ms(ms));
         self.state = State::LoggedIn { mechanism: *mechanism, since: *since, ends_at };
         if !self.is_again {
-            peer.log_in(principal);
+            peer.set_principal(principal);
         }
         logins.succeeded(peer, self.is_again);
         match (mechanism, exchange.to) {
             // It has no last message.
-            (Mechanism::Gssapi, None) => Answer::Now(Response::default()),
+            (Mechanism::Gssapi, None) => Answer::Send(ResponseFrame::default()),
             _ => exchange.say(last, lifetime_ms.unwrap_or(0)),
         }
     }
@@ -391,28 +391,35 @@ impl Authenticator {
         self.fail(logins, peer, &refusal.reason, response, now)
     }
 
-    fn fail(&mut self, logins: &Logins, peer: &Peer, reason: &str, response: Option<Response>, now: Now) -> Answer {
+    fn fail(
+        &mut self,
+        logins: &Logins,
+        peer: &Peer,
+        reason: &str,
+        response: Option<ResponseFrame>,
+        now: Now,
+    ) -> Answer {
         self.state = State::Over;
         logins.failed(peer, "failed authentication", reason, now);
         delayed(logins, response, now)
     }
 }
 
-fn delayed(logins: &Logins, response: Option<Response>, now: Now) -> Answer {
-    Answer::Last(Box::new(DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) }), FAILED)
+fn delayed(logins: &Logins, response: Option<ResponseFrame>, now: Now) -> Answer {
+    Answer::SendAndClose(Box::new(DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) }), FAILED)
 }
 
 /// Waits for the reply to a question, and puts it in its place.
 struct Asked {
-    wait: Box<dyn Wait<Answer = sasl::Reply> + Send>,
+    wait: Box<dyn DelayedOperation<Output = sasl::Reply> + Send>,
     place: Arc<Mutex<Option<sasl::Reply>>>,
 }
 
-impl Pending for Asked {
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, &'static str>> {
+impl DelayedResponse for Asked {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
         self.wait.poll(now, waker).map(|reply| {
             *self.place.lock() = Some(reply.map_err(|_| "the node is shutting down")?);
-            Ok(Response::default())
+            Ok(ResponseFrame::default())
         })
     }
 
@@ -420,19 +427,19 @@ impl Pending for Asked {
         self.wait.deadline()
     }
 
-    fn is_appended(&self) -> bool {
+    fn has_appended_all(&self) -> bool {
         false
     }
 }
 
 /// The answer to a failed login, which waits.
 struct DelayedFailure {
-    response: Option<Response>,
+    response: Option<ResponseFrame>,
     at: Monotonic,
 }
 
-impl Pending for DelayedFailure {
-    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Response, &'static str>> {
+impl DelayedResponse for DelayedFailure {
+    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
         match now.mono >= self.at {
             true => Poll::Ready(Ok(self.response.take().unwrap_or_default())),
             false => Poll::Pending,
@@ -443,7 +450,7 @@ impl Pending for DelayedFailure {
         Some(self.at)
     }
 
-    fn is_appended(&self) -> bool {
+    fn has_appended_all(&self) -> bool {
         false
     }
 }

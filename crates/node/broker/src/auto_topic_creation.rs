@@ -25,11 +25,11 @@ use protocol::{
 };
 
 use self::{failures::Failures, reserved::ReservedNames};
-use super::{controller_channel::ControllerChannel, forwarding::enclose};
+use super::{controller_channel::ControllerChannel, forwarding::build_envelope};
 use crate::{
-    answer::{Promise, Ticket, promise},
+    answer::{PendingResult, Promise, promise},
     failures::{FailureTracker, has_brokers_for},
-    logging::{Asker, Change},
+    logging::{AuditContext, Change},
     outbox::{NoResponse, RawResponse},
     request::{LogLimit, Principal},
     request_slot::RequestSlot,
@@ -54,7 +54,7 @@ struct Client {
 }
 
 /// A topic to create.
-struct Wanted {
+struct QueuedTopic {
     topic: CreatableTopic<'static>,
     partitions: usize,
     /// `None` for topics that this broker needs itself.
@@ -62,7 +62,7 @@ struct Wanted {
 }
 
 /// A client that waits for new topics.
-struct Waiting {
+struct WaitingClient {
     /// The topics that neither exist nor were refused yet.
     names: SortedSet<String>,
     /// The client gets an answer by then in any case.
@@ -72,7 +72,7 @@ struct Waiting {
 
 #[derive(Default)]
 struct State {
-    wanted: VecDeque<Wanted>,
+    wanted: VecDeque<QueuedTopic>,
     /// The names in `wanted` and in the last request.
     known: SortedSet<String>,
     /// With whether the request is in an Envelope, on behalf of a client.
@@ -81,22 +81,22 @@ struct State {
     names: Vec<String>,
     /// The internal topics among them that this broker needs itself, with their replication factors.
     internal: SortedMap<String, i16>,
-    waiting: Vec<Waiting>,
+    waiting: Vec<WaitingClient>,
     /// For internal topics of Kafka Streams: how long to wait before retrying after a failure.
     rests_ms: SortedMap<String, u64>,
     failures: Failures,
     /// The clients that have first mentioned topics of `known`, for the log.
-    askers: SortedMap<String, Asker>,
+    askers: SortedMap<String, AuditContext>,
 }
 
 impl State {
     /// Answers clients whose topics all exist by now, were refused, or took too long.
     fn answer_waiting(&mut self, image: &Image, refused: &SortedSet<String>, now: Monotonic) {
-        let is_over = |waiting: &mut Waiting| {
+        let is_over = |waiting: &mut WaitingClient| {
             waiting.names.retain(|name| image.topics.by_name(name).is_none() && !refused.contains(name));
             waiting.names.is_empty() || waiting.deadline <= now
         };
-        self.waiting.extract_if(.., is_over).for_each(|waiting| waiting.promise.keep(()));
+        self.waiting.extract_if(.., is_over).for_each(|waiting| waiting.promise.complete(()));
     }
 
     /// Forgets the topics of the last request, so that clients can mention them again.
@@ -110,7 +110,7 @@ impl State {
 }
 
 /// Topics that clients have mentioned and that do not exist yet.
-pub struct NewTopics {
+pub struct AutoTopicCreationManager {
     state: Mutex<State>,
     /// Wakes the worker that talks to the controller.
     waker: Waker,
@@ -119,13 +119,13 @@ pub struct NewTopics {
     pub(crate) reserved: ReservedNames,
 }
 
-impl fmt::Debug for NewTopics {
+impl fmt::Debug for AutoTopicCreationManager {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NewTopics").field("known", &self.state.lock().known).finish_non_exhaustive()
     }
 }
 
-impl NewTopics {
+impl AutoTopicCreationManager {
     pub(crate) fn new(waker: Waker) -> Self {
         let log_limit = LogLimit::per_minute(|topic, count| {
             tracing::info!(target: LOG_TARGET, topic, count, "suppressed log messages that exceeded the per-minute limit");
@@ -135,7 +135,7 @@ impl NewTopics {
 
     /// Notes that a topic is needed and does not exist. Without `asker`, this broker itself needs it. Returns
     /// whether the controller will be asked to create it.
-    pub fn mention(&self, layers: BrokerLayers<'_>, name: &str, asker: Option<Asker>) -> bool {
+    pub fn request_topic(&self, layers: BrokerLayers<'_>, name: &str, asker: Option<AuditContext>) -> bool {
         let mut state = self.state.lock();
         if state.known.contains(name) {
             return true;
@@ -145,7 +145,7 @@ impl NewTopics {
             let topic = mentioned_topic(layers, name);
             let count = if topic.num_partitions < 0 { layers.int("num.partitions") } else { topic.num_partitions };
             state.known.insert(name.to_owned());
-            let client = |asker: &Asker| {
+            let client = |asker: &AuditContext| {
                 Some(Client {
                     principal: asker.principal.clone()?,
                     address: asker.address.ip(),
@@ -153,22 +153,22 @@ impl NewTopics {
                 })
             };
             let partitions = usize::try_from(count).unwrap_or(0);
-            state.wanted.push_back(Wanted { topic, partitions, client: asker.as_ref().and_then(client) });
+            state.wanted.push_back(QueuedTopic { topic, partitions, client: asker.as_ref().and_then(client) });
             state.askers.extend(asker.map(|asker| (name.to_owned(), asker)));
             self.waker.wake_by_ref();
         }
         has_room
     }
 
-    /// Waits until each of `names`, [mentioned](Self::mention) before, exists or was refused, or until the deadline.
+    /// Waits until each of `names`, [mentioned](Self::request_topic) before, exists or was refused, or until the deadline.
     /// `None` if clients wait for too many topics already.
-    pub fn wait_for(&self, names: SortedSet<String>, deadline: Monotonic) -> Option<Ticket<()>> {
+    pub fn wait_for(&self, names: SortedSet<String>, deadline: Monotonic) -> Option<PendingResult<()>> {
         let mut state = self.state.lock();
         if state.waiting.iter().map(|waiting| waiting.names.len()).sum::<usize>() + names.len() > TOPICS_MAX {
             return None;
         }
         let (promise, ticket) = promise();
-        state.waiting.push(Waiting { names, deadline, promise });
+        state.waiting.push(WaitingClient { names, deadline, promise });
         // The topics may exist by now.
         self.waker.wake_by_ref();
         Some(ticket)
@@ -182,7 +182,7 @@ impl NewTopics {
 
     /// Notes that a Kafka Streams application needs an internal topic. If the topic cannot be created, the controller
     /// is not asked again for `rest_ms`.
-    pub fn want(&self, topic: &InternalTopic, rest_ms: u64, now: Monotonic) {
+    pub fn request_internal_topic(&self, topic: &InternalTopic, rest_ms: u64, now: Monotonic) {
         let mut state = self.state.lock();
         if state.known.len() < TOPICS_MAX
             && !state.known.contains(&*topic.name)
@@ -202,7 +202,7 @@ impl NewTopics {
             state.known.insert(topic.name.to_string());
             state.rests_ms.insert(topic.name.to_string(), rest_ms);
             let partitions = usize::try_from(topic.partitions).unwrap_or(0);
-            state.wanted.push_back(Wanted { topic: new, partitions, client: None });
+            state.wanted.push_back(QueuedTopic { topic: new, partitions, client: None });
             self.waker.wake_by_ref();
         }
     }
@@ -214,7 +214,7 @@ impl NewTopics {
     pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
         self.log_limit.tick(speaker.now());
-        let answer = speaker.answer(&mut state.slot);
+        let answer = speaker.poll_response(&mut state.slot);
         let answer = answer
             .map(|(answer, is_enclosed)| if is_enclosed { answer.and_then(|answer| unwrap(&answer)) } else { answer });
         let has_answer = answer.is_some();
@@ -225,7 +225,7 @@ impl NewTopics {
                     state.failures.note(&result, *rest_ms, speaker.now());
                 }
                 if let Some(asker) = state.askers.get(&*result.name.to_text()).filter(|_| result.error_code.is_none()) {
-                    asker.did(&Change::of("created a topic by using it", "topic", &result.name));
+                    asker.log_change(&Change::of("created a topic by using it", "topic", &result.name));
                 }
                 if let Some(&factor) = state.internal.get(&*result.name.to_text()) {
                     tracker.record_creation(
@@ -258,8 +258,8 @@ impl NewTopics {
         tracing::debug!(target: LOG_TARGET, topics = state.names.join(", "), "auto-creating topics that clients requested");
         let request = CreateTopicsRequest { topics, timeout_ms: 30_000, validate_only: false };
         let pending = match &client {
-            Some(client) => speaker.ask(wrap(&request, client)),
-            None => speaker.ask(request),
+            Some(client) => speaker.send(wrap(&request, client)),
+            None => speaker.send(request),
         };
         match pending {
             Some(pending) => state.slot.send(pending, client.is_some()),
@@ -277,7 +277,7 @@ const VERSION: i16 = 7;
 fn wrap(request: &CreateTopicsRequest<'_>, client: &Client) -> EnvelopeRequest<'static> {
     let frame = api::request_frame(request, VERSION, 0, client.id.as_deref().map(Into::into))
         .expect("names of topics are short");
-    enclose(frame[FRAME_SIZE_LEN..].to_vec(), &client.principal, client.address)
+    build_envelope(frame[FRAME_SIZE_LEN..].to_vec(), &client.principal, client.address)
 }
 
 /// Takes the response to such a request out of its Envelope.
@@ -331,20 +331,21 @@ mod tests {
     use super::*;
     use crate::{
         forwarding,
-        outbox::{Destination, Outbox, Versions},
+        outbox::{Destination, NodeApiVersions, Outbox},
     };
 
     #[test]
     fn topics_are_asked_for_in_the_name_of_the_client_that_wants_them() {
-        let (new_topics, outbox, file) = (NewTopics::new(Waker::noop().clone()), Outbox::default(), Overrides::new());
+        let (new_topics, outbox, file) =
+            (AutoTopicCreationManager::new(Waker::noop().clone()), Outbox::default(), Overrides::new());
         let client = |name: &str, last: u8| {
             let principal = Principal { kind: "User".into(), name: name.into(), by_token: false };
             let address = SocketAddr::from(([10, 0, 0, last], 1));
-            Asker { principal: Some(Arc::new(principal)), address, client_id: None, api: api::ApiKey::METADATA }
+            AuditContext { principal: Some(Arc::new(principal)), address, client_id: None, api: api::ApiKey::METADATA }
         };
         let (ann, bob) = (client("ann", 1), client("bob", 2));
         for (topic, peer) in [("a", Some(&ann)), ("b", Some(&ann)), ("c", Some(&bob)), ("d", None)] {
-            assert!(new_topics.mention(BrokerLayers::of_file(&file), topic, peer.cloned()));
+            assert!(new_topics.request_topic(BrokerLayers::of_file(&file), topic, peer.cloned()));
         }
         let (now, waker, epoch, applied) = (Monotonic::default(), Waker::noop(), 1, Offset(0));
         let (id, controller) = (BrokerId(1), Some(BrokerId(2)));
@@ -353,18 +354,18 @@ mod tests {
         for _ in 0..3 {
             new_topics.step(speaker, &Image::default(), &FailureTracker::default());
             let outgoing = outbox.take(Destination::Controller(BrokerId(2))).expect("a request");
-            let (frame, version) = outgoing.frame(Versions::own()).expect("it can be asked");
+            let (frame, version) = outgoing.frame(NodeApiVersions::own()).expect("it can be asked");
             let who = (outgoing.api.name == "Envelope").then(|| {
                 let mut reader = Reader::new(&frame[FRAME_SIZE_LEN..]);
                 let mut header = RequestHeader::decode_start(&mut reader).unwrap();
                 header.decode_rest(&mut reader, outgoing.api.request_header_version(version)).unwrap();
                 let envelope = codec::decode_from::<EnvelopeRequest<'_>>(&mut reader, version).unwrap();
-                forwarding::open(&envelope)
+                forwarding::parse_envelope(&envelope)
                     .map(|(principal, from)| format!("{} {}", principal.name, from.ip()))
                     .unwrap()
             });
             asked.push((who, new_topics.state.lock().names.join(" ")));
-            outbox.answered(outgoing.correlation_id, Err(NoResponse::Disconnected));
+            outbox.complete(outgoing.correlation_id, Err(NoResponse::Disconnected));
         }
         let of = |who: &str, topics: &str| (Some(who.to_owned()), topics.to_owned());
         assert_eq!(asked, [of("ann 10.0.0.1", "a b"), of("bob 10.0.0.2", "c"), (None, "d".to_owned())]);

@@ -1,15 +1,15 @@
 //! A node's role as a broker: its requests to the controller. They are messages even where both roles share a node.
 //!
 //! Each part has a `step` that handles the response to its last request and sends the next one. The worker `metadata`
-//! calls them, except that the worker `raft` drives [`membership`].
+//! calls them, except that the worker `raft` drives [`lifecycle`].
 //!
 //! | part | sends |
 //! |---|---|
-//! | [`membership`] | BrokerRegistration, BrokerHeartbeat |
+//! | [`lifecycle`] | BrokerRegistration, BrokerHeartbeat |
 //! | [`producer_ids`] | AllocateProducerIds |
 //! | [`assignments`] | AssignReplicasToDirs |
 //! | [`crate::auto_topic_creation`] | CreateTopics |
-//! | [`isr`] | AlterPartition |
+//! | [`alter_partition`] | AlterPartition |
 //! | [`crate::forwarding`] | Envelope |
 //!
 //! The worker `errands` handles requests from one broker to another where both are this node.
@@ -23,8 +23,8 @@ use parking_lot::Mutex;
 use protocol::types::Monotonic;
 
 use crate::{
-    auto_topic_creation::NewTopics, controller_channel::ControllerChannel, failures::FailureTracker,
-    forwarding::Forwarding, outbox::OwnRequest,
+    auto_topic_creation::AutoTopicCreationManager, controller_channel::ControllerChannel, failures::FailureTracker,
+    forwarding::ForwardingManager, outbox::LoopbackRequest,
 };
 
 pub mod assignments;
@@ -32,45 +32,45 @@ pub mod isr;
 pub mod membership;
 pub mod producer_ids;
 
-use assignments::Assignments;
-use isr::IsrChanges;
-use membership::Membership;
-use producer_ids::ProducerIds;
+use assignments::AssignmentsManager;
+use isr::AlterPartitionManager;
+use membership::BrokerLifecycleManager;
+use producer_ids::ProducerIdManager;
 
 /// Everything that a node does as a broker.
 #[derive(Debug)]
-pub struct Broker {
+pub struct ControllerClients {
     /// Its registration and its heartbeats.
-    pub membership: Membership,
+    pub lifecycle: BrokerLifecycleManager,
     /// The producer ids it hands out.
-    pub producer_ids: ProducerIds,
+    pub producer_ids: ProducerIdManager,
     /// Reports to the controller which log directory each replica is in.
-    pub assignments: Assignments,
+    pub assignments: AssignmentsManager,
     /// Topics to create because clients mentioned them.
-    pub new_topics: NewTopics,
+    pub auto_topic_creation: AutoTopicCreationManager,
     /// The changes of ISRs that it proposes.
-    pub isr: IsrChanges,
+    pub alter_partition: AlterPartitionManager,
     /// Client requests that it forwards to the controller.
-    pub forwarding: Arc<Forwarding>,
+    pub forwarding: Arc<ForwardingManager>,
     /// Its requests to the controller on this same node.
-    pub(crate) own: Mutex<Vec<OwnRequest>>,
+    pub(crate) loopback: Mutex<Vec<LoopbackRequest>>,
     /// The same for heartbeats.
-    pub(crate) own_heartbeats: Mutex<Vec<OwnRequest>>,
+    pub(crate) loopback_heartbeats: Mutex<Vec<LoopbackRequest>>,
 }
 
-impl Broker {
+impl ControllerClients {
     /// A broker that has not registered yet. `waker` wakes the worker that talks to the controller.
     #[must_use]
-    pub fn new(membership: Membership, waker: &Waker) -> Self {
+    pub fn new(membership: BrokerLifecycleManager, waker: &Waker) -> Self {
         Self {
-            membership,
-            producer_ids: ProducerIds::new(waker.clone()),
-            assignments: Assignments::default(),
-            new_topics: NewTopics::new(waker.clone()),
-            isr: IsrChanges::default(),
-            forwarding: Arc::new(Forwarding::new(waker.clone())),
-            own: Mutex::default(),
-            own_heartbeats: Mutex::default(),
+            lifecycle: membership,
+            producer_ids: ProducerIdManager::new(waker.clone()),
+            assignments: AssignmentsManager::default(),
+            auto_topic_creation: AutoTopicCreationManager::new(waker.clone()),
+            alter_partition: AlterPartitionManager::default(),
+            forwarding: Arc::new(ForwardingManager::new(waker.clone())),
+            loopback: Mutex::default(),
+            loopback_heartbeats: Mutex::default(),
         }
     }
 
@@ -82,8 +82,8 @@ impl Broker {
         if speaker.epoch >= 0 {
             goes_on |= self.producer_ids.step(speaker, failures);
             goes_on |= has_directories && self.assignments.step(speaker, failures);
-            goes_on |= self.new_topics.step(speaker, image, failures);
-            goes_on |= self.isr.step(speaker, failures);
+            goes_on |= self.auto_topic_creation.step(speaker, image, failures);
+            goes_on |= self.alter_partition.step(speaker, failures);
             goes_on |= self.forwarding.step(speaker);
         }
         goes_on
@@ -95,8 +95,8 @@ impl Broker {
         let retries = [
             self.producer_ids.retry_at(),
             self.assignments.retry_at(),
-            self.new_topics.retry_at(),
-            self.isr.retry_at(),
+            self.auto_topic_creation.retry_at(),
+            self.alter_partition.retry_at(),
             self.forwarding.retry_at(),
         ];
         retries.into_iter().flatten().min()

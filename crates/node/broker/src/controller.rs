@@ -35,13 +35,13 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 
-pub use self::lines::Reason;
+pub use self::lines::DecisionReason;
 use self::lines::{Decided, Touched};
 use crate::{
     answer::{Reply, promise},
-    logging::{Asker, STATE},
+    logging::{AuditContext, STATE},
     metrics::{Histogram, Stopwatch},
-    published::{Committed, Mark, Published},
+    published::{CommittedMetadata, MetadataCache, MetadataPosition},
     quorum::{AppendFailed, LoadError, Quorum, replay_batch},
     random::Random,
 };
@@ -80,21 +80,21 @@ const ALL_DIED: &str =
 
 /// The outcome of a decision that a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum DecisionOutcome {
     Committed,
     /// This node no longer leads, and does not know whether the decision will be committed.
     Unknown,
 }
 
 /// A request that waits for a decision to be committed, or the lines about it for the log.
-type Waiting = Box<dyn FnOnce(Fate) + Send>;
+type Waiting = Box<dyn FnOnce(DecisionOutcome) + Send>;
 
 /// A request that waited, and can be answered now.
-pub(crate) struct Answerable(Waiting);
+pub(crate) struct CompletedRequest(Waiting);
 
-impl Answerable {
+impl CompletedRequest {
     pub(crate) fn answer(self) {
-        self.0(Fate::Committed);
+        self.0(DecisionOutcome::Committed);
     }
 }
 
@@ -107,7 +107,7 @@ struct Active {
     /// The changes since the last entry of `staged`.
     delta: Delta,
     /// What is appended but not committed yet, ascending.
-    staged: VecDeque<Committed>,
+    staged: VecDeque<CommittedMetadata>,
     /// The end of the last decision in the log.
     appended: Offset,
     /// Everything below this offset is committed.
@@ -136,7 +136,13 @@ impl Active {
     }
 
     /// Appends a decision, and logs it once it is committed. Returns the response.
-    fn append<R>(&mut self, quorum: &Quorum, outcome: Outcome<R>, reason: Reason, now: Now) -> Result<R, AppendFailed> {
+    fn append<R>(
+        &mut self,
+        quorum: &Quorum,
+        outcome: Outcome<R>,
+        reason: DecisionReason,
+        now: Now,
+    ) -> Result<R, AppendFailed> {
         if outcome.records.is_empty() {
             return self.write(quorum, outcome, now);
         }
@@ -183,7 +189,8 @@ impl Active {
         let outcome = self.controller.doubt_changed(id);
         let changes = outcome.records.len();
         let state = if self.controller.is_doubted(id) { doubt } else { "recovered" };
-        self.append(quorum, outcome, Reason::Other(format!("broker {id} {state}").into()), now).map(|()| changes)
+        self.append(quorum, outcome, DecisionReason::Other(format!("broker {id} {state}").into()), now)
+            .map(|()| changes)
     }
 
     /// Moves leadership away from brokers that receive no metadata changes, and lets them lead again once they do.
@@ -207,9 +214,9 @@ impl Active {
     /// its end.
     fn stage(&mut self, now: Now) {
         if self.controller.transaction_began_at().is_none() {
-            let mark = Mark { end: self.appended, appended_at: now.wall, epoch: self.epoch };
+            let mark = MetadataPosition { end: self.appended, appended_at: now.wall, epoch: self.epoch };
             let (image, delta) = (self.controller.image().clone(), std::mem::take(&mut self.delta));
-            self.staged.push_back(Committed { mark, image, delta });
+            self.staged.push_back(CommittedMetadata { mark, image, delta });
         }
     }
 }
@@ -227,7 +234,7 @@ fn level_of(controller: &Controller, records: &[MetadataRecord]) -> metadata::Me
 
 /// Why a controller could not become active.
 #[derive(Debug)]
-pub enum BeginError {
+pub enum ControllerStartError {
     /// The levels of the cluster, or the records of its formatter, are not usable.
     Activation(ActivationError),
     /// The metadata log cannot be written.
@@ -236,7 +243,7 @@ pub enum BeginError {
     Load(LoadError),
 }
 
-impl std::fmt::Display for BeginError {
+impl std::fmt::Display for ControllerStartError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Activation(error) => error.fmt(f),
@@ -246,7 +253,7 @@ impl std::fmt::Display for BeginError {
     }
 }
 
-impl std::error::Error for BeginError {}
+impl std::error::Error for ControllerStartError {}
 
 /// The controller of this node, active or not.
 pub struct QuorumController {
@@ -313,7 +320,12 @@ impl QuorumController {
     ///
     /// # Errors
     /// The controller stays inactive.
-    pub(crate) fn lead(&self, epoch: LeaderEpoch, published: &Published, now: Now) -> Result<(), BeginError> {
+    pub(crate) fn lead(
+        &self,
+        epoch: LeaderEpoch,
+        published: &MetadataCache,
+        now: Now,
+    ) -> Result<(), ControllerStartError> {
         if self.lock_active().as_ref().is_some_and(|active| active.epoch == epoch) {
             return Ok(());
         }
@@ -326,7 +338,7 @@ impl QuorumController {
             let (controller, delta) = (&mut active.controller, &mut active.delta);
             replay_batch(&mut |offset, record| controller.replay(offset, record, delta), batch, mark.end)
         };
-        self.quorum.replay(mark.end, self.quorum.status().log_end, replay).map_err(BeginError::Load)?;
+        self.quorum.replay(mark.end, self.quorum.status().log_end, replay).map_err(ControllerStartError::Load)?;
         let mut long_gone = published.fenced_for(UNWRITTEN_MS);
         long_gone.retain(|id| !active.delta.brokers_changed.contains(id));
         let (mut kept, newest) =
@@ -342,15 +354,17 @@ impl QuorumController {
         self.wake(active, now)
     }
 
-    fn wake(&self, mut active: Active, now: Now) -> Result<(), BeginError> {
+    fn wake(&self, mut active: Active, now: Now) -> Result<(), ControllerStartError> {
         const BEGINS: &str = "this controller became active";
         // The replayed records may have registered brokers.
         active.sessions = Sessions::begin(self.session_timeout_ms, active.controller.image(), now.mono);
-        let outcome =
-            active.controller.activate(&self.bootstrap, self.unstable_features).map_err(BeginError::Activation)?;
-        active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(BeginError::Append)?;
+        let outcome = active
+            .controller
+            .activate(&self.bootstrap, self.unstable_features)
+            .map_err(ControllerStartError::Activation)?;
+        active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(ControllerStartError::Append)?;
         let outcome = active.controller.register_controller(&self.registration);
-        active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(BeginError::Append)?;
+        active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(ControllerStartError::Append)?;
         tracing::info!(target: STATE, epoch = active.epoch.0, "this node is the active controller");
         *self.lock_active() = Some(active);
         self.quorum.wake();
@@ -365,7 +379,7 @@ impl QuorumController {
             return tracing::warn!(target: STATE, %epoch, "{what}");
         };
         tracing::info!(target: STATE, %epoch, "this node is no longer the active controller");
-        active.waiting.into_iter().for_each(|(_, waiting)| waiting(Fate::Unknown));
+        active.waiting.into_iter().for_each(|(_, waiting)| waiting(DecisionOutcome::Unknown));
     }
 
     /// Decides on the request of another node, as [`decide`](Self::decide) does. If this node is not the active
@@ -378,7 +392,7 @@ impl QuorumController {
     }
 
     /// The same, with the reason that the log gives for what changes.
-    pub fn answer_for<Q: Decide>(&self, request: &Q, reason: Reason, now: Now) -> Reply<Q::Response>
+    pub fn answer_for<Q: Decide>(&self, request: &Q, reason: DecisionReason, now: Now) -> Reply<Q::Response>
     where
         Q::Response: Send + 'static,
     {
@@ -388,7 +402,7 @@ impl QuorumController {
 
     /// Decides on the request of a client, and answers once the decision is committed, with everything that it is based
     /// on. Then the log says what `asker` has changed.
-    pub fn decide<Q: Decide>(&self, request: &Q, asker: Asker, now: Now) -> Reply<Decision<Q::Response>>
+    pub fn decide<Q: Decide>(&self, request: &Q, asker: AuditContext, now: Now) -> Reply<Decision<Q::Response>>
     where
         Q::Response: Send + 'static,
     {
@@ -399,17 +413,17 @@ impl QuorumController {
     pub fn decide_within<Q: Decide<Response: Send + 'static>>(
         &self,
         request: &Q,
-        asker: Asker,
+        asker: AuditContext,
         mutations: &mut Mutations,
         now: Now,
     ) -> Reply<Decision<Q::Response>> {
-        self.decide_for(request, Reason::Asked(asker), mutations, now)
+        self.decide_for(request, DecisionReason::Asked(asker), mutations, now)
     }
 
     fn decide_for<Q: Decide>(
         &self,
         request: &Q,
-        reason: Reason,
+        reason: DecisionReason,
         mutations: &mut Mutations,
         now: Now,
     ) -> Reply<Decision<Q::Response>>
@@ -436,12 +450,13 @@ impl QuorumController {
         };
         let mut outcome = request.decide(&active.controller, around);
         // Another leader may have deleted the topic that exists here. Only a write shows that this node still leads.
-        let written = if outcome.records.is_empty() && matches!(reason, Reason::Asked(_)) && !self.quorum.is_alone() {
-            outcome.records.push(MetadataRecord::NoOp(NoOpRecord));
-            active.write(&self.quorum, outcome, now)
-        } else {
-            active.append(&self.quorum, outcome, reason, now)
-        };
+        let written =
+            if outcome.records.is_empty() && matches!(reason, DecisionReason::Asked(_)) && !self.quorum.is_alone() {
+                outcome.records.push(MetadataRecord::NoOp(NoOpRecord));
+                active.write(&self.quorum, outcome, now)
+            } else {
+                active.append(&self.quorum, outcome, reason, now)
+            };
         stopwatch.lap(&self.processing_times);
         if written.is_err() {
             mutations.spent = 0;
@@ -468,7 +483,9 @@ impl QuorumController {
             return Reply::Now(Ok(response));
         }
         let (kept, ticket) = promise();
-        let waiting = move |fate| kept.keep(if fate == Fate::Committed { Ok(response) } else { Err(NotController) });
+        let waiting = move |fate| {
+            kept.complete(if fate == DecisionOutcome::Committed { Ok(response) } else { Err(NotController) })
+        };
         active.waiting.push_back((active.appended, Box::new(waiting)));
         drop(locked);
         self.quorum.wake();
@@ -590,8 +607,8 @@ impl QuorumController {
     pub(crate) fn committed(
         &self,
         high_watermark: Offset,
-        published: &Published,
-    ) -> Result<(Vec<Committed>, Vec<Answerable>), LoadError> {
+        published: &MetadataCache,
+    ) -> Result<(Vec<CommittedMetadata>, Vec<CompletedRequest>), LoadError> {
         let mut locked = self.lock_active();
         let Some(active) = &mut *locked else {
             drop(locked);
@@ -601,7 +618,7 @@ impl QuorumController {
         active.committed = active.committed.max(high_watermark);
         let staged = active.staged.partition_point(|staged| staged.mark.end <= active.committed);
         let waiting = active.waiting.partition_point(|(end, _)| *end <= active.committed);
-        let answerable = active.waiting.drain(..waiting).map(|(_, waiting)| Answerable(waiting));
+        let answerable = active.waiting.drain(..waiting).map(|(_, waiting)| CompletedRequest(waiting));
         Ok((active.staged.drain(..staged).collect(), answerable.collect()))
     }
 }

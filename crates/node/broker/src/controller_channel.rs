@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How long a broker waits for the controller's response to requests for which Kafka has no timeout config.
-const ANSWER_MS: u64 = 30_000;
+const REQUEST_TIMEOUT_MS: u64 = 30_000;
 
 /// What a part needs to send requests to the controller.
 #[derive(Clone, Copy)]
@@ -45,32 +45,32 @@ impl ControllerChannel<'_> {
     }
 
     /// Sends a request to the controller. `None` if none is known.
-    pub(crate) fn ask<R: Request<'static> + Encode + Send + 'static>(&self, request: R) -> Option<PendingResponse> {
-        self.ask_on(Destination::Controller, request)
+    pub(crate) fn send<R: Request<'static> + Encode + Send + 'static>(&self, request: R) -> Option<PendingResponse> {
+        self.send_to(Destination::Controller, request)
     }
 
-    /// Like [`ask`](Self::ask), for changes of the voters. They have a connection of their own, because ISR changes
+    /// Like [`send`](Self::send), for changes of the voters. They have a connection of their own, because ISR changes
     /// cannot wait for them.
-    pub(crate) fn ask_for_voters<R: Request<'static> + Encode + Send + 'static>(
+    pub(crate) fn send_voter_change<R: Request<'static> + Encode + Send + 'static>(
         &self,
         request: R,
     ) -> Option<PendingResponse> {
-        self.ask_on(Destination::Voters, request)
+        self.send_to(Destination::Voters, request)
     }
 
-    pub(crate) fn ask_on<R: Request<'static> + Encode + Send + 'static>(
+    pub(crate) fn send_to<R: Request<'static> + Encode + Send + 'static>(
         &self,
         destination: fn(BrokerId) -> Destination,
         request: R,
     ) -> Option<PendingResponse> {
-        let asked = self.outbox.ask(destination(self.controller?), request, self.now.plus_ms(ANSWER_MS));
+        let asked = self.outbox.send(destination(self.controller?), request, self.now.plus_ms(REQUEST_TIMEOUT_MS));
         asked.notify(self.waker);
         Some(asked)
     }
 
     /// Takes the response, if it has arrived. Once another node is the controller, the old request counts as
     /// disconnected: a dead machine does not close its connections.
-    pub(crate) fn answer<T>(&self, slot: &mut RequestSlot<T>) -> Option<(Result<RawResponse, NoResponse>, T)> {
+    pub(crate) fn poll_response<T>(&self, slot: &mut RequestSlot<T>) -> Option<(Result<RawResponse, NoResponse>, T)> {
         slot.poll(self.now, self.waker).or_else(|| {
             let controller = self.controller?;
             let context =
@@ -101,10 +101,10 @@ mod tests {
             now: Monotonic(0),
             waker: &Waker::from(Arc::clone(&notify)),
         };
-        let _asked = speaker.ask(AllocateProducerIdsRequest::default()).expect("there is a controller");
+        let _asked = speaker.send(AllocateProducerIdsRequest::default()).expect("there is a controller");
         let outgoing = outbox.take(Destination::Controller(BrokerId(2))).expect("it is on its way");
         assert!(!notify.take());
-        outbox.answered(outgoing.correlation_id, Err(NoResponse::Disconnected));
+        outbox.complete(outgoing.correlation_id, Err(NoResponse::Disconnected));
         assert!(notify.take(), "nobody looks for the answer before something else happens");
     }
 
@@ -121,10 +121,10 @@ mod tests {
             waker: Waker::noop(),
         };
         let mut slot = RequestSlot::default();
-        slot.send(speaker(Some(BrokerId(2))).ask(AllocateProducerIdsRequest::default()).unwrap(), ());
-        assert!(speaker(Some(BrokerId(2))).answer(&mut slot).is_none());
-        assert!(speaker(None).answer(&mut slot).is_none(), "it may be elected again");
-        let answer = speaker(Some(BrokerId(3))).answer(&mut slot);
+        slot.send(speaker(Some(BrokerId(2))).send(AllocateProducerIdsRequest::default()).unwrap(), ());
+        assert!(speaker(Some(BrokerId(2))).poll_response(&mut slot).is_none());
+        assert!(speaker(None).poll_response(&mut slot).is_none(), "it may be elected again");
+        let answer = speaker(Some(BrokerId(3))).poll_response(&mut slot);
         assert!(matches!(answer, Some((Err(NoResponse::Disconnected), ()))) && !slot.is_in_flight());
     }
 }

@@ -31,12 +31,12 @@ pub mod verify;
 pub mod waits;
 
 /// The compression with which a coordinator writes.
-pub(crate) fn codec(config: &ServerConfig, name: &str) -> Compression {
-    let codec = u8::try_from(of_file(config, name)).ok().and_then(CompressionType::from_id);
+pub(crate) fn compression_config(config: &ServerConfig, name: &str) -> Compression {
+    let codec = u8::try_from(static_config(config, name)).ok().and_then(CompressionType::from_id);
     Compression::of(codec.unwrap_or_default())
 }
 
 /// A numeric config that can be set only in the file.
-pub(crate) fn of_file(config: &ServerConfig, name: &str) -> usize {
+pub(crate) fn static_config(config: &ServerConfig, name: &str) -> usize {
     usize::try_from(BrokerLayers::of_file(&config.file).int(name)).unwrap_or(0)
 }

@@ -9,7 +9,7 @@
 //! Other clients are disconnected at their first request that needs a permission: they retry after that, but would give
 //! up after a denial.
 //!
-//! [`SERVED`] says which listeners serve an API.
+//! [`SERVED_APIS`] says which listeners serve an API.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -34,18 +34,20 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Addressed, Answer, Body, Reply, Room},
+    answer::{Answer, Reply, RequestInfo, ResponseBody, ResponseBudget},
     authenticator::Authenticator,
     controller::{Decision, NotController},
     forwarding,
     handlers::{
         self as h,
-        authorization::{Checked, Guarded, check, guard},
+        authorization::{Authorization, Authorize, check, handle_authorized},
     },
     loggers::REQUESTS,
-    logging::cut,
+    logging::truncate,
     node::Node,
-    request::{Context, FORWARDED, On, Peer, Rights, SERVED, is_served, versions},
+    request::{
+        FORWARDED_APIS, ListenerType, Peer, Permissions, RequestContext, SERVED_APIS, is_served, served_versions,
+    },
 };
 
 mod metering;
@@ -54,7 +56,7 @@ mod node_claim;
 mod schemas_topic;
 mod startup;
 
-pub use metering::{count_time, expects_no_answer, held_until, partial_held_until};
+pub use metering::{expects_no_response, partial_throttled_until, record_handler_time, throttled_until};
 use startup::NotLoaded;
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
@@ -72,10 +74,10 @@ pub fn receive(
 ) -> Answer {
     let mut is_authenticated = true;
     if let Some(authenticator) = authenticator {
-        if let Some(answer) = authenticator.take(&node.logins, peer, frame, now) {
+        if let Some(answer) = authenticator.handle(&node.logins, peer, frame, now) {
             return answer;
         }
-        is_authenticated = authenticator.is_done();
+        is_authenticated = authenticator.is_authenticated();
     }
     match node_claim::check(node, peer, frame, is_authenticated, now) {
         Ok(()) => dispatch(node, peer, frame, now),
@@ -86,13 +88,13 @@ pub fn receive(
 /// Handles one request. `frame` comes without its size.
 #[must_use]
 pub fn dispatch(node: &Node, peer: &Peer, frame: &[u8], now: Now) -> Answer {
-    dispatch_by(node, &|| node.image(), peer, frame, now)
+    dispatch_with_image(node, &|| node.image(), peer, frame, now)
 }
 
 /// Like [`dispatch`], with the sender's rights by `image`. The metadata can change at any time after a thread has taken
 /// the image, so tests pass an older one.
 #[must_use]
-pub fn dispatch_by(node: &Node, image: &dyn Fn() -> Arc<Image>, peer: &Peer, frame: &[u8], now: Now) -> Answer {
+pub fn dispatch_with_image(node: &Node, image: &dyn Fn() -> Arc<Image>, peer: &Peer, frame: &[u8], now: Now) -> Answer {
     match try_dispatch(node, Some(image), peer, frame, now) {
         Ok(answer) => answer,
         Err(error) => {
@@ -106,7 +108,7 @@ pub fn dispatch_by(node: &Node, image: &dyn Fn() -> Arc<Image>, peer: &Peer, fra
 /// Handles a request that this node sent to itself without a connection, either to its controller or as one broker to
 /// another.
 #[must_use]
-pub(crate) fn dispatch_own(node: &Node, is_controller: bool, frame: &[u8], now: Now) -> Answer {
+pub(crate) fn dispatch_loopback(node: &Node, is_controller: bool, frame: &[u8], now: Now) -> Answer {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let listener = if is_controller { "CONTROLLER" } else { node.config.inter_broker_listener_name.as_str() };
     let peer = Peer::new(address, listener.into(), is_controller);
@@ -132,22 +134,26 @@ fn try_dispatch(
     };
     let version = header.api_version;
     header.decode_rest(&mut reader, api.request_header_version(version))?;
-    let served = versions(api, node.config.unstable_api_versions);
+    let served = served_versions(api, node.config.unstable_api_versions);
     let counts_errors = node.config.http_listener.is_some();
-    let to = Addressed { api, version, correlation_id: header.correlation_id, counts_errors };
+    let to = RequestInfo { api, version, correlation_id: header.correlation_id, counts_errors };
     if !served.contains(&version) {
         if header.api_key == ApiKey::API_VERSIONS {
-            return Ok(Answer::of(h::api_versions::unsupported_version().into(), Addressed { version: 0, ..to }));
+            return Ok(Answer::from_reply(
+                h::api_versions::unsupported_version().into(),
+                RequestInfo { version: 0, ..to },
+            ));
         }
-        node.outdated.name(peer, &header, api, &served);
+        node.outdated.report(peer, &header, api, &served);
         return Ok(Answer::Close(OUTDATED));
     }
-    let is_between_nodes = || api.key == ApiKey::API_VERSIONS || SERVED.contains(&(api.key, On::Controller));
+    let is_between_nodes =
+        || api.key == ApiKey::API_VERSIONS || SERVED_APIS.contains(&(api.key, ListenerType::Controller));
     // A node may do everything on itself. Its connections do not show that: two can have the same address.
-    let rights = match image.map(|image| rights_of(node, image, peer, api, now)) {
+    let rights = match image.map(|image| permissions_of(node, image, peer, api, now)) {
         Some(Ok(rights)) => rights,
         Some(Err(NotLoaded::Unverified)) if api.key == ApiKey::VOTE => {
-            return Ok(Answer::of(h::quorum::postpone_vote(node, peer, version).into(), to));
+            return Ok(Answer::from_reply(h::quorum::postpone_vote(node, peer, version).into(), to));
         }
         Some(Err(_)) => return Ok(Answer::Close(NOT_LOADED)),
         None => None,
@@ -161,13 +167,22 @@ fn try_dispatch(
     }
     let is_own =
         image.is_none() || peer.is_controller && is_between_nodes() && node.outbox.is_own_connection(&peer.address);
-    let room = Room::new(node.settings.answer_bytes_max);
-    let cx = Context { to, client_id: header.client_id, peer, is_own, frame, envelope: None, room, rights };
+    let room = ResponseBudget::new(node.settings.response_bytes_max);
+    let cx = RequestContext {
+        header: to,
+        client_id: header.client_id,
+        peer,
+        is_loopback: is_own,
+        frame,
+        envelope: None,
+        budget: room,
+        rights,
+    };
     if !is_own {
         node.metrics.requests.count(header.api_key);
     }
     if !is_own && tracing::enabled!(target: REQUESTS, tracing::Level::DEBUG) {
-        let (principal, client_id) = (cut(&peer.principal.to_string()), cx.asker().client_id);
+        let (principal, client_id) = (truncate(&peer.principal.to_string()), cx.audit_context().client_id);
         let (address, listener, bytes) = (peer.address, &*peer.listener, frame.len());
         tracing::debug!(
             target: REQUESTS,
@@ -175,22 +190,22 @@ fn try_dispatch(
             "request"
         );
     }
-    Ok(metering::apply(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
+    Ok(metering::apply_quotas(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
 }
 
 const NOT_LOADED: &str = "this node serves only super users and the quorum until it has loaded the metadata";
 
 /// The rights of a request's sender; `None` without an authorizer.
-fn rights_of(
+fn permissions_of(
     node: &Node,
     image: &dyn Fn() -> Arc<Image>,
     peer: &Peer,
     api: &Api,
     now: Now,
-) -> Result<Option<Rights>, NotLoaded> {
+) -> Result<Option<Permissions>, NotLoaded> {
     let Some(authorizer) = &node.authorizer else { return Ok(None) };
     if node.published.is_loaded() || is_handshake(api.key) || authorizer.is_super_user(&peer.principal.to_string()) {
-        Ok(Some(Rights::new(authorizer, image(), peer, api.name, now.mono)))
+        Ok(Some(Permissions::new(authorizer, image(), peer, api.name, now.mono)))
     } else {
         startup::authorize(node, authorizer, peer, api, now).map(Some)
     }
@@ -202,136 +217,155 @@ fn is_handshake(key: ApiKey) -> bool {
 }
 
 /// Decodes a request and calls its handler.
-fn run<'f, Q, R>(
+fn decode_and_handle<'f, Q, R>(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     reader: &mut Reader<'f>,
     now: Now,
-    handler: impl FnOnce(&Node, &Context<'_>, Q, Now) -> Reply<R>,
+    handler: impl FnOnce(&Node, &RequestContext<'_>, Q, Now) -> Reply<R>,
 ) -> Result<Answer, DecodeError>
 where
-    Q: Message + Decode<'f> + Guarded<R>,
-    R: Body + Send + 'static,
+    Q: Message + Decode<'f> + Authorize<R>,
+    R: ResponseBody + Send + 'static,
 {
     let request = codec::decode_from::<Q>(reader, cx.version())?;
-    let (reply, to) = (guard(node, cx, request, |request| handler(node, cx, request, now)), cx.to);
+    let (reply, to) = (handle_authorized(node, cx, request, |request| handler(node, cx, request, now)), cx.header);
     Ok(match cx.envelope {
-        Some(envelope) => Answer::of(reply.map(move |response| forwarding::answer(Some(response), to)), envelope),
-        None => Answer::of(reply, to),
+        Some(envelope) => {
+            Answer::from_reply(reply.map(move |response| forwarding::envelope_response(Some(response), to)), envelope)
+        }
+        None => Answer::from_reply(reply, to),
     })
 }
 
-fn route(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
-    match cx.to.api.key {
-        ApiKey::FETCH if cx.peer.is_controller => run(node, cx, reader, now, h::quorum::fetch),
-        ApiKey::VOTE => run(node, cx, reader, now, h::quorum::vote),
-        ApiKey::BEGIN_QUORUM_EPOCH => run(node, cx, reader, now, h::quorum::begin_quorum_epoch),
-        ApiKey::END_QUORUM_EPOCH => run(node, cx, reader, now, h::quorum::end_quorum_epoch),
-        ApiKey::FETCH_SNAPSHOT => run(node, cx, reader, now, h::quorum::fetch_snapshot),
-        ApiKey::UPDATE_RAFT_VOTER => run(node, cx, reader, now, h::quorum::update_voter),
-        ApiKey::PRODUCE => run(node, cx, reader, now, h::produce::handle),
-        ApiKey::FETCH => run(node, cx, reader, now, h::fetch::handle),
-        ApiKey::LIST_OFFSETS => run(node, cx, reader, now, h::list_offsets::handle),
-        ApiKey::METADATA => run(node, cx, reader, now, h::metadata::handle),
-        ApiKey::OFFSET_COMMIT => run(node, cx, reader, now, h::offset_commit::handle),
-        ApiKey::OFFSET_FETCH => run(node, cx, reader, now, h::offset_fetch::handle),
-        ApiKey::FIND_COORDINATOR => run(node, cx, reader, now, h::find_coordinator::handle),
-        ApiKey::JOIN_GROUP => run(node, cx, reader, now, h::join_group::handle),
-        ApiKey::HEARTBEAT => run(node, cx, reader, now, h::heartbeat::handle),
-        ApiKey::LEAVE_GROUP => run(node, cx, reader, now, h::leave_group::handle),
-        ApiKey::SYNC_GROUP => run(node, cx, reader, now, h::sync_group::handle),
-        ApiKey::DESCRIBE_GROUPS => run(node, cx, reader, now, h::describe_groups::handle),
-        ApiKey::LIST_GROUPS => run(node, cx, reader, now, h::list_groups::handle),
-        ApiKey::SASL_HANDSHAKE => run(node, cx, reader, now, h::sasl::handshake),
-        ApiKey::API_VERSIONS => run(node, cx, reader, now, h::api_versions::handle),
-        ApiKey::DELETE_RECORDS => run(node, cx, reader, now, h::delete_records::handle),
-        ApiKey::INIT_PRODUCER_ID => run(node, cx, reader, now, h::init_producer_id::handle),
-        ApiKey::OFFSET_FOR_LEADER_EPOCH => run(node, cx, reader, now, h::offset_for_leader_epoch::handle),
-        ApiKey::DESCRIBE_ACLS => run(node, cx, reader, now, h::acls::describe),
-        ApiKey::DESCRIBE_CLIENT_QUOTAS => run(node, cx, reader, now, h::client_quotas::describe),
-        ApiKey::DESCRIBE_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::describe),
-        ApiKey::GET_TELEMETRY_SUBSCRIPTIONS => run(node, cx, reader, now, h::telemetry::subscriptions),
+fn route(node: &Node, cx: &RequestContext<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
+    match cx.header.api.key {
+        ApiKey::FETCH if cx.peer.is_controller => decode_and_handle(node, cx, reader, now, h::quorum::fetch),
+        ApiKey::VOTE => decode_and_handle(node, cx, reader, now, h::quorum::vote),
+        ApiKey::BEGIN_QUORUM_EPOCH => decode_and_handle(node, cx, reader, now, h::quorum::begin_quorum_epoch),
+        ApiKey::END_QUORUM_EPOCH => decode_and_handle(node, cx, reader, now, h::quorum::end_quorum_epoch),
+        ApiKey::FETCH_SNAPSHOT => decode_and_handle(node, cx, reader, now, h::quorum::fetch_snapshot),
+        ApiKey::UPDATE_RAFT_VOTER => decode_and_handle(node, cx, reader, now, h::quorum::update_voter),
+        ApiKey::PRODUCE => decode_and_handle(node, cx, reader, now, h::produce::handle),
+        ApiKey::FETCH => decode_and_handle(node, cx, reader, now, h::fetch::handle),
+        ApiKey::LIST_OFFSETS => decode_and_handle(node, cx, reader, now, h::list_offsets::handle),
+        ApiKey::METADATA => decode_and_handle(node, cx, reader, now, h::metadata::handle),
+        ApiKey::OFFSET_COMMIT => decode_and_handle(node, cx, reader, now, h::offset_commit::handle),
+        ApiKey::OFFSET_FETCH => decode_and_handle(node, cx, reader, now, h::offset_fetch::handle),
+        ApiKey::FIND_COORDINATOR => decode_and_handle(node, cx, reader, now, h::find_coordinator::handle),
+        ApiKey::JOIN_GROUP => decode_and_handle(node, cx, reader, now, h::join_group::handle),
+        ApiKey::HEARTBEAT => decode_and_handle(node, cx, reader, now, h::heartbeat::handle),
+        ApiKey::LEAVE_GROUP => decode_and_handle(node, cx, reader, now, h::leave_group::handle),
+        ApiKey::SYNC_GROUP => decode_and_handle(node, cx, reader, now, h::sync_group::handle),
+        ApiKey::DESCRIBE_GROUPS => decode_and_handle(node, cx, reader, now, h::describe_groups::handle),
+        ApiKey::LIST_GROUPS => decode_and_handle(node, cx, reader, now, h::list_groups::handle),
+        ApiKey::SASL_HANDSHAKE => decode_and_handle(node, cx, reader, now, h::sasl::handshake),
+        ApiKey::API_VERSIONS => decode_and_handle(node, cx, reader, now, h::api_versions::handle),
+        ApiKey::DELETE_RECORDS => decode_and_handle(node, cx, reader, now, h::delete_records::handle),
+        ApiKey::INIT_PRODUCER_ID => decode_and_handle(node, cx, reader, now, h::init_producer_id::handle),
+        ApiKey::OFFSET_FOR_LEADER_EPOCH => decode_and_handle(node, cx, reader, now, h::offset_for_leader_epoch::handle),
+        ApiKey::DESCRIBE_ACLS => decode_and_handle(node, cx, reader, now, h::acls::describe),
+        ApiKey::DESCRIBE_CLIENT_QUOTAS => decode_and_handle(node, cx, reader, now, h::client_quotas::describe),
+        ApiKey::DESCRIBE_DELEGATION_TOKEN => decode_and_handle(node, cx, reader, now, h::delegation_tokens::describe),
+        ApiKey::GET_TELEMETRY_SUBSCRIPTIONS => decode_and_handle(node, cx, reader, now, h::telemetry::subscriptions),
         ApiKey::PUSH_TELEMETRY => match h::telemetry::without_null(&cx.frame[reader.position()..]) {
-            Some(body) => run(node, cx, &mut Reader::new(&body), now, h::telemetry::push),
-            None => run(node, cx, reader, now, h::telemetry::push),
+            Some(body) => decode_and_handle(node, cx, &mut Reader::new(&body), now, h::telemetry::push),
+            None => decode_and_handle(node, cx, reader, now, h::telemetry::push),
         },
-        ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS => run(node, cx, reader, now, h::scram_users::describe),
-        ApiKey::DESCRIBE_CONFIGS => run(node, cx, reader, now, h::describe_configs::handle),
-        ApiKey::ALTER_REPLICA_LOG_DIRS => run(node, cx, reader, now, h::alter_replica_log_dirs::handle),
-        ApiKey::DESCRIBE_LOG_DIRS => run(node, cx, reader, now, h::describe_log_dirs::handle),
-        ApiKey::SASL_AUTHENTICATE => run(node, cx, reader, now, h::sasl::authenticate),
-        ApiKey::DELETE_GROUPS => run(node, cx, reader, now, h::delete_groups::handle),
-        ApiKey::OFFSET_DELETE => run(node, cx, reader, now, h::offset_delete::handle),
-        ApiKey::DESCRIBE_CLUSTER => run(node, cx, reader, now, h::describe_cluster::handle),
-        ApiKey::DESCRIBE_PRODUCERS => run(node, cx, reader, now, h::describe_producers::handle),
-        ApiKey::LIST_CONFIG_RESOURCES => run(node, cx, reader, now, h::list_config_resources::handle),
-        ApiKey::DESCRIBE_TOPIC_PARTITIONS => run(node, cx, reader, now, h::describe_topic_partitions::handle),
-        ApiKey::CONSUMER_GROUP_HEARTBEAT => run(node, cx, reader, now, h::consumer_group_heartbeat::handle),
-        ApiKey::CONSUMER_GROUP_DESCRIBE => run(node, cx, reader, now, h::consumer_group_describe::handle),
-        ApiKey::STREAMS_GROUP_HEARTBEAT => run(node, cx, reader, now, h::streams_group_heartbeat::handle),
-        ApiKey::STREAMS_GROUP_DESCRIBE => run(node, cx, reader, now, h::streams_group_describe::handle),
-        ApiKey::ALTER_PARTITION => run(node, cx, reader, now, h::alter_partition::handle),
-        ApiKey::BROKER_REGISTRATION => run(node, cx, reader, now, h::broker_registration::handle),
-        ApiKey::BROKER_HEARTBEAT => run(node, cx, reader, now, h::broker_heartbeat::handle),
-        ApiKey::ALLOCATE_PRODUCER_IDS => run(node, cx, reader, now, h::allocate_producer_ids::handle),
-        ApiKey::CONTROLLER_REGISTRATION => run(node, cx, reader, now, h::controller_registration::handle),
-        ApiKey::ASSIGN_REPLICAS_TO_DIRS => run(node, cx, reader, now, h::assign_replicas_to_dirs::handle),
-        ApiKey::TXN_OFFSET_COMMIT => run(node, cx, reader, now, h::txn_offset_commit::handle),
-        ApiKey::ADD_PARTITIONS_TO_TXN => run(node, cx, reader, now, h::add_partitions_to_txn::handle),
-        ApiKey::ADD_OFFSETS_TO_TXN => run(node, cx, reader, now, h::add_offsets_to_txn::handle),
-        ApiKey::END_TXN => run(node, cx, reader, now, h::end_txn::handle),
-        ApiKey::WRITE_TXN_MARKERS => run(node, cx, reader, now, h::write_txn_markers::handle),
-        ApiKey::DESCRIBE_TRANSACTIONS => run(node, cx, reader, now, h::describe_transactions::handle),
-        ApiKey::LIST_TRANSACTIONS => run(node, cx, reader, now, h::list_transactions::handle),
-        ApiKey::SHARE_GROUP_HEARTBEAT => run(node, cx, reader, now, h::share_group_heartbeat::handle),
-        ApiKey::SHARE_GROUP_DESCRIBE => run(node, cx, reader, now, h::share_group_describe::handle),
-        ApiKey::SHARE_FETCH => run(node, cx, reader, now, h::share_fetch::handle),
-        ApiKey::SHARE_ACKNOWLEDGE => run(node, cx, reader, now, h::share_acknowledge::handle),
-        ApiKey::INITIALIZE_SHARE_GROUP_STATE => run(node, cx, reader, now, h::share_group_state::initialize),
-        ApiKey::READ_SHARE_GROUP_STATE => run(node, cx, reader, now, h::share_group_state::read),
-        ApiKey::WRITE_SHARE_GROUP_STATE => run(node, cx, reader, now, h::share_group_state::write),
-        ApiKey::DELETE_SHARE_GROUP_STATE => run(node, cx, reader, now, h::share_group_state::delete),
-        ApiKey::READ_SHARE_GROUP_STATE_SUMMARY => run(node, cx, reader, now, h::share_group_state::summary),
-        ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS => run(node, cx, reader, now, h::share_group_offsets::describe),
-        ApiKey::ALTER_SHARE_GROUP_OFFSETS => run(node, cx, reader, now, h::share_group_offsets::alter),
-        ApiKey::DELETE_SHARE_GROUP_OFFSETS => run(node, cx, reader, now, h::share_group_offsets::delete),
-        ApiKey::ENVELOPE => open_envelope(node, cx, reader, now),
+        ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS => decode_and_handle(node, cx, reader, now, h::scram_users::describe),
+        ApiKey::DESCRIBE_CONFIGS => decode_and_handle(node, cx, reader, now, h::describe_configs::handle),
+        ApiKey::ALTER_REPLICA_LOG_DIRS => decode_and_handle(node, cx, reader, now, h::alter_replica_log_dirs::handle),
+        ApiKey::DESCRIBE_LOG_DIRS => decode_and_handle(node, cx, reader, now, h::describe_log_dirs::handle),
+        ApiKey::SASL_AUTHENTICATE => decode_and_handle(node, cx, reader, now, h::sasl::authenticate),
+        ApiKey::DELETE_GROUPS => decode_and_handle(node, cx, reader, now, h::delete_groups::handle),
+        ApiKey::OFFSET_DELETE => decode_and_handle(node, cx, reader, now, h::offset_delete::handle),
+        ApiKey::DESCRIBE_CLUSTER => decode_and_handle(node, cx, reader, now, h::describe_cluster::handle),
+        ApiKey::DESCRIBE_PRODUCERS => decode_and_handle(node, cx, reader, now, h::describe_producers::handle),
+        ApiKey::LIST_CONFIG_RESOURCES => decode_and_handle(node, cx, reader, now, h::list_config_resources::handle),
+        ApiKey::DESCRIBE_TOPIC_PARTITIONS => {
+            decode_and_handle(node, cx, reader, now, h::describe_topic_partitions::handle)
+        }
+        ApiKey::CONSUMER_GROUP_HEARTBEAT => {
+            decode_and_handle(node, cx, reader, now, h::consumer_group_heartbeat::handle)
+        }
+        ApiKey::CONSUMER_GROUP_DESCRIBE => decode_and_handle(node, cx, reader, now, h::consumer_group_describe::handle),
+        ApiKey::STREAMS_GROUP_HEARTBEAT => decode_and_handle(node, cx, reader, now, h::streams_group_heartbeat::handle),
+        ApiKey::STREAMS_GROUP_DESCRIBE => decode_and_handle(node, cx, reader, now, h::streams_group_describe::handle),
+        ApiKey::ALTER_PARTITION => decode_and_handle(node, cx, reader, now, h::alter_partition::handle),
+        ApiKey::BROKER_REGISTRATION => decode_and_handle(node, cx, reader, now, h::broker_registration::handle),
+        ApiKey::BROKER_HEARTBEAT => decode_and_handle(node, cx, reader, now, h::broker_heartbeat::handle),
+        ApiKey::ALLOCATE_PRODUCER_IDS => decode_and_handle(node, cx, reader, now, h::allocate_producer_ids::handle),
+        ApiKey::CONTROLLER_REGISTRATION => decode_and_handle(node, cx, reader, now, h::controller_registration::handle),
+        ApiKey::ASSIGN_REPLICAS_TO_DIRS => decode_and_handle(node, cx, reader, now, h::assign_replicas_to_dirs::handle),
+        ApiKey::TXN_OFFSET_COMMIT => decode_and_handle(node, cx, reader, now, h::txn_offset_commit::handle),
+        ApiKey::ADD_PARTITIONS_TO_TXN => decode_and_handle(node, cx, reader, now, h::add_partitions_to_txn::handle),
+        ApiKey::ADD_OFFSETS_TO_TXN => decode_and_handle(node, cx, reader, now, h::add_offsets_to_txn::handle),
+        ApiKey::END_TXN => decode_and_handle(node, cx, reader, now, h::end_txn::handle),
+        ApiKey::WRITE_TXN_MARKERS => decode_and_handle(node, cx, reader, now, h::write_txn_markers::handle),
+        ApiKey::DESCRIBE_TRANSACTIONS => decode_and_handle(node, cx, reader, now, h::describe_transactions::handle),
+        ApiKey::LIST_TRANSACTIONS => decode_and_handle(node, cx, reader, now, h::list_transactions::handle),
+        ApiKey::SHARE_GROUP_HEARTBEAT => decode_and_handle(node, cx, reader, now, h::share_group_heartbeat::handle),
+        ApiKey::SHARE_GROUP_DESCRIBE => decode_and_handle(node, cx, reader, now, h::share_group_describe::handle),
+        ApiKey::SHARE_FETCH => decode_and_handle(node, cx, reader, now, h::share_fetch::handle),
+        ApiKey::SHARE_ACKNOWLEDGE => decode_and_handle(node, cx, reader, now, h::share_acknowledge::handle),
+        ApiKey::INITIALIZE_SHARE_GROUP_STATE => {
+            decode_and_handle(node, cx, reader, now, h::share_group_state::initialize)
+        }
+        ApiKey::READ_SHARE_GROUP_STATE => decode_and_handle(node, cx, reader, now, h::share_group_state::read),
+        ApiKey::WRITE_SHARE_GROUP_STATE => decode_and_handle(node, cx, reader, now, h::share_group_state::write),
+        ApiKey::DELETE_SHARE_GROUP_STATE => decode_and_handle(node, cx, reader, now, h::share_group_state::delete),
+        ApiKey::READ_SHARE_GROUP_STATE_SUMMARY => {
+            decode_and_handle(node, cx, reader, now, h::share_group_state::summary)
+        }
+        ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS => {
+            decode_and_handle(node, cx, reader, now, h::share_group_offsets::describe)
+        }
+        ApiKey::ALTER_SHARE_GROUP_OFFSETS => decode_and_handle(node, cx, reader, now, h::share_group_offsets::alter),
+        ApiKey::DELETE_SHARE_GROUP_OFFSETS => decode_and_handle(node, cx, reader, now, h::share_group_offsets::delete),
+        ApiKey::ENVELOPE => handle_envelope(node, cx, reader, now),
         _ => route_forwarded(node, cx, reader, now),
     }
 }
 
-/// Handles the requests that are for the active controller: all of [`FORWARDED`].
-fn route_forwarded(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
-    match cx.to.api.key {
-        ApiKey::CREATE_DELEGATION_TOKEN => decide(node, cx, reader, now, h::delegation_tokens::create),
-        ApiKey::RENEW_DELEGATION_TOKEN => decide(node, cx, reader, now, h::delegation_tokens::renew),
-        ApiKey::EXPIRE_DELEGATION_TOKEN => decide(node, cx, reader, now, h::delegation_tokens::expire),
-        ApiKey::ALTER_CLIENT_QUOTAS => decide(node, cx, reader, now, h::client_quotas::alter),
-        ApiKey::CREATE_ACLS => decide(node, cx, reader, now, h::acls::create),
-        ApiKey::DELETE_ACLS => decide(node, cx, reader, now, h::acls::delete),
-        ApiKey::ALTER_USER_SCRAM_CREDENTIALS => decide(node, cx, reader, now, h::scram_users::alter),
-        ApiKey::CREATE_TOPICS => decide(node, cx, reader, now, h::create_topics::handle)
+/// Handles the requests that are for the active controller: all of [`FORWARDED_APIS`].
+fn route_forwarded(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    reader: &mut Reader<'_>,
+    now: Now,
+) -> Result<Answer, DecodeError> {
+    match cx.header.api.key {
+        ApiKey::CREATE_DELEGATION_TOKEN => handle_on_controller(node, cx, reader, now, h::delegation_tokens::create),
+        ApiKey::RENEW_DELEGATION_TOKEN => handle_on_controller(node, cx, reader, now, h::delegation_tokens::renew),
+        ApiKey::EXPIRE_DELEGATION_TOKEN => handle_on_controller(node, cx, reader, now, h::delegation_tokens::expire),
+        ApiKey::ALTER_CLIENT_QUOTAS => handle_on_controller(node, cx, reader, now, h::client_quotas::alter),
+        ApiKey::CREATE_ACLS => handle_on_controller(node, cx, reader, now, h::acls::create),
+        ApiKey::DELETE_ACLS => handle_on_controller(node, cx, reader, now, h::acls::delete),
+        ApiKey::ALTER_USER_SCRAM_CREDENTIALS => handle_on_controller(node, cx, reader, now, h::scram_users::alter),
+        ApiKey::CREATE_TOPICS => handle_on_controller(node, cx, reader, now, h::create_topics::handle)
             .map(|answer| schemas_topic::track_creation(node, cx, answer, now.mono)),
-        ApiKey::DELETE_TOPICS => decide(node, cx, reader, now, h::delete_topics::handle),
-        ApiKey::CREATE_PARTITIONS => decide(node, cx, reader, now, h::create_partitions::handle),
+        ApiKey::DELETE_TOPICS => handle_on_controller(node, cx, reader, now, h::delete_topics::handle),
+        ApiKey::CREATE_PARTITIONS => handle_on_controller(node, cx, reader, now, h::create_partitions::handle),
         ApiKey::ALTER_CONFIGS => {
             let request = codec::decode_from::<AlterConfigsRequest<'_>>(&mut reader.clone(), cx.version())?;
             match h::own_configs::refuse(node, cx, &request) {
-                Some(response) => Ok(Answer::of(response.into(), cx.to)),
-                None => decide(node, cx, reader, now, h::alter_configs::handle),
+                Some(response) => Ok(Answer::from_reply(response.into(), cx.header)),
+                None => handle_on_controller(node, cx, reader, now, h::alter_configs::handle),
             }
         }
         ApiKey::INCREMENTAL_ALTER_CONFIGS => alter_incrementally(node, cx, reader, now),
         ApiKey::ALTER_PARTITION_REASSIGNMENTS => {
-            decide(node, cx, reader, now, h::alter_partition_reassignments::handle)
+            handle_on_controller(node, cx, reader, now, h::alter_partition_reassignments::handle)
         }
-        ApiKey::LIST_PARTITION_REASSIGNMENTS => decide(node, cx, reader, now, h::list_partition_reassignments::handle),
-        ApiKey::DESCRIBE_QUORUM => decide(node, cx, reader, now, h::describe_quorum::handle),
-        ApiKey::ELECT_LEADERS => decide(node, cx, reader, now, h::elect_leaders::handle),
-        ApiKey::UPDATE_FEATURES => decide(node, cx, reader, now, h::update_features::handle),
-        ApiKey::UNREGISTER_BROKER => decide(node, cx, reader, now, h::unregister_broker::handle),
-        ApiKey::ADD_RAFT_VOTER => decide(node, cx, reader, now, h::raft_voters::add),
-        ApiKey::REMOVE_RAFT_VOTER => decide(node, cx, reader, now, h::raft_voters::remove),
+        ApiKey::LIST_PARTITION_REASSIGNMENTS => {
+            handle_on_controller(node, cx, reader, now, h::list_partition_reassignments::handle)
+        }
+        ApiKey::DESCRIBE_QUORUM => handle_on_controller(node, cx, reader, now, h::describe_quorum::handle),
+        ApiKey::ELECT_LEADERS => handle_on_controller(node, cx, reader, now, h::elect_leaders::handle),
+        ApiKey::UPDATE_FEATURES => handle_on_controller(node, cx, reader, now, h::update_features::handle),
+        ApiKey::UNREGISTER_BROKER => handle_on_controller(node, cx, reader, now, h::unregister_broker::handle),
+        ApiKey::ADD_RAFT_VOTER => handle_on_controller(node, cx, reader, now, h::raft_voters::add),
+        ApiKey::REMOVE_RAFT_VOTER => handle_on_controller(node, cx, reader, now, h::raft_voters::remove),
         _ => Ok(Answer::Close("unsupported API")),
     }
 }
@@ -339,95 +373,105 @@ fn route_forwarded(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: 
 /// Changes this node's loggers, and leaves the rest of the request to the controller.
 fn alter_incrementally(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     reader: &mut Reader<'_>,
     now: Now,
 ) -> Result<Answer, DecodeError> {
     let mut request = codec::decode_from::<IncrementalAlterConfigsRequest<'_>>(&mut reader.clone(), cx.version())?;
     if let Some(response) = h::own_configs::refuse(node, cx, &request) {
-        return Ok(Answer::of(response.into(), cx.to));
+        return Ok(Answer::from_reply(response.into(), cx.header));
     }
     let responses = if cx.envelope.is_none() { h::loggers::alter(node, cx, &mut request) } else { Vec::new() };
-    let decide = |cx: &Context<'_>, reader: &mut Reader<'_>| match mirror_trial::begin(node, cx, &request, now) {
-        Some(reply) => Ok(Answer::of(reply, cx.to)),
-        None => decide(node, cx, reader, now, h::incremental_alter_configs::handle),
+    let decide = |cx: &RequestContext<'_>, reader: &mut Reader<'_>| match mirror_trial::begin(node, cx, &request, now) {
+        Some(reply) => Ok(Answer::from_reply(reply, cx.header)),
+        None => handle_on_controller(node, cx, reader, now, h::incremental_alter_configs::handle),
     };
     if responses.is_empty() {
         return decide(cx, reader);
     }
-    let (whole, to) = (IncrementalAlterConfigsResponse { responses, throttle_time_ms: 0 }, cx.to);
+    let (whole, to) = (IncrementalAlterConfigsResponse { responses, throttle_time_ms: 0 }, cx.header);
     if request.resources.is_empty() {
-        return Ok(Answer::of(whole.into(), to));
+        return Ok(Answer::from_reply(whole.into(), to));
     }
     let Ok(frame) = api::request_frame(&request, to.version, to.correlation_id, cx.client_id.clone()) else {
         return Ok(Answer::Close("a request cannot be forwarded"));
     };
-    let (frame, room) = (&frame[FRAME_SIZE_LEN..], Room::new(node.settings.answer_bytes_max));
+    let (frame, room) = (&frame[FRAME_SIZE_LEN..], ResponseBudget::new(node.settings.response_bytes_max));
     let reader = &mut Reader::new(frame);
     RequestHeader::decode_start(reader)?.decode_rest(reader, to.api.request_header_version(to.version))?;
-    let cx = Context { frame, room, client_id: cx.client_id.clone(), rights: cx.rights.clone(), ..*cx };
+    let cx = RequestContext { frame, budget: room, client_id: cx.client_id.clone(), rights: cx.rights.clone(), ..*cx };
     let rest = decide(&cx, reader)?;
-    Ok(rest.then(now.mono, move |response, _| {
+    Ok(rest.modify_frame(now.mono, move |response, _| {
         let bytes = std::mem::take(&mut response.bytes);
         let rest = api::decode_response::<IncrementalAlterConfigsRequest<'_>>(&bytes[FRAME_SIZE_LEN..], to.version);
         let mut whole: IncrementalAlterConfigsResponse<'_> = whole;
         whole.responses.extend(rest.into_iter().flat_map(|(_, rest)| rest.responses));
-        *response = whole.respond(to).expect("all its parts were read in this version");
+        *response = whole.into_frame(to).expect("all its parts were read in this version");
     }))
 }
 
 /// Decodes a request for the active controller. Unless this node is the whole quorum, its broker forwards the request,
 /// even if the active controller is the same node: should that stop leading meanwhile, the broker can ask the next one.
 /// Otherwise the handler answers here.
-fn decide<'f, Q, R>(
+fn handle_on_controller<'f, Q, R>(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     reader: &mut Reader<'f>,
     now: Now,
-    handler: impl FnOnce(&Node, &Context<'_>, Q, Now) -> Reply<Decision<R>>,
+    handler: impl FnOnce(&Node, &RequestContext<'_>, Q, Now) -> Reply<Decision<R>>,
 ) -> Result<Answer, DecodeError>
 where
-    Q: Message + Decode<'f> + Refuse<Response = R> + Guarded<R>,
-    R: Body + Send + 'static,
+    Q: Message + Decode<'f> + Refuse<Response = R> + Authorize<R>,
+    R: ResponseBody + Send + 'static,
 {
     let request = codec::decode_from::<Q>(reader, cx.version())?;
     // The controller's metadata are ahead of the published ones.
-    let rights =
-        || cx.rights.as_ref().map(|of| node.controller.image().map_or_else(|| of.clone(), |image| of.by(image)));
-    let handler = |node: &Node, cx: &Context<'_>, request: Q, now| match check(node, cx, rights().as_ref(), request) {
-        Checked::Whole(request) => handler(node, cx, request, now),
-        Checked::Part(request, add) => handler(node, cx, request, now).map(|decision| decision.map(add)),
-        Checked::Refused(response) => Ok(response).into(),
-        Checked::Closed(reason) => Reply::Close(reason),
+    let rights = || {
+        cx.rights.as_ref().map(|of| node.controller.image().map_or_else(|| of.clone(), |image| of.with_image(image)))
     };
+    let handler =
+        |node: &Node, cx: &RequestContext<'_>, request: Q, now| match check(node, cx, rights().as_ref(), request) {
+            Authorization::Allowed(request) => handler(node, cx, request, now),
+            Authorization::Partial(request, add) => handler(node, cx, request, now).map(|decision| decision.map(add)),
+            Authorization::Denied(response) => Ok(response).into(),
+            Authorization::Close(reason) => Reply::Close(reason),
+        };
     if let Some(envelope) = cx.envelope {
-        let to = cx.to;
+        let to = cx.header;
         let reply =
             if node.quorum.status().is_active { handler(node, cx, request, now) } else { Err(NotController).into() };
-        return Ok(Answer::of(reply.map(move |decision| forwarding::answer(decision.ok(), to)), envelope));
+        return Ok(Answer::from_reply(
+            reply.map(move |decision| forwarding::envelope_response(decision.ok(), to)),
+            envelope,
+        ));
     }
     if !cx.peer.is_controller && !node.quorum.is_alone() {
-        return Ok(Answer::of(node.broker.forwarding.forward(cx, &request, now.mono), cx.to));
+        return Ok(Answer::from_reply(node.broker.forwarding.forward(cx, &request, now.mono), cx.header));
     }
     let refusal = NotController::refuse(&request);
-    Ok(Answer::of(handler(node, cx, request, now).map(|decision| decision.unwrap_or(refusal)), cx.to))
+    Ok(Answer::from_reply(handler(node, cx, request, now).map(|decision| decision.unwrap_or(refusal)), cx.header))
 }
 
 /// Answers a request that a broker forwards for its client. If the request inside is unknown or unreadable, the answer
 /// is UNSUPPORTED_VERSION, since the broker should not have let it through.
-fn open_envelope(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
+fn handle_envelope(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    reader: &mut Reader<'_>,
+    now: Now,
+) -> Result<Answer, DecodeError> {
     let envelope = codec::decode_from::<EnvelopeRequest<'_>>(reader, cx.version())?;
-    if !cx.may(Operation::ClusterAction, Resource::CLUSTER) {
+    if !cx.authorize(Operation::ClusterAction, Resource::CLUSTER) {
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
-        return Ok(Answer::of(EnvelopeResponse { response_data: None, error_code }.into(), cx.to));
+        return Ok(Answer::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header));
     }
-    let answer = forwarding::open(&envelope).and_then(|(principal, address)| {
+    let answer = forwarding::parse_envelope(&envelope).and_then(|(principal, address)| {
         let unsupported = |_| ErrorCode::UNSUPPORTED_VERSION;
         let frame = &*envelope.request_data;
         let mut reader = Reader::new(frame);
         let mut header = RequestHeader::decode_start(&mut reader).map_err(unsupported)?;
         let api = Api::of(header.api_key).ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
-        if !FORWARDED.contains(&api.key) {
+        if !FORWARDED_APIS.contains(&api.key) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         let version = header.api_version;
@@ -435,20 +479,21 @@ fn open_envelope(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: No
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         header.decode_rest(&mut reader, api.request_header_version(version)).map_err(unsupported)?;
-        let peer = Peer::new(address, cx.peer.listener.clone(), cx.peer.is_controller).with(principal);
-        let cx = Context {
-            to: Addressed { api, version, correlation_id: header.correlation_id, counts_errors: false },
+        let peer = Peer::new(address, cx.peer.listener.clone(), cx.peer.is_controller).with_principal(principal);
+        let cx = RequestContext {
+            header: RequestInfo { api, version, correlation_id: header.correlation_id, counts_errors: false },
             client_id: header.client_id,
             peer: &peer,
-            is_own: false,
+            is_loopback: false,
             frame,
-            envelope: Some(cx.to),
-            room: Room::new(node.settings.answer_bytes_max),
+            envelope: Some(cx.header),
+            budget: ResponseBudget::new(node.settings.response_bytes_max),
             // After this error, the broker asks again.
-            rights: rights_of(node, &|| node.image(), &peer, api, now).map_err(|_| ErrorCode::NOT_CONTROLLER)?,
+            rights: permissions_of(node, &|| node.image(), &peer, api, now).map_err(|_| ErrorCode::NOT_CONTROLLER)?,
         };
         route_forwarded(node, &cx, &mut reader, now).map_err(unsupported)
     });
-    Ok(answer
-        .unwrap_or_else(|error_code| Answer::of(EnvelopeResponse { response_data: None, error_code }.into(), cx.to)))
+    Ok(answer.unwrap_or_else(|error_code| {
+        Answer::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header)
+    }))
 }

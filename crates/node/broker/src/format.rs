@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `meta.properties` | cluster, node, directory |
 //! | `bootstrap.checkpoint` | the finalized features |
-//! | `__cluster_metadata-0/00…0-0…0.checkpoint` | `kraft.version` and the [first voters](Voters), if there are any; only in the directory of the metadata log |
+//! | `__cluster_metadata-0/00…0-0…0.checkpoint` | `kraft.version` and the [first voters](InitialVoters), if there are any; only in the directory of the metadata log |
 //!
 //! `meta.properties` is written last, because a directory that has it counts as formatted.
 //!
@@ -71,16 +71,16 @@ impl From<DiskError> for FormatError {
 
 /// How to format log directories.
 #[derive(Clone, Debug)]
-pub struct Format<'a> {
+pub struct Formatter<'a> {
     pub cluster_id: &'a str,
-    pub voters: Voters,
+    pub voters: InitialVoters,
     /// The first metadata records, which set the levels of features.
     pub records: Vec<MetadataRecord>,
 }
 
 /// The first voters of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Voters {
+pub enum InitialVoters {
     /// This node alone. Others can join.
     Standalone,
     /// These voters, which may include this node. All controllers have to be formatted with the same ones.
@@ -112,7 +112,7 @@ pub enum Formatted {
 pub fn format<'c>(
     disk: &dyn Disk,
     config: &'c ServerConfig,
-    format: &Format<'_>,
+    format: &Formatter<'_>,
     ignore_formatted: bool,
     new_id: &mut dyn FnMut() -> Uuid,
     now: Timestamp,
@@ -139,7 +139,7 @@ fn format_dir(
     disk: &dyn Disk,
     config: &ServerConfig,
     path: &str,
-    format: &Format<'_>,
+    format: &Formatter<'_>,
     new_id: Uuid,
     now: Timestamp,
 ) -> Result<(), DiskError> {
@@ -152,10 +152,10 @@ fn format_dir(
     let id = BrokerId(config.node_id);
     let (directory_id, voters) = match &format.voters {
         _ if !is_metadata => (new_id, None),
-        Voters::Elsewhere => (new_id, None),
-        Voters::Standalone => (new_id, Some(VoterSet::of(this_node(config, new_id)))),
+        InitialVoters::Elsewhere => (new_id, None),
+        InitialVoters::Standalone => (new_id, Some(VoterSet::of(this_node(config, new_id)))),
         // The other voters know this node by the directory id that they were given.
-        Voters::Initial(voters) => {
+        InitialVoters::Initial(voters) => {
             (voters.get(id).and_then(|voter| voter.key.directory_id).unwrap_or(new_id), Some(voters.clone()))
         }
     };

@@ -5,7 +5,7 @@
 //! the broker sends them again, to the next one. The first attempt may have succeeded all the same: as with Apache
 //! Kafka, a client can get TOPIC_ALREADY_EXISTS for the topic it has just created.
 //!
-//! On the other side, the active controller unwraps the request with [`open`]. [`dispatch`](crate::dispatch) connects
+//! On the other side, the active controller unwraps the request with [`parse_envelope`]. [`dispatch`](crate::dispatch) connects
 //! both sides to the handlers.
 //!
 //! Source: KIP-590; Kafka `ForwardingManager`, `NodeToControllerRequestThread`, `EnvelopeUtils`.
@@ -29,9 +29,9 @@ use protocol::{
 
 use super::controller_channel::ControllerChannel;
 use crate::{
-    answer::{Addressed, Body, Promise, Reply, Response, Ticket, promise},
+    answer::{PendingResult, Promise, Reply, RequestInfo, ResponseBody, ResponseFrame, promise},
     outbox::{NoResponse, RawResponse},
-    request::{Context, Principal},
+    request::{Principal, RequestContext},
     request_slot::RequestSlot,
 };
 
@@ -59,14 +59,14 @@ enum Failure {
 }
 
 /// The controller's response: a frame without its size.
-type Answer = Result<Vec<u8>, Failure>;
+type ControllerResponse = Result<Vec<u8>, Failure>;
 
 /// A client's request.
 struct Request {
     envelope: EnvelopeRequest<'static>,
     deadline: Monotonic,
     slot: RequestSlot,
-    promise: Promise<Answer>,
+    promise: Promise<ControllerResponse>,
 }
 
 impl Request {
@@ -75,7 +75,7 @@ impl Request {
         if self.deadline <= speaker.now {
             return Some(Outcome::RawResponse(Err(Failure::TimedOut)));
         }
-        let (answer, ()) = speaker.answer(&mut self.slot)?;
+        let (answer, ()) = speaker.poll_response(&mut self.slot)?;
         let outcome = read(answer);
         if outcome.is_none() {
             self.slot.back_off(speaker.now);
@@ -86,10 +86,10 @@ impl Request {
 
 /// How a request ended.
 enum Outcome {
-    RawResponse(Answer),
+    RawResponse(ControllerResponse),
     /// The controller does not support the version that this broker advertised. The client has to reconnect and ask for
     /// the supported versions again.
-    Misled,
+    UnsupportedVersion,
 }
 
 /// Interprets a response. `None`: send the request again.
@@ -107,7 +107,7 @@ fn read(answer: Result<RawResponse, NoResponse>) -> Option<Outcome> {
             Outcome::RawResponse(Ok(response.into_owned()))
         }
         Ok(EnvelopeResponse { error_code: ErrorCode::NOT_CONTROLLER, .. }) => return None,
-        Ok(EnvelopeResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, .. }) => Outcome::Misled,
+        Ok(EnvelopeResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, .. }) => Outcome::UnsupportedVersion,
         Ok(EnvelopeResponse { error_code, .. }) => {
             tracing::warn!(target: LOG_TARGET, error = %error_code, "the controller rejected a forwarded request");
             Outcome::RawResponse(Err(Failure::Refused))
@@ -117,25 +117,25 @@ fn read(answer: Result<RawResponse, NoResponse>) -> Option<Outcome> {
 }
 
 /// Client requests on their way to the controller.
-pub struct Forwarding {
+pub struct ForwardingManager {
     requests: Mutex<Vec<Request>>,
     /// Wakes the worker that talks to the controller.
     waker: Waker,
 }
 
-impl std::fmt::Debug for Forwarding {
+impl std::fmt::Debug for ForwardingManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Forwarding").field("requests", &self.requests.lock().len()).finish()
     }
 }
 
-impl Forwarding {
+impl ForwardingManager {
     pub(crate) fn new(waker: Waker) -> Self {
         Self { requests: Mutex::default(), waker }
     }
 
     /// Queues a request. `None` if too many bytes wait already.
-    fn add(&self, envelope: EnvelopeRequest<'static>, now: Monotonic) -> Option<Ticket<Answer>> {
+    fn add(&self, envelope: EnvelopeRequest<'static>, now: Monotonic) -> Option<PendingResult<ControllerResponse>> {
         let requests = &mut *self.requests.lock();
         let waiting = requests.iter().map(|request| request.envelope.request_data.len()).sum::<usize>();
         if waiting > 0 && waiting + envelope.request_data.len() > BYTES_MAX {
@@ -163,14 +163,14 @@ impl Forwarding {
             has_answer = true;
             let promise = requests.remove(index).promise;
             match outcome {
-                Outcome::RawResponse(answer) => promise.keep(answer),
+                Outcome::RawResponse(answer) => promise.complete(answer),
                 // A dropped promise closes the client's connection.
-                Outcome::Misled => drop(promise),
+                Outcome::UnsupportedVersion => drop(promise),
             }
         }
         let free = UNDER_WAY_MAX.saturating_sub(requests.iter().filter(|request| request.slot.is_in_flight()).count());
         for request in requests.iter_mut().filter(|request| request.slot.is_ready(speaker.now)).take(free) {
-            match speaker.ask(request.envelope.clone()) {
+            match speaker.send(request.envelope.clone()) {
                 Some(pending) => request.slot.send(pending, ()),
                 None => request.slot.back_off(speaker.now),
             }
@@ -189,14 +189,19 @@ impl Forwarding {
     }
 }
 
-impl Forwarding {
+impl ForwardingManager {
     /// Forwards a client's request to the active controller, which may be this node.
-    pub(crate) fn forward<Q>(&self, cx: &Context<'_>, request: &Q, now: Monotonic) -> Reply<Forwarded<Q::Response>>
+    pub(crate) fn forward<Q>(
+        &self,
+        cx: &RequestContext<'_>,
+        request: &Q,
+        now: Monotonic,
+    ) -> Reply<ForwardedResponse<Q::Response>>
     where
         Q: Refuse,
         Q::Response: Send + 'static,
     {
-        self.send(enclose(cx.frame.to_vec(), &cx.peer.principal, cx.peer.address.ip()), request, now)
+        self.send(build_envelope(cx.frame.to_vec(), &cx.peer.principal, cx.peer.address.ip()), request, now)
     }
 
     /// The same for a `request` that is in its `envelope` already.
@@ -205,12 +210,12 @@ impl Forwarding {
         envelope: EnvelopeRequest<'static>,
         request: &Q,
         now: Monotonic,
-    ) -> Reply<Forwarded<Q::Response>>
+    ) -> Reply<ForwardedResponse<Q::Response>>
     where
         Q: Refuse,
         Q::Response: Send + 'static,
     {
-        let refuse = |error: ErrorCode| Forwarded::Refused(request.refuse(error, error.message()));
+        let refuse = |error: ErrorCode| ForwardedResponse::Refused(request.refuse(error, error.message()));
         let timed_out = refuse(ErrorCode::REQUEST_TIMED_OUT);
         let refused = refuse(ErrorCode::UNKNOWN_SERVER_ERROR);
         let Some(ticket) = self.add(envelope, now) else {
@@ -218,7 +223,7 @@ impl Forwarding {
             return Reply::Now(timed_out);
         };
         Reply::later(ticket).map(move |answer| match answer {
-            Ok(response) => Forwarded::RawResponse(response),
+            Ok(response) => ForwardedResponse::RawResponse(response),
             Err(Failure::TimedOut) => timed_out,
             Err(Failure::Refused) => refused,
         })
@@ -226,28 +231,28 @@ impl Forwarding {
 }
 
 /// The response to a forwarded request.
-pub(crate) enum Forwarded<R> {
+pub(crate) enum ForwardedResponse<R> {
     /// The controller's response: a frame without its size, with the client's correlation id and version.
     RawResponse(Vec<u8>),
     Refused(R),
 }
 
-impl<R: Body> Body for Forwarded<R> {
-    fn respond(self, to: Addressed) -> Result<Response, EncodeError> {
+impl<R: ResponseBody> ResponseBody for ForwardedResponse<R> {
+    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError> {
         match self {
             Self::RawResponse(response) => {
                 let size = (response.len() as i32).to_be_bytes();
-                let mut response = Response { bytes: [&size[..], &response].concat(), ..Response::default() };
+                let mut response = ResponseFrame { bytes: [&size[..], &response].concat(), ..ResponseFrame::default() };
                 response.count_errors(to);
                 Ok(response)
             }
-            Self::Refused(response) => response.respond(to),
+            Self::Refused(response) => response.into_frame(to),
         }
     }
 }
 
 /// Puts a client's request into an Envelope. `frame` comes without its size.
-pub(crate) fn enclose(frame: Vec<u8>, principal: &Principal, address: IpAddr) -> EnvelopeRequest<'static> {
+pub(crate) fn build_envelope(frame: Vec<u8>, principal: &Principal, address: IpAddr) -> EnvelopeRequest<'static> {
     let Principal { kind, name, by_token } = principal;
     let principal =
         DefaultPrincipalData { r#type: (&**kind).into(), name: (&**name).into(), token_authenticated: *by_token };
@@ -270,7 +275,7 @@ const PRINCIPAL_VERSION: i16 = 0;
 ///
 /// # Errors
 /// The error code to answer with. The enclosed request is not checked.
-pub(crate) fn open(envelope: &EnvelopeRequest<'_>) -> Result<(Principal, SocketAddr), ErrorCode> {
+pub(crate) fn parse_envelope(envelope: &EnvelopeRequest<'_>) -> Result<(Principal, SocketAddr), ErrorCode> {
     let unknown = ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE;
     let principal = envelope.request_principal.as_deref().unwrap_or_default();
     let (version, principal) = stored::split_prefix(principal).map_err(|_| unknown)?;
@@ -291,10 +296,10 @@ pub(crate) fn open(envelope: &EnvelopeRequest<'_>) -> Result<(Principal, SocketA
 }
 
 /// Wraps the response to a client's request for the way back. It is `None` if this node is not the active controller.
-pub(crate) fn answer<R: Body>(response: Option<R>, to: Addressed) -> EnvelopeResponse<'static> {
+pub(crate) fn envelope_response<R: ResponseBody>(response: Option<R>, to: RequestInfo) -> EnvelopeResponse<'static> {
     let failed = |error_code| EnvelopeResponse { response_data: None, error_code };
     let Some(response) = response else { return failed(ErrorCode::NOT_CONTROLLER) };
-    let framed = response.respond(to).map_err(|error| error.to_string());
+    let framed = response.into_frame(to).map_err(|error| error.to_string());
     match framed.and_then(|response| response.into_bytes().map_err(|error| error.to_string())) {
         Ok(mut frame) => {
             let response = frame.split_off(FRAME_SIZE_LEN);
@@ -317,7 +322,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::outbox::{Destination, Outbox, Versions};
+    use crate::outbox::{Destination, NodeApiVersions, Outbox};
 
     const NODES: [BrokerId; 2] = [BrokerId(1), BrokerId(2)];
 
@@ -326,7 +331,7 @@ mod tests {
     }
 
     /// Calls `step`, and returns how many requests went to a controller.
-    fn step(forwarding: &Forwarding, outbox: &Outbox, controller: Option<BrokerId>, ms: u64) -> Vec<i32> {
+    fn step(forwarding: &ForwardingManager, outbox: &Outbox, controller: Option<BrokerId>, ms: u64) -> Vec<i32> {
         let (id, waker) = (BrokerId(1), Waker::noop());
         forwarding.step(ControllerChannel { outbox, controller, id, epoch: 1, applied: Offset(0), now: at(ms), waker });
         let outgoing = std::iter::from_fn(|| outbox.take(Destination::Controller(controller?)));
@@ -336,17 +341,17 @@ mod tests {
     fn answer(outbox: &Outbox, outgoing: i32, response_data: Option<&'static [u8]>, error_code: ErrorCode) {
         let response = EnvelopeResponse { response_data: response_data.map(Into::into), error_code };
         let (api, version) = (api::Api::of(api::ApiKey::ENVELOPE).expect("it is known"), 0);
-        assert_eq!(Versions::own().common(api), Some(version));
+        assert_eq!(NodeApiVersions::own().common(api), Some(version));
         let mut writer = Writer::new();
         api::write_response(&mut writer, api, version, outgoing, &response).expect("it fits");
-        outbox.answered(outgoing, Ok(RawResponse::new(writer.into_bytes(), FRAME_SIZE_LEN, version)));
+        outbox.complete(outgoing, Ok(RawResponse::new(writer.into_bytes(), FRAME_SIZE_LEN, version)));
     }
 
     fn request(bytes: usize) -> EnvelopeRequest<'static> {
         EnvelopeRequest { request_data: vec![0; bytes].into(), ..EnvelopeRequest::default() }
     }
 
-    fn poll(ticket: &mut Ticket<Answer>) -> Option<Answer> {
+    fn poll(ticket: &mut PendingResult<ControllerResponse>) -> Option<ControllerResponse> {
         match ticket.poll(Waker::noop()) {
             Poll::Ready(answer) => Some(answer.expect("a kept promise")),
             Poll::Pending => None,
@@ -355,12 +360,12 @@ mod tests {
 
     #[test]
     fn a_request_waits_for_a_controller_and_goes_to_the_next_if_that_has_no_answer() {
-        let (forwarding, outbox) = (Forwarding::new(Waker::noop().clone()), Outbox::default());
+        let (forwarding, outbox) = (ForwardingManager::new(Waker::noop().clone()), Outbox::default());
         let mut ticket = forwarding.add(request(1), at(0)).expect("there is room");
         assert_eq!(step(&forwarding, &outbox, None, 0), [0; 0]);
         let asked = step(&forwarding, &outbox, Some(NODES[0]), RETRY_MS);
         assert_eq!(asked.len(), 1);
-        outbox.answered(asked[0], Err(NoResponse::Disconnected));
+        outbox.complete(asked[0], Err(NoResponse::Disconnected));
         assert_eq!(step(&forwarding, &outbox, Some(NODES[0]), 60), [0; 0], "not at once");
         assert_eq!(forwarding.retry_at(), Some(at(60 + RETRY_MS)));
         let asked = step(&forwarding, &outbox, Some(NODES[0]), 200);
@@ -376,7 +381,7 @@ mod tests {
 
     #[test]
     fn nobody_waits_longer_than_a_minute() {
-        let (forwarding, outbox) = (Forwarding::new(Waker::noop().clone()), Outbox::default());
+        let (forwarding, outbox) = (ForwardingManager::new(Waker::noop().clone()), Outbox::default());
         let mut tickets = [(); 2].map(|()| forwarding.add(request(1), at(0)).expect("there is room"));
         step(&forwarding, &outbox, None, WAIT_MS - 1);
         assert!(tickets.iter_mut().all(|ticket| poll(ticket).is_none()));
@@ -386,7 +391,7 @@ mod tests {
 
     #[test]
     fn only_a_few_are_under_way_and_not_everything_can_wait() {
-        let (forwarding, outbox) = (Forwarding::new(Waker::noop().clone()), Outbox::default());
+        let (forwarding, outbox) = (ForwardingManager::new(Waker::noop().clone()), Outbox::default());
         let mut tickets = (0..5).map(|_| forwarding.add(request(BYTES_MAX / 5), at(0))).collect::<Vec<_>>();
         assert!(tickets.iter().all(Option::is_some) && forwarding.add(request(BYTES_MAX / 5), at(0)).is_none());
         let asked = step(&forwarding, &outbox, Some(NODES[0]), 0);

@@ -13,8 +13,8 @@ use replication::fetch_session::TopicKey;
 
 use crate::{
     node::Node,
-    replicas::{Replicas, partition::Partition},
-    request::Rights,
+    replicas::{ReplicaManager, partition::Partition},
+    request::Permissions,
     stall::LockTimeout,
 };
 
@@ -22,20 +22,20 @@ use crate::{
 /// follow the metadata a moment later, so they may still have a deleted topic, or already have a newer one.
 ///
 /// # Errors
-/// As for [`Topics::find`](crate::replicas::topics::Topics::find).
-fn find(
-    replicas: &Replicas,
-    rights: Option<&Rights>,
+/// As for [`Topics::find_partition`](crate::replicas::topics::Topics::find_partition).
+fn find_partition(
+    replicas: &ReplicaManager,
+    rights: Option<&Permissions>,
     topic: &TopicKey,
     index: i32,
 ) -> Result<Arc<Partition>, ErrorCode> {
-    find_within(replicas, rights, (topic, index), LockTimeout::Request)
+    find_partition_within(replicas, rights, (topic, index), LockTimeout::Request)
 }
 
 /// The same for a request that should wait less for a stalled partition.
-fn find_within(
-    replicas: &Replicas,
-    rights: Option<&Rights>,
+fn find_partition_within(
+    replicas: &ReplicaManager,
+    rights: Option<&Permissions>,
     (topic, index): (&TopicKey, i32),
     lock_timeout: LockTimeout,
 ) -> Result<Arc<Partition>, ErrorCode> {

@@ -2,7 +2,7 @@
 //! roles and states have changed ([`STATE`]).
 //!
 //! Clients choose many of the names. So a name is always a field of its own, which the log quotes and escapes, and
-//! every text is [cut](cut) and every list [bounded](listed).
+//! every text is [cut](truncate) and every list [bounded](join_bounded).
 
 use std::{fmt, net::SocketAddr, sync::Arc};
 
@@ -22,11 +22,11 @@ const CHARS_MAX: usize = 300;
 pub(crate) const ENTRIES_MAX: usize = 50;
 
 /// The start of a text that a client may have chosen.
-pub(crate) fn cut(text: &str) -> String {
-    cut_at(text, CHARS_MAX)
+pub(crate) fn truncate(text: &str) -> String {
+    truncate_to(text, CHARS_MAX)
 }
 
-pub(crate) fn cut_at(text: &str, chars: usize) -> String {
+pub(crate) fn truncate_to(text: &str, chars: usize) -> String {
     match text.char_indices().nth(chars) {
         Some((end, _)) => format!("{}… ({} bytes)", &text[..end], text.len()),
         None => text.to_owned(),
@@ -34,26 +34,26 @@ pub(crate) fn cut_at(text: &str, chars: usize) -> String {
 }
 
 /// The first `most` entries, and how many follow.
-pub(crate) fn some(entries: impl ExactSizeIterator<Item = String>, most: usize) -> String {
+pub(crate) fn join_first(entries: impl ExactSizeIterator<Item = String>, most: usize) -> String {
     let more = entries.len().saturating_sub(most);
     let more = (more > 0).then(|| format!("and {more} more"));
     entries.take(most).chain(more).collect::<Vec<_>>().join("; ")
 }
 
 /// As many entries as a line takes, and how many follow.
-pub(crate) fn listed(entries: impl ExactSizeIterator<Item = String>) -> String {
-    some(entries, ENTRIES_MAX)
+pub(crate) fn join_bounded(entries: impl ExactSizeIterator<Item = String>) -> String {
+    join_first(entries, ENTRIES_MAX)
 }
 
 /// Ids with commas between them, or `none`.
 pub(crate) fn ids(ids: impl IntoIterator<Item: fmt::Display>) -> String {
     let ids = ids.into_iter().map(|id| id.to_string()).collect::<Vec<_>>();
-    if ids.is_empty() { "none".to_owned() } else { cut(&ids.join(",")) }
+    if ids.is_empty() { "none".to_owned() } else { truncate(&ids.join(",")) }
 }
 
 /// Who has sent a request. Behind an Envelope, this is the client, not the broker that has forwarded its request.
 #[derive(Clone, Debug)]
-pub struct Asker {
+pub struct AuditContext {
     /// `None` if this node has sent the request to itself.
     pub principal: Option<Arc<Principal>>,
     /// The port is 0 behind an Envelope.
@@ -76,32 +76,32 @@ pub(crate) struct Change {
 
 impl Change {
     pub(crate) fn of(what: &'static str, kind: &str, name: impl fmt::Display) -> Self {
-        Self { what, resource: format!("{kind} {}", cut(&name.to_string())), config: None, old: None, new: None }
+        Self { what, resource: format!("{kind} {}", truncate(&name.to_string())), config: None, old: None, new: None }
     }
 
     pub(crate) fn config(self, name: &str) -> Self {
-        Self { config: Some(cut(name)), ..self }
+        Self { config: Some(truncate(name)), ..self }
     }
 
-    pub(crate) fn was(self, old: impl Into<Option<String>>) -> Self {
+    pub(crate) fn old_value(self, old: impl Into<Option<String>>) -> Self {
         Self { old: old.into(), ..self }
     }
 
-    pub(crate) fn is(self, new: impl Into<Option<String>>) -> Self {
+    pub(crate) fn new_value(self, new: impl Into<Option<String>>) -> Self {
         Self { new: new.into(), ..self }
     }
 }
 
-impl Asker {
+impl AuditContext {
     /// Logs a change that is done.
-    pub(crate) fn did(&self, change: &Change) {
+    pub(crate) fn log_change(&self, change: &Change) {
         let Change { what, resource, config, old, new } = change;
         let (principal, address, client_id) = self.fields();
         tracing::info!(target: AUDIT, resource, config, old, new, principal, address, client_id, "{what}");
     }
 
     /// Logs a change whose end this node will not see. No other node knows which client requested it.
-    pub(crate) fn may_have_done(&self, change: &Change) {
+    pub(crate) fn log_unconfirmed(&self, change: &Change) {
         let Change { what, resource, config, old, new } = change;
         let (principal, address, client_id) = self.fields();
         tracing::warn!(
@@ -122,27 +122,27 @@ impl Asker {
         match &self.principal {
             Some(principal) => {
                 let address = self.address.ip().to_canonical().to_string();
-                (cut(&principal.to_string()), Some(address), self.client_id.as_deref())
+                (truncate(&principal.to_string()), Some(address), self.client_id.as_deref())
             }
             None => ("this node".to_owned(), None, None),
         }
     }
 
     /// Notes changes that have begun.
-    pub(crate) fn began(self, changes: Vec<Change>) -> UnderWay {
-        UnderWay { asker: self, changes }
+    pub(crate) fn begin(self, changes: Vec<Change>) -> PendingChanges {
+        PendingChanges { asker: self, changes }
     }
 }
 
 /// Changes that have begun. They go on if the client leaves or the wait for them fails, so dropping this logs them as
 /// not confirmed.
 #[derive(Debug)]
-pub(crate) struct UnderWay {
-    asker: Asker,
+pub(crate) struct PendingChanges {
+    asker: AuditContext,
     changes: Vec<Change>,
 }
 
-impl UnderWay {
+impl PendingChanges {
     /// Logs that all of them are done.
     pub(crate) fn done(mut self) {
         let changes = std::mem::take(&mut self.changes);
@@ -152,12 +152,12 @@ impl UnderWay {
     /// Logs what is done. The rest was refused.
     pub(crate) fn ended_with(mut self, done: &[Change]) {
         self.changes.clear();
-        done.iter().for_each(|change| self.asker.did(change));
+        done.iter().for_each(|change| self.asker.log_change(change));
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for PendingChanges {
     fn drop(&mut self) {
-        self.changes.iter().for_each(|change| self.asker.may_have_done(change));
+        self.changes.iter().for_each(|change| self.asker.log_unconfirmed(change));
     }
 }

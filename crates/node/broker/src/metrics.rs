@@ -14,9 +14,9 @@ mod connections;
 mod histogram;
 mod software;
 
-pub use connections::{Client, Connected, Connections};
+pub use connections::{Client, ConnectionRegistration, Connections};
 pub use histogram::{Histogram, Stopwatch, Times};
-pub use software::{Named, Software};
+pub use software::{Software, SoftwareRegistration};
 
 /// A number that only grows.
 #[derive(Debug, Default)]
@@ -61,7 +61,7 @@ impl PerApi {
 
 /// What clients have written and read: in one topic, or in all.
 #[derive(Debug, Default)]
-pub struct Traffic {
+pub struct TopicMetrics {
     /// Bytes of record batches produced.
     pub bytes_in: Counter,
     /// Records produced.
@@ -108,7 +108,7 @@ pub struct CoordinatorMetrics {
 #[derive(Debug, Default)]
 pub struct Metrics {
     /// The traffic of all topics, also of those that have been deleted.
-    pub traffic: Traffic,
+    pub traffic: TopicMetrics,
     /// Requests by API.
     pub requests: PerApi,
     /// Fetch requests of consumers.
@@ -133,7 +133,7 @@ pub struct Metrics {
 
 impl Metrics {
     /// Counts something for a topic, if it still exists, and for all of them.
-    pub fn count(&self, topic: Option<&Traffic>, add: impl Fn(&Traffic)) {
+    pub fn count(&self, topic: Option<&TopicMetrics>, add: impl Fn(&TopicMetrics)) {
         add(&self.traffic);
         topic.into_iter().for_each(add);
     }

@@ -44,14 +44,14 @@ use self::{
     transitions::Transitions,
 };
 use crate::{
-    auto_topic_creation::NewTopics,
+    auto_topic_creation::AutoTopicCreationManager,
     controller_channel::ControllerChannel,
-    coordinators::groups::Groups,
-    logging::cut,
+    coordinators::groups::GroupCoordinatorService,
+    logging::truncate,
     notify::Notify,
     outbox::RawResponse,
     pace::Step,
-    published::Published,
+    published::MetadataCache,
     sources::{SourceClient, SourceRequest, Target},
 };
 
@@ -70,7 +70,7 @@ const METADATA_VERSION: i16 = 12;
 
 /// What the workers share with the rest of the node.
 #[derive(Debug, Default)]
-pub struct Mirrors {
+pub struct MirrorTasks {
     pub(crate) manager_notify: Arc<Notify>,
     pub(crate) offsets_notify: Arc<Notify>,
     /// Increases with every change of configs.
@@ -80,7 +80,7 @@ pub struct Mirrors {
     stuck_transitions: Mutex<Vec<(String, SyncFault)>>,
 }
 
-impl Mirrors {
+impl MirrorTasks {
     /// Whether the cluster has any mirror.
     #[must_use]
     pub fn exist(image: &Image) -> bool {
@@ -138,18 +138,18 @@ impl Mirrors {
 }
 
 /// What one step of a worker can reach.
-pub(crate) struct Context<'a> {
-    pub(crate) mirrors: &'a Mirrors,
-    /// [`Mirrors::generation`] before `image` was taken.
+pub(crate) struct MirrorContext<'a> {
+    pub(crate) mirrors: &'a MirrorTasks,
+    /// [`MirrorTasks::generation`] before `image` was taken.
     pub(crate) generation: u64,
     pub(crate) image: &'a Image,
-    pub(crate) published: &'a Published,
+    pub(crate) published: &'a MetadataCache,
     /// Also has this broker's ID, its outbox and the worker's waker.
     pub(crate) channel: ControllerChannel<'a>,
     /// Wakes the worker that serves requests to a controller on this node.
     pub(crate) controller_waker: &'a Waker,
-    pub(crate) groups: &'a Groups,
-    pub(crate) new_topics: &'a NewTopics,
+    pub(crate) groups: &'a GroupCoordinatorService,
+    pub(crate) new_topics: &'a AutoTopicCreationManager,
     pub(crate) has_authorizer: bool,
     pub(crate) has_remote_storage: bool,
     pub(crate) now: Now,
@@ -157,7 +157,7 @@ pub(crate) struct Context<'a> {
     pub(crate) next_step: Cell<Option<Monotonic>>,
 }
 
-impl Context<'_> {
+impl MirrorContext<'_> {
     /// Ready at `deadline`, for which it schedules a step.
     fn sleep_until(&self, deadline: Monotonic) -> Poll<()> {
         if deadline <= self.now.mono {
@@ -172,7 +172,9 @@ impl Context<'_> {
     }
 
     fn next_step(&self) -> Step {
-        self.next_step.get().map_or(Step::Wait, |at| if at <= self.now.mono { Step::Again } else { Step::Rest(at) })
+        self.next_step
+            .get()
+            .map_or(Step::Idle, |at| if at <= self.now.mono { Step::Again } else { Step::SleepUntil(at) })
     }
 
     fn send<R>(&self, client: &mut SourceClient, target: Target, request: R, max_version: i16) -> SourceRequest
@@ -225,7 +227,7 @@ struct View {
 
 impl View {
     /// Returns whether a topic has changed its state.
-    fn refresh(&mut self, cx: &Context<'_>) -> bool {
+    fn refresh(&mut self, cx: &MirrorContext<'_>) -> bool {
         let defaults = MirrorConfig::defaults(cx.image);
         if defaults.map(Arc::as_ptr) != self.defaults.as_ref().map(Arc::as_ptr) {
             self.defaults = defaults.cloned();
@@ -242,15 +244,15 @@ impl View {
 
 /// The worker that does what only one broker may do.
 #[derive(Default)]
-pub(crate) struct Manager {
+pub(crate) struct MirrorManager {
     view: View,
     topics: Rounds<TopicsRound>,
     acls: Rounds<AclsRound>,
     transitions: Transitions,
 }
 
-impl Manager {
-    pub(crate) fn step(&mut self, cx: &Context<'_>) -> Step {
+impl MirrorManager {
+    pub(crate) fn step(&mut self, cx: &MirrorContext<'_>) -> Step {
         let lowest = cx.image.cluster.brokers.values().find(|broker| broker.is_active());
         if lowest.is_some_and(|broker| broker.id == cx.channel.id) && !cx.published.is_replaced(cx.image) {
             if self.view.refresh(cx) {
@@ -277,7 +279,7 @@ pub(crate) struct OffsetCopier {
 }
 
 impl OffsetCopier {
-    pub(crate) fn step(&mut self, cx: &Context<'_>) -> Step {
+    pub(crate) fn step(&mut self, cx: &MirrorContext<'_>) -> Step {
         if self.view.refresh(cx) {
             self.rounds.hurry();
         }
@@ -304,7 +306,7 @@ fn fault(kind: MirrorFaultKind, detail: impl Into<String>) -> MirrorFault {
 
 /// The source chooses names, so they are truncated.
 fn fault_of(resource: &str, fault: MirrorFault) -> SyncFault {
-    SyncFault { resource: Some(cut(resource)), fault }
+    SyncFault { resource: Some(truncate(resource)), fault }
 }
 
 /// Nothing is copied until the source's cluster ID is recorded, because only then can a changed source be detected.

@@ -23,45 +23,45 @@ use security::node_key::{NodeIdentity, NodeKey};
 use storage::{Disk, DiskError, LogDirError};
 
 use crate::{
-    answer::{Promise, Room},
+    answer::{Promise, ResponseBudget},
     authenticator::Logins,
     broker::{
-        Broker,
-        membership::{self, Membership},
+        ControllerClients,
+        membership::{self, BrokerLifecycleManager},
     },
     controller::{
-        BeginError, QuorumController,
+        ControllerStartError, QuorumController,
         joining::AutoJoin,
         registrar::{self, RegistrationManager},
     },
     coordinators::{
-        codec,
-        groups::{self, Groups},
+        compression_config,
+        groups::{self, GroupCoordinatorService},
         hanging::HangingTransactions,
-        host::{Host, Notifies},
-        of_file, shares,
-        transactions::{self, Transactions},
-        verify::Verifier,
+        host::{CoordinatorRuntime, WorkerNotifiers},
+        shares, static_config,
+        transactions::{self, TransactionCoordinatorService},
+        verify::TransactionVerifier,
     },
     loggers::Loggers,
     metrics::Metrics,
-    mirrors::Mirrors,
+    mirrors::MirrorTasks,
     notify::Notify,
     outbox::{Destination, Outbox, Purpose},
-    published::Published,
+    published::MetadataCache,
     quorum::{self, AppendFailed, LoadError, Quorum},
-    quotas::Quotas,
+    quotas::ClientQuotaManager,
     random::Random,
     replicas::{
-        Replicas,
+        ReplicaManager,
         log_dirs::LogDirs,
-        mirror::Copiers,
-        partition::{Follows, Partition},
+        mirror::MirrorFetcherManager,
+        partition::{Partition, PartitionEffects},
         remote::RemoteLogManager,
     },
-    request::{Authorizer, Outdated, Principal},
-    shares::Shares,
-    telemetry::Telemetry,
+    request::{Authorizer, OutdatedClients, Principal},
+    shares::SharePartitionManager,
+    telemetry::ClientMetricsManager,
 };
 
 mod last_stop;
@@ -71,7 +71,7 @@ mod sessions;
 mod waiting;
 
 pub(crate) use progress::{Leaving, Start};
-pub use sessions::SessionCache;
+pub use sessions::FetchSessionCache;
 
 /// Limits that request handlers need at hand.
 #[derive(Clone, Copy, Debug)]
@@ -79,7 +79,7 @@ pub struct Settings {
     /// `fetch.max.bytes`: roughly the most bytes in one fetch response.
     pub fetch_bytes_max: i32,
     /// The most memory that any other response may take.
-    pub answer_bytes_max: usize,
+    pub response_bytes_max: usize,
 }
 
 /// Why a node did not open.
@@ -89,7 +89,7 @@ pub enum OpenError {
     Metadata(LoadError),
     Disk(DiskError),
     /// This node leads the metadata quorum, but its controller could not start.
-    Controller(BeginError),
+    Controller(ControllerStartError),
     /// This node could not be registered. Contains the reason.
     Register(String),
 }
@@ -126,8 +126,8 @@ impl From<DiskError> for OpenError {
     }
 }
 
-impl From<BeginError> for OpenError {
-    fn from(error: BeginError) -> Self {
+impl From<ControllerStartError> for OpenError {
+    fn from(error: ControllerStartError) -> Self {
         Self::Controller(error)
     }
 }
@@ -135,7 +135,7 @@ impl From<BeginError> for OpenError {
 /// A reader of `_schemas`, for topics that check schema ids.
 pub trait Schemas: Send + Sync {
     /// Whether the keys or values of a topic may have an id, as far as it has read.
-    fn admits(&self, topic: &str, is_key: bool, strategy: SubjectNameStrategy, id: SchemaId) -> bool;
+    fn accepts(&self, topic: &str, is_key: bool, strategy: SubjectNameStrategy, id: SchemaId) -> bool;
 
     /// Reads all that has been registered by now, or says why it cannot.
     fn refresh(&self, done: Promise<Result<(), String>>);
@@ -152,12 +152,12 @@ pub struct Node {
     pub broker_id: BrokerId,
     pub metrics: Arc<Metrics>,
     /// How much of their quotas clients have used.
-    pub quotas: Arc<Quotas>,
+    pub quotas: Arc<ClientQuotaManager>,
     /// The metrics that clients have pushed.
-    pub telemetry: Arc<Telemetry>,
+    pub telemetry: Arc<ClientMetricsManager>,
     pub loggers: Loggers,
     /// Clients whose requests have versions too old for this node.
-    pub outdated: Outdated,
+    pub outdated: OutdatedClients,
     /// The part of the status that only the driver knows (certificates, peers, other nodes), and when it was set.
     pub network_status: Mutex<(StatusReport, Monotonic)>,
     /// Who may log in, and who this node is at others.
@@ -167,11 +167,11 @@ pub struct Node {
     /// The source of random numbers, seeded by the driver.
     pub random: Arc<Random>,
     /// Incremental fetch sessions.
-    pub sessions: Arc<SessionCache>,
+    pub fetch_sessions: Arc<FetchSessionCache>,
     /// The current metadata image, and the settings that follow from it.
-    pub published: Arc<Published>,
+    pub published: Arc<MetadataCache>,
     /// The partitions that this node hosts.
-    pub replicas: Arc<Replicas>,
+    pub replicas: Arc<ReplicaManager>,
     /// Their segments in tiered storage.
     pub remote: Arc<RemoteLogManager>,
     /// Its replica of the metadata log.
@@ -181,17 +181,17 @@ pub struct Node {
     /// Registers this node's controller with the active one.
     pub registrar: RegistrationManager,
     /// Adds this node's controller to the voters, if `controller.quorum.auto.join.enable` is set.
-    pub joiner: Option<AutoJoin>,
+    pub auto_join: Option<AutoJoin>,
     /// This node's role as a broker.
-    pub broker: Broker,
+    pub broker: ControllerClients,
     /// Requests to other nodes.
     pub outbox: Arc<Outbox>,
     /// The groups that this node coordinates.
-    pub groups: Arc<Groups>,
+    pub groups: Arc<GroupCoordinatorService>,
     /// The transactions that this node coordinates.
-    pub transactions: Arc<Transactions>,
+    pub transactions: Arc<TransactionCoordinatorService>,
     /// Asks transaction coordinators whether transactions on this node's partitions are open.
-    pub verifier: Verifier,
+    pub verifier: TransactionVerifier,
     /// Knows the schema ids of topics, once the process has given it one.
     pub schemas: std::sync::OnceLock<Arc<dyn Schemas>>,
     /// Finds transactions that no coordinator will ever end.
@@ -199,17 +199,17 @@ pub struct Node {
     /// Whether a log directory has no record of a clean shutdown: after a crash, and on the first start.
     pub runs_after_crash: bool,
     /// What share groups have read, for the groups whose state this node coordinates.
-    pub share_states: Host<ShareCoordinator>,
+    pub share_states: CoordinatorRuntime<ShareCoordinator>,
     /// The partitions that this node leads, as share groups read them.
-    pub shares: Arc<Shares>,
+    pub shares: Arc<SharePartitionManager>,
     /// Fetches records from the sources of mirrors.
-    pub copiers: Arc<Copiers>,
+    pub mirror_fetchers: Arc<MirrorFetcherManager>,
     /// The status of the tasks that copy metadata for mirrors.
-    pub mirrors: Mirrors,
+    pub mirrors: MirrorTasks,
     /// Wake the coordinators' workers.
-    pub notifies: Notifies,
+    pub notifies: WorkerNotifiers,
     /// Wakes the worker that answers this node's requests to itself.
-    pub errands: Arc<Notify>,
+    pub loopback_requests: Arc<Notify>,
     /// Wakes the driver when the number of [workers](crate::work::Work::workers) may have changed.
     pub workers_changed: Notify,
     /// For workers that run by the clock only. It never wakes them; closing it stops them when the node stops.
@@ -240,7 +240,7 @@ impl Node {
         let (dirs, leftovers) = LogDirs::open(&disk, &config, &random)?;
         let outbox = Arc::new(Outbox::of(BrokerId(config.node_id)));
         let trace = |is_restored| dirs.trace_of_metadata(is_restored);
-        let loaded = quorum::load(&dirs.metadata().log_dir, trace, &config, Arc::clone(&outbox), now)?;
+        let loaded = quorum::load_quorum(&dirs.metadata().log_dir, trace, &config, Arc::clone(&outbox), now)?;
         let key = key.unwrap_or_else(|| NodeKey(random.uuid().0));
         let incarnation = key.incarnation_id();
         let runs_after_crash = dirs.all().any(|dir| dir.log_dir.clean_shutdown().is_none());
@@ -248,7 +248,7 @@ impl Node {
 
         let cluster_id = dirs.metadata().log_dir.meta().cluster_id.clone();
         let quorum = Arc::new(loaded.quorum);
-        let registration = registrar::registration_of(&config, incarnation);
+        let registration = registrar::controller_registration(&config, incarnation);
         let controller = QuorumController::new(
             Arc::clone(&quorum),
             &config,
@@ -256,17 +256,17 @@ impl Node {
             loaded.bootstrap,
             Random::from_seed(random.u64()),
         );
-        let introduction = membership::introduction(&config, &cluster_id, &dirs, incarnation);
-        let published = Arc::new(Published::new(config.node_id, incarnation, config.file.clone()));
+        let introduction = membership::registration_request(&config, &cluster_id, &dirs, incarnation);
+        let published = Arc::new(MetadataCache::new(config.node_id, incarnation, config.file.clone()));
         let joins = config.roles.controller
-            && published.layers(&published.image()).boolean("controller.quorum.auto.join.enable");
+            && published.config_layers(&published.image()).boolean("controller.quorum.auto.join.enable");
         let (mark, image) = loaded.snapshot;
         let is_early = !quorum.is_alone() && config.needs_security_at_start();
         let on_disk = is_early.then(|| quorum.with_logged_access(image.clone(), mark.end)).transpose()?;
         published.begin(mark, image);
         let remote = Arc::new(RemoteLogManager::new(dirs.metadata().log_dir.disk(), &config, &cluster_id));
-        let copiers = Arc::new(Copiers::default());
-        let replicas = Arc::new(Replicas::new(
+        let copiers = Arc::new(MirrorFetcherManager::default());
+        let replicas = Arc::new(ReplicaManager::new(
             Arc::clone(&config),
             Arc::clone(&published),
             remote.clone(),
@@ -275,36 +275,43 @@ impl Node {
             Arc::clone(&random),
             now,
         ));
-        let notifies = Notifies::default();
-        let groups = Groups::new(
-            groups::config(&config),
-            codec(&config, "offsets.topic.compression.codec"),
+        let notifies = WorkerNotifiers::default();
+        let groups = GroupCoordinatorService::new(
+            groups::group_config(&config),
+            compression_config(&config, "offsets.topic.compression.codec"),
             Arc::clone(&published),
             Arc::clone(&replicas),
             Arc::clone(&random),
             // Groups cause few effects, so the worker that runs their timers handles them as well.
-            Notifies { effects: Arc::clone(&notifies.timers), ..notifies.clone() },
+            WorkerNotifiers { effects: Arc::clone(&notifies.timers), ..notifies.clone() },
         );
-        let transactions = Transactions::new(
-            transactions::config(BrokerLayers::of_file(&config.file), ProducerEpoch(config.producer_epoch_max)),
+        let transactions = TransactionCoordinatorService::new(
+            transactions::transaction_config(
+                BrokerLayers::of_file(&config.file),
+                ProducerEpoch(config.producer_epoch_max),
+            ),
             Arc::clone(&published),
             Arc::clone(&replicas),
             &notifies,
         );
         let joiner = joins.then(|| AutoJoin::new(cluster_id.clone()));
-        let share_states =
-            Host::new(shares::config(&config), Arc::clone(&published), Arc::clone(&replicas), notifies.clone())
-                .writing(codec(&config, "share.coordinator.state.topic.compression.codec"));
-        let shares = Shares::new(
-            of_file(&config, "group.share.max.share.sessions"),
+        let share_states = CoordinatorRuntime::new(
+            shares::share_config(&config),
+            Arc::clone(&published),
+            Arc::clone(&replicas),
+            notifies.clone(),
+        )
+        .writing(compression_config(&config, "share.coordinator.state.topic.compression.codec"));
+        let shares = SharePartitionManager::new(
+            static_config(&config, "group.share.max.share.sessions"),
             !config.file.get("group.share.persister.class.name").is_some_and(String::is_empty),
             Arc::clone(&published),
             Arc::clone(&replicas),
             Arc::clone(&notifies.effects),
         );
         let publisher = publisher::Publisher::default();
-        let broker = Broker::new(
-            Membership::new(
+        let broker = ControllerClients::new(
+            BrokerLifecycleManager::new(
                 introduction,
                 config.quorum.broker_heartbeat_interval_ms,
                 config.quorum.broker_session_timeout_ms,
@@ -312,22 +319,22 @@ impl Node {
             &publisher.waker(),
         );
         Ok(Self {
-            joiner,
+            auto_join: joiner,
             settings: Settings {
                 fetch_bytes_max: i32::try_from(config.network.fetch_max_bytes).unwrap_or(i32::MAX),
-                answer_bytes_max: Room::BYTES,
+                response_bytes_max: ResponseBudget::BYTES,
             },
             cluster_id,
             broker_id: BrokerId(config.node_id),
             metrics: Arc::default(),
-            quotas: Arc::new(Quotas::new(Arc::clone(&published), BrokerLayers::of_file(&config.file))),
+            quotas: Arc::new(ClientQuotaManager::new(Arc::clone(&published), BrokerLayers::of_file(&config.file))),
             telemetry: Arc::default(),
             loggers: Loggers::default(),
-            outdated: Outdated::default(),
+            outdated: OutdatedClients::default(),
             network_status: Mutex::default(),
             authorizer: Authorizer::of_file(&config.file),
             logins: Logins::new(Arc::clone(&config), Arc::clone(&published), on_disk),
-            sessions: Arc::new(SessionCache::new(
+            fetch_sessions: Arc::new(FetchSessionCache::new(
                 config.network.fetch_session_cache_slots as usize,
                 config.machine.cores,
                 Arc::clone(&random),
@@ -343,16 +350,16 @@ impl Node {
             outbox,
             groups: Arc::new(groups),
             transactions: Arc::new(transactions),
-            verifier: Verifier::default(),
+            verifier: TransactionVerifier::default(),
             schemas: std::sync::OnceLock::new(),
             hanging: HangingTransactions::default(),
             runs_after_crash,
             share_states,
             shares: Arc::new(shares),
-            copiers,
-            mirrors: Mirrors::default(),
+            mirror_fetchers: copiers,
+            mirrors: MirrorTasks::default(),
             notifies,
-            errands: Arc::default(),
+            loopback_requests: Arc::default(),
             workers_changed: Notify::default(),
             stopping: Notify::default(),
             key,
@@ -391,9 +398,9 @@ impl Node {
     }
 
     /// Applies the effects of a change to a partition.
-    pub fn follow(&self, partition: &Arc<Partition>, follows: Follows) {
-        let (high_watermark, wakes) = (follows.high_watermark, follows.proposes || follows.is_late);
-        self.replicas.follow(partition, follows);
+    pub fn apply_effects(&self, partition: &Arc<Partition>, follows: PartitionEffects) {
+        let (high_watermark, wakes) = (follows.high_watermark, follows.proposes_isr || follows.is_deferred);
+        self.replicas.apply_effects(partition, follows);
         if let Some(high_watermark) = high_watermark {
             self.coordinator_committed(partition, high_watermark);
         }
@@ -405,8 +412,8 @@ impl Node {
 
     /// Passes a partition's new high watermark to the coordinator that may live on it: everything below is committed.
     fn coordinator_committed(&self, partition: &Partition, high_watermark: Offset) {
-        self.groups.host.committed(partition, high_watermark);
-        self.transactions.host.committed(partition, high_watermark);
+        self.groups.runtime.committed(partition, high_watermark);
+        self.transactions.runtime.committed(partition, high_watermark);
         self.share_states.committed(partition, high_watermark);
     }
 
@@ -456,7 +463,7 @@ impl Node {
 
     /// Calls `f` with the broker's and the cluster's configs, from which topics inherit.
     pub fn with_layers<R>(&self, image: &Image, f: impl FnOnce(BrokerLayers<'_>) -> R) -> R {
-        f(self.published.layers(image))
+        f(self.published.config_layers(image))
     }
 }
 

@@ -30,12 +30,12 @@ use protocol::{
     types::{BrokerId, Monotonic},
 };
 
-use crate::answer::{Promise, Ticket, promise};
+use crate::answer::{PendingResult, Promise, promise};
 
 mod own;
 mod source;
 
-pub(crate) use own::OwnRequest;
+pub(crate) use own::LoopbackRequest;
 pub use source::{SourceConnection, SourceEndpoint, SourceId};
 
 /// How many requests may wait for one destination. Each part of a broker has one in flight, so it never gets near this
@@ -120,14 +120,14 @@ impl fmt::Display for Destination {
 
 /// The versions of each API that another node serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Versions(SortedMap<ApiKey, (i16, i16)>);
+pub struct NodeApiVersions(SortedMap<ApiKey, (i16, i16)>);
 
-impl Versions {
+impl NodeApiVersions {
     /// The versions that this node serves, for a peer that runs the same program.
     #[must_use]
     pub fn own() -> &'static Self {
-        static OWN: LazyLock<Versions> =
-            LazyLock::new(|| Versions::listed(APIS.iter().map(|api| (api.key, api.min, api.max))));
+        static OWN: LazyLock<NodeApiVersions> =
+            LazyLock::new(|| NodeApiVersions::listed(APIS.iter().map(|api| (api.key, api.min, api.max))));
         &OWN
     }
 
@@ -181,7 +181,7 @@ impl OutgoingRequest {
     ///
     /// # Errors
     /// [`NoResponse::Unsupported`]: the node does not know the API, or its latest version cannot express the request.
-    pub fn frame(&self, versions: &Versions) -> Result<(Vec<u8>, i16), NoResponse> {
+    pub fn frame(&self, versions: &NodeApiVersions) -> Result<(Vec<u8>, i16), NoResponse> {
         self.frame_as(None, versions)
     }
 
@@ -189,7 +189,7 @@ impl OutgoingRequest {
     ///
     /// # Errors
     /// As for [`Self::frame`].
-    pub fn frame_as(&self, client_id: Option<&str>, versions: &Versions) -> Result<(Vec<u8>, i16), NoResponse> {
+    pub fn frame_as(&self, client_id: Option<&str>, versions: &NodeApiVersions) -> Result<(Vec<u8>, i16), NoResponse> {
         let version = versions.common_up_to(self.api, self.max_version).ok_or(NoResponse::Unsupported)?;
         let frame = (self.encode)(version, self.correlation_id, client_id).map_err(|_| NoResponse::Unsupported)?;
         Ok((frame, version))
@@ -274,7 +274,7 @@ impl RawResponse {
 
 /// The caller's handle to a request: it waits for the response.
 pub struct PendingResponse {
-    ticket: Ticket<Result<RawResponse, NoResponse>>,
+    ticket: PendingResult<Result<RawResponse, NoResponse>>,
     destination: Destination,
     deadline: Monotonic,
 }
@@ -356,15 +356,15 @@ impl Outbox {
     }
 
     /// Sends a request to another node, or to this one.
-    pub fn ask<R>(&self, destination: Destination, request: R, deadline: Monotonic) -> PendingResponse
+    pub fn send<R>(&self, destination: Destination, request: R, deadline: Monotonic) -> PendingResponse
     where
         R: Request<'static> + Encode + Send + 'static,
     {
-        self.ask_up_to(destination, request, i16::MAX, deadline)
+        self.send_with_max_version(destination, request, i16::MAX, deadline)
     }
 
     /// The same for a request whose later versions have another structure.
-    pub fn ask_up_to<R>(
+    pub fn send_with_max_version<R>(
         &self,
         destination: Destination,
         request: R,
@@ -380,7 +380,7 @@ impl Outbox {
         let state = &mut *self.0.lock();
         let post = state.posts.entry(destination).or_default();
         if post.outgoing.len() >= WAITING_MAX {
-            promise.keep(Err(NoResponse::Full));
+            promise.complete(Err(NoResponse::Full));
             return asked;
         }
         state.last_id = state.last_id.checked_add(1).unwrap_or(0);
@@ -438,7 +438,7 @@ impl Outbox {
     }
 
     /// A destination at another node that has requests waiting, but no carrier. The caller becomes its carrier.
-    pub fn poll_uncarried(&self, dispatcher: &Waker) -> Poll<Destination> {
+    pub fn poll_new_destination(&self, dispatcher: &Waker) -> Poll<Destination> {
         let state = &mut *self.0.lock();
         state.dispatcher = Some(dispatcher.clone());
         let own = state.own_id;
@@ -464,15 +464,15 @@ impl Outbox {
     }
 
     /// Gives up a destination: [`take`](Self::take) returns its requests again.
-    pub fn carries_no_more(&self, destination: Destination) {
+    pub fn release(&self, destination: Destination) {
         self.0.lock().posts.entry(destination).or_default().sender = None;
     }
 
     /// Hands the response to the caller, or the reason why there is none.
-    pub fn answered(&self, correlation_id: i32, answer: Result<RawResponse, NoResponse>) {
+    pub fn complete(&self, correlation_id: i32, answer: Result<RawResponse, NoResponse>) {
         let promise = self.0.lock().waiting.remove(&correlation_id);
         if let Some(promise) = promise {
-            promise.keep(answer);
+            promise.complete(answer);
         }
     }
 
@@ -502,7 +502,7 @@ impl Outbox {
             state.posts.remove(&Destination::Source(id))
         };
         for request in queue.into_iter().flat_map(|queue| queue.outgoing) {
-            self.answered(request.correlation_id, Err(NoResponse::Disconnected));
+            self.complete(request.correlation_id, Err(NoResponse::Disconnected));
         }
     }
 
@@ -536,7 +536,7 @@ mod tests {
     }
 
     fn ask(outbox: &Outbox) -> PendingResponse {
-        outbox.ask(OTHER, AllocateProducerIdsRequest::default(), at(10))
+        outbox.send(OTHER, AllocateProducerIdsRequest::default(), at(10))
     }
 
     fn poll(asked: &mut PendingResponse, ms: u64) -> Poll<Result<RawResponse, NoResponse>> {
@@ -552,10 +552,10 @@ mod tests {
         for (outgoing, start) in outgoing.iter().zip([7, 8]).rev() {
             let response = AllocateProducerIdsResponse { producer_id_start: ProducerId(start), ..Default::default() };
             let mut writer = protocol::Writer::new();
-            let (_, version) = outgoing.frame(Versions::own()).expect("it can be asked");
+            let (_, version) = outgoing.frame(NodeApiVersions::own()).expect("it can be asked");
             api::write_response(&mut writer, outgoing.api, version, outgoing.correlation_id, &response)
                 .expect("it fits");
-            outbox.answered(
+            outbox.complete(
                 outgoing.correlation_id,
                 Ok(RawResponse::new(writer.into_bytes(), api::FRAME_SIZE_LEN, version)),
             );
@@ -582,13 +582,13 @@ mod tests {
     fn a_request_is_written_in_the_latest_version_that_both_know() {
         let outbox = Outbox::default();
         let vote = || protocol::messages::vote::VoteRequest::default();
-        let _asked = [outbox.ask(OTHER, vote(), at(1)), outbox.ask(OTHER, vote(), at(1))];
-        let versions = |min, max| Versions::listed([(ApiKey::VOTE, min, max)]);
+        let _asked = [outbox.send(OTHER, vote(), at(1)), outbox.send(OTHER, vote(), at(1))];
+        let versions = |min, max| NodeApiVersions::listed([(ApiKey::VOTE, min, max)]);
         let outgoing = outbox.take(OTHER).expect("a request");
         assert_eq!(outgoing.frame(&versions(0, 1)).expect("an older node").1, 1);
         assert_eq!(outgoing.frame(&versions(0, 99)).expect("a later node").1, outgoing.api.max);
         assert_eq!(outgoing.frame(&versions(90, 99)), Err(NoResponse::Unsupported));
-        assert_eq!(outgoing.frame(&Versions::listed([])), Err(NoResponse::Unsupported));
+        assert_eq!(outgoing.frame(&NodeApiVersions::listed([])), Err(NoResponse::Unsupported));
     }
 
     #[test]
@@ -596,12 +596,12 @@ mod tests {
         let outbox = Outbox::of(BrokerId(1));
         let own =
             [Destination::Controller(BrokerId(1)), Destination::Broker { id: BrokerId(1), purpose: Purpose::Fetch(7) }];
-        let _own = own.map(|destination| outbox.ask(destination, AllocateProducerIdsRequest::default(), at(10)));
+        let _own = own.map(|destination| outbox.send(destination, AllocateProducerIdsRequest::default(), at(10)));
         let _asked = ask(&outbox);
-        assert_eq!(outbox.poll_uncarried(Waker::noop()), Poll::Ready(OTHER));
-        assert!(outbox.poll_uncarried(Waker::noop()).is_pending() && outbox.take(OTHER).is_none());
-        outbox.carries_no_more(OTHER);
-        assert_eq!(outbox.poll_uncarried(Waker::noop()), Poll::Ready(OTHER));
+        assert_eq!(outbox.poll_new_destination(Waker::noop()), Poll::Ready(OTHER));
+        assert!(outbox.poll_new_destination(Waker::noop()).is_pending() && outbox.take(OTHER).is_none());
+        outbox.release(OTHER);
+        assert_eq!(outbox.poll_new_destination(Waker::noop()), Poll::Ready(OTHER));
         assert!(outbox.take_own(Waker::noop()).is_some() && outbox.take_own(Waker::noop()).is_none());
     }
 }

@@ -13,31 +13,31 @@ pub enum Step {
     /// Now: there is more to do.
     Again,
     /// At this time, or when its [`Notify`](crate::notify::Notify) wakes it.
-    Rest(Monotonic),
+    SleepUntil(Monotonic),
     /// When its `Notify` wakes it.
-    Wait,
+    Idle,
     /// Never.
-    Over,
+    Done,
 }
 
 /// Throttles a long step. The step passes the bytes that it has read or written and its limit in bytes a second. The
 /// call lets time pass as needed, and returns whether to go on.
-pub type Pay<'a> = &'a mut dyn FnMut(&Pace, u64, f64) -> bool;
+pub type ThrottleFn<'a> = &'a mut dyn FnMut(&Throttler, u64, f64) -> bool;
 
 /// A token bucket. It begins full. What is taken beyond its content is a debt, which it pays first as it fills.
 #[derive(Clone, Copy, Debug)]
-pub struct Bucket {
+pub struct TokenBucket {
     balance: f64,
     at: Monotonic,
 }
 
-impl Default for Bucket {
+impl Default for TokenBucket {
     fn default() -> Self {
         Self { balance: f64::MAX, at: Monotonic::default() }
     }
 }
 
-impl Bucket {
+impl TokenBucket {
     /// Adds `rate` for each second that has passed, up to that of `burst` seconds. Returns the balance.
     pub fn fill(&mut self, rate: f64, burst: f64, now: Monotonic) -> f64 {
         let rate = rate.min(f64::MAX);
@@ -74,31 +74,31 @@ const DEBT_MAX: Duration = Duration::from_millis(20);
 
 /// A throttle that all workers of one kind share.
 #[derive(Debug, Default)]
-pub struct Pace {
+pub struct Throttler {
     /// The time at which all bytes so far would be done, had they kept to the limit.
     paid_until: AtomicU64,
 }
 
-impl Pace {
+impl Throttler {
     /// Counts `bytes` that were read or written. Returns until when to rest, if the worker owes enough.
-    pub fn pay(&self, bytes: u64, bytes_per_second: f64, now: Monotonic) -> Option<Monotonic> {
+    pub fn record(&self, bytes: u64, bytes_per_second: f64, now: Monotonic) -> Option<Monotonic> {
         // Kafka's default for "no limit" is the largest number there is.
         if bytes > 0 && bytes_per_second < 1e15 {
             let cost_ns = (bytes as f64 / bytes_per_second.max(1.0) * 1e9).min(1e18) as u64;
             let add = |paid: u64| Some(paid.max(now.0).saturating_add(cost_ns));
             self.paid_until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok();
         }
-        self.owes(now)
+        self.throttled_until(now)
     }
 
     /// Forgets all earlier bytes, because a new limit applies from now on.
-    pub fn begin_again(&self) {
+    pub fn reset(&self) {
         self.paid_until.store(0, Ordering::Relaxed);
     }
 
     /// Until when to rest for earlier bytes, if the worker owes enough.
     #[must_use]
-    pub fn owes(&self, now: Monotonic) -> Option<Monotonic> {
+    pub fn throttled_until(&self, now: Monotonic) -> Option<Monotonic> {
         let paid_until = Monotonic(self.paid_until.load(Ordering::Relaxed));
         (paid_until.since(now) >= DEBT_MAX).then_some(paid_until)
     }
@@ -110,22 +110,22 @@ mod tests {
 
     #[test]
     fn all_workers_together_keep_to_their_limit() {
-        let (pace, mut now) = (Pace::default(), Monotonic(5_000_000_000));
+        let (pace, mut now) = (Throttler::default(), Monotonic(5_000_000_000));
         let (begin, mut bytes) = (now, 0);
         for _ in 0..1000 {
             bytes += 10_000;
-            now = pace.pay(10_000, 1e6, now).unwrap_or(now);
+            now = pace.record(10_000, 1e6, now).unwrap_or(now);
         }
         let seconds = now.since(begin).as_secs_f64();
         assert!((seconds - bytes as f64 / 1e6).abs() <= 0.02, "{bytes} bytes in {seconds} s");
-        assert_eq!(pace.owes(now + Duration::from_secs(1)), None);
+        assert_eq!(pace.throttled_until(now + Duration::from_secs(1)), None);
     }
 
     #[test]
     fn without_a_limit_nobody_rests() {
-        let pace = Pace::default();
+        let pace = Throttler::default();
         for unlimited in [f64::MAX, i64::MAX as f64] {
-            assert_eq!(pace.pay(u64::MAX, unlimited, Monotonic(1)), None);
+            assert_eq!(pace.record(u64::MAX, unlimited, Monotonic(1)), None);
         }
     }
 }

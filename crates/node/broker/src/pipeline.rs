@@ -21,15 +21,15 @@ use protocol::{
     types::{Monotonic, Now},
 };
 
-use crate::answer::{Answer, Pending, Response};
+use crate::answer::{Answer, DelayedResponse, ResponseFrame};
 
 /// Once the answers that are ready have this many bytes, they are sent before another request starts. Otherwise a
 /// client that does not read could fill the memory with small requests.
 const READY_MAX: usize = 1 << 20;
 
 enum Slot {
-    Ready(Response),
-    Waiting(Box<dyn Pending>),
+    Ready(ResponseFrame),
+    Waiting(Box<dyn DelayedResponse>),
 }
 
 /// The requests of a connection that were started but whose answers are not sent yet.
@@ -63,23 +63,23 @@ impl Pipeline {
             None => true,
             Some(first) => {
                 frame.starts_with(&ApiKey::PRODUCE.0.to_be_bytes())
-                    && first.is_appended()
-                    && waiting.all(|pending| pending.is_appended())
+                    && first.has_appended_all()
+                    && waiting.all(|pending| pending.has_appended_all())
             }
         }
     }
 
     /// Adds the answer to the request that was started last.
-    pub fn started(&mut self, answer: Answer) {
+    pub fn push(&mut self, answer: Answer) {
         match answer {
-            Answer::Now(response) => {
+            Answer::Send(response) => {
                 self.mute(response.muted_until);
                 self.ready += response.bytes.len();
                 self.slots.push_back(Slot::Ready(response));
             }
-            Answer::Later(pending) => self.slots.push_back(Slot::Waiting(pending)),
-            Answer::None => {}
-            Answer::Last(pending, reason) => {
+            Answer::Delay(pending) => self.slots.push_back(Slot::Waiting(pending)),
+            Answer::NoResponse => {}
+            Answer::SendAndClose(pending, reason) => {
                 self.slots.push_back(Slot::Waiting(pending));
                 self.close(reason);
             }
@@ -111,7 +111,7 @@ impl Pipeline {
 
     /// Why the connection is closing, if it is. Close it once the pipeline [`is_empty`](Self::is_empty).
     #[must_use]
-    pub fn closing(&self) -> Option<&'static str> {
+    pub fn close_reason(&self) -> Option<&'static str> {
         self.closing
     }
 
@@ -119,13 +119,13 @@ impl Pipeline {
     ///
     /// # Errors
     /// A request will never get its answer: close the connection.
-    pub fn ask(&mut self, now: Now, waker: &Waker) -> Result<(), &'static str> {
+    pub fn poll(&mut self, now: Now, waker: &Waker) -> Result<(), &'static str> {
         let mut muted_until = Monotonic::default();
         for slot in &mut self.slots {
             if let Slot::Waiting(pending) = slot
                 && let Poll::Ready(answer) = pending.poll(now, waker)
             {
-                let response = Response { ready_at: Some(now.mono), ..answer? };
+                let response = ResponseFrame { ready_at: Some(now.mono), ..answer? };
                 muted_until = muted_until.max(response.muted_until);
                 self.ready += response.bytes.len();
                 *slot = Slot::Ready(response);
@@ -143,7 +143,7 @@ impl Pipeline {
     }
 
     /// The next answer, if it can be sent now.
-    pub fn pop(&mut self) -> Option<Response> {
+    pub fn pop(&mut self) -> Option<ResponseFrame> {
         match self.slots.pop_front()? {
             Slot::Ready(response) => {
                 self.ready -= response.bytes.len();
@@ -168,7 +168,7 @@ impl Pipeline {
         self.slots.is_empty()
     }
 
-    /// When to [`ask`](Self::ask) at the latest.
+    /// When to [`poll`](Self::poll) at the latest.
     #[must_use]
     pub fn deadline(&self) -> Option<Monotonic> {
         let deadline = |slot: &Slot| if let Slot::Waiting(pending) = slot { pending.deadline() } else { None };
@@ -186,8 +186,8 @@ mod tests {
         is_appended: bool,
     }
 
-    impl Pending for Wait {
-        fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Response, &'static str>> {
+    impl DelayedResponse for Wait {
+        fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
             if now.mono < Monotonic(self.answer.into()) {
                 Poll::Pending
             } else {
@@ -199,15 +199,15 @@ mod tests {
             Some(Monotonic(self.answer.into()))
         }
 
-        fn is_appended(&self) -> bool {
+        fn has_appended_all(&self) -> bool {
             self.is_appended
         }
     }
 
     struct Broken;
 
-    impl Pending for Broken {
-        fn poll(&mut self, _: Now, _: &Waker) -> Poll<Result<Response, &'static str>> {
+    impl DelayedResponse for Broken {
+        fn poll(&mut self, _: Now, _: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
             Poll::Ready(Err("it broke"))
         }
 
@@ -215,7 +215,7 @@ mod tests {
             None
         }
 
-        fn is_appended(&self) -> bool {
+        fn has_appended_all(&self) -> bool {
             true
         }
     }
@@ -223,16 +223,16 @@ mod tests {
     const FETCH: &[u8] = &[0, 1, 0, 12];
     const PRODUCE: &[u8] = &[0, 0, 0, 9];
 
-    fn response(byte: u8) -> Response {
-        Response { bytes: vec![byte], ..Response::default() }
+    fn response(byte: u8) -> ResponseFrame {
+        ResponseFrame { bytes: vec![byte], ..ResponseFrame::default() }
     }
 
     fn wait(answer: u8, is_appended: bool) -> Answer {
-        Answer::Later(Box::new(Wait { answer, is_appended }))
+        Answer::Delay(Box::new(Wait { answer, is_appended }))
     }
 
     fn ask_at(pipeline: &mut Pipeline, time: u64) {
-        pipeline.ask(Now { mono: Monotonic(time), ..Now::default() }, Waker::noop()).unwrap();
+        pipeline.poll(Now { mono: Monotonic(time), ..Now::default() }, Waker::noop()).unwrap();
     }
 
     fn sent(pipeline: &mut Pipeline) -> Vec<u8> {
@@ -242,10 +242,10 @@ mod tests {
     #[test]
     fn answers_leave_in_the_order_of_their_requests() {
         let mut pipeline = Pipeline::default();
-        pipeline.started(wait(7, true));
-        pipeline.started(Answer::None);
-        pipeline.started(wait(5, true));
-        pipeline.started(Answer::Now(response(9)));
+        pipeline.push(wait(7, true));
+        pipeline.push(Answer::NoResponse);
+        pipeline.push(wait(5, true));
+        pipeline.push(Answer::Send(response(9)));
         assert_eq!((pipeline.deadline(), pipeline.is_ready()), (Some(Monotonic(5)), false));
         ask_at(&mut pipeline, 6);
         assert!(sent(&mut pipeline).is_empty());
@@ -260,11 +260,11 @@ mod tests {
         let mut pipeline = Pipeline::default();
         let may_start = |pipeline: &Pipeline| (pipeline.may_start(PRODUCE), pipeline.may_start(FETCH));
         assert_eq!(may_start(&pipeline), (true, true));
-        pipeline.started(Answer::Now(response(1)));
+        pipeline.push(Answer::Send(response(1)));
         assert_eq!(may_start(&pipeline), (true, true), "an answer that is there holds up nobody");
-        pipeline.started(wait(9, true));
+        pipeline.push(wait(9, true));
         assert_eq!(may_start(&pipeline), (true, false));
-        pipeline.started(wait(5, false));
+        pipeline.push(wait(5, false));
         assert_eq!(may_start(&pipeline), (false, false), "its batches would come behind those of the next");
         ask_at(&mut pipeline, 5);
         assert_eq!(may_start(&pipeline), (true, false));
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn after_a_response_that_mutes_nothing_starts_for_a_while() {
         let mut pipeline = Pipeline::default();
-        pipeline.started(Answer::Now(Response { muted_until: Monotonic(9), ..response(1) }));
+        pipeline.push(Answer::Send(ResponseFrame { muted_until: Monotonic(9), ..response(1) }));
         assert_eq!((sent(&mut pipeline), pipeline.is_empty()), (vec![1], true), "it is sent at once");
         assert_eq!((pipeline.may_start(PRODUCE), pipeline.deadline()), (false, Some(Monotonic(9))));
         ask_at(&mut pipeline, 8);
@@ -287,10 +287,10 @@ mod tests {
     #[test]
     fn what_was_started_is_answered_before_the_connection_closes() {
         let mut pipeline = Pipeline::default();
-        pipeline.started(wait(1, true));
-        pipeline.started(Answer::Close("enough"));
+        pipeline.push(wait(1, true));
+        pipeline.push(Answer::Close("enough"));
         pipeline.close("something else");
-        assert_eq!((pipeline.closing(), pipeline.may_start(PRODUCE)), (Some("enough"), false));
+        assert_eq!((pipeline.close_reason(), pipeline.may_start(PRODUCE)), (Some("enough"), false));
         ask_at(&mut pipeline, 1);
         assert_eq!(sent(&mut pipeline), [1]);
     }
@@ -298,10 +298,10 @@ mod tests {
     #[test]
     fn nothing_starts_while_a_client_has_much_to_read() {
         let mut pipeline = Pipeline::default();
-        let large = || Answer::Now(Response { bytes: vec![0; READY_MAX / 2], ..Response::default() });
-        pipeline.started(large());
+        let large = || Answer::Send(ResponseFrame { bytes: vec![0; READY_MAX / 2], ..ResponseFrame::default() });
+        pipeline.push(large());
         assert!(pipeline.may_start(FETCH));
-        pipeline.started(large());
+        pipeline.push(large());
         assert!(!pipeline.may_start(FETCH));
         pipeline.pop();
         assert!(pipeline.may_start(FETCH));
@@ -310,7 +310,7 @@ mod tests {
     #[test]
     fn an_answer_that_never_comes_ends_the_connection() {
         let mut pipeline = Pipeline::default();
-        pipeline.started(Answer::Later(Box::new(Broken)));
-        assert_eq!(pipeline.ask(Now::default(), Waker::noop()), Err("it broke"));
+        pipeline.push(Answer::Delay(Box::new(Broken)));
+        assert_eq!(pipeline.poll(Now::default(), Waker::noop()), Err("it broke"));
     }
 }

@@ -27,9 +27,9 @@ pub use catching_up::CatchingUp;
 
 /// Committed metadata up to some record, and the last changes.
 #[derive(Debug)]
-pub struct Committed {
+pub struct CommittedMetadata {
     /// Where the image ends in the metadata log.
-    pub mark: Mark,
+    pub mark: MetadataPosition,
     pub image: Image,
     /// The changes since the previous image.
     pub delta: Delta,
@@ -37,7 +37,7 @@ pub struct Committed {
 
 /// The end of a batch in the metadata log. No metadata transaction reaches beyond it.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Mark {
+pub struct MetadataPosition {
     /// The offset of the next record.
     pub end: Offset,
     /// When the batch was appended.
@@ -48,7 +48,7 @@ pub struct Mark {
 
 /// A state of a broker, such as being fenced, and how long it has lasted.
 #[derive(Clone, Copy, Debug)]
-struct Lasting {
+struct TimedState {
     /// When it began; -1 if that record is not in the part of the metadata log that this node has read.
     at: Timestamp,
     /// The last controller that has written something since, and when it first did. Only times of the same controller
@@ -59,12 +59,12 @@ struct Lasting {
     for_ms: i64,
 }
 
-impl Lasting {
+impl TimedState {
     fn is_at_least(&self, ms: u64) -> bool {
         u64::try_from(self.for_ms).is_ok_and(|long| long >= ms)
     }
 
-    fn see(&mut self, mark: Mark) {
+    fn see(&mut self, mark: MetadataPosition) {
         if mark.appended_at == Timestamp::NONE {
             return;
         }
@@ -77,7 +77,7 @@ impl Lasting {
 
 /// Limits on connections.
 #[derive(Clone, Copy, Debug)]
-pub struct ConnectionsMax {
+pub struct ConnectionLimits {
     /// `max.connections`
     pub total: usize,
     /// `listener.name.<listener>.max.connections`
@@ -89,7 +89,7 @@ pub struct ConnectionsMax {
 }
 
 /// The current image.
-pub struct Published {
+pub struct MetadataCache {
     node_id: i32,
     incarnation_id: Uuid,
     file: Overrides,
@@ -98,16 +98,16 @@ pub struct Published {
     is_loaded: AtomicBool,
     quotas_epoch: AtomicU64,
     /// Where `image` ends. Locked while both change.
-    mark: Mutex<Mark>,
-    fenced: Mutex<SortedMap<BrokerId, Lasting>>,
+    mark: Mutex<MetadataPosition>,
+    fenced: Mutex<SortedMap<BrokerId, TimedState>>,
     /// The log directories of each broker, and for how long it has lost none.
-    directories: Mutex<SortedMap<BrokerId, (Vec<Uuid>, Lasting)>>,
+    directories: Mutex<SortedMap<BrokerId, (Vec<Uuid>, TimedState)>>,
     /// The replicas of this broker that are not in sync yet.
     pub catching_up: CatchingUp,
 }
 
 /// Leaves out `file`, which may contain passwords.
-impl fmt::Debug for Published {
+impl fmt::Debug for MetadataCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Published")
             .field("node_id", &self.node_id)
@@ -116,7 +116,7 @@ impl fmt::Debug for Published {
     }
 }
 
-impl Published {
+impl MetadataCache {
     /// Starts with an empty image. `file` has the configs of the node's properties file.
     #[must_use]
     pub fn new(node_id: i32, incarnation_id: Uuid, file: Overrides) -> Self {
@@ -149,7 +149,7 @@ impl Published {
     }
 
     /// Publishes the image of a snapshot. Snapshots do not say when brokers were fenced.
-    pub fn begin(&self, mark: Mark, image: Image) {
+    pub fn begin(&self, mark: MetadataPosition, image: Image) {
         self.note_brokers(&image, Timestamp::NONE, mark);
         self.catching_up.load(&image);
         self.publish(mark, image, &Delta::default());
@@ -159,10 +159,10 @@ impl Published {
     ///
     /// # Arguments
     /// - `at`: when those were fenced that were not before.
-    pub fn note_brokers(&self, image: &Image, at: Timestamp, mark: Mark) {
+    pub fn note_brokers(&self, image: &Image, at: Timestamp, mark: MetadataPosition) {
         let mut fenced = self.fenced.lock();
         fenced.retain(|id, _| image.cluster.broker(*id).is_some_and(|broker| broker.fenced));
-        let new = Lasting { at, epoch: mark.epoch, since: mark.appended_at, for_ms: 0 };
+        let new = TimedState { at, epoch: mark.epoch, since: mark.appended_at, for_ms: 0 };
         for broker in image.cluster.brokers.values().filter(|broker| broker.fenced) {
             fenced.entry(broker.id).or_insert(new).see(mark);
         }
@@ -176,7 +176,7 @@ impl Published {
     }
 
     /// Notes a batch of the metadata log that changes no broker.
-    pub fn note_time(&self, mark: Mark) {
+    pub fn note_time(&self, mark: MetadataPosition) {
         self.fenced.lock().values_mut().for_each(|fenced| fenced.see(mark));
         self.directories.lock().values_mut().for_each(|(_, kept)| kept.see(mark));
     }
@@ -200,7 +200,7 @@ impl Published {
     }
 
     /// Makes `image` the current one for the whole node. `delta` has the changes since the previous image.
-    pub fn publish(&self, mark: Mark, image: Image, delta: &Delta) {
+    pub fn publish(&self, mark: MetadataPosition, image: Image, delta: &Delta) {
         self.catching_up.apply(&image, delta);
         self.note_brokers(&image, mark.appended_at, mark);
         let mut at = self.mark.lock();
@@ -245,30 +245,30 @@ impl Published {
 
     /// The current image, and where it ends in the metadata log.
     #[must_use]
-    pub fn latest(&self) -> (Mark, Arc<Image>) {
+    pub fn latest(&self) -> (MetadataPosition, Arc<Image>) {
         let mark = self.mark.lock();
         (*mark, self.image.load_full())
     }
 
     /// The layers of this node's configs in `image`.
     #[must_use]
-    pub fn layers<'a>(&'a self, image: &'a Image) -> BrokerLayers<'a> {
+    pub fn config_layers<'a>(&'a self, image: &'a Image) -> BrokerLayers<'a> {
         image.configs.broker_layers(self.node_id, &self.file)
     }
 
     /// The limits on connections to this listener. They can be changed while the node runs, except for the listener of
     /// a controller: a limit that keeps the voters apart could never be changed back.
     #[must_use]
-    pub fn connections_max(&self, listener: &str, address: std::net::IpAddr) -> ConnectionsMax {
+    pub fn connections_max(&self, listener: &str, address: std::net::IpAddr) -> ConnectionLimits {
         let image = self.image();
         let mut of_controller = self.file.get("controller.listener.names").into_iter().flat_map(|all| all.split(','));
         let is_controller = of_controller.any(|name| name.trim().eq_ignore_ascii_case(listener));
-        let layers = if is_controller { BrokerLayers::of_file(&self.file) } else { self.layers(&image) };
+        let layers = if is_controller { BrokerLayers::of_file(&self.file) } else { self.config_layers(&image) };
         let limit = |name: &str| usize::try_from(layers.int(name)).unwrap_or(0);
         let own = |name: &str| layers.listener_text(listener, None, name).and_then(|text| text.trim().parse().ok());
         let rate = |rate: Option<usize>| rate.filter(|rate| *rate < i32::MAX as usize).map(|rate| rate as f64);
         let of_address = layers.text(per_address::OVERRIDES).and_then(|text| per_address::limit(text, address));
-        ConnectionsMax {
+        ConnectionLimits {
             total: limit("max.connections"),
             of_listener: own("max.connections").unwrap_or(usize::MAX),
             rates: [Some(limit("max.connection.creation.rate")), own("max.connection.creation.rate")].map(rate),
@@ -293,8 +293,8 @@ mod tests {
             image.replay(MetadataRecord::Config(record), &mut Delta::default()).unwrap();
         }
         let file = [("controller.listener.names", "OTHER, CONTROLLER"), ("max.connections.per.ip", "50")];
-        let published = Published::new(1, Uuid::ZERO, file.map(|(name, value)| (name.into(), value.into())).into());
-        published.publish(Mark::default(), image, &Delta::default());
+        let published = MetadataCache::new(1, Uuid::ZERO, file.map(|(name, value)| (name.into(), value.into())).into());
+        published.publish(MetadataPosition::default(), image, &Delta::default());
         let limits = |listener| published.connections_max(listener, [127, 0, 0, 1].into());
         assert_eq!(limits("PLAINTEXT").of_address, 0);
         assert_eq!((limits("CONTROLLER").of_address, limits("CONTROLLER").of_listener), (50, usize::MAX));
@@ -305,8 +305,8 @@ mod tests {
         let record = RegisterBrokerRecord { broker_id: BrokerId(4), fenced: true, ..RegisterBrokerRecord::default() };
         let mut image = Image::default();
         image.replay(MetadataRecord::RegisterBroker(record), &mut Delta::default()).unwrap();
-        let published = Published::new(1, Uuid::ZERO, Overrides::default());
-        let at = |epoch, ms| Mark { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(epoch) };
+        let published = MetadataCache::new(1, Uuid::ZERO, Overrides::default());
+        let at = |epoch, ms| MetadataPosition { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(epoch) };
         published.publish(at(1, 1_000), image, &Delta::default());
         published.note_time(at(1, 31_000));
         // The clock of the next controller is an hour ahead.
@@ -320,14 +320,14 @@ mod tests {
 
     #[test]
     fn a_broker_has_kept_its_directories_since_it_last_lost_one() {
-        let published = Published::new(1, Uuid::ZERO, Overrides::default());
+        let published = MetadataCache::new(1, Uuid::ZERO, Overrides::default());
         let publish = |ms, dirs: &[u8]| {
             let log_dirs = dirs.iter().map(|byte| Uuid([*byte; 16])).collect();
             let record = RegisterBrokerRecord { broker_id: BrokerId(4), log_dirs, ..RegisterBrokerRecord::default() };
             let mut image = Image::default();
             image.replay(MetadataRecord::RegisterBroker(record), &mut Delta::default()).unwrap();
             published.publish(
-                Mark { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(1) },
+                MetadataPosition { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(1) },
                 image,
                 &Delta::default(),
             );

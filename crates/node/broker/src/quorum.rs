@@ -11,7 +11,7 @@
 //! syncs. All other input to raft goes through [`exchange`]: requests and responses of other replicas, elections,
 //! syncs. It writes `quorum-state` without the lock that an append waits for.
 //!
-//! Events that concern the rest of the node are [`News`]. The thread `metadata` takes them, in order.
+//! Events that concern the rest of the node are [`QuorumEvent`]. The thread `metadata` takes them, in order.
 //!
 //! All [`reads`] are verified, and a running node repairs corrupt files with a [`rewrite`].
 //!
@@ -60,18 +60,18 @@ pub(crate) mod voters;
 
 use commits::Commits;
 use exchange::Exchange;
-use messages::Here;
+use messages::LocalReplica;
 
 pub use configured::check_voters;
-pub use exchange::Told;
+pub use exchange::RaftResponse;
 
 pub(crate) use load::replay_batch;
-pub use load::{Loaded, load};
+pub use load::{LoadedQuorum, load_quorum};
 pub use load_error::LoadError;
 
 /// The state of the quorum, for metrics.
 #[derive(Clone, Copy, Debug)]
-pub struct Status {
+pub struct QuorumStatus {
     /// Whether this node leads.
     pub is_active: bool,
     /// What this node does in it, in the words of Kafka's metrics.
@@ -92,7 +92,7 @@ pub struct Status {
 
 /// An event in the quorum that concerns the rest of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum News {
+pub enum QuorumEvent {
     /// Everything below this offset is committed.
     Committed(Offset),
     /// This node leads, and everything of earlier epochs is committed.
@@ -121,10 +121,10 @@ struct Replica {
     /// Whether the first attempt at that is still to come.
     is_rewrite_due: bool,
     /// Other replicas that wait for a response.
-    asking: SortedMap<Token, Promise<Told>>,
-    news: Vec<News>,
+    asking: SortedMap<Token, Promise<RaftResponse>>,
+    news: Vec<QuorumEvent>,
     /// A change of the voters that a client waits for.
-    changing: Option<voters::Changing>,
+    changing: Option<voters::PendingVoterChange>,
     /// Whether there was no room for the last records from the leader.
     lags_for_room: bool,
     /// Whether there was no room for a decision of this node's controller.
@@ -145,7 +145,7 @@ pub struct Quorum {
     /// Nodes that are being asked whether they can become voters, with their addresses.
     greeted: Mutex<SortedMap<BrokerId, (String, u16)>>,
     fallback: addresses::Fallback,
-    here: Here,
+    here: LocalReplica,
     request_timeout_ms: u64,
     work: Arc<Notify>,
     /// Lock this before `exchange`.
@@ -232,7 +232,7 @@ impl Quorum {
         });
     }
 
-    /// Appends metadata records as one batch. [`News::Committed`] reports when it is committed. The caller must call
+    /// Appends metadata records as one batch. [`QuorumEvent::Committed`] reports when it is committed. The caller must call
     /// [`wake`](Self::wake) once the batch can be synced.
     ///
     /// # Errors
@@ -338,7 +338,7 @@ impl Quorum {
 
     /// The events since the last call, in order.
     #[must_use = "others have to hear it"]
-    pub(crate) fn take_news(&self) -> Vec<News> {
+    pub(crate) fn take_events(&self) -> Vec<QuorumEvent> {
         std::mem::take(&mut self.replica.lock().news)
     }
 
@@ -373,9 +373,9 @@ impl Quorum {
 
     /// The state of the quorum.
     #[must_use]
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> QuorumStatus {
         let replica = self.replica.lock();
-        Status {
+        QuorumStatus {
             is_active: replica.raft.is_leader(),
             state: replica.raft.state(),
             voted: replica.raft.vote(),
@@ -397,7 +397,7 @@ impl Quorum {
     /// The offset up to which this node has to apply the log to have everything that was committed when it began to
     /// follow, or to lead; `None` until it knows.
     ///
-    /// The high watermark in [`Status`] may still be lower, because another thread carries out Raft's effects.
+    /// The high watermark in [`QuorumStatus`] may still be lower, because another thread carries out Raft's effects.
     #[must_use]
     pub fn caught_up_high_watermark(&self) -> Option<Offset> {
         self.replica.lock().raft.caught_up_high_watermark()
@@ -425,7 +425,7 @@ impl Quorum {
 
     /// What this node needs to read the messages of other replicas.
     #[must_use]
-    pub fn here(&self) -> &Here {
+    pub fn local_replica(&self) -> &LocalReplica {
         &self.here
     }
 
@@ -442,8 +442,8 @@ impl Quorum {
         self.replica.lock().raft.kraft_version()
     }
 
-    /// The change that brings this node closer to being a voter: see [`Raft::wish`].
-    pub(crate) fn wish(&self) -> Option<VoterChange> {
+    /// The change that brings this node closer to being a voter: see [`Raft::voter_change_to_join`].
+    pub(crate) fn voter_change_to_join(&self) -> Option<VoterChange> {
         self.replica.lock().raft.wish()
     }
 

@@ -17,7 +17,7 @@ use metadata::{
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Monotonic};
 
-use crate::{logging::cut, pace::Bucket, published::Published};
+use crate::{logging::truncate, pace::TokenBucket, published::MetadataCache};
 
 mod meter;
 
@@ -38,7 +38,7 @@ const LINES_PER_SECOND: f64 = 10.0;
 
 /// What a connection has to do with quotas.
 #[derive(Debug, Default)]
-pub(crate) struct Tenant {
+pub(crate) struct QuotaState {
     /// The quotas and the client id that `meters` are for.
     epoch: u64,
     client_id: Vec<u8>,
@@ -57,7 +57,7 @@ pub(crate) struct Tenant {
     pub(crate) turn_at: Option<Monotonic>,
 }
 
-impl Tenant {
+impl QuotaState {
     /// Forgets its meters, because it has another user now.
     pub(crate) fn log_in(&mut self) {
         self.epoch = 0;
@@ -72,14 +72,14 @@ struct Table {
 
 /// The meters of a node.
 #[derive(Debug)]
-pub struct Quotas {
-    published: Arc<Published>,
+pub struct ClientQuotaManager {
+    published: Arc<MetadataCache>,
     /// `quota.window.size.seconds`
     window: Duration,
     /// How many seconds of its quota a meter holds: for mutations, and for all else.
     bursts: [f64; 2],
     table: Mutex<Table>,
-    lines: Mutex<Bucket>,
+    lines: Mutex<TokenBucket>,
 }
 
 fn shortened(name: &str) -> Arc<str> {
@@ -90,10 +90,10 @@ fn shortened(name: &str) -> Arc<str> {
     format!("{}…{hash:016x}", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]).into()
 }
 
-impl Quotas {
+impl ClientQuotaManager {
     /// `file` has the configs of the node's file.
     #[must_use]
-    pub fn new(published: Arc<Published>, file: BrokerLayers<'_>) -> Self {
+    pub fn new(published: Arc<MetadataCache>, file: BrokerLayers<'_>) -> Self {
         let number = |name| f64::from(file.int(name));
         let window = number("quota.window.size.seconds");
         let of_mutations = number("controller.quota.window.num") * number("controller.quota.window.size.seconds");
@@ -109,7 +109,7 @@ impl Quotas {
 
     /// Whether the cluster has any quota.
     #[must_use]
-    pub fn are_set(&self) -> bool {
+    pub fn has_any(&self) -> bool {
         self.published.quotas_epoch() > 0
     }
 
@@ -128,7 +128,7 @@ impl Quotas {
     /// The meter of a connection, if a quota of this type counts for it.
     pub(crate) fn meter(
         &self,
-        tenant: &mut Tenant,
+        tenant: &mut QuotaState,
         of: QuotaType,
         (user, client_id): (&str, &[u8]),
         now: Monotonic,
@@ -192,7 +192,7 @@ impl Quotas {
             address = address.as_deref(),
             quota = of.key(),
             limit,
-            of = cut(&entity.to_string()),
+            of = truncate(&entity.to_string()),
             wait_ms = wait.as_millis(),
             "a client exceeded its quota"
         );

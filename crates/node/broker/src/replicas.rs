@@ -21,7 +21,7 @@ use protocol::types::{Monotonic, Now, Timestamp, Uuid};
 use replication::remote_log::PartitionKey;
 use storage::DeletedDir;
 
-use crate::{failures::FailureTracker, published::Published, random::Random, stall::LockTimeout};
+use crate::{failures::FailureTracker, published::MetadataCache, random::Random, stall::LockTimeout};
 
 mod assigned;
 mod calls;
@@ -56,27 +56,27 @@ pub mod topics;
 pub mod trash;
 
 use self::{
-    calls::Calls,
-    checks::Checks,
-    cleaner::Cleaner,
+    calls::FollowerWakeups,
+    checks::HealthChecks,
+    cleaner::LogCleaner,
     clock::RetentionClock,
     deferred::Deferred,
     dir_assignments::DirAssignments,
-    dir_work::DirWork,
-    fetcher::Fetchers,
-    giving_way::GivingWay,
-    led::Led,
+    dir_work::DirQueues,
+    fetcher::ReplicaFetcherManager,
+    giving_way::Withdrawals,
+    led::LedPartitions,
     log_dirs::{DataDir, LogDirs},
-    log_starts::LogStarts,
+    log_starts::LogStartCheckpoints,
     lost_ends::LostEnds,
-    mover::Mover,
+    mover::LogDirMover,
     opening::ToOpen,
-    partition::{Follows, Partition},
+    partition::{Partition, PartitionEffects},
     remote_log::{Download, RemoteLog},
     repair::Repairs,
-    retention::Urgent,
+    retention::UrgentRetention,
     scrubber::Scrubber,
-    throttles::Throttles,
+    throttles::ReplicationQuotas,
     topics::Topics,
 };
 
@@ -91,33 +91,33 @@ pub trait PartitionListener: std::fmt::Debug + Send + Sync {
 
 /// The replicas of a node. See the [module](self).
 #[derive(Debug)]
-pub struct Replicas {
+pub struct ReplicaManager {
     config: Arc<ServerConfig>,
     /// The metadata that the node acts on.
-    pub published: Arc<Published>,
+    pub published: Arc<MetadataCache>,
     /// All topics, with the partitions that this node holds.
     pub topics: Topics,
     pub dirs: LogDirs,
     /// The queues of each directory, in the order of [`LogDirs::all`].
-    pub dir_work: Vec<DirWork>,
+    pub dir_work: Vec<DirQueues>,
     /// Log starts that DeleteRecords has moved, and that a checkpoint has yet to record.
-    pub log_starts: LogStarts,
+    pub log_starts: LogStartCheckpoints,
     /// Fetch from the leaders of partitions.
-    pub fetchers: Fetchers,
+    pub fetchers: ReplicaFetcherManager,
     listener: Arc<dyn PartitionListener>,
     /// Followers that have yet to fetch partitions that this node has begun to lead.
-    pub(crate) calls: Calls,
-    led: Led,
+    pub(crate) follower_wakeups: FollowerWakeups,
+    led: LedPartitions,
     /// Replication throttles.
-    throttles: Throttles,
+    throttles: ReplicationQuotas,
     /// Compacts logs.
-    pub cleaner: Cleaner,
+    pub cleaner: LogCleaner,
     /// Moves partitions to other log directories.
-    pub mover: Mover,
+    pub mover: LogDirMover,
     pub scrubber: Scrubber,
     pub repairs: Repairs,
     /// The results of the health checks.
-    pub checks: Checks,
+    pub checks: HealthChecks,
     /// What the node keeps failing to do.
     pub failures: Arc<FailureTracker>,
     remote: Arc<dyn RemoteLog>,
@@ -132,16 +132,16 @@ pub struct Replicas {
     /// What is left to do for partitions that were stalled.
     stalled: Deferred,
     /// Replicas that have left the ISR to others, because the disk is full.
-    giving_way: GivingWay,
+    giving_way: Withdrawals,
     /// Replicas that stay closed because they lost the end of their logs.
     lost_ends: Arc<LostEnds>,
     /// Logs whose retention does not wait for the next check.
-    urgent: Urgent,
+    urgent: UrgentRetention,
     random: Arc<Random>,
     clock: Mutex<RetentionClock>,
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Starts without partitions. [`begin`](Self::begin) takes them up once the metadata are published.
     ///
     /// # Arguments
@@ -149,7 +149,7 @@ impl Replicas {
     #[must_use]
     pub fn new(
         config: Arc<ServerConfig>,
-        published: Arc<Published>,
+        published: Arc<MetadataCache>,
         remote: Arc<dyn RemoteLog>,
         listener: Arc<dyn PartitionListener>,
         (dirs, leftovers): (LogDirs, Vec<DeletedDir>),
@@ -162,27 +162,27 @@ impl Replicas {
             config,
             published,
             topics: Topics::default(),
-            dir_work: dirs.all().map(DirWork::new).collect(),
-            log_starts: LogStarts::new(&dirs),
+            dir_work: dirs.all().map(DirQueues::new).collect(),
+            log_starts: LogStartCheckpoints::new(&dirs),
             dirs,
-            fetchers: Fetchers::default(),
+            fetchers: ReplicaFetcherManager::default(),
             listener,
-            calls: Calls::default(),
-            led: Led::default(),
-            throttles: Throttles::default(),
-            cleaner: Cleaner::default(),
-            mover: Mover::default(),
+            follower_wakeups: FollowerWakeups::default(),
+            led: LedPartitions::default(),
+            throttles: ReplicationQuotas::default(),
+            cleaner: LogCleaner::default(),
+            mover: LogDirMover::default(),
             repairs: Repairs::default(),
-            checks: Checks::default(),
+            checks: HealthChecks::default(),
             failures: Arc::default(),
             dir_assignments: DirAssignments::default(),
             proposing: Mutex::default(),
             to_open: ToOpen::default(),
             late: Mutex::default(),
             stalled: Deferred::default(),
-            giving_way: GivingWay::default(),
+            giving_way: Withdrawals::default(),
             lost_ends: Arc::default(),
-            urgent: Urgent::default(),
+            urgent: UrgentRetention::default(),
             random,
             clock: Mutex::default(),
         };
@@ -193,21 +193,21 @@ impl Replicas {
     /// Acts on the side effects of a call to a partition: queues a sync or an ISR proposal, and answers waiting
     /// requests. Does not act on a high watermark that moved: only coordinators need that, and the leader of an
     /// internal topic passes it on.
-    pub fn follow(&self, partition: &Arc<Partition>, follows: Follows) {
-        if follows.sync {
-            self.ask_for_sync(partition);
+    pub fn apply_effects(&self, partition: &Arc<Partition>, follows: PartitionEffects) {
+        if follows.needs_sync {
+            self.request_sync(partition);
         }
-        if follows.proposes {
+        if follows.proposes_isr {
             self.proposing.lock().push(Arc::clone(partition));
         }
-        if follows.saves_start {
+        if follows.log_start_moved {
             self.log_starts.save_of_follower(partition);
             self.note_deleted_records(partition);
         }
-        if follows.is_late {
+        if follows.is_deferred {
             self.stalled.note_change(partition);
         }
-        follows.tell();
+        follows.complete_requests();
     }
 
     /// Starts the downloads that the reads of one response need; see [`RemoteLog::download`].
@@ -219,7 +219,7 @@ impl Replicas {
 
     /// The partitions that have wanted to propose another ISR since the last call.
     #[must_use]
-    pub fn take_proposing(&self) -> Vec<Arc<Partition>> {
+    pub fn take_isr_proposals(&self) -> Vec<Arc<Partition>> {
         std::mem::take(&mut *self.proposing.lock())
     }
 
@@ -235,7 +235,7 @@ impl Replicas {
     #[must_use]
     pub fn recovery_threads(&self) -> usize {
         let image = self.published.image();
-        let threads = self.published.layers(&image).int("num.recovery.threads.per.data.dir");
+        let threads = self.published.config_layers(&image).int("num.recovery.threads.per.data.dir");
         usize::try_from(threads).unwrap_or(1).max(1)
     }
 
@@ -267,13 +267,13 @@ impl Replicas {
     }
 
     /// An open partition of this node.
-    pub(crate) fn held(&self, (topic_id, index): PartitionKey) -> Option<Arc<Partition>> {
+    pub(crate) fn open_partition(&self, (topic_id, index): PartitionKey) -> Option<Arc<Partition>> {
         let topic = self.topics.by_id(topic_id)?;
         topic.partition(index).filter(|partition| partition.is_open()).cloned()
     }
 
     /// The open partitions of this node whose topics are tiered, without those that are stalled.
-    pub(crate) fn tiered(&self) -> Vec<Arc<Partition>> {
+    pub(crate) fn tiered_partitions(&self) -> Vec<Arc<Partition>> {
         let mut partitions = self.topics.tiered_partitions();
         partitions.retain(|partition| partition.config().remote.is_some() && !partition.is_stalled(LockTimeout::Long));
         partitions
@@ -293,7 +293,7 @@ impl Replicas {
 
     /// Takes the partitions in failed directories offline, and returns them.
     #[must_use]
-    pub fn give_up_failed(&self) -> Vec<Arc<Partition>> {
+    pub fn handle_failed_dirs(&self) -> Vec<Arc<Partition>> {
         let mut given_up = Vec::new();
         for dir in self.dirs.take_failed() {
             let reason = dir.log_dir.offline().unwrap_or_default();
@@ -301,7 +301,7 @@ impl Replicas {
             here.retain(|partition| partition.dir().is_some_and(|its| Arc::ptr_eq(&its, &dir)));
             for partition in &here {
                 let follows = partition.go_offline();
-                self.follow(partition, follows);
+                self.apply_effects(partition, follows);
                 self.fetchers.forget(partition);
                 self.listener.on_removed(partition);
             }

@@ -1,6 +1,6 @@
 //! The context of a request: who sent it, on which listener, and which APIs are served there.
 //!
-//! [`SERVED`] is the single list of APIs that Milena serves. ApiVersions advertises it.
+//! [`SERVED_APIS`] is the single list of APIs that Milena serves. ApiVersions advertises it.
 //!
 //! The telemetry APIs are advertised only if the node has an HTTP listener. Produce is advertised from version 0.
 //!
@@ -25,21 +25,21 @@ use protocol::{
 use security::node_key::NodeIdentity;
 
 use crate::{
-    answer::{Addressed, Room},
-    logging::{Asker, cut},
-    metrics::{Connected, Named},
-    published::Published,
-    quotas::{Meter, Quotas, Tenant},
-    telemetry::Instance,
+    answer::{RequestInfo, ResponseBudget},
+    logging::{AuditContext, truncate},
+    metrics::{ConnectionRegistration, SoftwareRegistration},
+    published::MetadataCache,
+    quotas::{ClientQuotaManager, Meter, QuotaState},
+    telemetry::ClientInstance,
 };
 
 mod authorizer;
 mod log_limit;
 mod outdated;
 
-pub use authorizer::{Authorizer, Rights};
+pub use authorizer::{Authorizer, Permissions};
 pub use log_limit::LogLimit;
-pub use outdated::Outdated;
+pub use outdated::OutdatedClients;
 pub use security::Principal;
 
 /// The client id of the schema registry in a node.
@@ -72,17 +72,17 @@ pub struct Peer {
     host: OnceLock<Box<str>>,
     names: OnceLock<Arc<authorizer::Names>>,
     /// The program at the other end, once it has said its name.
-    pub software: OnceLock<Arc<Named>>,
+    pub software: OnceLock<Arc<SoftwareRegistration>>,
     /// Its place in the list of connections.
-    pub(crate) connected: OnceLock<Arc<Connected>>,
+    pub(crate) connected: OnceLock<Arc<ConnectionRegistration>>,
     pub(crate) origin: Origin,
-    pub(crate) tenant: RefCell<Tenant>,
+    pub(crate) quota_state: RefCell<QuotaState>,
     /// Who it is for the metrics that it pushes.
-    pub(crate) instance: RefCell<Option<Instance>>,
+    pub(crate) instance: RefCell<Option<ClientInstance>>,
     /// Whether its last Fetch was that of a follower.
     pub is_follower: Cell<bool>,
     /// Whether its current Produce must fail instead of waiting for a stalled disk, because request memory is short.
-    pub avoids_stalled_disks: bool,
+    pub fail_on_stalled_disk: bool,
 }
 
 impl Peer {
@@ -99,24 +99,24 @@ impl Peer {
             software: OnceLock::new(),
             connected: OnceLock::new(),
             origin: Origin::default(),
-            tenant: RefCell::default(),
+            quota_state: RefCell::default(),
             instance: RefCell::default(),
             is_follower: Cell::default(),
-            avoids_stalled_disks: false,
+            fail_on_stalled_disk: false,
         }
     }
 
     /// The same client, as the principal that it has logged in with.
     #[must_use]
-    pub fn with(mut self, principal: Principal) -> Self {
-        self.log_in(principal);
+    pub fn with_principal(mut self, principal: Principal) -> Self {
+        self.set_principal(principal);
         self
     }
 
     /// Notes who the client is.
-    pub(crate) fn log_in(&mut self, principal: Principal) {
+    pub(crate) fn set_principal(&mut self, principal: Principal) {
         (self.principal, self.names) = (Arc::new(principal), OnceLock::new());
-        self.tenant.get_mut().log_in();
+        self.quota_state.get_mut().log_in();
         if let Some(connected) = self.connected.get() {
             connected.log_in(&self.principal, self.address.ip());
         }
@@ -125,12 +125,12 @@ impl Peer {
     /// From now on, ACLs, quotas and logs see this client instead of the node that opened the connection.
     pub(crate) fn act_for(&mut self, principal: Principal, host: IpAddr) {
         (self.address, self.host, self.origin) = (SocketAddr::new(host, 0), OnceLock::new(), Origin::Delegated);
-        self.log_in(principal);
+        self.set_principal(principal);
     }
 
     /// Until when its last request [mutes](crate::pipeline::Pipeline::mute) the connection.
-    pub fn take_mute(&mut self) -> Monotonic {
-        std::mem::take(&mut self.tenant.get_mut().muted_until)
+    pub fn take_muted_until(&mut self) -> Monotonic {
+        std::mem::take(&mut self.quota_state.get_mut().muted_until)
     }
 
     /// Whether it has proved that it is a node, and acts for itself.
@@ -161,54 +161,56 @@ impl Peer {
 
 /// The header of a request, and where it came from.
 #[derive(Debug)]
-pub struct Context<'a> {
-    pub to: Addressed,
+pub struct RequestContext<'a> {
+    pub header: RequestInfo,
     /// The client's `client.id`.
     pub client_id: Option<Str<'a>>,
     pub peer: &'a Peer,
     /// Whether this node sent the request to itself.
-    pub is_own: bool,
+    pub is_loopback: bool,
     /// The request as it was received, header and body.
     pub frame: &'a [u8],
     /// The Envelope around the request, if a broker forwards it for a client.
-    pub envelope: Option<Addressed>,
+    pub envelope: Option<RequestInfo>,
     /// The memory that the answer may still take.
-    pub room: Room,
+    pub budget: ResponseBudget,
     /// What the sender may do; `None` for everything.
-    pub rights: Option<Rights>,
+    pub rights: Option<Permissions>,
 }
 
-impl Context<'_> {
+impl RequestContext<'_> {
     #[must_use]
     pub fn version(&self) -> i16 {
-        self.to.version
+        self.header.version
     }
 
     /// Whether the sender may do something. Logs a denial.
     #[must_use]
-    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.rights.as_ref().is_none_or(|rights| rights.may(operation, resource))
+    pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.rights.as_ref().is_none_or(|rights| rights.authorize(operation, resource))
     }
 
     /// The same without a log line, where a no is no error.
     #[must_use]
-    pub fn sees(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.rights.as_ref().is_none_or(|rights| rights.sees(operation, resource))
+    pub fn is_authorized(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.rights.as_ref().is_none_or(|rights| rights.is_authorized(operation, resource))
     }
 
     /// Whether a broker has sent this request to the controller in its own name, rather than for a client.
     #[must_use]
     pub fn is_from_broker(&self) -> bool {
-        self.peer.is_controller && self.envelope.is_none() && self.sees(Operation::ClusterAction, Resource::CLUSTER)
+        self.peer.is_controller
+            && self.envelope.is_none()
+            && self.is_authorized(Operation::ClusterAction, Resource::CLUSTER)
     }
 
     /// Whether no quota counts for this request, because it begins a connection or comes from a node. As in
     /// Kafka, the APIs between nodes are exempt for any principal with ClusterAction.
     #[must_use]
-    pub fn is_free(&self) -> bool {
-        let is_of_node = match self.to.api.key {
+    pub fn is_quota_exempt(&self) -> bool {
+        let is_of_node = match self.header.api.key {
             ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => return true,
-            _ if self.is_own => return true,
+            _ if self.is_loopback => return true,
             ApiKey::FETCH if self.peer.is_controller || self.peer.is_follower.get() => true,
             ApiKey::ADD_PARTITIONS_TO_TXN if self.version() >= 4 => true,
             ApiKey::OFFSET_FOR_LEADER_EPOCH if self.peer.is_follower.get() => true,
@@ -219,33 +221,33 @@ impl Context<'_> {
             key if !is_served(key, false) => true,
             _ => self.peer.is_node(),
         };
-        is_of_node && self.sees(Operation::ClusterAction, Resource::CLUSTER)
+        is_of_node && self.is_authorized(Operation::ClusterAction, Resource::CLUSTER)
     }
 
     /// The sender, as the log names it beside a change.
-    pub(crate) fn asker(&self) -> Asker {
-        Asker {
-            principal: (!self.is_own).then(|| Arc::clone(&self.peer.principal)),
+    pub(crate) fn audit_context(&self) -> AuditContext {
+        AuditContext {
+            principal: (!self.is_loopback).then(|| Arc::clone(&self.peer.principal)),
             address: self.peer.address,
-            client_id: self.client_id.as_ref().map(|id| cut(&id.to_text())),
-            api: self.to.api.key,
+            client_id: self.client_id.as_ref().map(|id| truncate(&id.to_text())),
+            api: self.header.api.key,
         }
     }
 
     /// The meter of the sender, if a quota of this type counts for its request.
-    pub(crate) fn meter(&self, quotas: &Quotas, of: QuotaType, now: Monotonic) -> Option<Arc<Meter>> {
-        if !quotas.are_set() || self.is_free() {
+    pub(crate) fn quota_meter(&self, quotas: &ClientQuotaManager, of: QuotaType, now: Monotonic) -> Option<Arc<Meter>> {
+        if !quotas.has_any() || self.is_quota_exempt() {
             return None;
         }
         let client = (&*self.peer.principal.name, self.client_id.as_ref().map_or(&[][..], Str::as_bytes));
-        quotas.meter(&mut self.peer.tenant.borrow_mut(), of, client, now)
+        quotas.meter(&mut self.peer.quota_state.borrow_mut(), of, client, now)
     }
 
     /// How many bytes a consumer's quota lets it fetch now: what is left, but at least its share of a second. `None`
     /// if it has yet to wait for a debt.
-    pub(crate) fn fetch_bytes_max(&self, quotas: &Quotas, most: i32, now: Monotonic) -> Option<i32> {
-        let Some(meter) = self.meter(quotas, QuotaType::Fetch, now) else { return Some(most) };
-        let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.tenant.borrow_mut());
+    pub(crate) fn fetch_bytes_max(&self, quotas: &ClientQuotaManager, most: i32, now: Monotonic) -> Option<i32> {
+        let Some(meter) = self.quota_meter(quotas, QuotaType::Fetch, now) else { return Some(most) };
+        let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.quota_state.borrow_mut());
         let paid_at = now.plus_ms((-balance / limit * 1000.0).min(i32::MAX.into()) as u64);
         tenant.turn_at = Some(tenant.turn_at.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
         // Each connection that uses the meter holds it, and so do the node and this function.
@@ -255,7 +257,7 @@ impl Context<'_> {
     }
 
     /// The metadata to answer from: those that the sender's rights follow from.
-    pub(crate) fn image(&self, published: &Published) -> Arc<Image> {
+    pub(crate) fn image(&self, published: &MetadataCache) -> Arc<Image> {
         self.rights.as_ref().map_or_else(|| published.image(), |rights| Arc::clone(rights.image()))
     }
 
@@ -264,14 +266,14 @@ impl Context<'_> {
     /// Every listener of a broker serves followers. A follower uses the one that its own `inter.broker.listener.name`
     /// names, and while that config is being changed, brokers differ (KIP-103).
     #[must_use]
-    pub fn broker(&self, replica_id: BrokerId) -> Option<BrokerId> {
+    pub fn follower_id(&self, replica_id: BrokerId) -> Option<BrokerId> {
         Some(replica_id).filter(|id| *id >= BrokerId(0))
     }
 }
 
 /// Which listeners serve an API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum On {
+pub enum ListenerType {
     /// The listeners for clients and brokers.
     Broker,
     /// The controller's, for other nodes.
@@ -280,100 +282,100 @@ pub enum On {
 }
 
 /// The APIs that a node serves and their listeners, sorted by key.
-pub const SERVED: &[(ApiKey, On)] = &[
-    (ApiKey::PRODUCE, On::Broker),
-    (ApiKey::FETCH, On::Both),
-    (ApiKey::LIST_OFFSETS, On::Broker),
-    (ApiKey::METADATA, On::Broker),
-    (ApiKey::OFFSET_COMMIT, On::Broker),
-    (ApiKey::OFFSET_FETCH, On::Broker),
-    (ApiKey::FIND_COORDINATOR, On::Broker),
-    (ApiKey::JOIN_GROUP, On::Broker),
-    (ApiKey::HEARTBEAT, On::Broker),
-    (ApiKey::LEAVE_GROUP, On::Broker),
-    (ApiKey::SYNC_GROUP, On::Broker),
-    (ApiKey::DESCRIBE_GROUPS, On::Broker),
-    (ApiKey::LIST_GROUPS, On::Broker),
-    (ApiKey::SASL_HANDSHAKE, On::Both),
-    (ApiKey::API_VERSIONS, On::Both),
-    (ApiKey::CREATE_TOPICS, On::Both),
-    (ApiKey::DELETE_TOPICS, On::Both),
-    (ApiKey::DELETE_RECORDS, On::Broker),
-    (ApiKey::INIT_PRODUCER_ID, On::Broker),
-    (ApiKey::OFFSET_FOR_LEADER_EPOCH, On::Broker),
-    (ApiKey::ADD_PARTITIONS_TO_TXN, On::Broker),
-    (ApiKey::ADD_OFFSETS_TO_TXN, On::Broker),
-    (ApiKey::END_TXN, On::Broker),
-    (ApiKey::WRITE_TXN_MARKERS, On::Broker),
-    (ApiKey::TXN_OFFSET_COMMIT, On::Broker),
-    (ApiKey::DESCRIBE_ACLS, On::Both),
-    (ApiKey::CREATE_ACLS, On::Both),
-    (ApiKey::DELETE_ACLS, On::Both),
-    (ApiKey::DESCRIBE_CONFIGS, On::Both),
-    (ApiKey::ALTER_CONFIGS, On::Both),
-    (ApiKey::ALTER_REPLICA_LOG_DIRS, On::Broker),
-    (ApiKey::DESCRIBE_LOG_DIRS, On::Broker),
-    (ApiKey::SASL_AUTHENTICATE, On::Both),
-    (ApiKey::CREATE_PARTITIONS, On::Both),
-    (ApiKey::CREATE_DELEGATION_TOKEN, On::Both),
-    (ApiKey::RENEW_DELEGATION_TOKEN, On::Both),
-    (ApiKey::EXPIRE_DELEGATION_TOKEN, On::Both),
-    (ApiKey::DESCRIBE_DELEGATION_TOKEN, On::Both),
-    (ApiKey::DELETE_GROUPS, On::Broker),
-    (ApiKey::ELECT_LEADERS, On::Both),
-    (ApiKey::INCREMENTAL_ALTER_CONFIGS, On::Both),
-    (ApiKey::ALTER_PARTITION_REASSIGNMENTS, On::Both),
-    (ApiKey::LIST_PARTITION_REASSIGNMENTS, On::Both),
-    (ApiKey::OFFSET_DELETE, On::Broker),
-    (ApiKey::DESCRIBE_CLIENT_QUOTAS, On::Broker),
-    (ApiKey::ALTER_CLIENT_QUOTAS, On::Both),
-    (ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS, On::Both),
-    (ApiKey::ALTER_USER_SCRAM_CREDENTIALS, On::Both),
-    (ApiKey::VOTE, On::Controller),
-    (ApiKey::BEGIN_QUORUM_EPOCH, On::Controller),
-    (ApiKey::END_QUORUM_EPOCH, On::Controller),
-    (ApiKey::DESCRIBE_QUORUM, On::Both),
-    (ApiKey::ALTER_PARTITION, On::Controller),
-    (ApiKey::UPDATE_FEATURES, On::Both),
-    (ApiKey::ENVELOPE, On::Controller),
-    (ApiKey::FETCH_SNAPSHOT, On::Controller),
-    (ApiKey::DESCRIBE_CLUSTER, On::Both),
-    (ApiKey::DESCRIBE_PRODUCERS, On::Broker),
-    (ApiKey::BROKER_REGISTRATION, On::Controller),
-    (ApiKey::BROKER_HEARTBEAT, On::Controller),
-    (ApiKey::UNREGISTER_BROKER, On::Both),
-    (ApiKey::DESCRIBE_TRANSACTIONS, On::Broker),
-    (ApiKey::LIST_TRANSACTIONS, On::Broker),
-    (ApiKey::ALLOCATE_PRODUCER_IDS, On::Controller),
-    (ApiKey::CONSUMER_GROUP_HEARTBEAT, On::Broker),
-    (ApiKey::CONSUMER_GROUP_DESCRIBE, On::Broker),
-    (ApiKey::CONTROLLER_REGISTRATION, On::Controller),
-    (ApiKey::GET_TELEMETRY_SUBSCRIPTIONS, On::Broker),
-    (ApiKey::PUSH_TELEMETRY, On::Broker),
-    (ApiKey::ASSIGN_REPLICAS_TO_DIRS, On::Controller),
-    (ApiKey::LIST_CONFIG_RESOURCES, On::Broker),
-    (ApiKey::DESCRIBE_TOPIC_PARTITIONS, On::Broker),
-    (ApiKey::SHARE_GROUP_HEARTBEAT, On::Broker),
-    (ApiKey::SHARE_GROUP_DESCRIBE, On::Broker),
-    (ApiKey::SHARE_FETCH, On::Broker),
-    (ApiKey::SHARE_ACKNOWLEDGE, On::Broker),
-    (ApiKey::ADD_RAFT_VOTER, On::Both),
-    (ApiKey::REMOVE_RAFT_VOTER, On::Both),
-    (ApiKey::UPDATE_RAFT_VOTER, On::Controller),
-    (ApiKey::INITIALIZE_SHARE_GROUP_STATE, On::Broker),
-    (ApiKey::READ_SHARE_GROUP_STATE, On::Broker),
-    (ApiKey::WRITE_SHARE_GROUP_STATE, On::Broker),
-    (ApiKey::DELETE_SHARE_GROUP_STATE, On::Broker),
-    (ApiKey::READ_SHARE_GROUP_STATE_SUMMARY, On::Broker),
-    (ApiKey::STREAMS_GROUP_HEARTBEAT, On::Broker),
-    (ApiKey::STREAMS_GROUP_DESCRIBE, On::Broker),
-    (ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, On::Broker),
-    (ApiKey::ALTER_SHARE_GROUP_OFFSETS, On::Broker),
-    (ApiKey::DELETE_SHARE_GROUP_OFFSETS, On::Broker),
+pub const SERVED_APIS: &[(ApiKey, ListenerType)] = &[
+    (ApiKey::PRODUCE, ListenerType::Broker),
+    (ApiKey::FETCH, ListenerType::Both),
+    (ApiKey::LIST_OFFSETS, ListenerType::Broker),
+    (ApiKey::METADATA, ListenerType::Broker),
+    (ApiKey::OFFSET_COMMIT, ListenerType::Broker),
+    (ApiKey::OFFSET_FETCH, ListenerType::Broker),
+    (ApiKey::FIND_COORDINATOR, ListenerType::Broker),
+    (ApiKey::JOIN_GROUP, ListenerType::Broker),
+    (ApiKey::HEARTBEAT, ListenerType::Broker),
+    (ApiKey::LEAVE_GROUP, ListenerType::Broker),
+    (ApiKey::SYNC_GROUP, ListenerType::Broker),
+    (ApiKey::DESCRIBE_GROUPS, ListenerType::Broker),
+    (ApiKey::LIST_GROUPS, ListenerType::Broker),
+    (ApiKey::SASL_HANDSHAKE, ListenerType::Both),
+    (ApiKey::API_VERSIONS, ListenerType::Both),
+    (ApiKey::CREATE_TOPICS, ListenerType::Both),
+    (ApiKey::DELETE_TOPICS, ListenerType::Both),
+    (ApiKey::DELETE_RECORDS, ListenerType::Broker),
+    (ApiKey::INIT_PRODUCER_ID, ListenerType::Broker),
+    (ApiKey::OFFSET_FOR_LEADER_EPOCH, ListenerType::Broker),
+    (ApiKey::ADD_PARTITIONS_TO_TXN, ListenerType::Broker),
+    (ApiKey::ADD_OFFSETS_TO_TXN, ListenerType::Broker),
+    (ApiKey::END_TXN, ListenerType::Broker),
+    (ApiKey::WRITE_TXN_MARKERS, ListenerType::Broker),
+    (ApiKey::TXN_OFFSET_COMMIT, ListenerType::Broker),
+    (ApiKey::DESCRIBE_ACLS, ListenerType::Both),
+    (ApiKey::CREATE_ACLS, ListenerType::Both),
+    (ApiKey::DELETE_ACLS, ListenerType::Both),
+    (ApiKey::DESCRIBE_CONFIGS, ListenerType::Both),
+    (ApiKey::ALTER_CONFIGS, ListenerType::Both),
+    (ApiKey::ALTER_REPLICA_LOG_DIRS, ListenerType::Broker),
+    (ApiKey::DESCRIBE_LOG_DIRS, ListenerType::Broker),
+    (ApiKey::SASL_AUTHENTICATE, ListenerType::Both),
+    (ApiKey::CREATE_PARTITIONS, ListenerType::Both),
+    (ApiKey::CREATE_DELEGATION_TOKEN, ListenerType::Both),
+    (ApiKey::RENEW_DELEGATION_TOKEN, ListenerType::Both),
+    (ApiKey::EXPIRE_DELEGATION_TOKEN, ListenerType::Both),
+    (ApiKey::DESCRIBE_DELEGATION_TOKEN, ListenerType::Both),
+    (ApiKey::DELETE_GROUPS, ListenerType::Broker),
+    (ApiKey::ELECT_LEADERS, ListenerType::Both),
+    (ApiKey::INCREMENTAL_ALTER_CONFIGS, ListenerType::Both),
+    (ApiKey::ALTER_PARTITION_REASSIGNMENTS, ListenerType::Both),
+    (ApiKey::LIST_PARTITION_REASSIGNMENTS, ListenerType::Both),
+    (ApiKey::OFFSET_DELETE, ListenerType::Broker),
+    (ApiKey::DESCRIBE_CLIENT_QUOTAS, ListenerType::Broker),
+    (ApiKey::ALTER_CLIENT_QUOTAS, ListenerType::Both),
+    (ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS, ListenerType::Both),
+    (ApiKey::ALTER_USER_SCRAM_CREDENTIALS, ListenerType::Both),
+    (ApiKey::VOTE, ListenerType::Controller),
+    (ApiKey::BEGIN_QUORUM_EPOCH, ListenerType::Controller),
+    (ApiKey::END_QUORUM_EPOCH, ListenerType::Controller),
+    (ApiKey::DESCRIBE_QUORUM, ListenerType::Both),
+    (ApiKey::ALTER_PARTITION, ListenerType::Controller),
+    (ApiKey::UPDATE_FEATURES, ListenerType::Both),
+    (ApiKey::ENVELOPE, ListenerType::Controller),
+    (ApiKey::FETCH_SNAPSHOT, ListenerType::Controller),
+    (ApiKey::DESCRIBE_CLUSTER, ListenerType::Both),
+    (ApiKey::DESCRIBE_PRODUCERS, ListenerType::Broker),
+    (ApiKey::BROKER_REGISTRATION, ListenerType::Controller),
+    (ApiKey::BROKER_HEARTBEAT, ListenerType::Controller),
+    (ApiKey::UNREGISTER_BROKER, ListenerType::Both),
+    (ApiKey::DESCRIBE_TRANSACTIONS, ListenerType::Broker),
+    (ApiKey::LIST_TRANSACTIONS, ListenerType::Broker),
+    (ApiKey::ALLOCATE_PRODUCER_IDS, ListenerType::Controller),
+    (ApiKey::CONSUMER_GROUP_HEARTBEAT, ListenerType::Broker),
+    (ApiKey::CONSUMER_GROUP_DESCRIBE, ListenerType::Broker),
+    (ApiKey::CONTROLLER_REGISTRATION, ListenerType::Controller),
+    (ApiKey::GET_TELEMETRY_SUBSCRIPTIONS, ListenerType::Broker),
+    (ApiKey::PUSH_TELEMETRY, ListenerType::Broker),
+    (ApiKey::ASSIGN_REPLICAS_TO_DIRS, ListenerType::Controller),
+    (ApiKey::LIST_CONFIG_RESOURCES, ListenerType::Broker),
+    (ApiKey::DESCRIBE_TOPIC_PARTITIONS, ListenerType::Broker),
+    (ApiKey::SHARE_GROUP_HEARTBEAT, ListenerType::Broker),
+    (ApiKey::SHARE_GROUP_DESCRIBE, ListenerType::Broker),
+    (ApiKey::SHARE_FETCH, ListenerType::Broker),
+    (ApiKey::SHARE_ACKNOWLEDGE, ListenerType::Broker),
+    (ApiKey::ADD_RAFT_VOTER, ListenerType::Both),
+    (ApiKey::REMOVE_RAFT_VOTER, ListenerType::Both),
+    (ApiKey::UPDATE_RAFT_VOTER, ListenerType::Controller),
+    (ApiKey::INITIALIZE_SHARE_GROUP_STATE, ListenerType::Broker),
+    (ApiKey::READ_SHARE_GROUP_STATE, ListenerType::Broker),
+    (ApiKey::WRITE_SHARE_GROUP_STATE, ListenerType::Broker),
+    (ApiKey::DELETE_SHARE_GROUP_STATE, ListenerType::Broker),
+    (ApiKey::READ_SHARE_GROUP_STATE_SUMMARY, ListenerType::Broker),
+    (ApiKey::STREAMS_GROUP_HEARTBEAT, ListenerType::Broker),
+    (ApiKey::STREAMS_GROUP_DESCRIBE, ListenerType::Broker),
+    (ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, ListenerType::Broker),
+    (ApiKey::ALTER_SHARE_GROUP_OFFSETS, ListenerType::Broker),
+    (ApiKey::DELETE_SHARE_GROUP_OFFSETS, ListenerType::Broker),
 ];
 
 /// Requests of clients to the active controller. Any broker forwards them.
-pub const FORWARDED: &[ApiKey] = &[
+pub const FORWARDED_APIS: &[ApiKey] = &[
     ApiKey::CREATE_ACLS,
     ApiKey::DELETE_ACLS,
     ApiKey::ALTER_CLIENT_QUOTAS,
@@ -399,7 +401,7 @@ pub const FORWARDED: &[ApiKey] = &[
 /// The versions of an API that a node serves. `with_unstable` adds the only unstable one: InitProducerId 6, with
 /// two-phase commit (KIP-939).
 #[must_use]
-pub fn versions(api: &Api, with_unstable: bool) -> RangeInclusive<i16> {
+pub fn served_versions(api: &Api, with_unstable: bool) -> RangeInclusive<i16> {
     let has_more = with_unstable && api.key == ApiKey::INIT_PRODUCER_ID;
     api.min..=api.max + i16::from(has_more)
 }
@@ -407,11 +409,11 @@ pub fn versions(api: &Api, with_unstable: bool) -> RangeInclusive<i16> {
 /// Whether a listener serves an API.
 #[must_use]
 pub fn is_served(key: ApiKey, is_controller: bool) -> bool {
-    let at = SERVED.binary_search_by_key(&key, |(served, _)| *served);
-    at.is_ok_and(|i| match SERVED[i].1 {
-        On::Broker => !is_controller,
-        On::Controller => is_controller,
-        On::Both => true,
+    let at = SERVED_APIS.binary_search_by_key(&key, |(served, _)| *served);
+    at.is_ok_and(|i| match SERVED_APIS[i].1 {
+        ListenerType::Broker => !is_controller,
+        ListenerType::Controller => is_controller,
+        ListenerType::Both => true,
     })
 }
 
@@ -421,9 +423,9 @@ mod tests {
 
     #[test]
     fn every_api_that_is_served_is_known_and_listed_once() {
-        assert!(SERVED.windows(2).all(|pair| pair[0].0 < pair[1].0), "ascending, so that it can be searched");
-        assert!(SERVED.iter().all(|(key, _)| Api::of(*key).is_some()));
-        let is_served = |key: &ApiKey| SERVED.contains(&(*key, On::Both));
-        assert!(FORWARDED.iter().all(is_served), "brokers and controllers serve it");
+        assert!(SERVED_APIS.windows(2).all(|pair| pair[0].0 < pair[1].0), "ascending, so that it can be searched");
+        assert!(SERVED_APIS.iter().all(|(key, _)| Api::of(*key).is_some()));
+        let is_served = |key: &ApiKey| SERVED_APIS.contains(&(*key, ListenerType::Both));
+        assert!(FORWARDED_APIS.iter().all(is_served), "brokers and controllers serve it");
     }
 }

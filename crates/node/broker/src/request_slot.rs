@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn a_request_occupies_the_slot_until_its_deadline() {
         let (outbox, mut slot) = (Outbox::default(), RequestSlot::default());
-        let pending = outbox.ask(Destination::Controller(BrokerId(2)), AllocateProducerIdsRequest::default(), at(50));
+        let pending = outbox.send(Destination::Controller(BrokerId(2)), AllocateProducerIdsRequest::default(), at(50));
         slot.send(pending, "context");
         assert!(slot.poll(at(49), Waker::noop()).is_none() && !slot.is_ready(at(49)));
         assert_eq!(slot.next_deadline(false), Some(at(50)));

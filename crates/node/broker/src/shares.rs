@@ -34,7 +34,7 @@ use replication::{
     share_session::{Key, Member, ShareSessions},
 };
 
-use crate::{answer::Ticket, notify::Notify, published::Published, replicas::Replicas};
+use crate::{answer::PendingResult, notify::Notify, published::MetadataCache, replicas::ReplicaManager};
 
 mod alarms;
 pub mod dropped;
@@ -45,8 +45,8 @@ pub mod tasks;
 
 use alarms::Alarms;
 use dropped::DroppedRecords;
-use persister::{StateRequest, To};
-use settings::Settings;
+use persister::{Recipient, StateRequest};
+use settings::ShareGroupConfig;
 use share_partition::LeaderSharePartition;
 use tasks::Task;
 
@@ -54,12 +54,12 @@ use tasks::Task;
 const SWEEP_MS: u64 = 60_000;
 
 /// The result of an acknowledgement, once it is stored.
-pub type Stored = Result<(), (ErrorCode, &'static str)>;
+pub type AcknowledgeResult = Result<(), (ErrorCode, &'static str)>;
 
 /// The share partitions of the partitions that this node leads, and the sessions of their members.
-pub struct Shares {
-    published: Arc<Published>,
-    replicas: Arc<Replicas>,
+pub struct SharePartitionManager {
+    published: Arc<MetadataCache>,
+    replicas: Arc<ReplicaManager>,
     /// The members' sessions: which partitions each of them reads.
     pub sessions: Mutex<ShareSessions>,
     led: Mutex<SortedMap<SharePartitionKey, Arc<LeaderSharePartition>>>,
@@ -76,20 +76,20 @@ pub struct Shares {
     is_stored: bool,
 }
 
-impl std::fmt::Debug for Shares {
+impl std::fmt::Debug for SharePartitionManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Shares").field("led", &self.led.lock().len()).finish_non_exhaustive()
     }
 }
 
-impl Shares {
+impl SharePartitionManager {
     /// Starts without share groups. `sessions` is the most sessions to keep.
     #[must_use]
     pub fn new(
         sessions: usize,
         is_stored: bool,
-        published: Arc<Published>,
-        replicas: Arc<Replicas>,
+        published: Arc<MetadataCache>,
+        replicas: Arc<ReplicaManager>,
         notify: Arc<Notify>,
     ) -> Self {
         Self {
@@ -109,15 +109,15 @@ impl Shares {
 
     /// The configs of a share group.
     #[must_use]
-    pub fn settings(&self, group: &str) -> Settings {
-        Settings::of(&self.published, group)
+    pub fn settings(&self, group: &str) -> ShareGroupConfig {
+        ShareGroupConfig::of(&self.published, group)
     }
 
     /// Asks the coordinator of a share partition. The ticket always gets a response, if only that there is no
     /// coordinator.
-    pub fn ask(&self, key: SharePartitionKey, body: Body, now: Now) -> Ticket<Response> {
+    pub fn ask(&self, key: SharePartitionKey, body: Body, now: Now) -> PendingResult<Response> {
         let (promise, ticket) = crate::answer::promise();
-        self.send(key, body, To::Promise(promise), now);
+        self.send(key, body, Recipient::Promise(promise), now);
         ticket
     }
 
@@ -149,7 +149,7 @@ impl Shares {
         if let Some(before) = before {
             before.close(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        self.send(key, Body::Read { leader_epoch: epoch }, To::Opening(Arc::clone(&led)), now);
+        self.send(key, Body::Read { leader_epoch: epoch }, Recipient::Opening(Arc::clone(&led)), now);
         Ok(led)
     }
 
@@ -168,9 +168,9 @@ impl Shares {
         member: &Member,
         key: Key,
         said: &[Acknowledgement],
-        settings: &Settings,
+        settings: &ShareGroupConfig,
         now: Now,
-    ) -> Result<Option<Ticket<Stored>>, (ErrorCode, &'static str)> {
+    ) -> Result<Option<PendingResult<AcknowledgeResult>>, (ErrorCode, &'static str)> {
         // The topic may have been deleted since the fetch.
         let held = self.replicas.topics.find(&TopicKey::Id(key.0), key.1);
         let led = held.and_then(|_| self.known(&member.group, key).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
@@ -198,7 +198,7 @@ impl Shares {
     /// Stores what has changed, and sets an alarm for the next record lock that expires.
     pub(crate) fn go_on(&self, led: &Arc<LeaderSharePartition>, now: Now) {
         if let Some(body) = led.next_write() {
-            self.send(led.key.clone(), body, To::Writing(Arc::clone(led)), now);
+            self.send(led.key.clone(), body, Recipient::Writing(Arc::clone(led)), now);
         }
         if let Some(at) = led.next_alarm() {
             let is_first = self.alarms.lock().set(at, Arc::downgrade(led));

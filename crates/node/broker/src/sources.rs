@@ -117,7 +117,7 @@ impl SourceClient {
         R: Request<'static> + Encode + Send + 'static,
     {
         let sent = self.connect(outbox, target).map(|connection| {
-            (connection.id(), outbox.ask_up_to(connection.destination(), request, max_version, deadline))
+            (connection.id(), outbox.send_with_max_version(connection.destination(), request, max_version, deadline))
         });
         SourceRequest { target, sent, deadline }
     }

@@ -37,7 +37,7 @@ use parking_lot::{Mutex, MutexGuard};
 use storage::blocking::{self, ThreadId};
 
 /// When to look again at something that was stalled.
-pub(crate) const AGAIN_MS: u64 = 10;
+pub(crate) const STALLED_RETRY_MS: u64 = 10;
 
 /// The shortest and longest interval at which a waiter checks who holds the lock.
 const HOLDER_CHECKS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));

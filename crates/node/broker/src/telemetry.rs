@@ -21,7 +21,7 @@ use protocol::{
     types::{Monotonic, Offset, Uuid},
 };
 
-use crate::published::Published;
+use crate::published::MetadataCache;
 
 /// The most clients whose pushes a broker keeps, and the most memory for them.
 const PUSHES_MAX: usize = 16_384;
@@ -32,7 +32,7 @@ const SHOWN_MS_MIN: u64 = 60_000;
 
 /// What a client has to push.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct EffectiveSubscription {
     /// It changes with the rest.
     pub(crate) id: i32,
     pub(crate) metrics: Vec<String>,
@@ -63,7 +63,7 @@ impl Push {
 
 #[derive(Debug, Default)]
 struct Pushes {
-    /// Each with its bytes, by the number of its [`Instance`].
+    /// Each with its bytes, by the number of its [`ClientInstance`].
     all: SortedMap<u64, (Arc<Push>, usize)>,
     bytes: usize,
     swept_at: Monotonic,
@@ -90,15 +90,15 @@ struct Subscriptions {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub struct Telemetry {
+pub struct ClientMetricsManager {
     subscriptions: Mutex<Subscriptions>,
     pushes: Mutex<Pushes>,
     instances: AtomicU64,
     dropped: AtomicU64,
 }
 
-impl Telemetry {
-    fn subscriptions(&self, published: &Published) -> Arc<Vec<Subscription>> {
+impl ClientMetricsManager {
+    fn subscriptions(&self, published: &MetadataCache) -> Arc<Vec<Subscription>> {
         let known = &mut *self.subscriptions.lock();
         let offset = Some(published.offset());
         if std::mem::replace(&mut known.offset, offset) != offset {
@@ -114,7 +114,7 @@ impl Telemetry {
     }
 
     /// The metrics of all subscriptions that match a client, at the shortest of their intervals.
-    pub(crate) fn wanted(&self, published: &Published, client: &[String; 6]) -> Wanted {
+    pub(crate) fn wanted(&self, published: &MetadataCache, client: &[String; 6]) -> EffectiveSubscription {
         let (mut metrics, mut interval_ms) = (SortedSet::new(), None::<i32>);
         for subscription in self.subscriptions(published).iter().filter(|subscription| subscription.matches(client)) {
             metrics.extend(subscription.metrics.iter().cloned());
@@ -124,7 +124,7 @@ impl Telemetry {
         let metrics = if metrics.contains("*") { vec![String::new()] } else { metrics.into_iter().collect() };
         let interval_ms = interval_ms.unwrap_or(Subscription::INTERVAL_MS);
         let id = foldhash::quality::FixedState::default().hash_one((&metrics, interval_ms, &client[0])) as i32;
-        Wanted { id, metrics, interval_ms }
+        EffectiveSubscription { id, metrics, interval_ms }
     }
 
     /// Counts points that are not kept.
@@ -152,8 +152,8 @@ impl Telemetry {
 }
 
 /// A client that has asked what to push, on its connection. Its push goes with it.
-pub(crate) struct Instance {
-    telemetry: Arc<Telemetry>,
+pub(crate) struct ClientInstance {
+    telemetry: Arc<ClientMetricsManager>,
     number: u64,
     pub(crate) id: Uuid,
     /// The subscription for which the rest holds.
@@ -166,14 +166,14 @@ pub(crate) struct Instance {
 }
 
 /// Leaves out the other clients.
-impl std::fmt::Debug for Instance {
+impl std::fmt::Debug for ClientInstance {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Instance").field("id", &self.id).finish_non_exhaustive()
     }
 }
 
-impl Instance {
-    pub(crate) fn new(telemetry: &Arc<Telemetry>, id: Uuid, subscription: i32) -> Self {
+impl ClientInstance {
+    pub(crate) fn new(telemetry: &Arc<ClientMetricsManager>, id: Uuid, subscription: i32) -> Self {
         let (telemetry, number) = (Arc::clone(telemetry), telemetry.instances.fetch_add(1, Relaxed));
         Self { telemetry, number, id, subscription, heard_at: None, has_pushed: false, has_ended: false }
     }
@@ -203,7 +203,7 @@ impl Instance {
     }
 }
 
-impl Drop for Instance {
+impl Drop for ClientInstance {
     fn drop(&mut self) {
         self.telemetry.pushes.lock().remove(self.number);
     }

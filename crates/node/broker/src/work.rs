@@ -14,7 +14,7 @@ use std::fmt;
 use protocol::types::{Monotonic, Now};
 
 use crate::{
-    mirrors::{Manager, OffsetCopier},
+    mirrors::{MirrorManager, OffsetCopier},
     node::Node,
     notify::Notify,
     replicas::{
@@ -24,7 +24,7 @@ use crate::{
         remote_log::RemoteLog,
         repair::Repairer,
     },
-    shares::persister::Reach,
+    shares::persister::PersisterContext,
 };
 
 mod checks;
@@ -42,9 +42,9 @@ mod syncing;
 #[cfg(test)]
 mod tests;
 
-use own::OwnRequests;
+use own::LoopbackWorker;
 
-pub use crate::pace::{Pace, Pay, Step};
+pub use crate::pace::{Step, ThrottleFn, Throttler};
 
 /// How long to wait before asking again for the topic of the remote store, if it cannot be created.
 const NEW_TOPIC_REST_MS: u64 = 5_000;
@@ -58,7 +58,7 @@ const HEALTH_CHECKS: [&str; 3] = ["dir-check", "log-check", "follower-check"];
 /// Does one kind of work, step by step.
 pub trait Worker: Send {
     /// Does the next piece of work. May be called early.
-    fn step(&mut self, node: &Node, now: Now, pay: Pay<'_>) -> Step;
+    fn step(&mut self, node: &Node, now: Now, pay: ThrottleFn<'_>) -> Step;
 
     /// Finishes or abandons work in progress. It is the last call.
     fn leave(&mut self, _: &Node, _: Now) {}
@@ -68,7 +68,7 @@ pub trait Worker: Send {
 struct Plain(fn(&Node, Now) -> Step);
 
 impl Worker for Plain {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         self.0(node, now)
     }
 }
@@ -77,7 +77,7 @@ impl Worker for Plain {
 struct PerDir(usize, fn(&Node, usize, Now) -> Step);
 
 impl Worker for PerDir {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         self.1(node, self.0, now)
     }
 }
@@ -137,7 +137,12 @@ pub const LIST: &[Work] = &[
     // Loads the partitions of coordinators, and opens logs that had no space earlier.
     Work { name: "loader", workers: |_| 1, new: |_| Box::new(Plain(load)), notify: |node, _| &node.notifies.loading },
     // Answers this node's requests to itself.
-    Work { name: "errands", workers: |_| 1, new: |_| Box::<OwnRequests>::default(), notify: |node, _| &node.errands },
+    Work {
+        name: "errands",
+        workers: |_| 1,
+        new: |_| Box::<LoopbackWorker>::default(),
+        notify: |node, _| &node.loopback_requests,
+    },
     // Asks transaction coordinators whether transactions are open.
     Work {
         name: "verifier",
@@ -227,15 +232,15 @@ pub const LIST: &[Work] = &[
     // Fetches the records of mirror topics from their sources.
     Work {
         name: "mirror-fetcher",
-        workers: |node| node.copiers.workers(&node.image()),
-        new: |index| Box::new(mirror::Worker::new(index)),
-        notify: |node, index| node.copiers.notify(index),
+        workers: |node| node.mirror_fetchers.workers(&node.image()),
+        new: |index| Box::new(mirror::MirrorFetcher::new(index)),
+        notify: |node, index| node.mirror_fetchers.notify(index),
     },
     // Copies the topics and ACLs of mirrors and completes their state transitions, on one broker of the cluster.
     Work {
         name: "mirror-manager",
         workers: mirroring::workers,
-        new: |_| Box::<Manager>::default(),
+        new: |_| Box::<MirrorManager>::default(),
         notify: |node, _| &node.mirrors.manager_notify,
     },
     // Copies the committed offsets of mirrored groups.
@@ -256,7 +261,7 @@ pub const LIST: &[Work] = &[
     Work {
         name: cleaner::NAME,
         workers: |node| node.replicas.cleaner_config().threads,
-        new: |index| Box::new(cleaner::Worker::new(index)),
+        new: |index| Box::new(cleaner::CleanerWorker::new(index)),
         notify: |node, _| &node.replicas.cleaner.notify,
     },
     // Reads and writes the topic that says which segments are in the remote store.
@@ -269,28 +274,28 @@ pub const LIST: &[Work] = &[
     // Copies segments to the remote store.
     Work {
         name: "remote-copier",
-        workers: |node| node.remote.threads(&node.replicas, copier::WORKERS),
+        workers: |node| node.remote.threads(&node.replicas, copier::COPIER_THREADS),
         new: |_| Box::new(Plain(|node, now| node.remote.copy_next(&node.replicas, now))),
         notify: |node, _| &node.remote.copying,
     },
     // Looks for copies in the remote store, before their segments leave the disk.
     Work {
         name: "remote-inspector",
-        workers: |node| node.remote.threads(&node.replicas, copier::WORKERS),
+        workers: |node| node.remote.threads(&node.replicas, copier::COPIER_THREADS),
         new: |_| Box::new(Plain(|node, now| node.remote.inspect_next(&node.replicas, now))),
         notify: |node, _| &node.remote.inspecting,
     },
     // Deletes copies that nobody needs any more.
     Work {
         name: "remote-expirer",
-        workers: |node| node.remote.threads(&node.replicas, expirer::WORKERS),
+        workers: |node| node.remote.threads(&node.replicas, expirer::EXPIRATION_THREADS),
         new: |_| Box::new(Plain(expire_copy)),
         notify: |node, _| &node.remote.expiring,
     },
     // Opens copies for readers.
     Work {
         name: "remote-opener",
-        workers: |node| node.remote.threads(&node.replicas, reader::WORKERS),
+        workers: |node| node.remote.threads(&node.replicas, reader::READER_THREADS),
         new: |_| Box::new(Plain(|node, now| node.remote.open_next(&node.replicas, now))),
         notify: |node, _| &node.remote.opening,
     },
@@ -337,18 +342,18 @@ pub const LIST: &[Work] = &[
 
 fn follow_copies(node: &Node, now: Now) -> Step {
     if let Some(topic) = node.remote.missing_topic(&node.image()) {
-        node.broker.new_topics.want(&topic, NEW_TOPIC_REST_MS, now.mono);
+        node.broker.auto_topic_creation.request_internal_topic(&topic, NEW_TOPIC_REST_MS, now.mono);
     }
     let due = node.remote.update_forecast(&node.replicas, now.mono);
     match node.remote.follow(&node.replicas, &node.outbox, now) {
-        Step::Rest(until) => Step::Rest(until.min(due)),
+        Step::SleepUntil(until) => Step::SleepUntil(until.min(due)),
         step => step,
     }
 }
 
 /// Whether the cluster may have changed without this node.
 fn is_in_doubt(node: &Node, now: Now) -> bool {
-    !node.quorum.is_alone() && !node.broker.membership.is_in_touch(now.mono)
+    !node.quorum.is_alone() && !node.broker.lifecycle.is_in_touch(now.mono)
 }
 
 fn expire_copy(node: &Node, now: Now) -> Step {
@@ -356,43 +361,47 @@ fn expire_copy(node: &Node, now: Now) -> Step {
 }
 
 fn tick(node: &Node, now: Now) -> Step {
-    node.tick_coordinators(now).map_or(Step::Wait, Step::Rest)
+    node.tick_coordinators(now).map_or(Step::Idle, Step::SleepUntil)
 }
 
 fn shares(node: &Node, now: Now) -> Step {
-    let reach = Reach { here: &node.share_states, outbox: &node.outbox, new_topics: &node.broker.new_topics };
-    node.shares.step(reach, now).map_or(Step::Wait, Step::Rest)
+    let reach = PersisterContext {
+        here: &node.share_states,
+        outbox: &node.outbox,
+        new_topics: &node.broker.auto_topic_creation,
+    };
+    node.shares.step(reach, now).map_or(Step::Idle, Step::SleepUntil)
 }
 
 impl Worker for RemoteScrubber {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         self.scrub(&node.remote, &node.replicas, now)
     }
 }
 
 fn load(node: &Node, now: Now) -> Step {
-    if node.load_coordinator(now) || node.replicas.open_late(now) { Step::Again } else { Step::Wait }
+    if node.load_coordinator(now) || node.replicas.open_late(now) { Step::Again } else { Step::Idle }
 }
 
 fn verify(node: &Node, now: Now) -> Step {
-    node.verifier.step(&node.published, &node.outbox, now.mono).map_or(Step::Wait, Step::Rest)
+    node.verifier.step(&node.published, &node.outbox, now.mono).map_or(Step::Idle, Step::SleepUntil)
 }
 
 fn mark(node: &Node, now: Now) -> Step {
-    node.transactions.send_markers(&node.outbox, now).map_or(Step::Wait, Step::Rest)
+    node.transactions.send_markers(&node.outbox, now).map_or(Step::Idle, Step::SleepUntil)
 }
 
 fn search(node: &Node, now: Now) -> Step {
     if !node.sees_all_transactions() {
-        return Step::Wait;
+        return Step::Idle;
     }
     let (replicas, after_crash) = (&node.replicas, node.runs_after_crash);
-    Step::Rest(node.hanging.step(replicas, &node.published, &node.outbox, after_crash, now.mono))
+    Step::SleepUntil(node.hanging.step(replicas, &node.published, &node.outbox, after_crash, now.mono))
 }
 
 fn snapshot(node: &Node, now: Now) -> Step {
     node.quorum.snapshot_if_wanted(&node.published, &node.replicas.failures, now);
-    Step::Rest(node.quorum.repair_if_due(&node.published, &node.replicas.failures, now))
+    Step::SleepUntil(node.quorum.repair_if_due(&node.published, &node.replicas.failures, now))
 }
 
 fn one_per_dir(node: &Node) -> usize {
@@ -402,7 +411,7 @@ fn one_per_dir(node: &Node) -> usize {
 fn empty_trash(node: &Node, dir: usize, now: Now) -> Step {
     let trash = &node.replicas.dir_work[dir].trash;
     trash.empty(now);
-    trash.due().map_or(Step::Wait, Step::Rest)
+    trash.due().map_or(Step::Idle, Step::SleepUntil)
 }
 
 fn release(node: &Node, dir: usize, _: Now) -> Step {
@@ -412,33 +421,33 @@ fn release(node: &Node, dir: usize, _: Now) -> Step {
     {
         tracing::error!(%error, "cannot sync segments");
     }
-    Step::Wait
+    Step::Idle
 }
 
 fn save_log_starts(node: &Node, dir: usize, _: Now) -> Step {
-    if node.replicas.log_starts.step(dir, &node.replicas.fetchers) { Step::Again } else { Step::Wait }
+    if node.replicas.log_starts.step(dir, &node.replicas.fetchers) { Step::Again } else { Step::Idle }
 }
 
 fn tell_places(node: &Node, _: Now) -> Step {
     if !node.note_places() {
-        return Step::Wait;
+        return Step::Idle;
     }
     node.quorum.wake();
     Step::Again
 }
 
 fn fetch(node: &Node, now: Now) -> Step {
-    fetcher::step(&node.replicas, &node.outbox, node.broker.membership.epoch(), now)
+    fetcher::step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now)
 }
 
-impl Worker for mirror::Worker {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
-        self.copy(&node.copiers, &node.replicas, &node.outbox, now)
+impl Worker for mirror::MirrorFetcher {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
+        self.copy(&node.mirror_fetchers, &node.replicas, &node.outbox, now)
     }
 }
 
 impl Worker for Repairer {
-    fn step(&mut self, node: &Node, now: Now, pay: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, pay: ThrottleFn<'_>) -> Step {
         let (step, is_any_readable) = Self::step(self, &node.replicas, &node.outbox, now, pay);
         if is_any_readable {
             node.notifies.loading.notify_one();
@@ -449,7 +458,7 @@ impl Worker for Repairer {
 
 fn scrub(node: &Node, now: Now) -> Step {
     let due = node.scrub(now);
-    if due <= now.mono { Step::Again } else { Step::Rest(due) }
+    if due <= now.mono { Step::Again } else { Step::SleepUntil(due) }
 }
 
 /// Checks four times per `replica.lag.time.max.ms` whether a follower lags for longer than that.
@@ -459,19 +468,19 @@ struct Lag {
 }
 
 impl Worker for Lag {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         if self.due <= now.mono {
             node.look_at_followers(now);
             let image = node.image();
-            let lag_max_ms = node.published.layers(&image).long("replica.lag.time.max.ms");
+            let lag_max_ms = node.published.config_layers(&image).long("replica.lag.time.max.ms");
             self.due = now.mono.plus_ms((u64::try_from(lag_max_ms).unwrap_or(0) / 4).max(1));
         }
-        Step::Rest(self.due)
+        Step::SleepUntil(self.due)
     }
 }
 
-impl Worker for cleaner::Worker {
-    fn step(&mut self, node: &Node, now: Now, pay: Pay<'_>) -> Step {
+impl Worker for cleaner::CleanerWorker {
+    fn step(&mut self, node: &Node, now: Now, pay: ThrottleFn<'_>) -> Step {
         self.clean(&node.replicas, is_in_doubt(node, now), now, pay)
     }
 

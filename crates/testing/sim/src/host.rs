@@ -325,14 +325,14 @@ impl Host {
         self.acts();
         let Hand { kind, index, worker, call } = self.hands.get_mut(hand)?;
         let step = worker.step(&node, now, &mut |pace, bytes, bytes_per_second| {
-            pace.pay(bytes, bytes_per_second, now.mono);
+            pace.record(bytes, bytes_per_second, now.mono);
             true
         });
         *call = match step {
             Step::Again => Call::Soon,
-            Step::Rest(until) => Call::At(until),
-            Step::Wait => Call::OnceRung,
-            Step::Over => Call::Never,
+            Step::SleepUntil(until) => Call::At(until),
+            Step::Idle => Call::OnceRung,
+            Step::Done => Call::Never,
         };
         Some((LIST[*kind].name, *index, step))
     }

@@ -7,7 +7,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use broker::outbox::{Destination, NoResponse, Outbox, OutgoingRequest, RawResponse, Versions};
+use broker::outbox::{Destination, NoResponse, NodeApiVersions, Outbox, OutgoingRequest, RawResponse};
 use protocol::{api::FRAME_SIZE_LEN, types::Monotonic};
 
 use crate::{
@@ -74,7 +74,7 @@ impl World {
         let (Some(outbox), now) = (self.outbox(host), self.hosts[host].now(self.time_ns).mono) else { return };
         while let Some(link) = self.links.get_mut(&(host, destination)) {
             if let Some(late) = link.waiting.pop_front_if(|outgoing| outgoing.deadline <= now) {
-                outbox.answered(late.correlation_id, Err(NoResponse::TimedOut));
+                outbox.complete(late.correlation_id, Err(NoResponse::TimedOut));
                 continue;
             }
             if link.waiting.is_empty() || link.under_way.len() >= UNDER_WAY_MAX {
@@ -89,13 +89,13 @@ impl World {
                 return;
             };
             let Some(outgoing) = link.waiting.pop_front() else { return };
-            match outgoing.frame(Versions::own()) {
+            match outgoing.frame(NodeApiVersions::own()) {
                 Ok((frame, version)) => {
                     link.under_way.push_back((outgoing.correlation_id, version, outgoing.deadline));
                     self.send_request(connection, frame);
                     self.watch(host, destination);
                 }
-                Err(unsupported) => outbox.answered(outgoing.correlation_id, Err(unsupported)),
+                Err(unsupported) => outbox.complete(outgoing.correlation_id, Err(unsupported)),
             }
         }
     }
@@ -140,7 +140,7 @@ impl World {
         let (Some(outbox), Some(link)) = (self.outbox(host), self.links.get_mut(&(host, destination))) else { return };
         (link.is_calling, link.failures) = (false, link.failures + 1);
         if let Some(outgoing) = link.waiting.pop_front() {
-            outbox.answered(outgoing.correlation_id, Err(why));
+            outbox.complete(outgoing.correlation_id, Err(why));
         }
         self.write(host, destination);
     }
@@ -156,7 +156,7 @@ impl World {
         match link.under_way.pop_front() {
             Some((id, version, _)) if answered == Some(id) => {
                 let frame = self.strip_tagged_fields(destination, frame, version);
-                outbox.answered(id, Ok(RawResponse::new(frame, FRAME_SIZE_LEN, version)));
+                outbox.complete(id, Ok(RawResponse::new(frame, FRAME_SIZE_LEN, version)));
             }
             other => self.history.violated(format!("#{connection}: answer {answered:?} where {other:?} was due")),
         }
@@ -172,7 +172,7 @@ impl World {
         };
         link.connection = None;
         for (id, ..) in std::mem::take(&mut link.under_way) {
-            outbox.answered(id, Err(why));
+            outbox.complete(id, Err(why));
         }
         if let Some(connection) = self.connections.get_mut(&connection) {
             connection.is_open = false;

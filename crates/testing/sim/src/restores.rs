@@ -13,8 +13,8 @@
 use std::path::Path;
 
 use broker::{
-    format::{Format, Voters, default_records, format},
-    replicas::remote::store::restore::{InTurn, Restorable, RestoreError},
+    format::{Formatter, InitialVoters, default_records, format},
+    replicas::remote::store::restore::{Restorable, RestoreError, SequentialReader},
 };
 use fastrand::Rng;
 use metadata::{
@@ -161,7 +161,13 @@ impl World {
         // What was being written may be torn. The rest is on its disk long before somebody has set up new machines.
         store.lose_power();
         let layout = self.hosts[0].config.remote_layout;
-        let found = match Restorable::find(&store.disk, Path::new(ARCHIVE), layout, Some(&self.cluster_id), &InTurn) {
+        let found = match Restorable::find(
+            &store.disk,
+            Path::new(ARCHIVE),
+            layout,
+            Some(&self.cluster_id),
+            &SequentialReader,
+        ) {
             Ok(found) if found.topics()[0].partitions == PARTITIONS => found,
             Ok(_) | Err(RestoreError::Nothing) => return Ok(false),
             Err(RestoreError::Store(_)) if !store.has_copies() => return Ok(false),
@@ -207,8 +213,8 @@ impl World {
             records.extend(found.records(&self.nodes, now));
             records.extend(self.restores.configs.iter().map(config));
         }
-        let voters = if self.is_cluster() { Voters::Elsewhere } else { Voters::Standalone };
-        let what = Format { cluster_id: &self.cluster_id, voters, records };
+        let voters = if self.is_cluster() { InitialVoters::Elsewhere } else { InitialVoters::Standalone };
+        let what = Formatter { cluster_id: &self.cluster_id, voters, records };
         let formatted = format(&disk, &self.hosts[host].config, &what, false, &mut || uuid(&mut self.faults), now);
         formatted.map_err(|error| error.to_string())?;
         disk.crash();

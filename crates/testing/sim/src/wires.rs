@@ -15,7 +15,7 @@ use std::{
 };
 
 use broker::{
-    dispatch::{dispatch, held_until},
+    dispatch::{dispatch, throttled_until},
     node::Node,
     outbox::{Destination, NoResponse},
     pipeline::Pipeline,
@@ -136,7 +136,7 @@ impl Connection {
     /// Whether [`step`](Self::step) would do nothing.
     fn is_idle(&self, now: Now) -> bool {
         let is_due = || self.deadline().is_some_and(|deadline| deadline <= now.mono);
-        let is_waiting = self.inbox.is_empty() && self.pipeline.closing().is_none();
+        let is_waiting = self.inbox.is_empty() && self.pipeline.close_reason().is_none();
         is_waiting && !self.flag.0.load(Ordering::Relaxed) && !is_due()
     }
 
@@ -150,22 +150,23 @@ impl Connection {
             let is_due = self.deadline().is_some_and(|deadline| deadline <= now.mono);
             if self.flag.0.swap(false, Ordering::Relaxed) || is_due {
                 let waker = Waker::from(Arc::clone(&self.flag));
-                self.pipeline.ask(now, &waker)?;
+                self.pipeline.poll(now, &waker)?;
             }
             while let Some(response) = self.pipeline.pop() {
                 answers.push(response.into_bytes().map_err(|error| error.to_string())?);
             }
             if let Some(frame) = self.inbox.front().filter(|frame| self.pipeline.may_start(&frame[FRAME_SIZE_LEN..])) {
-                self.pipeline.mute(held_until(node, &mut self.peer, &frame[FRAME_SIZE_LEN..], now).unwrap_or_default());
+                self.pipeline
+                    .mute(throttled_until(node, &mut self.peer, &frame[FRAME_SIZE_LEN..], now).unwrap_or_default());
             }
             let next = self.inbox.pop_front_if(|frame| self.pipeline.may_start(&frame[FRAME_SIZE_LEN..]));
             let Some(frame) = next else { break };
-            self.pipeline.started(dispatch(node, &self.peer, &frame[FRAME_SIZE_LEN..], now));
-            self.pipeline.mute(self.peer.take_mute());
+            self.pipeline.push(dispatch(node, &self.peer, &frame[FRAME_SIZE_LEN..], now));
+            self.pipeline.mute(self.peer.take_muted_until());
             // Poll a pending response at least once, so that it has a waker.
             self.flag.0.store(true, Ordering::Relaxed);
         }
-        match self.pipeline.closing() {
+        match self.pipeline.close_reason() {
             Some(reason) if answers.is_empty() && self.pipeline.is_empty() => Err(reason.to_owned()),
             _ => Ok(answers),
         }
@@ -256,7 +257,7 @@ impl World {
         let id = self.next_connection;
         let mut connection = Connection::new(host, End::Client(client));
         if let Some(user) = self.clients[client].client.user() {
-            connection.peer = connection.peer.with(Principal::user(user));
+            connection.peer = connection.peer.with_principal(Principal::user(user));
         }
         self.connections.insert(id, connection);
         self.clients[client].connections.insert(host, id);

@@ -8,7 +8,7 @@ use std::{
 
 use broker::{
     answer::Reply,
-    request::{Peer, Rights},
+    request::{Peer, Permissions},
 };
 use client::ClusterOptions;
 use metadata::{
@@ -135,14 +135,16 @@ impl web::Node for HttpUsers {
         let caller = Caller::trusted(principal.to_string(), from.to_string());
         let Ok(node) = self.connector.node() else { return caller.limited(|_, _| false) };
         let Some(authorizer) = &node.authorizer else { return caller };
-        let client = peer(SocketAddr::new(from, 0)).with(principal.clone());
-        let rights = Rights::new(authorizer, node.image(), &client, "SchemaRegistry", self.clock.mono());
+        let client = peer(SocketAddr::new(from, 0)).with_principal(principal.clone());
+        let rights = Permissions::new(authorizer, node.image(), &client, "SchemaRegistry", self.clock.mono());
         // A change can wait for its turn, and must not use a permission that was revoked meanwhile.
         let (connector, clock) = (self.connector.clone(), self.clock);
-        let current = move || Some(rights.renewed(connector.node().ok()?.image(), clock.mono()));
+        let current = move || Some(rights.refreshed(connector.node().ok()?.image(), clock.mono()));
         let for_subjects = current.clone();
         caller
-            .limited(move |right, topic| current().is_some_and(|it| it.may(operation(right), Resource::topic(topic))))
+            .limited(move |right, topic| {
+                current().is_some_and(|it| it.authorize(operation(right), Resource::topic(topic)))
+            })
             .with_subject_acls(move |right, name| {
                 for_subjects()?.may_within(SUBJECT_ACL_PREFIX, operation(right), Resource::topic(name))
             })

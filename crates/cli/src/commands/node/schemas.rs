@@ -32,11 +32,11 @@ pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry 
 struct Ids(Registry);
 
 impl Schemas for Ids {
-    fn admits(&self, topic: &str, is_key: bool, strategy: SubjectNameStrategy, id: SchemaId) -> bool {
+    fn accepts(&self, topic: &str, is_key: bool, strategy: SubjectNameStrategy, id: SchemaId) -> bool {
         self.0.admits(topic, is_key, strategy, id)
     }
 
     fn refresh(&self, done: Promise<Result<(), String>>) {
-        self.0.refresh(READ_TIMEOUT, move |read| done.keep(read.map_err(|error| error.message)));
+        self.0.refresh(READ_TIMEOUT, move |read| done.complete(read.map_err(|error| error.message)));
     }
 }

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use broker::replicas::remote::store::restore::{Readers, Stage};
+use broker::replicas::remote::store::restore::{RestoreStage, StoreReader};
 use storage::DiskError;
 
 /// How many things are read at once. Each takes a connection, and up to 2 MiB of the cache of an object store.
@@ -32,10 +32,10 @@ impl<S: Fn(&str)> Threads<S> {
     }
 }
 
-impl<S: Fn(&str)> Readers for Threads<S> {
+impl<S: Fn(&str)> StoreReader for Threads<S> {
     fn read_all<T: Sync, R: Send>(
         &self,
-        stage: Stage,
+        stage: RestoreStage,
         items: &[T],
         read: impl Fn(&T) -> Result<R, DiskError> + Sync,
     ) -> Result<Vec<R>, DiskError> {
@@ -77,12 +77,12 @@ impl<S: Fn(&str)> Readers for Threads<S> {
     }
 }
 
-fn progress(stage: Stage, done: usize, count: usize, elapsed: Duration) -> String {
+fn progress(stage: RestoreStage, done: usize, count: usize, elapsed: Duration) -> String {
     let line = match stage {
-        Stage::Names => format!("Listed {done} of {count} partitions"),
-        Stage::Copies => format!("Read {done} of {count} remote segments"),
-        Stage::Markers => format!("Scanned {done} of {count} remote segments for aborted transactions"),
-        Stage::Ends => format!("Found the end offsets of {done} of {count} partitions"),
+        RestoreStage::Names => format!("Listed {done} of {count} partitions"),
+        RestoreStage::Copies => format!("Read {done} of {count} remote segments"),
+        RestoreStage::Markers => format!("Scanned {done} of {count} remote segments for aborted transactions"),
+        RestoreStage::Ends => format!("Found the end offsets of {done} of {count} partitions"),
     };
     match (elapsed.as_millis() * (count - done) as u128).checked_div(done as u128) {
         None => line,
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn copies_are_read_side_by_side_and_keep_their_order() {
         let (items, all) = ((0..3 * THREADS).collect::<Vec<_>>(), Barrier::new(THREADS));
-        let read = Threads::new(|_| {}).read_all(Stage::Copies, &items, |item| {
+        let read = Threads::new(|_| {}).read_all(RestoreStage::Copies, &items, |item| {
             all.wait();
             Ok(*item)
         });
@@ -115,9 +115,9 @@ mod tests {
     fn it_says_how_far_it_is_while_the_store_takes_long() {
         let said = OnceLock::new();
         let threads = Threads { every: Duration::from_millis(1), say: |line: &str| _ = said.set(line.to_owned()) };
-        let read = threads.read_all(Stage::Copies, &[1, 2], |_| Ok(said.wait().clone()));
+        let read = threads.read_all(RestoreStage::Copies, &[1, 2], |_| Ok(said.wait().clone()));
         assert_eq!(read.unwrap(), ["Read 0 of 2 remote segments"; 2]);
-        let line = |done| progress(Stage::Copies, done, 1000, Duration::from_secs(30));
+        let line = |done| progress(RestoreStage::Copies, done, 1000, Duration::from_secs(30));
         assert_eq!(line(100), "Read 100 of 1000 remote segments, about 4 min left");
         assert_eq!(line(750), "Read 750 of 1000 remote segments, about 10 s left");
     }
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn an_error_ends_the_reading() {
         let calls = AtomicUsize::new(0);
-        let read = Threads::new(|_| {}).read_all(Stage::Copies, &[(); 1000], |()| {
+        let read = Threads::new(|_| {}).read_all(RestoreStage::Copies, &[(); 1000], |()| {
             calls.fetch_add(1, Ordering::Relaxed);
             Err::<(), _>(DiskError::new("read", Path::new("/a"), io::ErrorKind::TimedOut))
         });

@@ -7,7 +7,7 @@
 use std::{fs, io, path::Path};
 
 use anyhow::Result;
-use broker::format::{self, Format, VoterSet, Voters};
+use broker::format::{self, Formatter, InitialVoters, VoterSet};
 use metadata::{
     config::{BrokerLayers, ServerConfig, properties::Properties},
     controller::scram_users,
@@ -33,7 +33,7 @@ pub(super) struct Plan {
     cluster_id: String,
     /// The directories without `meta.properties`.
     pub(super) empty: Vec<String>,
-    voters: Voters,
+    voters: InitialVoters,
 }
 
 /// Looks at the directories, and changes nothing. The plan is of no use if this adds errors.
@@ -70,7 +70,7 @@ pub(super) fn plan(config: &ServerConfig, wanted: &Formatting, names: &Names, fo
             (None, Err(error)) => found.errors.push(about(error.to_string())),
         }
     }
-    let mut plan = Plan { cluster_id: String::new(), empty, voters: Voters::Elsewhere };
+    let mut plan = Plan { cluster_id: String::new(), empty, voters: InitialVoters::Elsewhere };
     if found.errors.len() > errors_before {
         return plan;
     }
@@ -128,7 +128,7 @@ impl Plan {
             let keys = Keys::new(user.hash, &salted, salt, ROUNDS_MIN);
             records.push(scram_users::record(&Str::from(user.name.clone()), user.hash, &keys));
         }
-        let format = Format { cluster_id: &self.cluster_id, voters: self.voters, records };
+        let format = Formatter { cluster_id: &self.cluster_id, voters: self.voters, records };
         format::format(&OsDisk, config, &format, true, &mut runtime::new_uuid, runtime::Clock::start().now().wall)?;
         tracing::info!(cluster = self.cluster_id, dirs = self.empty.join(", "), "formatted");
         Ok(())
@@ -182,15 +182,15 @@ fn joins(config: &ServerConfig) -> bool {
 }
 
 /// The first voters of a node whose directories are all empty.
-fn voters(config: &ServerConfig, wanted: &Formatting, names: &Names) -> Result<Voters, String> {
+fn voters(config: &ServerConfig, wanted: &Formatting, names: &Names) -> Result<InitialVoters, String> {
     match &wanted.initial_controllers {
-        _ if !config.roles.controller => Ok(Voters::Elsewhere),
+        _ if !config.roles.controller => Ok(InitialVoters::Elsewhere),
         Some(Given { variable, value }) => VoterSet::from_initial(value, &config.controller_listener_name)
-            .map(Voters::Initial)
+            .map(InitialVoters::Initial)
             .map_err(|error| format!("{variable}: {error}")),
-        None if !config.quorum_voters.is_empty() => Ok(Voters::Elsewhere),
-        None if is_alone(config) => Ok(Voters::Standalone),
-        None if joins(config) => Ok(Voters::Elsewhere),
+        None if !config.quorum_voters.is_empty() => Ok(InitialVoters::Elsewhere),
+        None if is_alone(config) => Ok(InitialVoters::Standalone),
+        None if joins(config) => Ok(InitialVoters::Elsewhere),
         // Formatted to join, the controllers of a new cluster would wait for each other for good.
         None => Err(names.in_text(
             "controller.quorum.bootstrap.servers does not define the initial voters. For a new cluster, add \

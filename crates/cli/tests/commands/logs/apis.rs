@@ -1,6 +1,6 @@
 //! Every API that a node serves has its lines in the log, or a reason to have none.
 
-use broker::request::SERVED;
+use broker::request::SERVED_APIS;
 use protocol::api::ApiKey as K;
 
 /// What the log says about the requests of an API.
@@ -83,7 +83,7 @@ const OF_CLUSTERS: [K; 5] =
 /// Checks that a test has seen a line of each API that changes something: those that need a cluster, or the others.
 pub(super) fn assert_all_are_in(logs: &super::Logs, of_clusters: bool) {
     let lines = logs.all(&serde_json::json!({ "target": super::AUDIT }));
-    for (api, _) in SERVED.iter().filter(|(api, _)| OF_CLUSTERS.contains(api) == of_clusters) {
+    for (api, _) in SERVED_APIS.iter().filter(|(api, _)| OF_CLUSTERS.contains(api) == of_clusters) {
         if let Some(Logged::Changes(messages)) = logged(*api) {
             let is_seen = lines.iter().any(|line| messages.iter().any(|message| line["message"] == *message));
             assert!(is_seen, "no test makes {api} write one of {messages:?}");
@@ -95,7 +95,7 @@ pub(super) fn assert_all_are_in(logs: &super::Logs, of_clusters: bool) {
 fn every_api_has_its_line_in_the_log_or_needs_none() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/logging.md")).unwrap();
-    for (api, _) in SERVED {
+    for (api, _) in SERVED_APIS {
         let logged = logged(*api).unwrap_or_else(|| panic!("decide what the log says about {api}"));
         if let Logged::Changes(messages) = logged {
             for message in messages {

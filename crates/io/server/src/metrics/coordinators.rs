@@ -27,7 +27,7 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], now: Now, out: &
 
 fn write_groups(node: &Node, out: &mut Writer) {
     let (mut groups, mut offsets) = (SortedMap::<(&str, &str), i64>::new(), 0);
-    node.groups.host.look(|coordinator| {
+    node.groups.runtime.for_each_loaded(|coordinator| {
         for (kind, count) in coordinator.group_counts() {
             *groups.entry(kind).or_default() += count as i64;
         }
@@ -86,7 +86,7 @@ fn write_groups(node: &Node, out: &mut Writer) {
 fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out: &mut Writer) {
     let mut states = Status::ALL.map(|status| (status, 0));
     let (mut oldest, mut owners) = (None::<Timestamp>, SortedMap::<ProducerId, Arc<str>>::new());
-    node.transactions.host.look(|coordinator| {
+    node.transactions.runtime.for_each_loaded(|coordinator| {
         for (id, transaction) in coordinator.state().iter() {
             states.iter_mut().filter(|(status, _)| *status == transaction.status).for_each(|(_, count)| *count += 1);
             if transaction.status == Status::Ongoing || transaction.status.is_ending() {
@@ -114,7 +114,7 @@ fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out:
     out.gauge("milena_transaction_oldest_seconds", help, oldest.map_or(0.0, seconds));
 
     let image = node.image();
-    let late_ms = i64::from(node.published.layers(&image).int("transaction.max.timeout.ms")) + LATE_MS;
+    let late_ms = i64::from(node.published.config_layers(&image).int("transaction.max.timeout.ms")) + LATE_MS;
     let (mut late, mut held) = (0, Vec::new());
     for partition in responsive {
         // Only the first open transaction holds consumers back.

@@ -4,7 +4,7 @@ use std::sync::Weak;
 
 use broker::{
     node::Node,
-    replicas::remote::forecast::{Failure, forecast},
+    replicas::remote::forecast::{StoreFailure, describe_forecast},
 };
 use http::{Request, Response, Status};
 use protocol::types::Monotonic;
@@ -90,8 +90,8 @@ fn judge(question: Question, shared: &Shared) -> Result<String, Unhealthy> {
 
 /// A line about what is wrong with the remote store; empty if nothing is.
 fn warning(node: &Node, now: Monotonic) -> String {
-    let Some(Failure { reason, left, .. }) = node.remote.failure(now) else { return String::new() };
-    let left = left.map(|left| format!(" ({})", forecast(left))).unwrap_or_default();
+    let Some(StoreFailure { reason, left, .. }) = node.remote.failure(now) else { return String::new() };
+    let left = left.map(|left| format!(" ({})", describe_forecast(left))).unwrap_or_default();
     format!("warning: remote storage is failing: {reason}{left}\n")
 }
 

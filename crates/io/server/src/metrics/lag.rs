@@ -90,7 +90,7 @@ impl<T> Largest<T> {
 /// The lag of groups in `partitions`. If there are too many, only the largest are included.
 fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
     let mut has_offsets = false;
-    node.groups.host.look(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
+    node.groups.runtime.for_each_loaded(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
     if !has_offsets || partitions.is_empty() {
         return Vec::new();
     }
@@ -101,7 +101,7 @@ fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
         topics.entry(partition.topic()).or_default().insert(partition.index(), log);
     }
     let mut largest = Largest::new();
-    node.groups.host.look(|coordinator| {
+    node.groups.runtime.for_each_loaded(|coordinator| {
         for (group, topic, index, committed) in coordinator.committed_offsets() {
             let Some(&(partition, start, end)) = topics.get(&**topic).and_then(|logs| logs.get(&index)) else {
                 continue;

@@ -15,13 +15,13 @@ use tokio::{
 use super::Pages;
 use crate::net::{
     certificates,
-    seats::{self, Seat, Seats},
+    seats::{self, ConnectionSlot, ConnectionSlots},
     unauthenticated::Handle,
 };
 
 /// Answers one request on each connection, until the future is dropped.
 pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
-    let (seats, mut tasks) = (Seats::new(pages.shared.connection_limits.of_http), JoinSet::new());
+    let (seats, mut tasks) = (ConnectionSlots::new(pages.shared.connection_limits.of_http), JoinSet::new());
     loop {
         let (stream, address) = match socket.accept().await {
             Ok(accepted) => accepted,
@@ -43,7 +43,7 @@ pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
     }
 }
 
-async fn connection(stream: TcpStream, pages: &Pages, seat: &mut Seat) -> io::Result<()> {
+async fn connection(stream: TcpStream, pages: &Pages, seat: &mut ConnectionSlot) -> io::Result<()> {
     let answer = |request| std::future::ready(pages.answer(&request));
     let Some(config) = pages.shared.certificates.of(certificates::HTTP) else {
         return http::exchange(stream, answer).await.map_err(io::Error::other);

@@ -13,11 +13,11 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: b
     out.gauge("kafka_server_replicamanager_partitioncount", "Partitions with a replica on this broker", open.len());
     let help = "Partitions that have waited for their disk for over a second; their other metrics are missing";
     out.gauge("milena_log_stalled_partitions", help, open.len().saturating_sub(responsive.len()));
-    let led = open.iter().filter(|partition| partition.with_assigned(|term| term.is_leader)).count();
+    let led = open.iter().filter(|partition| partition.with_assigned_state(|term| term.is_leader)).count();
     out.gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads", led);
     let offline = all.iter().filter(|partition| partition.is_offline() || partition.needs_space()).count();
     out.gauge("kafka_server_replicamanager_offlinereplicacount", "Partitions whose log is offline", offline);
-    let (shrinks, expands) = node.broker.isr.changes();
+    let (shrinks, expands) = node.broker.alter_partition.changes();
     out.counter("kafka_server_replicamanager_isrshrinks", "ISR shrinks", shrinks);
     out.counter("kafka_server_replicamanager_isrexpands", "ISR expansions", expands);
 
@@ -37,7 +37,7 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: b
     out.gauges("kafka_server_replicafetchermanager_maxlag", "Maximum lag of this broker's followers, in records")
         .series(&[("clientId", &"Replica")], most.unwrap_or(0));
 
-    let sessions = &node.sessions;
+    let sessions = &node.fetch_sessions;
     out.gauge("kafka_server_fetchsessioncache_numincrementalfetchsessions", "Fetch sessions", sessions.count());
     let help = "Fetch sessions evicted from the cache";
     out.counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions", help, sessions.evictions());

@@ -35,7 +35,7 @@ pub(super) fn write(node: &Node, partitions: &[Arc<Partition>], out: &mut Writer
     }
     let help = "Bytes of remote segments that the scrubber read";
     out.counter("milena_remote_scrubber_bytes", help, done.scrubbed_bytes.get());
-    let tiered = partitions.iter().filter(|partition| partition.config().remote.is_some() && partition.is_led());
+    let tiered = partitions.iter().filter(|partition| partition.config().remote.is_some() && partition.is_leader());
     let values = tiered.map(|partition| {
         let ((behind, bytes_behind), (copies, bytes)) = (partition.copy_lag(), remote.size(partition.key()));
         [behind as u64, bytes_behind, copies as u64, bytes]

@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use broker::{
-    metrics::{Counter, Traffic},
+    metrics::{Counter, TopicMetrics},
     node::Node,
     replicas::topics::Topic,
 };
 use http::metrics::Writer;
 
-/// A counter of [`Traffic`]: its name after `kafka_server_brokertopicmetrics_`, and what it counts.
-type Of = (&'static str, &'static str, fn(&Traffic) -> &Counter);
+/// A counter of [`TopicMetrics`]: its name after `kafka_server_brokertopicmetrics_`, and what it counts.
+type Of = (&'static str, &'static str, fn(&TopicMetrics) -> &Counter);
 
 const COUNTERS: [Of; 7] = [
     ("bytesin", "Bytes of record batches produced", |of| &of.bytes_in),

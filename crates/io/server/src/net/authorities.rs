@@ -44,7 +44,7 @@ impl<T> PerListener<T> {
         };
         let (promise, ticket) = promise();
         identity::spawn(async move {
-            promise.keep(reply.await);
+            promise.complete(reply.await);
             drop(place);
         });
         Reply::later(ticket)

@@ -83,11 +83,11 @@ impl Buffer {
     }
 
     /// The free space for the next bytes.
-    pub fn room(&mut self) -> &mut [u8] {
+    pub fn spare_mut(&mut self) -> &mut [u8] {
         &mut self.memory[self.end..]
     }
 
-    /// Notes that `count` bytes were written to the [`room`](Self::room).
+    /// Notes that `count` bytes were written to the [`spare_mut`](Self::spare_mut).
     ///
     /// # Panics
     /// If the free space is smaller.
@@ -97,7 +97,7 @@ impl Buffer {
     }
 
     /// Whether there is room for `additional` bytes, perhaps after the received ones have moved to the front.
-    pub fn make_room(&mut self, additional: usize) -> bool {
+    pub fn ensure_spare(&mut self, additional: usize) -> bool {
         if self.memory.len() - self.end >= additional {
             return true;
         }
@@ -122,14 +122,14 @@ impl Buffer {
 
 /// The buffers of a node.
 #[derive(Debug)]
-pub struct Buffers {
+pub struct BufferPool {
     kept: [Mutex<Vec<Vec<u8>>>; CPU_GROUPS],
     reserved: AtomicUsize,
     unreserved: AtomicUsize,
     unreserved_max: usize,
 }
 
-impl Buffers {
+impl BufferPool {
     /// `unreserved_max`: how much memory without a reservation stops connections from reading ahead.
     #[must_use]
     pub fn new(unreserved_max: usize) -> Self {
@@ -180,9 +180,9 @@ impl Buffers {
         self.count(before, buffer.usage());
     }
 
-    /// Makes [`room`](Buffer::room) for at least `additional` bytes. The caller is responsible for the budget.
+    /// Makes [`spare_mut`](Buffer::spare_mut) for at least `additional` bytes. The caller is responsible for the budget.
     pub fn grow(&self, buffer: &mut Buffer, additional: usize) {
-        if buffer.make_room(additional) {
+        if buffer.ensure_spare(additional) {
             return;
         }
         let wanted = buffer.len() + additional;
@@ -205,7 +205,7 @@ impl Buffers {
     }
 
     /// Takes back a buffer's memory and leaves it empty.
-    pub fn give_back(&self, buffer: &mut Buffer) {
+    pub fn release(&self, buffer: &mut Buffer) {
         buffer.consume(buffer.len());
         self.replace(buffer, Vec::new());
     }
@@ -263,13 +263,13 @@ mod tests {
     use super::*;
 
     fn put(buffer: &mut Buffer, bytes: &[u8]) {
-        buffer.room()[..bytes.len()].copy_from_slice(bytes);
+        buffer.spare_mut()[..bytes.len()].copy_from_slice(bytes);
         buffer.filled(bytes.len());
     }
 
     #[test]
     fn only_memory_without_a_reservation_limits_reading_ahead() {
-        let buffers = Buffers::new(2 * READ_SIZE);
+        let buffers = BufferPool::new(2 * READ_SIZE);
         let (mut a, mut b) = (Buffer::default(), Buffer::default());
         buffers.grow(&mut a, READ_SIZE);
         assert_eq!(buffers.read_ahead(&b), READ_SIZE);
@@ -280,14 +280,14 @@ mod tests {
         buffers.grow(&mut a, 4 * READ_SIZE);
         assert_eq!(buffers.read_ahead(&b), READ_SIZE);
         assert_eq!(buffers.used(), a.capacity() + b.capacity());
-        buffers.give_back(&mut a);
-        buffers.give_back(&mut b);
+        buffers.release(&mut a);
+        buffers.release(&mut b);
         assert_eq!((buffers.used(), a.capacity()), (0, 0));
     }
 
     #[test]
     fn who_waits_with_little_holds_little() {
-        let buffers = Buffers::new(usize::MAX);
+        let buffers = BufferPool::new(usize::MAX);
         let mut a = Buffer::default();
         buffers.grow(&mut a, READ_SIZE);
         put(&mut a, b"a request, half a request");
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn what_was_received_stays_while_room_is_made_behind_it() {
-        let buffers = Buffers::new(usize::MAX);
+        let buffers = BufferPool::new(usize::MAX);
         let mut a = Buffer::default();
         buffers.grow(&mut a, READ_SIZE);
         let bytes: Vec<u8> = (0..READ_SIZE).map(|i| (i % 251) as u8).collect();
@@ -319,17 +319,17 @@ mod tests {
 
     #[test]
     fn memory_given_back_is_used_again() {
-        let buffers = Buffers::new(usize::MAX);
+        let buffers = BufferPool::new(usize::MAX);
         // A different CPU may not find it, but each CPU keeps what it is given, so that does not last.
         let used_again = (0..1000).any(|_| {
             let mut a = Buffer::default();
             buffers.grow(&mut a, READ_SIZE);
             let place = a.memory.as_ptr();
-            buffers.give_back(&mut a);
+            buffers.release(&mut a);
             buffers.grow(&mut a, LITTLE_MAX + 1);
             assert_eq!(buffers.used(), a.capacity());
             let found = a.memory.as_ptr() == place;
-            buffers.give_back(&mut a);
+            buffers.release(&mut a);
             found
         });
         assert!(used_again);

@@ -29,21 +29,21 @@ use tokio::time::Sleep;
 
 use super::{
     Shared,
-    buffers::{Buffer, Buffers, READ_SIZE},
+    buffers::{Buffer, BufferPool, READ_SIZE},
     certificates::ListsSeen,
     connection_quotas::QuotaPermit,
-    output::{Output, Progress, bring_in},
+    output::{Output, WriteStatus, load_into_page_cache},
     pool::Socket,
     request_budget::{Lane, Reservation},
-    request_times::UnderWay,
-    seats::Seat,
+    request_times::RequestTimer,
+    seats::ConnectionSlot,
     tls::{Failure, Tls},
     unauthenticated::{Handle, LoginMemory},
 };
 use broker::{
     answer::Answer,
     authenticator::{self, Authenticator, FAILED, LOGIN_MS, NO_LOGIN},
-    dispatch::{OUTDATED, count_time, expects_no_answer, held_until, receive},
+    dispatch::{OUTDATED, expects_no_response, receive, record_handler_time, throttled_until},
     pipeline::Pipeline,
     request::Peer,
 };
@@ -69,7 +69,7 @@ const LINGER: std::time::Duration = std::time::Duration::from_secs(1);
 const LONG_MUTE_MS: u64 = 1000;
 
 /// A closed connection is not kept longer for its first Produce, or a client above its quota could pile them up.
-const HELD_MS_MAX: u64 = 60_000;
+const THROTTLE_MS_MAX: u64 = 60_000;
 
 const BLOCKS_OTHERS: &str = "a request stalled while other connections were waiting for its memory";
 
@@ -77,9 +77,9 @@ const TRIES_TLS: &str = "the client uses TLS, but the listener does not: change 
 
 /// What a connection counts for.
 #[derive(Debug)]
-pub struct Admitted {
+pub struct Admission {
     pub(super) handle: Arc<Handle>,
-    pub(super) seat: Seat,
+    pub(super) seat: ConnectionSlot,
     pub(super) permit: QuotaPermit,
     /// The budget for what it holds before its login.
     pub(super) memory: Arc<LoginMemory>,
@@ -130,34 +130,34 @@ struct Connection {
     /// For the first request in the buffer.
     reservation: Reservation,
     pipeline: Pipeline,
-    under_way: UnderWay,
+    request_timer: RequestTimer,
     /// Until when a mute or an earlier request may have held up the next one.
     unblocked: Monotonic,
     /// Until when its first Produce waits for the debt of its client.
-    held_until: Option<Monotonic>,
+    throttled_until: Option<Monotonic>,
     /// Whether it has had a Produce with acks=0. Such a client takes what it has sent for written.
-    is_without_acks: bool,
+    uses_acks_zero: bool,
     output: Output,
     timer: Pin<Box<Sleep>>,
     /// When the timer fires; `None` if it is not set. It may fire too early, but never too late.
-    armed: Option<Monotonic>,
+    timer_deadline: Option<Monotonic>,
     /// When the client connected.
     opened: Monotonic,
     /// When bytes were last received.
-    active: Monotonic,
+    last_received: Monotonic,
     /// The client has closed its sending side.
     input_closed: bool,
-    admitted: Admitted,
+    admitted: Admission,
     /// Which budget has its buffers. The state of its login cannot tell: that also changes when the connection fails.
     counts_as_unauthenticated: bool,
     /// The bytes that were received during the TLS handshake.
     handshake_bytes: usize,
-    /// The bytes that [`Admitted::memory`] counts for it.
+    /// The bytes that [`Admission::memory`] counts for it.
     login_bytes: usize,
 }
 
 /// Serves a connection until it ends.
-pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
+pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Admission) {
     let active = shared.clock.now().mono;
     let lists_seen = shared.certificates.lists_seen();
     let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
@@ -185,15 +185,15 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         buffer: Buffer::default(),
         reservation: Reservation::default(),
         pipeline: Pipeline::default(),
-        under_way: UnderWay::default(),
+        request_timer: RequestTimer::default(),
         unblocked: active,
-        held_until: None,
-        is_without_acks: false,
+        throttled_until: None,
+        uses_acks_zero: false,
         output: Output::default(),
         timer: Box::pin(tokio::time::sleep(std::time::Duration::ZERO)),
-        armed: None,
+        timer_deadline: None,
         opened: active,
-        active,
+        last_received: active,
         input_closed: false,
         admitted,
         counts_as_unauthenticated: false,
@@ -229,9 +229,9 @@ impl Drop for Connection {
         } else {
             self.shared.node.shares.disconnected(&self.peer.address, self.shared.clock.now());
         }
-        let buffers = self.buffers();
-        for buffer in self.held() {
-            buffers.give_back(buffer);
+        let buffers = self.buffer_pool();
+        for buffer in self.buffers_mut() {
+            buffers.release(buffer);
         }
         self.note_login_bytes(0);
         self.shared.connections.fetch_sub(1, Ordering::Relaxed);
@@ -249,10 +249,10 @@ impl Connection {
                 return End::Closed("the peer's certificate is revoked");
             }
             self.start_requests();
-            self.count_login();
+            self.track_authentication_memory();
             while let Some(response) = self.pipeline.pop() {
                 if let Some(metrics) = &self.shared.requests {
-                    self.under_way.sends(metrics, &response, self.shared.clock.mono());
+                    self.request_timer.on_send_start(metrics, &response, self.shared.clock.mono());
                 }
                 if let Err(error) = self.output.push(response) {
                     return End::Io(error);
@@ -262,10 +262,10 @@ impl Connection {
                 return end;
             }
             if let Some(metrics) = &self.shared.requests {
-                self.under_way.sent(metrics, || self.shared.clock.mono());
+                self.request_timer.on_send_end(metrics, || self.shared.clock.mono());
             }
             if self.pipeline.is_empty() {
-                match self.pipeline.closing() {
+                match self.pipeline.close_reason() {
                     Some(reason) => return End::Closed(reason),
                     None if self.input_closed && !self.has_request() => {
                         return End::Finished;
@@ -273,7 +273,7 @@ impl Connection {
                     None => {}
                 }
             }
-            if let Err(end) = self.event().await {
+            if let Err(end) = self.next_event().await {
                 return end;
             }
         }
@@ -292,15 +292,16 @@ impl Connection {
 
     /// Whether the client still has to log in.
     fn is_unauthenticated(&self) -> bool {
-        self.is_handshaking() || self.authenticator.as_ref().is_some_and(|authenticator| !authenticator.is_done())
+        self.is_handshaking()
+            || self.authenticator.as_ref().is_some_and(|authenticator| !authenticator.is_authenticated())
     }
 
     /// Counts it and its buffers among those of clients that have logged in, if it just did.
-    fn admit(&mut self) {
+    fn promote_if_authenticated(&mut self) {
         if self.counts_as_unauthenticated && !self.is_unauthenticated() {
             self.counts_as_unauthenticated = false;
             let shared = Arc::clone(&self.shared);
-            for buffer in self.held() {
+            for buffer in self.buffers_mut() {
                 shared.buffers.take_over(buffer, &shared.login_buffers);
             }
             self.note_login_bytes(0);
@@ -312,9 +313,9 @@ impl Connection {
     }
 
     /// Counts the memory of an unfinished login. Call it before the task waits.
-    fn count_login(&mut self) {
+    fn track_authentication_memory(&mut self) {
         if self.counts_as_unauthenticated {
-            let buffers: usize = self.held().map(|buffer| buffer.capacity()).sum();
+            let buffers: usize = self.buffers_mut().map(|buffer| buffer.capacity()).sum();
             self.note_login_bytes(buffers + self.handshake_bytes.saturating_sub(USUAL_HANDSHAKE));
         }
     }
@@ -334,7 +335,7 @@ impl Connection {
     }
 
     /// Its buffers.
-    fn held(&mut self) -> impl Iterator<Item = &mut Buffer> {
+    fn buffers_mut(&mut self) -> impl Iterator<Item = &mut Buffer> {
         std::iter::once(&mut self.buffer).chain(self.tls.iter_mut().flat_map(|tls| tls.buffers()))
     }
 
@@ -346,7 +347,7 @@ impl Connection {
     }
 
     /// Where its buffers are from.
-    fn buffers(&self) -> Arc<Buffers> {
+    fn buffer_pool(&self) -> Arc<BufferPool> {
         Arc::clone(if self.counts_as_unauthenticated { &self.shared.login_buffers } else { &self.shared.buffers })
     }
 
@@ -355,17 +356,20 @@ impl Connection {
     }
 
     /// Whether its buffer may have records that the client takes for written.
-    fn has_unanswered_records(&self) -> bool {
+    fn has_acks_zero_records(&self) -> bool {
         let next = self.buffer.bytes().get(FRAME_SIZE_LEN..);
-        next.is_some_and(|frame| self.is_without_acks || expects_no_answer(frame))
+        next.is_some_and(|frame| self.uses_acks_zero || expects_no_response(frame))
     }
 
     /// Whether the client has closed the connection during a long mute, and no longer wants what it has sent.
     fn has_given_up(&self, cx: &Context<'_>, now: Monotonic) -> io::Result<bool> {
-        let is_long =
-            self.pipeline.muted_until().max(self.held_until).is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
-        let is_hopeless = self.held_until.is_some_and(|until| until > now.plus_ms(HELD_MS_MAX));
-        if !is_long || !self.pipeline.is_empty() || self.has_unanswered_records() && !is_hopeless {
+        let is_long = self
+            .pipeline
+            .muted_until()
+            .max(self.throttled_until)
+            .is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
+        let is_hopeless = self.throttled_until.is_some_and(|until| until > now.plus_ms(THROTTLE_MS_MAX));
+        if !is_long || !self.pipeline.is_empty() || self.has_acks_zero_records() && !is_hopeless {
             return Ok(false);
         }
         Ok(self.input_closed || !self.wants_input() && self.socket.poll_closed(cx)?)
@@ -382,10 +386,10 @@ impl Connection {
         if let Some(login) = self.authenticator.as_mut().filter(|login| login.is_waiting())
             && let Some(answer) = login.resume(&self.shared.node.logins, &mut self.peer, self.shared.clock.now())
         {
-            self.pipeline.started(answer);
+            self.pipeline.push(answer);
         }
         let mut done = 0;
-        while self.pipeline.closing().is_none() {
+        while self.pipeline.close_reason().is_none() {
             match next_frame(&self.buffer.bytes()[done..], self.frame_max()) {
                 NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TRIES_TLS),
                 NextFrame::Refused { .. } => self.pipeline.close("invalid request size"),
@@ -394,28 +398,28 @@ impl Connection {
                     let now = clock.now();
                     // A request with a reservation has passed this check before it reserved, and must not wait now.
                     let is_reserved = done == 0 && self.reservation.is_held();
-                    self.held_until = held_until(node, &mut self.peer, frame, now).filter(|_| !is_reserved);
-                    if let Some(until) = self.held_until {
+                    self.throttled_until = throttled_until(node, &mut self.peer, frame, now).filter(|_| !is_reserved);
+                    if let Some(until) = self.throttled_until {
                         // The quota may be raised meanwhile.
                         self.pipeline.mute(until.min(now.mono.plus_ms(LONG_MUTE_MS)));
                         break;
                     }
-                    self.peer.avoids_stalled_disks = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
+                    self.peer.fail_on_stalled_disk = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
                     done += FRAME_SIZE_LEN + frame.len();
                     let answer = receive(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
-                    count_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
+                    record_handler_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
                     if let Some(metrics) = requests.as_ref().filter(|_| !matches!(answer, Answer::Close(_))) {
                         let is_follower = self.peer.is_follower.get() || self.peer.is_controller;
-                        let request = (frame, is_follower, !matches!(answer, Answer::None));
-                        self.under_way.handled(
+                        let request = (frame, is_follower, !matches!(answer, Answer::NoResponse));
+                        self.request_timer.on_handled(
                             metrics,
                             request,
-                            [self.active.max(self.unblocked), now.mono, clock.mono()],
+                            [self.last_received.max(self.unblocked), now.mono, clock.mono()],
                         );
                     }
-                    self.is_without_acks |= matches!(answer, Answer::None);
-                    self.pipeline.started(answer);
-                    self.pipeline.mute(self.peer.take_mute());
+                    self.uses_acks_zero |= matches!(answer, Answer::NoResponse);
+                    self.pipeline.push(answer);
+                    self.pipeline.mute(self.peer.take_muted_until());
                 }
                 NextFrame::Incomplete { .. } | NextFrame::Whole(_) => break,
             }
@@ -427,13 +431,13 @@ impl Connection {
             self.socket.expect_more();
         }
         self.buffer.consume(done);
-        if done > 0 || self.pipeline.closing().is_some() {
+        if done > 0 || self.pipeline.close_reason().is_some() {
             self.release_reservation();
         }
-        self.admit();
-        if self.pipeline.closing().is_some() {
-            let buffers = self.buffers();
-            buffers.give_back(&mut self.buffer);
+        self.promote_if_authenticated();
+        if self.pipeline.close_reason().is_some() {
+            let buffers = self.buffer_pool();
+            buffers.release(&mut self.buffer);
         }
     }
 
@@ -442,15 +446,15 @@ impl Connection {
             self.socket.pool().share();
         }
         loop {
-            let buffers = self.buffers();
+            let buffers = self.buffer_pool();
             let progress = match self.tls.as_deref_mut() {
                 None => self.output.write_some(&self.socket)?,
                 Some(tls) => self.output.write_encrypted(tls, &self.socket, &buffers)?,
             };
             match progress {
-                Progress::Done => return Ok(()),
-                Progress::Full => self.wait_until_writable().await?,
-                Progress::Cold(range) => match bring_in(range, &self.shared.downloads).await {
+                WriteStatus::Done => return Ok(()),
+                WriteStatus::WouldBlock => self.wait_until_writable().await?,
+                WriteStatus::NotCached(range) => match load_into_page_cache(range, &self.shared.downloads).await {
                     Ok(read) => read?,
                     Err(_) => return Err(End::Closed("the node is shutting down")),
                 },
@@ -484,7 +488,7 @@ impl Connection {
     ///
     /// When a response that [may grow](Pipeline::may_grow) could be ready, other connections run first, so that the
     /// response includes what they have just received. Under load, followers therefore fetch many batches at once.
-    async fn event(&mut self) -> Result<(), End> {
+    async fn next_event(&mut self) -> Result<(), End> {
         loop {
             let mut is_woken = false;
             let event = poll_fn(|cx| {
@@ -507,7 +511,7 @@ impl Connection {
             if !self.pipeline.is_empty() {
                 self.unblocked = now.mono;
             }
-            if let Err(reason) = self.pipeline.ask(now, cx.waker()) {
+            if let Err(reason) = self.pipeline.poll(now, cx.waker()) {
                 return Poll::Ready(Err(End::Closed(reason)));
             }
             self.unblocked = self.pipeline.muted_until().unwrap_or(self.unblocked);
@@ -521,7 +525,7 @@ impl Connection {
             if self.reservation.is_waiting() && !(wants_input && self.may_reserve()) {
                 self.reservation.stop_waiting();
             }
-            if self.pipeline.is_empty() && !(self.pipeline.is_muted() && self.has_unanswered_records()) {
+            if self.pipeline.is_empty() && !(self.pipeline.is_muted() && self.has_acks_zero_records()) {
                 self.admitted.seat.note_idle(now.mono);
             }
             if wants_input
@@ -543,14 +547,14 @@ impl Connection {
             if deadline <= now.mono {
                 return if self.pipeline.is_empty() { Poll::Ready(Err(End::Idle)) } else { Poll::Ready(Ok(())) };
             }
-            if self.armed.is_none_or(|armed| armed > deadline) {
+            if self.timer_deadline.is_none_or(|armed| armed > deadline) {
                 self.timer.as_mut().reset(tokio::time::Instant::now() + deadline.since(now.mono));
-                self.armed = Some(deadline);
+                self.timer_deadline = Some(deadline);
             }
             if self.timer.as_mut().poll(cx).is_pending() {
                 return Poll::Pending;
             }
-            self.armed = None;
+            self.timer_deadline = None;
         }
     }
 
@@ -558,7 +562,7 @@ impl Connection {
     fn next_deadline(&self) -> Option<Monotonic> {
         let deadline = if self.pipeline.is_empty() && !self.pipeline.is_muted() {
             let idle = self.shared.limits.idle.filter(|_| !self.reservation.is_waiting());
-            idle.map(|idle| self.active.max(self.unblocked) + idle)
+            idle.map(|idle| self.last_received.max(self.unblocked) + idle)
         } else {
             self.pipeline.deadline()
         };
@@ -577,10 +581,10 @@ impl Connection {
     fn poll_read(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
         loop {
             let Some(allowance) = ready!(self.poll_allowance(cx, now))? else { return Poll::Ready(Ok(())) };
-            if !self.buffer.make_room(allowance.growth.min(FREE_MIN)) {
-                self.buffers().grow(&mut self.buffer, allowance.growth);
+            if !self.buffer.ensure_spare(allowance.growth.min(FREE_MIN)) {
+                self.buffer_pool().grow(&mut self.buffer, allowance.growth);
             }
-            let room = self.buffer.room();
+            let room = self.buffer.spare_mut();
             let most = room.len().min(allowance.bytes);
             match self.socket.read(&mut room[..most])? {
                 Some(0) => {
@@ -589,7 +593,7 @@ impl Connection {
                 }
                 Some(count) => {
                     self.buffer.filled(count);
-                    self.active = now;
+                    self.last_received = now;
                 }
                 None => {}
             }

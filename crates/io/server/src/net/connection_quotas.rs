@@ -10,7 +10,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use broker::published::ConnectionsMax;
+use broker::published::ConnectionLimits;
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 
@@ -70,7 +70,7 @@ impl ConnectionQuotas {
         self: &Arc<Self>,
         listener: &Arc<str>,
         is_for_nodes: bool,
-        max: ConnectionsMax,
+        max: ConnectionLimits,
         handle: &Arc<Handle>,
         needs_login: bool,
     ) -> Option<QuotaPermit> {

@@ -4,7 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use broker::pace::Bucket;
+use broker::pace::TokenBucket;
 use metadata::image::quotas::QuotaType;
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
@@ -18,7 +18,7 @@ const HELD_MAX: usize = 1000;
 /// What the listeners of a node share.
 #[derive(Debug)]
 pub struct CreationRate {
-    of_node: Mutex<Bucket>,
+    of_node: Mutex<TokenBucket>,
     held: Arc<Semaphore>,
 }
 
@@ -45,12 +45,12 @@ impl CreationRate {
     pub(super) fn pause(
         &self,
         shared: &Shared,
-        of_listener: &mut Bucket,
+        of_listener: &mut TokenBucket,
         rates: [Option<f64>; 2],
         now: Monotonic,
     ) -> Duration {
         let quotas = &shared.node.quotas;
-        let pause = |bucket: &mut Bucket, rate: f64| {
+        let pause = |bucket: &mut TokenBucket, rate: f64| {
             bucket.fill(rate, quotas.burst(QuotaType::Connection), now);
             bucket.take(1.0);
             let pause = bucket.wait(rate).min(quotas.window());

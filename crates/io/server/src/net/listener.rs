@@ -18,13 +18,13 @@ use tokio::{
 
 use super::{
     Shared,
-    connection::{self, Admitted},
+    connection::{self, Admission},
     pool,
-    seats::{self, Seats},
+    seats::{self, ConnectionSlots},
     socket_buffers,
     unauthenticated::{Handle, LoginMemory},
 };
-use broker::{pace::Bucket, request::Peer};
+use broker::{pace::TokenBucket, request::Peer};
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
 /// kernel's one-second retries.
@@ -154,13 +154,13 @@ impl Accepting {
         // Clients that take all connections must not keep out other nodes that have a listener to themselves.
         let is_for_nodes = self.is_controller || is_for_nodes(&shared.node.config, &self.name);
         let seats = match is_for_nodes {
-            true if self.is_controller => Seats::new(shared.connection_limits.of_nodes),
-            true => Seats::borrowing(shared.connection_limits.of_nodes, Arc::clone(&shared.seats_of_clients)),
+            true if self.is_controller => ConnectionSlots::new(shared.connection_limits.of_nodes),
+            true => ConnectionSlots::borrowing(shared.connection_limits.of_nodes, Arc::clone(&shared.seats_of_clients)),
             false => Arc::clone(&shared.seats_of_clients),
         };
         let memory =
             if is_for_nodes { LoginMemory::new(NODE_LOGINS_BYTES) } else { Arc::clone(&shared.logins_of_clients) };
-        let mut rate = Bucket::default();
+        let mut rate = TokenBucket::default();
         loop {
             let (stream, address) = match self.socket.accept().await {
                 Ok(accepted) => accepted,
@@ -196,7 +196,7 @@ impl Accepting {
             };
             let peer = Peer::new(address, Arc::clone(&self.name), self.is_controller);
             let serve = |seat| {
-                let admitted = Admitted { handle: Arc::clone(&handle), seat, permit, memory: Arc::clone(&memory) };
+                let admitted = Admission { handle: Arc::clone(&handle), seat, permit, memory: Arc::clone(&memory) };
                 serve(stream, peer, Arc::clone(&shared), admitted)
             };
             if !seats.admit(&self.name, &mut tasks, &handle, serve).await {
@@ -220,7 +220,7 @@ pub(super) fn is_only_for_nodes(config: &ServerConfig, listener: &str) -> bool {
     is_for_nodes(config, listener) && config.listeners.iter().any(|other| is_for_clients(&other.name))
 }
 
-async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
+async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admission) {
     let (outdated, is_controller) = (shared.outdated.notified(), peer.is_controller);
     let pool = if is_controller { &shared.controllers } else { &shared.clients };
     let _ = stream.set_nodelay(true);

@@ -18,7 +18,7 @@ use std::{
     os::fd::BorrowedFd,
 };
 
-use broker::answer::Response;
+use broker::answer::ResponseFrame;
 use rustix::{
     fs::{Advice, fadvise, sendfile},
     io::{Errno, ReadWriteFlags, pread, preadv2, retry_on_intr},
@@ -31,7 +31,7 @@ use storage::{
 use tokio::{runtime::Handle, task::JoinHandle};
 
 use super::{
-    buffers::{Buffer, Buffers},
+    buffers::{Buffer, BufferPool},
     pool::Socket,
     tls::{ENCRYPTED_AT_ONCE, Tls},
 };
@@ -75,13 +75,13 @@ pub(super) struct Output {
 
 /// The result of writing.
 #[derive(Debug)]
-pub(super) enum Progress {
+pub(super) enum WriteStatus {
     /// Everything is written.
     Done,
     /// The socket accepts no more for now.
-    Full,
+    WouldBlock,
     /// [`bring_in`] must first read this range into the page cache. After that, `write_some` does not check it again.
-    Cold(FileRange),
+    NotCached(FileRange),
 }
 
 impl Output {
@@ -94,8 +94,8 @@ impl Output {
     ///
     /// # Errors
     /// A file is unreadable, or ends before its range does. Close the connection then.
-    pub(super) fn push(&mut self, response: Response) -> io::Result<()> {
-        let Response { bytes, ranges, .. } = response;
+    pub(super) fn push(&mut self, response: ResponseFrame) -> io::Result<()> {
+        let ResponseFrame { bytes, ranges, .. } = response;
         let length = ranges.iter().map(|(_, range)| range.len).sum::<u64>();
         // Followers fetch small ranges of many partitions at once.
         let are_small = !ranges.is_empty()
@@ -137,12 +137,12 @@ impl Output {
     ///
     /// # Errors
     /// The connection failed, or a file ends before its range does. Close the connection then.
-    pub(super) fn write_some(&mut self, socket: &Socket) -> io::Result<Progress> {
+    pub(super) fn write_some(&mut self, socket: &Socket) -> io::Result<WriteStatus> {
         while let Some(front) = self.chunks.front_mut() {
             let written = match front {
                 Chunk::Bytes(..) => self.send_bytes(socket),
                 Chunk::File(range) if range.file.fd().is_none() => match self.copy_front()? {
-                    Some(cold) => return Ok(Progress::Cold(cold)),
+                    Some(cold) => return Ok(WriteStatus::NotCached(cold)),
                     None => continue,
                 },
                 Chunk::File(range) => {
@@ -150,7 +150,7 @@ impl Output {
                         let window = FileRange { len: range.len.min(WINDOW), ..range.clone() };
                         self.cached_until = window.position + window.len;
                         if !is_cached(&window)? {
-                            return Ok(Progress::Cold(window));
+                            return Ok(WriteStatus::NotCached(window));
                         }
                     }
                     send_file(socket, range, self.cached_until - range.position)
@@ -159,13 +159,13 @@ impl Output {
             match written {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(count) => self.advance(count),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Progress::Full),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(WriteStatus::WouldBlock),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
         self.copied = 0;
-        Ok(Progress::Done)
+        Ok(WriteStatus::Done)
     }
 
     /// The same over TLS.
@@ -176,8 +176,8 @@ impl Output {
         &mut self,
         tls: &mut Tls,
         socket: &Socket,
-        buffers: &Buffers,
-    ) -> io::Result<Progress> {
+        buffers: &BufferPool,
+    ) -> io::Result<WriteStatus> {
         loop {
             while tls.encrypted_len() < ENCRYPTED_AT_ONCE
                 && let Some(front) = self.chunks.front_mut()
@@ -185,23 +185,28 @@ impl Output {
                 let count = match front {
                     Chunk::Bytes(bytes, from) => tls.encrypt(&bytes[*from..], buffers)?,
                     Chunk::File(range) if range.file.fd().is_none() => match self.copy_front()? {
-                        Some(cold) => return Ok(Progress::Cold(cold)),
+                        Some(cold) => return Ok(WriteStatus::NotCached(cold)),
                         None => continue,
                     },
                     Chunk::File(range) => {
                         let len = range.len.min(ENCRYPTED_AT_ONCE as u64) as usize;
                         let mut plain = Buffer::default();
                         buffers.grow(&mut plain, len);
-                        let read = read_cached(descriptor(range)?, &mut plain.room()[..len], range.position);
+                        let read = read_cached(descriptor(range)?, &mut plain.spare_mut()[..len], range.position);
                         let encrypted: io::Result<usize> = match read {
                             Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
-                            Ok(count) => tls.encrypt(&plain.room()[..count], buffers).map_err(Into::into),
+                            Ok(count) => tls.encrypt(&plain.spare_mut()[..count], buffers).map_err(Into::into),
                             Err(Errno::AGAIN) => Ok(0),
                             Err(error) => Err(error.into()),
                         };
-                        buffers.give_back(&mut plain);
+                        buffers.release(&mut plain);
                         match encrypted? {
-                            0 => return Ok(Progress::Cold(FileRange { len: range.len.min(WINDOW), ..range.clone() })),
+                            0 => {
+                                return Ok(WriteStatus::NotCached(FileRange {
+                                    len: range.len.min(WINDOW),
+                                    ..range.clone()
+                                }));
+                            }
                             count => count,
                         }
                     }
@@ -209,11 +214,11 @@ impl Output {
                 self.advance(count);
             }
             if !tls.send(socket, buffers)? {
-                return Ok(Progress::Full);
+                return Ok(WriteStatus::WouldBlock);
             }
             if self.chunks.is_empty() {
                 self.copied = 0;
-                return Ok(Progress::Done);
+                return Ok(WriteStatus::Done);
             }
         }
     }
@@ -305,7 +310,7 @@ fn is_cached(range: &FileRange) -> io::Result<bool> {
 
 /// Reads a range into the page cache, or fetches it from an object store, on another thread. A silent store holds that
 /// thread for minutes, so it gets one of `downloads` and none of those that read disks.
-pub(super) fn bring_in(range: FileRange, downloads: &Handle) -> JoinHandle<io::Result<()>> {
+pub(super) fn load_into_page_cache(range: FileRange, downloads: &Handle) -> JoinHandle<io::Result<()>> {
     match range.file.fd() {
         Some(_) => tokio::task::spawn_blocking(move || read_into_cache(&range)),
         None => {
@@ -370,14 +375,14 @@ mod tests {
 
     /// A response of four bytes with a range of `len` bytes after the third, and the bytes that a client should
     /// receive.
-    fn answer(dir: &tempfile::TempDir, len: usize) -> (Response, Vec<u8>) {
+    fn answer(dir: &tempfile::TempDir, len: usize) -> (ResponseFrame, Vec<u8>) {
         let content: Vec<u8> = (0..len + 100).map(|i| (i % 251) as u8).collect();
         let path = dir.path().join("file");
         std::fs::write(&path, &content).unwrap();
         let file = OsDisk.open(&path, Open::Existing).unwrap();
         let range = FileRange { file, position: 50, len: len as u64 };
         let seen = [b"abc", &content[50..50 + len], b"d"].concat();
-        (Response { bytes: b"abcd".to_vec(), ranges: vec![(3, range)], ..Response::default() }, seen)
+        (ResponseFrame { bytes: b"abcd".to_vec(), ranges: vec![(3, range)], ..ResponseFrame::default() }, seen)
     }
 
     #[test]
@@ -486,21 +491,23 @@ mod tests {
         let local = answer(&dir, 1).0.ranges.remove(0).1;
         let far = Arc::new(FarFile(Arc::clone(&local.file), Mutex::default()));
         let silence = far.1.lock();
-        let download = bring_in(FileRange { file: Arc::<FarFile>::clone(&far), ..local.clone() }, downloads.handle());
-        let read = tokio::time::timeout(std::time::Duration::from_secs(120), bring_in(local, downloads.handle()));
+        let download =
+            load_into_page_cache(FileRange { file: Arc::<FarFile>::clone(&far), ..local.clone() }, downloads.handle());
+        let read =
+            tokio::time::timeout(std::time::Duration::from_secs(120), load_into_page_cache(local, downloads.handle()));
         runtime.block_on(read).expect("it waits for the store").unwrap().unwrap();
         drop(silence);
         runtime.block_on(download).unwrap().unwrap();
     }
 
     /// Whether a range was found not to be in the page cache.
-    fn send_after_eviction(runtime: &tokio::runtime::Runtime, answer: (Response, Vec<u8>)) -> bool {
+    fn send_after_eviction(runtime: &tokio::runtime::Runtime, answer: (ResponseFrame, Vec<u8>)) -> bool {
         evict(&answer.0.ranges[0].1);
         send(runtime, answer)
     }
 
     /// Checks what a client receives. Returns whether a range had to be brought in.
-    fn send(runtime: &tokio::runtime::Runtime, (response, seen): (Response, Vec<u8>)) -> bool {
+    fn send(runtime: &tokio::runtime::Runtime, (response, seen): (ResponseFrame, Vec<u8>)) -> bool {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let server = listener.accept().unwrap().0;
@@ -516,11 +523,11 @@ mod tests {
         let mut found_cold = false;
         loop {
             match output.write_some(&server).unwrap() {
-                Progress::Done => break,
-                Progress::Full => runtime.block_on(server.writable()).unwrap(),
-                Progress::Cold(window) => {
+                WriteStatus::Done => break,
+                WriteStatus::WouldBlock => runtime.block_on(server.writable()).unwrap(),
+                WriteStatus::NotCached(window) => {
                     found_cold = true;
-                    runtime.block_on(bring_in(window, runtime.handle())).unwrap().unwrap();
+                    runtime.block_on(load_into_page_cache(window, runtime.handle())).unwrap().unwrap();
                 }
             }
         }

@@ -25,7 +25,7 @@ use std::{
 use broker::{
     metrics::Channel,
     node::Node,
-    outbox::{Destination, NoResponse, OutgoingRequest, Purpose, RawResponse, Versions},
+    outbox::{Destination, NoResponse, NodeApiVersions, OutgoingRequest, Purpose, RawResponse},
     replicas::fetcher,
 };
 use metadata::config::BrokerLayers;
@@ -109,7 +109,7 @@ pub async fn run(
     let (mut links, resolver) = (JoinSet::new(), Arc::<Resolver>::default());
     let security = Arc::new(SecurityLoader::new(Arc::clone(&node.config)));
     loop {
-        let destination = poll_fn(|cx| node.outbox.poll_uncarried(cx.waker())).await;
+        let destination = poll_fn(|cx| node.outbox.poll_new_destination(cx.waker())).await;
         // Links to sources end, unlike the others.
         while links.try_join_next().is_some() {}
         let (node, resolver, certificates) = (Arc::clone(&node), Arc::clone(&resolver), Arc::clone(&certificates));
@@ -156,7 +156,7 @@ struct Carried(Arc<Node>, Destination);
 
 impl Drop for Carried {
     fn drop(&mut self) {
-        self.0.outbox.carries_no_more(self.1);
+        self.0.outbox.release(self.1);
     }
 }
 
@@ -179,7 +179,7 @@ impl Drop for Noted {
 /// A connection to another node.
 struct Connected {
     stream: Stream,
-    versions: Versions,
+    versions: NodeApiVersions,
     /// When to connect again, because the login ends soon.
     renew_at: Option<Monotonic>,
     lists_seen: ListsSeen,
@@ -264,7 +264,7 @@ impl Link {
                 }
                 Err(Unconnected(unanswered, error)) => {
                     tracing::debug!(to = %self.destination, %error, "another node is unreachable");
-                    self.node.outbox.answered(outgoing.correlation_id, Err(unanswered));
+                    self.node.outbox.complete(outgoing.correlation_id, Err(unanswered));
                     if unanswered == NoResponse::NotLoggedIn {
                         self.refuse_waiting();
                     }
@@ -282,7 +282,7 @@ impl Link {
         while let Poll::Ready(outgoing) = outbox.poll_take(self.destination, Waker::noop()) {
             waiting.push(outgoing.correlation_id);
         }
-        waiting.into_iter().for_each(|id| outbox.answered(id, Err(NoResponse::NotLoggedIn)));
+        waiting.into_iter().for_each(|id| outbox.complete(id, Err(NoResponse::NotLoggedIn)));
     }
 
     async fn next(&self) -> OutgoingRequest {
@@ -365,7 +365,7 @@ impl Link {
         &self,
         stream: &mut Stream,
         host: &str,
-        versions: &Versions,
+        versions: &NodeApiVersions,
     ) -> Result<Option<Monotonic>, Unconnected> {
         let logins = &self.node.logins;
         let credentials = logins.credentials(self.destination).map_err(|error| refused(error.to_string().into()))?;
@@ -394,7 +394,7 @@ impl Link {
             tracing::debug!(to = %self.destination, reason, "a connection to another node was closed");
         }
         for (correlation_id, ..) in under_way {
-            self.node.outbox.answered(correlation_id, Err(unanswered));
+            self.node.outbox.complete(correlation_id, Err(unanswered));
         }
     }
 
@@ -438,7 +438,7 @@ impl Link {
                         };
                         timeout(left, send).await.map_err(|_| End::TimedOut)??;
                     }
-                    Err(unsupported) => self.node.outbox.answered(outgoing.correlation_id, Err(unsupported)),
+                    Err(unsupported) => self.node.outbox.complete(outgoing.correlation_id, Err(unsupported)),
                 }
             }
             // The next request about the voters may be for another address, so it must not share this connection.
@@ -491,7 +491,7 @@ impl Link {
     }
 
     fn deliver(&self, correlation_id: i32, response: RawResponse) {
-        let answer = || self.node.outbox.answered(correlation_id, Ok(response));
+        let answer = || self.node.outbox.complete(correlation_id, Ok(response));
         let Some(pool) = &self.pool else { return answer() };
         self.node.replicas.fetchers.deliver(answer);
         // A task of its own: if a disk hangs, this connection has to serve the other partitions.
@@ -499,7 +499,7 @@ impl Link {
         let write = async move {
             // The last idle thread has to watch the other connections.
             if own.share() {
-                fetcher::step_once(&node.replicas, &node.outbox, node.broker.membership.epoch(), clock.now());
+                fetcher::step_once(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), clock.now());
             } else {
                 node.replicas.fetchers.notify.notify_one();
             }
@@ -515,7 +515,7 @@ async fn next_request(node: &Node, destination: Destination, clock: Clock) -> Ou
         if outgoing.deadline > clock.mono() {
             return outgoing;
         }
-        node.outbox.answered(outgoing.correlation_id, Err(NoResponse::TimedOut));
+        node.outbox.complete(outgoing.correlation_id, Err(NoResponse::TimedOut));
     }
 }
 
@@ -529,7 +529,7 @@ async fn authenticate(
     credentials: &Credentials,
     nonce: String,
     host: &str,
-    versions: &Versions,
+    versions: &NodeApiVersions,
     clock: Clock,
 ) -> Result<Option<Monotonic>, Unconnected> {
     let version = Api::of(ApiKey::SASL_AUTHENTICATE).and_then(|api| versions.common(api)).unwrap_or(0);
@@ -560,7 +560,7 @@ fn in_words(error: &io::Error) -> String {
     if is_closed(error) { "the other node closed the connection".to_owned() } else { error.to_string() }
 }
 
-async fn ask_versions(stream: &mut Stream, node: &Node) -> io::Result<Versions> {
+async fn ask_versions(stream: &mut Stream, node: &Node) -> io::Result<NodeApiVersions> {
     let unreadable =
         || io::Error::new(io::ErrorKind::InvalidData, "the other node did not report its supported API versions");
     let request = ApiVersionsRequest {
@@ -574,7 +574,9 @@ async fn ask_versions(stream: &mut Stream, node: &Node) -> io::Result<Versions> 
     let frame = read_frame(stream).await?;
     let answered = api::decode_response::<ApiVersionsRequest<'_>>(&frame[api::FRAME_SIZE_LEN..], API_VERSIONS_VERSION);
     let (_, response) = answered.map_err(|_| unreadable())?;
-    Ok(Versions::listed(response.api_keys.iter().map(|api| (ApiKey(api.api_key), api.min_version, api.max_version))))
+    Ok(NodeApiVersions::listed(
+        response.api_keys.iter().map(|api| (ApiKey(api.api_key), api.min_version, api.max_version)),
+    ))
 }
 
 /// Reads one frame of a handshake, size included, when nothing else is in flight.

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use broker::{answer::Response, metrics::Histogram};
+use broker::{answer::ResponseFrame, metrics::Histogram};
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
@@ -69,15 +69,15 @@ struct Timed {
 
 /// The requests of a connection whose responses have not left yet.
 #[derive(Debug, Default)]
-pub(super) struct UnderWay {
+pub(super) struct RequestTimer {
     requests: VecDeque<Timed>,
     /// How many of them are being sent.
     sending: usize,
 }
 
-impl UnderWay {
+impl RequestTimer {
     /// Notes a request that was received, started and handled at these times.
-    pub(super) fn handled(
+    pub(super) fn on_handled(
         &mut self,
         metrics: &RequestMetrics,
         (frame, is_follower, is_answered): (&[u8], bool, bool),
@@ -89,7 +89,7 @@ impl UnderWay {
     }
 
     /// Notes that the next response goes to the socket.
-    pub(super) fn sends(&mut self, metrics: &RequestMetrics, response: &Response, now: Monotonic) {
+    pub(super) fn on_send_start(&mut self, metrics: &RequestMetrics, response: &ResponseFrame, now: Monotonic) {
         let Some(Timed { api, at, .. }) = self.requests.get_mut(self.sending) else { return };
         (at[3], at[4]) = (response.ready_at.unwrap_or(at[2]), now);
         self.sending += 1;
@@ -99,7 +99,7 @@ impl UnderWay {
     }
 
     /// Notes that the socket has taken all of these. `now` is only called if there are any.
-    pub(super) fn sent(&mut self, metrics: &RequestMetrics, now: impl FnOnce() -> Monotonic) {
+    pub(super) fn on_send_end(&mut self, metrics: &RequestMetrics, now: impl FnOnce() -> Monotonic) {
         if self.sending == 0 {
             return;
         }

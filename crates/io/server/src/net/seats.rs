@@ -1,6 +1,6 @@
 //! Keeps connections from taking the descriptors that the logs need, and idle ones from keeping others out.
 //!
-//! Each connection takes a [`Seat`]. The listeners for clients share their [`Seats`]. Each listener for nodes and the
+//! Each connection takes a [`ConnectionSlot`]. The listeners for clients share their [`ConnectionSlots`]. Each listener for nodes and the
 //! HTTP listener have their own. Clients may use the listener of the brokers too, so it borrows seats of clients when
 //! its own are taken. When all are taken, a new connection gets the seat of
 //!
@@ -51,7 +51,7 @@ const BUSY: u64 = u64::MAX;
 
 /// The connections that some listeners may have. See the [module](self).
 #[derive(Debug)]
-pub struct Seats {
+pub struct ConnectionSlots {
     count: usize,
     free: Arc<Semaphore>,
     taken: Mutex<Taken>,
@@ -77,14 +77,14 @@ struct Holder {
 
 /// The place of a connection, until it is dropped.
 #[derive(Debug)]
-pub struct Seat {
-    seats: Arc<Seats>,
+pub struct ConnectionSlot {
+    seats: Arc<ConnectionSlots>,
     holder: Arc<Holder>,
     is_silent: bool,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Seats {
+impl ConnectionSlots {
     /// Seats for `count` connections, or at least for two.
     #[must_use]
     pub fn new(count: usize) -> Arc<Self> {
@@ -108,13 +108,13 @@ impl Seats {
         listener: &str,
         tasks: &mut JoinSet<()>,
         handle: &Arc<Handle>,
-        serve: impl FnOnce(Seat) -> F,
+        serve: impl FnOnce(ConnectionSlot) -> F,
     ) -> bool {
         while tasks.try_join_next().is_some() {}
         let Some((seats, permit)) = self.find_seat(listener, handle).await else { return false };
         let holder = Arc::new(Holder { handle: Arc::clone(handle), idle_since: AtomicU64::new(handle.opened.0) });
         seats.taken.lock().silent.insert(handle);
-        handle.runs_in(tasks.spawn(serve(Seat { seats, holder, is_silent: true, _permit: permit })));
+        handle.runs_in(tasks.spawn(serve(ConnectionSlot { seats, holder, is_silent: true, _permit: permit })));
         true
     }
 
@@ -179,7 +179,7 @@ impl Taken {
     }
 }
 
-impl Seat {
+impl ConnectionSlot {
     /// Notes that a client who has logged in has sent a request.
     pub fn note_request(&mut self) {
         self.holder.idle_since.store(BUSY, Ordering::Relaxed);
@@ -201,7 +201,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let taken = &mut *self.seats.taken.lock();
         if self.is_silent {
@@ -230,13 +230,13 @@ mod tests {
 
     /// Connections that last until they are closed.
     struct Crowd {
-        seats: Arc<Seats>,
+        seats: Arc<ConnectionSlots>,
         tasks: JoinSet<()>,
         open: Vec<oneshot::Sender<()>>,
     }
 
     impl Crowd {
-        async fn add(&mut self, at_ms: u64, act: impl FnOnce(&mut Seat)) -> bool {
+        async fn add(&mut self, at_ms: u64, act: impl FnOnce(&mut ConnectionSlot)) -> bool {
             let (open, closed) = oneshot::channel();
             self.open.push(open);
             let serve = |mut seat| {
@@ -261,24 +261,28 @@ mod tests {
 
     #[tokio::test]
     async fn a_newcomer_replaces_a_silent_or_idle_connection_but_never_one_that_works() {
-        let mut crowd = Crowd { seats: Seats::new(3), tasks: JoinSet::new(), open: Vec::new() };
-        assert!(crowd.add(0, Seat::note_request).await && crowd.add(0, answered).await && crowd.add(0, |_| ()).await);
-        assert!(crowd.add(1, Seat::note_request).await);
+        let mut crowd = Crowd { seats: ConnectionSlots::new(3), tasks: JoinSet::new(), open: Vec::new() };
+        assert!(
+            crowd.add(0, ConnectionSlot::note_request).await
+                && crowd.add(0, answered).await
+                && crowd.add(0, |_| ()).await
+        );
+        assert!(crowd.add(1, ConnectionSlot::note_request).await);
         assert_eq!(crowd.open(), [0, 1, 3], "the silent one has gone");
         assert!(!crowd.add(2, |_| ()).await, "none has been idle for long");
-        assert!(crowd.add(IDLE_MS, Seat::note_request).await);
+        assert!(crowd.add(IDLE_MS, ConnectionSlot::note_request).await);
         assert_eq!(crowd.open(), [0, 3, 5]);
         assert!(!crowd.add(10 * IDLE_MS, |_| ()).await, "all wait for responses");
     }
 
-    fn answered(seat: &mut Seat) {
+    fn answered(seat: &mut ConnectionSlot) {
         seat.note_request();
         seat.note_idle(at(0));
     }
 
     #[tokio::test]
     async fn logins_under_way_replace_idle_connections_and_not_each_other() {
-        let mut crowd = Crowd { seats: Seats::new(40), tasks: JoinSet::new(), open: Vec::new() };
+        let mut crowd = Crowd { seats: ConnectionSlots::new(40), tasks: JoinSet::new(), open: Vec::new() };
         for _ in 0..40 {
             assert!(crowd.add(0, answered).await);
         }
@@ -292,7 +296,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_crowd_without_logins_leaves_most_idle_connections_open() {
-        let mut crowd = Crowd { seats: Seats::new(200), tasks: JoinSet::new(), open: Vec::new() };
+        let mut crowd = Crowd { seats: ConnectionSlots::new(200), tasks: JoinSet::new(), open: Vec::new() };
         for _ in 0..200 {
             assert!(crowd.add(0, answered).await);
         }
@@ -304,8 +308,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_listener_of_brokers_borrows_seats_of_clients_and_keeps_its_own() {
-        let of_clients = Seats::new(3);
-        let seats = Seats::borrowing(2, Arc::clone(&of_clients));
+        let of_clients = ConnectionSlots::new(3);
+        let seats = ConnectionSlots::borrowing(2, Arc::clone(&of_clients));
         let mut mixed = Crowd { seats, tasks: JoinSet::new(), open: Vec::new() };
         let mut clients = Crowd { seats: of_clients, tasks: JoinSet::new(), open: Vec::new() };
         for _ in 0..5 {
@@ -313,9 +317,9 @@ mod tests {
         }
         assert!(!mixed.add(0, answered).await, "all five are taken");
         for _ in 0..3 {
-            assert!(clients.add(IDLE_MS, Seat::note_request).await);
+            assert!(clients.add(IDLE_MS, ConnectionSlot::note_request).await);
         }
-        assert!(!clients.add(IDLE_MS, Seat::note_request).await);
+        assert!(!clients.add(IDLE_MS, ConnectionSlot::note_request).await);
         assert_eq!(mixed.open(), [0, 1]);
     }
 }

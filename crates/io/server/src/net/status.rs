@@ -70,7 +70,7 @@ impl Relay {
         if self.due <= now.mono {
             let (request, deadline) =
                 (StatusReport::request(id, Sections::CHECKS), now.mono.plus_ms(REQUEST_TIMEOUT_MS));
-            self.in_flight = Some((node.outbox.ask(destination, request, deadline), now.mono));
+            self.in_flight = Some((node.outbox.send(destination, request, deadline), now.mono));
         }
     }
 

@@ -18,7 +18,7 @@ use tls::rustls::{
 };
 
 use super::{
-    buffers::{Buffer, Buffers},
+    buffers::{Buffer, BufferPool},
     pool::Socket,
 };
 
@@ -117,7 +117,7 @@ impl Tls {
     /// # Errors
     /// The connection has to end, after what is [encrypted](Self::encrypted_len) has been sent: it tells the client
     /// why.
-    pub(super) fn decrypt(&mut self, plain: &mut Buffer, buffers: &Buffers) -> Result<(), Failure> {
+    pub(super) fn decrypt(&mut self, plain: &mut Buffer, buffers: &BufferPool) -> Result<(), Failure> {
         // Until its first record is complete, the session has read nothing, and another one can take its place.
         if self.slow.is_some()
             && let Some(is_needed) = tls::needs_slow_groups(self.received.bytes())
@@ -126,7 +126,7 @@ impl Tls {
             self.session = UnbufferedServerConnection::new(slow)?;
         }
         let mut take = |bytes: &[u8]| {
-            plain.room()[..bytes.len()].copy_from_slice(bytes);
+            plain.spare_mut()[..bytes.len()].copy_from_slice(bytes);
             plain.filled(bytes.len());
         };
         if let Err(failure) = self.advance(buffers, &mut take, |_, _| Ok(())) {
@@ -144,20 +144,20 @@ impl Tls {
     }
 
     /// Encrypts `plain`, at most [`ENCRYPTED_AT_ONCE`] of it, and says how much.
-    pub(super) fn encrypt(&mut self, plain: &[u8], buffers: &Buffers) -> Result<usize, Failure> {
+    pub(super) fn encrypt(&mut self, plain: &[u8], buffers: &BufferPool) -> Result<usize, Failure> {
         let plain = &plain[..plain.len().min(ENCRYPTED_AT_ONCE)];
         self.write(buffers, |traffic, into| traffic.encrypt(plain, into))?;
         Ok(plain.len())
     }
 
     /// Tells the client that nothing more follows.
-    pub(super) fn close(&mut self, buffers: &Buffers) {
+    pub(super) fn close(&mut self, buffers: &BufferPool) {
         _ = self.write(buffers, |traffic, into| traffic.queue_close_notify(into));
     }
 
     fn write(
         &mut self,
-        buffers: &Buffers,
+        buffers: &BufferPool,
         mut write: impl FnMut(&mut WriteTraffic<'_, ServerConnectionData>, &mut [u8]) -> Result<usize, EncryptError>,
     ) -> Result<(), Failure> {
         let left = |_: &[u8]| debug_assert!(false, "a record was left to decrypt");
@@ -177,7 +177,7 @@ impl Tls {
     /// once the handshake is over.
     fn advance(
         &mut self,
-        buffers: &Buffers,
+        buffers: &BufferPool,
         mut take: impl FnMut(&[u8]),
         mut write: impl FnMut(&mut WriteTraffic<'_, ServerConnectionData>, &mut Buffer) -> Result<(), Error>,
     ) -> Result<(), Failure> {
@@ -233,7 +233,7 @@ impl Tls {
     }
 
     /// Sends what is encrypted. `false` if the socket accepts no more for now.
-    pub(super) fn send(&mut self, socket: &Socket, buffers: &Buffers) -> io::Result<bool> {
+    pub(super) fn send(&mut self, socket: &Socket, buffers: &BufferPool) -> io::Result<bool> {
         while !self.encrypted.is_empty() {
             let bytes = self.encrypted.bytes();
             match send(socket, bytes, SendFlags::NOSIGNAL).map_err(io::Error::from) {
@@ -243,7 +243,7 @@ impl Tls {
                 Err(error) => return Err(error),
             }
         }
-        buffers.give_back(&mut self.encrypted);
+        buffers.release(&mut self.encrypted);
         Ok(true)
     }
 }
@@ -256,7 +256,7 @@ enum Short {
 
 fn append_encoded(
     encrypted: &mut Buffer,
-    buffers: &Buffers,
+    buffers: &BufferPool,
     data: &mut EncodeTlsData<'_, ServerConnectionData>,
 ) -> Result<(), Error> {
     append(encrypted, buffers, |into| match data.encode(into) {
@@ -270,11 +270,11 @@ fn append_encoded(
 /// beyond the budget: a connection that cannot send would keep its memory.
 fn append(
     encrypted: &mut Buffer,
-    buffers: &Buffers,
+    buffers: &BufferPool,
     mut write: impl FnMut(&mut [u8]) -> Result<usize, Short>,
 ) -> Result<(), Error> {
     loop {
-        match write(encrypted.room()) {
+        match write(encrypted.spare_mut()) {
             Ok(count) => {
                 encrypted.filled(count);
                 return Ok(());
@@ -319,11 +319,11 @@ pub(super) mod tests {
     }
 
     /// Hands bytes to the node, `step` at a time.
-    fn deliver(tls: &mut Tls, buffers: &Buffers, bytes: &[u8], step: usize) -> Result<Vec<u8>, Failure> {
+    fn deliver(tls: &mut Tls, buffers: &BufferPool, bytes: &[u8], step: usize) -> Result<Vec<u8>, Failure> {
         let mut plain = Buffer::default();
         for bytes in bytes.chunks(step) {
             buffers.grow(&mut tls.received, bytes.len());
-            tls.received.room()[..bytes.len()].copy_from_slice(bytes);
+            tls.received.spare_mut()[..bytes.len()].copy_from_slice(bytes);
             tls.received.filled(bytes.len());
             buffers.grow(&mut plain, tls.received.len());
             tls.decrypt(&mut plain, buffers)?;
@@ -332,7 +332,7 @@ pub(super) mod tests {
     }
 
     /// Lets both ends exchange all they have, and returns what each has received.
-    fn exchange(tls: &mut Tls, client: &mut ClientConnection, buffers: &Buffers, step: usize) -> (Vec<u8>, Vec<u8>) {
+    fn exchange(tls: &mut Tls, client: &mut ClientConnection, buffers: &BufferPool, step: usize) -> (Vec<u8>, Vec<u8>) {
         let (mut at_node, mut at_client) = (Vec::new(), Vec::new());
         while client.wants_write() || tls.encrypted_len() > 0 {
             let mut sent = Vec::new();
@@ -341,7 +341,7 @@ pub(super) mod tests {
             }
             at_node.extend(deliver(tls, buffers, &sent, step).unwrap());
             let mut encrypted = Cursor::new(tls.encrypted.bytes().to_vec());
-            buffers.give_back(&mut tls.encrypted);
+            buffers.release(&mut tls.encrypted);
             while (encrypted.position() as usize) < encrypted.get_ref().len() {
                 client.read_tls(&mut encrypted).unwrap();
                 client.process_new_packets().unwrap();
@@ -356,7 +356,7 @@ pub(super) mod tests {
 
     #[test]
     fn both_ends_receive_what_the_other_has_sent_however_the_network_cuts_it() {
-        let (ends, buffers) = (ends(), Buffers::new(usize::MAX));
+        let (ends, buffers) = (ends(), BufferPool::new(usize::MAX));
         let sent: Vec<u8> = (0..100_000).map(|i| (i % 251) as u8).collect();
         for step in [1, 4, 5, 1000, 16_000, 200_000] {
             let (mut tls, mut client) = connected(&ends);
@@ -380,13 +380,13 @@ pub(super) mod tests {
     fn a_client_without_tls_is_recognised() {
         let (mut tls, _) = connected(&ends());
         let request = b"\0\0\0\x14\0\x12\0\0\0\0\0\0\0\x07example";
-        assert!(matches!(deliver(&mut tls, &Buffers::new(usize::MAX), request, 100), Err(Failure::NotTls)));
+        assert!(matches!(deliver(&mut tls, &BufferPool::new(usize::MAX), request, 100), Err(Failure::NotTls)));
         assert!(tls.encrypted_len() > 0, "the client gets an alert");
     }
 
     #[test]
     fn a_client_learns_why_it_is_refused() {
-        let (ends, others, buffers) = (ends(), ends(), Buffers::new(usize::MAX));
+        let (ends, others, buffers) = (ends(), ends(), BufferPool::new(usize::MAX));
         let (mut tls, _) = connected(&ends);
         let (_, mut client) = connected(&others);
         let mut sent = Vec::new();
@@ -407,7 +407,7 @@ pub(super) mod tests {
         record.resize(5 + 0x4000, 0);
         let mut more = vec![22, 3, 1, 0x40, 0];
         more.resize(5 + 0x4000, 0);
-        let buffers = Buffers::new(usize::MAX);
+        let buffers = BufferPool::new(usize::MAX);
         let failed =
             (0..10).find_map(|i| deliver(&mut tls, &buffers, if i == 0 { &record } else { &more }, 5000).err());
         assert!(matches!(failed, Some(Failure::Refused(_))));

@@ -17,7 +17,7 @@ use super::Clock;
 use broker::{
     node::Node,
     replicas::cleaner,
-    work::{LIST, Pace, Step, Work},
+    work::{LIST, Step, Throttler, Work},
 };
 
 /// A thread that runs one worker.
@@ -84,8 +84,8 @@ fn run(node: &Node, clock: Clock, work: &Work, index: usize, leaves: &AtomicBool
     let _registered = crate::net::pool::register_thread();
     let (mut worker, notify) = ((work.new)(index), (work.notify)(node, index));
     let goes_on = || !leaves.load(Ordering::Acquire);
-    let mut pay = |pace: &Pace, bytes: u64, bytes_per_second: f64| {
-        if let Some(until) = pace.pay(bytes, bytes_per_second, clock.now().mono) {
+    let mut pay = |pace: &Throttler, bytes: u64, bytes_per_second: f64| {
+        if let Some(until) = pace.record(bytes, bytes_per_second, clock.now().mono) {
             loop {
                 let rest = until.since(clock.now().mono);
                 if rest.is_zero() || !goes_on() {
@@ -99,9 +99,9 @@ fn run(node: &Node, clock: Clock, work: &Work, index: usize, leaves: &AtomicBool
     while goes_on() {
         match worker.step(node, clock.now(), &mut pay) {
             Step::Again => {}
-            Step::Rest(until) => notify.wait_until(Some(until), clock.now().mono),
-            Step::Wait => notify.wait_until(None, Monotonic::default()),
-            Step::Over => return,
+            Step::SleepUntil(until) => notify.wait_until(Some(until), clock.now().mono),
+            Step::Idle => notify.wait_until(None, Monotonic::default()),
+            Step::Done => return,
         }
     }
     worker.leave(node, clock.now());

@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use broker::{
-    format::{self, Format, Voters},
+    format::{self, Formatter, InitialVoters},
     notify::Notify,
 };
 use metadata::config::value::{Address, Voter};
@@ -38,7 +38,8 @@ fn servers_follow_each_other_over_their_connections() {
         config.node_id = id;
         config.quorum_bootstrap_servers.clear();
         config.quorum_voters = [1, 2, 3].map(voter).to_vec();
-        let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records: format::default_records() };
+        let format =
+            Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
         format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
         Server::start(config).expect("a server starts")
     });

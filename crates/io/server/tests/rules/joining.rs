@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, thread::yield_now};
 
-use broker::format::{self, Format, Voters};
+use broker::format::{self, Formatter, InitialVoters};
 use milena_server::runtime::Server;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
@@ -27,7 +27,7 @@ fn told(id: &'static str, cluster_id: &str, address: SocketAddr) -> String {
             ("controller.quorum.bootstrap.servers", address.clone().leak()),
         ],
     ));
-    let format = Format { cluster_id, voters: Voters::Elsewhere, records: format::default_records() };
+    let format = Formatter { cluster_id, voters: InitialVoters::Elsewhere, records: format::default_records() };
     format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
     let server = Server::start(config).expect("a server starts");
     let told = loop {

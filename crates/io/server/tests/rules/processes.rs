@@ -10,7 +10,7 @@ use std::{
 };
 
 use broker::{
-    format::{self, Format, Voters},
+    format::{self, Formatter, InitialVoters},
     notify::Notify,
 };
 use metadata::config::value::{Address, Voter};
@@ -56,7 +56,8 @@ fn runs_a_node() {
     let address = |port: &str| Address { host: "127.0.0.1".to_owned(), port: port.parse().expect("a port") };
     let voters = (1..).zip(ports.chunks(2)).map(|(id, ports)| Voter { id, address: address(ports[1]) });
     config.quorum_voters = voters.collect();
-    let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records: format::default_records() };
+    let format =
+        Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
     format::format(&OsDisk, &config, &format, true, &mut new_uuid, START.wall).expect("it can be formatted");
     let mut server = Server::start(config).expect("a server starts");
     // Whatever happens to the test, nothing is left of it.

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use broker::format::{self, Format, Voters};
+use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::{BrokerLayers, ResourceType, ServerConfig, properties::Properties, resolved::Resolved};
 use milena_server::runtime::Server;
 use protocol::{
@@ -129,7 +129,8 @@ impl Cluster {
     /// Starts a node. Only its controller's listener is open then.
     fn start(&self, id: i32) -> Server {
         let config = self.config(id);
-        let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records: format::default_records() };
+        let format =
+            Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
         if !self.dir.path().join(id.to_string()).exists() {
             format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).unwrap();
         }
@@ -411,7 +412,8 @@ fn a_login_line_that_cuts_a_node_off_is_refused_or_can_be_switched_off() {
     assert!(cluster.set(3, 3, mechanisms, "SCRAM-SHA-512").unwrap_err().contains("must be in"));
     // Another broker cannot try it.
     cluster.set(1, 3, name, &nameless).unwrap();
-    let has_it = |server: &Server| server.node().published.layers(&server.node().image()).per_broker.contains_key(name);
+    let has_it =
+        |server: &Server| server.node().published.config_layers(&server.node().image()).per_broker.contains_key(name);
     assert_eventually("it is on the disk", || has_it(&third));
     stop([third]);
     cluster.more.push_str("milena.controller.listener.static=true\n");
@@ -510,7 +512,7 @@ fn a_broker_with_a_closed_listener_does_not_join_until_its_config_is_corrected()
         assert_eventually("it is set", || cluster.set(1, 3, "log.retention.bytes", &value).is_ok());
         let node = third.node();
         assert_eventually("it follows", || {
-            node.published.layers(&node.image()).text("log.retention.bytes") == Some(&value)
+            node.published.config_layers(&node.image()).text("log.retention.bytes") == Some(&value)
         });
     }
     assert!(registration() == last && !third.node().is_up());
@@ -532,7 +534,7 @@ fn the_text_of_a_reference_is_never_a_password() {
     cluster.set(1, 1, name, &line).unwrap();
     assert!(!gets_in("app", reference) && gets_in("app", "first"));
     let image = servers[0].node().image();
-    assert_eq!(servers[0].node().published.layers(&image).per_broker[name], cluster.in_dir(&line));
+    assert_eq!(servers[0].node().published.config_layers(&image).per_broker[name], cluster.in_dir(&line));
 
     cluster.write("secrets/users", "app=second");
     cluster.set(1, 1, name, &line).unwrap();
@@ -639,7 +641,7 @@ fn a_plugin_that_apache_kafka_has_left_in_the_metadata_stops_the_start() {
     let (resource_type, value) = (ResourceType::Broker.code(), Some("com.example.Hashes".into()));
     let mut records = format::default_records();
     records.push(ConfigRecord { resource_type, resource_name: "1".into(), name: name.into(), value }.into());
-    let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records };
+    let format = Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records };
     format::format(&OsDisk, &cluster.config(1), &format, true, &mut new_id, START.wall).unwrap();
     let mut server = cluster.start(1);
     let error = server.open().unwrap_err().to_string();

@@ -9,7 +9,7 @@ use std::{
 };
 
 use broker::{
-    format::{self, Format, Voters},
+    format::{self, Formatter, InitialVoters},
     node::Node,
 };
 use metadata::config::{
@@ -102,7 +102,8 @@ impl Nodes {
             config.quorum_bootstrap_servers.clear();
             let voter = |id| Voter { id, address: Address { host: host(id), port: port + 1 } };
             config.quorum_voters = (1..=count).map(voter).collect();
-            let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records: format::default_records() };
+            let format =
+                Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
             format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
             config
         };
@@ -197,7 +198,7 @@ impl Nodes {
     /// Waits for two responses on each node, because the first may have been on its way already.
     fn assert_heartbeats_continue(&self) {
         for _ in 0..2 {
-            let heard_at = |server: &Server| server.node().broker.membership.heard_at();
+            let heard_at = |server: &Server| server.node().broker.lifecycle.heard_at();
             let before = self.servers.iter().map(heard_at).collect::<Vec<_>>();
             assert_eventually("more heartbeats succeed", || {
                 self.servers.iter().zip(&before).all(|(one, at)| heard_at(one) > *at)
@@ -215,7 +216,7 @@ impl Nodes {
             assert!(!bytes(&only_fetched(read)).is_empty(), "{topic}");
         }
         for (at, server) in self.servers.iter().enumerate() {
-            let (membership, health) = (&server.node().broker.membership, self.page(at, "/health"));
+            let (membership, health) = (&server.node().broker.lifecycle, self.page(at, "/health"));
             let heard_at = membership.heard_at();
             assert_eventually("another heartbeat is answered", || membership.heard_at() > heard_at);
             assert!(health.starts_with("HTTP/1.1 200"), "{health}");

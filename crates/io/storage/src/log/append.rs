@@ -91,7 +91,7 @@ impl From<SequenceError> for AppendError {
 }
 
 /// A batch that will be written.
-struct Planned<'a> {
+struct PlannedBatch<'a> {
     /// Its header on disk.
     header: BatchHeader,
     /// The first bytes to write instead of its own; `None` if those are right.
@@ -100,7 +100,7 @@ struct Planned<'a> {
     marker: Option<Marker>,
 }
 
-impl Planned<'_> {
+impl PlannedBatch<'_> {
     /// A transaction must be able to end on a full disk, and a mirror to stop: clients wait for both.
     fn may_use_reserve(&self) -> bool {
         self.marker.is_some() || self.header.resets_producers()
@@ -109,14 +109,14 @@ impl Planned<'_> {
 
 /// Batches that are written together to the active segment.
 #[derive(Default)]
-struct Group<'a> {
-    batches: Vec<Planned<'a>>,
+struct WriteGroup<'a> {
+    batches: Vec<PlannedBatch<'a>>,
     bytes: u64,
     /// The state of the producers after the write.
     staged: Staged,
 }
 
-impl Group<'_> {
+impl WriteGroup<'_> {
     /// The bytes in the order of the file.
     fn slices(&self) -> Vec<IoSlice<'_>> {
         let mut slices = Vec::with_capacity(self.batches.len() * 2);
@@ -212,7 +212,7 @@ impl Log {
     ) -> Vec<Result<Appended, AppendError>> {
         assert!(self.epochs.latest().is_none_or(|latest| epoch >= latest), "epoch {epoch} is stale");
         let mut outcomes: Vec<Result<Appended, AppendError>> = Vec::with_capacity(batches.len());
-        let mut group = Group::default();
+        let mut group = WriteGroup::default();
         // There is no need to know where in `outcomes` the batches of the group begin: a batch that is not written gets
         // its result at once, and the others get their offsets at once, which are taken back if the write fails.
         let mut planned = Vec::with_capacity(batches.len());
@@ -233,7 +233,7 @@ impl Log {
                     if (error.may_pass() || matches!(error, AppendError::Offline(_))) && failed.is_none() {
                         // The group before this batch was not written either.
                         take_back(&mut outcomes, &mut planned, &group, &error);
-                        group = Group::default();
+                        group = WriteGroup::default();
                         failed = Some(error.clone());
                     }
                     outcomes.push(Err(error));
@@ -249,7 +249,7 @@ impl Log {
             for (batch, _) in
                 batches.iter().zip(&outcomes).filter(|(_, at)| at.as_ref().is_err_and(AppendError::may_pass))
             {
-                self.refuse(batch, now);
+                self.record_retriable_rejection(batch, now);
             }
         }
         outcomes
@@ -257,7 +257,7 @@ impl Log {
 
     /// Records that a client's batch was refused for a temporary reason, so the client will send it again. If it is the
     /// first of its producer, no later one is written before it.
-    pub fn refuse(&mut self, batch: &RecordBatch<'_>, now: Timestamp) {
+    pub fn record_retriable_rejection(&mut self, batch: &RecordBatch<'_>, now: Timestamp) {
         if batch.has_producer_id() && !self.producers.producers().contains_key(&batch.producer_id) {
             self.refused.note(batch, now);
         }
@@ -304,7 +304,7 @@ impl Log {
     ) -> Result<OffsetRange, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let begin = self.end;
-        let mut group = Group::default();
+        let mut group = WriteGroup::default();
         let mut rest = bytes;
         while let Some((batch, behind)) = next_stored(rest).map_err(AppendError::Malformed)? {
             let expected = group.batches.last().map_or(self.end, |last| last.header.next_offset());
@@ -325,7 +325,7 @@ impl Log {
             };
             let bytes = batch.bytes();
             let placement = epoch.map(|epoch| placement(header.base_offset, epoch, bytes));
-            self.push(&mut group, Planned { header, placement, bytes, marker }, now)?;
+            self.push(&mut group, PlannedBatch { header, placement, bytes, marker }, now)?;
             rest = behind;
         }
         self.write(&mut group, now)?;
@@ -356,7 +356,7 @@ impl Log {
     /// Decides what to do with a producer's batch, and adds it to the group.
     fn plan<'a>(
         &mut self,
-        group: &mut Group<'a>,
+        group: &mut WriteGroup<'a>,
         batch: &RecordBatch<'a>,
         origin: AppendOrigin<'_>,
         epoch: LeaderEpoch,
@@ -382,8 +382,12 @@ impl Log {
         let base = group.batches.last().map_or(self.end, |last| last.header.next_offset());
         let header = BatchHeader { base_offset: base, partition_leader_epoch: epoch, ..*batch.header() };
         let offsets = base..header.next_offset();
-        let planned =
-            Planned { header, placement: Some(placement(base, epoch, batch.bytes())), bytes: batch.bytes(), marker };
+        let planned = PlannedBatch {
+            header,
+            placement: Some(placement(base, epoch, batch.bytes())),
+            bytes: batch.bytes(),
+            marker,
+        };
         self.push(group, planned, now)?;
         if bugs::on("producers-before-write") {
             self.producers.apply(&header, None);
@@ -395,7 +399,12 @@ impl Log {
 
     /// Adds a batch to the group. If it does not fit, the group is written first, and a new segment begins if
     /// necessary.
-    fn push<'a>(&mut self, group: &mut Group<'a>, planned: Planned<'a>, now: Timestamp) -> Result<(), AppendError> {
+    fn push<'a>(
+        &mut self,
+        group: &mut WriteGroup<'a>,
+        planned: PlannedBatch<'a>,
+        now: Timestamp,
+    ) -> Result<(), AppendError> {
         let header = &planned.header;
         let is_needed = self.config.headroom || planned.may_use_reserve();
         if !is_needed && !self.shared.space.take(planned.bytes.len() as u64) {
@@ -427,7 +436,7 @@ impl Log {
     /// Whether a new segment must begin before a batch that follows the group.
     ///
     /// Source: Kafka `LogSegment.shouldRoll`.
-    fn must_roll(&self, group: &Group<'_>, header: &BatchHeader, now: Timestamp) -> bool {
+    fn must_roll(&self, group: &WriteGroup<'_>, header: &BatchHeader, now: Timestamp) -> bool {
         let Some(active) = self.segments.last() else { return true };
         if relative(active.base, header.last_offset()).is_none() {
             return true;
@@ -537,7 +546,7 @@ impl Log {
     }
 
     /// Writes the group at the end of the active segment, and empties it.
-    fn write(&mut self, group: &mut Group<'_>, now: Timestamp) -> Result<(), AppendError> {
+    fn write(&mut self, group: &mut WriteGroup<'_>, now: Timestamp) -> Result<(), AppendError> {
         let (Some(active), false) = (self.segments.last_mut(), group.batches.is_empty()) else { return Ok(()) };
         let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
         let write = || {
@@ -548,7 +557,7 @@ impl Log {
                 written => written,
             }
         };
-        let is_needed = self.config.headroom || group.batches.iter().any(Planned::may_use_reserve);
+        let is_needed = self.config.headroom || group.batches.iter().any(PlannedBatch::may_use_reserve);
         let written = if is_needed { self.shared.with_reserve(write) } else { write() };
         written.map_err(|error| self.shared.refusal(&error))?;
         active.touched = now;
@@ -576,7 +585,7 @@ impl Log {
         }
         active.spill_index(&self.shared);
         self.sync.written(group.bytes, now);
-        *group = Group::default();
+        *group = WriteGroup::default();
         Ok(())
     }
 }
@@ -585,7 +594,7 @@ impl Log {
 fn take_back(
     outcomes: &mut [Result<Appended, AppendError>],
     planned: &mut Vec<usize>,
-    group: &Group<'_>,
+    group: &WriteGroup<'_>,
     error: &AppendError,
 ) {
     for outcome in planned.split_off(planned.len() - group.batches.len()) {

@@ -9,13 +9,13 @@ use protocol::{
     schema::{Kind, Reflect, Scalar, Struct, Value},
 };
 
-use super::{Addressed, Response};
+use super::{RequestInfo, ResponseFrame};
 
 /// How often each error is in a response.
-pub type Errors = Vec<(ErrorCode, u64)>;
+pub type ErrorCounts = Vec<(ErrorCode, u64)>;
 
 /// Adds the errors in a response, or in a part of one.
-pub(super) fn count_errors(value: &dyn Reflect, errors: &mut Errors) {
+pub(super) fn count_errors(value: &dyn Reflect, errors: &mut ErrorCounts) {
     let of = match value.get() {
         Value::Struct(of) => of,
         Value::List(list) => return (0..list.len()).for_each(|at| count_errors(list.item(at), errors)),
@@ -37,33 +37,33 @@ pub(super) fn count_errors(value: &dyn Reflect, errors: &mut Errors) {
     }
 }
 
-impl Response {
+impl ResponseFrame {
     /// Where its body begins. The header of an answer has no tagged fields.
-    fn body_at(to: Addressed) -> usize {
+    fn body_at(to: RequestInfo) -> usize {
         FRAME_SIZE_LEN + size_of::<i32>() + usize::from(to.api.response_header_version(to.version) > 0)
     }
 
-    fn body(&self, to: Addressed) -> Option<Box<dyn Struct + '_>> {
+    fn body(&self, to: RequestInfo) -> Option<Box<dyn Struct + '_>> {
         let bytes = self.bytes.get(Self::body_at(to)..).filter(|_| self.ranges.is_empty())?;
         to.api.response_schema().decode(&mut Reader::new(bytes), to.version).ok()
     }
 
     /// Counts the errors of a response that another node has made.
-    pub(crate) fn count_errors(&mut self, to: Addressed) {
-        let mut errors = Errors::new();
+    pub(crate) fn count_errors(&mut self, to: RequestInfo) {
+        let mut errors = ErrorCounts::new();
         to.counts_errors.then(|| self.body(to)).flatten().inspect(|body| count_errors(&**body, &mut errors));
         self.errors = errors;
     }
 
     /// Raises its throttle time to `wait`, if it has one. Returns the longer of the two.
-    pub(crate) fn throttle(&mut self, to: Addressed, wait: Duration) -> Duration {
+    pub(crate) fn throttle(&mut self, to: RequestInfo, wait: Duration) -> Duration {
         let ms = i32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX);
         let named = self.raise_throttle_time(to, ms).and_then(|ms| u64::try_from(ms).ok());
         wait.max(Duration::from_millis(named.unwrap_or(0)))
     }
 
     /// Returns the time that it had before.
-    fn raise_throttle_time(&mut self, to: Addressed, ms: i32) -> Option<i32> {
+    fn raise_throttle_time(&mut self, to: RequestInfo, ms: i32) -> Option<i32> {
         let (schema, start) = (to.api.response_schema(), Self::body_at(to));
         let at = to.api.throttle_time_at(to.version)?;
         if at == 0 {

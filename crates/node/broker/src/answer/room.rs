@@ -1,8 +1,8 @@
 //! Limits the memory that one answer may take.
 //!
 //! Kafka describes most things as often as a request names them, so a small request that repeats a name could ask for
-//! gigabytes. Handlers that copy the node's state into an answer call [`Room::take`] while they build it, not
-//! afterwards. [`Listed`] does so by itself. `tests/rules/effort.rs` sends such requests to every API.
+//! gigabytes. Handlers that copy the node's state into an answer call [`ResponseBudget::try_reserve`] while they build it, not
+//! afterwards. [`EncodedList`] does so by itself. `tests/rules/effort.rs` sends such requests to every API.
 
 use std::cell::Cell;
 
@@ -13,18 +13,19 @@ use protocol::{
     schema::Reflect,
 };
 
-use super::{Addressed, Body, Errors, Response, fields::count_errors};
+use super::{ErrorCounts, RequestInfo, ResponseBody, ResponseFrame, fields::count_errors};
 
 /// The memory that is left for one answer.
 #[derive(Debug)]
-pub struct Room(Cell<Option<usize>>);
+pub struct ResponseBudget(Cell<Option<usize>>);
 
-impl Room {
+impl ResponseBudget {
     /// The limit for any answer: several times the configs of 10,000 topics, the most that tools ask for at once.
     pub const BYTES: usize = 128 << 20;
     /// The error message for things that do not fit, sent with
     /// [`INVALID_REQUEST`](protocol::ErrorCode::INVALID_REQUEST).
-    pub const FULL: &str = "the response would be larger than 128 MiB; split the request into smaller ones";
+    pub const EXHAUSTED_MESSAGE: &str =
+        "the response would be larger than 128 MiB; split the request into smaller ones";
 
     #[must_use]
     pub const fn new(bytes: usize) -> Self {
@@ -33,14 +34,14 @@ impl Room {
 
     /// Takes `bytes`, and returns whether they fit. After the first that do not, nothing fits any more.
     #[must_use]
-    pub fn take(&self, bytes: usize) -> bool {
+    pub fn try_reserve(&self, bytes: usize) -> bool {
         self.0.set(self.0.get().and_then(|left| left.checked_sub(bytes)));
-        !self.is_full()
+        !self.is_exhausted()
     }
 
     /// Whether something did not fit.
     #[must_use]
-    pub fn is_full(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.0.get().is_none()
     }
 }
@@ -48,15 +49,15 @@ impl Room {
 /// A response whose last field is a list with one element for each requested item. Each element is encoded as soon as
 /// it is made, so that only its bytes stay in memory.
 #[derive(Debug)]
-pub struct Listed(Result<Response, EncodeError>);
+pub struct EncodedList(Result<ResponseFrame, EncodeError>);
 
-impl Listed {
+impl EncodedList {
     /// Encodes the response to `to`: `shell`, whose list has to be empty, with one element from `answer` for each of
     /// `asked`. If `answer` gets `false`, there is no room left, and it has to return an error for that item.
     #[must_use]
     pub fn new<M: Message + Encode, Q, T: Encode + Reflect>(
-        to: Addressed,
-        room: &Room,
+        to: RequestInfo,
+        room: &ResponseBudget,
         shell: &M,
         asked: &[Q],
         answer: impl Fn(&Q, bool) -> T,
@@ -66,12 +67,12 @@ impl Listed {
 }
 
 fn encode<M: Message + Encode, Q, T: Encode + Reflect>(
-    to: Addressed,
-    room: &Room,
+    to: RequestInfo,
+    room: &ResponseBudget,
     shell: &M,
     asked: &[Q],
     answer: impl Fn(&Q, bool) -> T,
-) -> Result<Response, EncodeError> {
+) -> Result<ResponseFrame, EncodeError> {
     let format = Format { version: to.version, flexible: to.version >= M::FLEXIBLE_MIN };
     let mut writer = Writer::new();
     api::write_response(&mut writer, to.api, to.version, to.correlation_id, shell)?;
@@ -86,13 +87,13 @@ fn encode<M: Message + Encode, Q, T: Encode + Reflect>(
     } else {
         writer.put(&count.to_be_bytes());
     }
-    let mut errors = Errors::new();
+    let mut errors = ErrorCounts::new();
     for one in asked {
         let start = writer.len();
-        let has_room = !room.is_full();
+        let has_room = !room.is_exhausted();
         let mut element = answer(one, has_room);
         element.encode(&mut writer, format)?;
-        if has_room && !room.take(writer.len() - start) {
+        if has_room && !room.try_reserve(writer.len() - start) {
             writer.bytes_mut().truncate(start);
             element = answer(one, false);
             element.encode(&mut writer, format)?;
@@ -104,11 +105,11 @@ fn encode<M: Message + Encode, Q, T: Encode + Reflect>(
     }
     let size = i32::try_from(writer.len() - FRAME_SIZE_LEN).expect("there is room for less");
     writer.bytes_mut()[..FRAME_SIZE_LEN].copy_from_slice(&size.to_be_bytes());
-    Ok(Response { bytes: writer.into_bytes(), errors, ..Response::default() })
+    Ok(ResponseFrame { bytes: writer.into_bytes(), errors, ..ResponseFrame::default() })
 }
 
-impl Body for Listed {
-    fn respond(self, _: Addressed) -> Result<Response, EncodeError> {
+impl ResponseBody for EncodedList {
+    fn into_frame(self, _: RequestInfo) -> Result<ResponseFrame, EncodeError> {
         self.0
     }
 }

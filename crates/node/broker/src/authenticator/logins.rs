@@ -31,9 +31,9 @@ use security::{
 use super::{FRAME_MAX, SecurityConfigs, tokens::TokenCache};
 use crate::{
     answer::Reply,
-    logging::{cut, cut_at},
+    logging::{truncate, truncate_to},
     outbox::Destination,
-    published::Published,
+    published::MetadataCache,
     request::{LogLimit, Peer},
 };
 
@@ -85,7 +85,7 @@ impl fmt::Debug for Logins {
 
 impl Logins {
     /// `on_disk` has the configs and users that count until the node has read the metadata.
-    pub(crate) fn new(config: Arc<ServerConfig>, published: Arc<Published>, on_disk: Option<Image>) -> Self {
+    pub(crate) fn new(config: Arc<ServerConfig>, published: Arc<MetadataCache>, on_disk: Option<Image>) -> Self {
         Self {
             configs: SecurityConfigs::new(Arc::clone(&config), published, on_disk),
             config,
@@ -238,7 +238,7 @@ impl Logins {
             let rules = self.config.ssl_principals.get(&*peer.listener);
             let Some(name) = rules.and_then(|rules| rules.apply(subject)) else {
                 if self.may_log(peer.address.ip(), "no mapping rule", now) {
-                    let (address, subject) = (peer.address, cut(subject));
+                    let (address, subject) = (peer.address, truncate(subject));
                     tracing::info!(
                         %address, subject,
                         "no rule in ssl.principal.mapping.rules matches a client's certificate"
@@ -246,7 +246,7 @@ impl Logins {
                 }
                 return Err("no rule in ssl.principal.mapping.rules matches the certificate");
             };
-            peer.log_in(Principal::user(&name));
+            peer.set_principal(Principal::user(&name));
         }
         self.succeeded(peer, false);
         Ok(())
@@ -274,7 +274,7 @@ impl Logins {
         self.count(peer, |counts| counts.failed += 1);
         let (address, listener) = (peer.address, &peer.listener);
         if self.may_log(address.ip(), kind, now) {
-            tracing::info!(%address, %listener, reason = cut_at(reason, REASON_MAX), "authentication failed");
+            tracing::info!(%address, %listener, reason = truncate_to(reason, REASON_MAX), "authentication failed");
         }
     }
 

@@ -22,21 +22,21 @@ use crate::{
 const REPLICAS_MAX: usize = 10_000;
 
 /// Log directories, by topic id and partition index.
-type Places = SortedMap<(Uuid, i32), Uuid>;
+type Assignments = SortedMap<(Uuid, i32), Uuid>;
 
 #[derive(Debug, Default)]
 struct State {
     /// Replicas that the controller does not know about yet.
-    placed: Places,
+    placed: Assignments,
     /// With the replicas in the request.
-    slot: RequestSlot<Places>,
+    slot: RequestSlot<Assignments>,
 }
 
 /// The log directories that the controller has yet to learn.
 #[derive(Debug, Default)]
-pub struct Assignments(Mutex<State>);
+pub struct AssignmentsManager(Mutex<State>);
 
-impl Assignments {
+impl AssignmentsManager {
     /// Notes that the controller must learn the directory of a partition.
     pub fn placed(&self, dir: Uuid, topic_id: Uuid, index: i32) {
         self.0.lock().placed.insert((topic_id, index), dir);
@@ -49,7 +49,7 @@ impl Assignments {
 
     pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
-        let response = speaker.answer(&mut state.slot);
+        let response = speaker.poll_response(&mut state.slot);
         let has_response = response.is_some();
         if let Some((response, sent)) = response {
             // The controller ignores partitions that it does not know: they were deleted, or will be reported again.
@@ -64,10 +64,10 @@ impl Assignments {
         }
         if state.slot.is_ready(speaker.now) && !state.placed.is_empty() {
             let later = state.placed.keys().nth(REPLICAS_MAX).copied();
-            let later = later.map_or_else(Places::new, |first| state.placed.split_off(&first));
+            let later = later.map_or_else(Assignments::new, |first| state.placed.split_off(&first));
             let batch = std::mem::replace(&mut state.placed, later);
             let directories = by_directory(&batch);
-            match speaker.ask(AssignReplicasToDirsRequest {
+            match speaker.send(AssignReplicasToDirsRequest {
                 broker_id: speaker.id,
                 broker_epoch: speaker.epoch,
                 directories,
@@ -83,7 +83,7 @@ impl Assignments {
     }
 }
 
-fn by_directory(places: &Places) -> Vec<RequestDirectoryData> {
+fn by_directory(places: &Assignments) -> Vec<RequestDirectoryData> {
     let mut directories = SortedMap::<Uuid, SortedMap<Uuid, Vec<RequestPartitionData>>>::new();
     for (&(topic_id, partition_index), &dir) in places {
         let topics = directories.entry(dir).or_default();

@@ -20,7 +20,7 @@ use crate::{
     controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
     outbox::{NoResponse, RawResponse},
-    replicas::partition::{Follows, Partition},
+    replicas::partition::{Partition, PartitionEffects},
     request_slot::{RequestError, RequestSlot},
 };
 
@@ -37,7 +37,7 @@ struct State {
     sent: SortedMap<Key, (Arc<Partition>, Proposal, usize)>,
     slot: RequestSlot,
     /// Effects of the controller's answers, for the caller to apply.
-    follows: Vec<(Arc<Partition>, Follows)>,
+    follows: Vec<(Arc<Partition>, PartitionEffects)>,
     /// How many times an ISR shrank, and how many times one grew.
     shrinks: u64,
     expands: u64,
@@ -45,9 +45,9 @@ struct State {
 
 /// Changes of the ISR that this broker proposes to the controller.
 #[derive(Debug, Default)]
-pub struct IsrChanges(Mutex<State>);
+pub struct AlterPartitionManager(Mutex<State>);
 
-impl IsrChanges {
+impl AlterPartitionManager {
     /// Notes that these partitions have proposals.
     pub fn propose(&self, partitions: Vec<Arc<Partition>>) {
         let partitions = partitions.into_iter().map(|partition| ((partition.topic_id(), partition.index()), partition));
@@ -63,7 +63,7 @@ impl IsrChanges {
 
     /// Takes the effects of the controller's answers since the last call.
     #[must_use]
-    pub(crate) fn take_follows(&self) -> Vec<(Arc<Partition>, Follows)> {
+    pub(crate) fn take_effects(&self) -> Vec<(Arc<Partition>, PartitionEffects)> {
         std::mem::take(&mut self.0.lock().follows)
     }
 
@@ -74,10 +74,10 @@ impl IsrChanges {
 
     pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
-        let answer = speaker.answer(&mut state.slot);
+        let answer = speaker.poll_response(&mut state.slot);
         let has_answer = answer.is_some();
         if let Some((answer, ())) = answer {
-            state.hear(answer, failures, speaker.now);
+            state.handle_response(answer, failures, speaker.now);
         }
         if state.slot.is_ready(speaker.now) {
             state.ask(speaker);
@@ -112,12 +112,12 @@ impl State {
         }
         let mut topics = SortedMap::<Uuid, Vec<RequestPartitionData>>::new();
         for ((topic_id, index), (_, proposal, _)) in &self.sent {
-            topics.entry(*topic_id).or_default().push(asked_of(*index, proposal, speaker));
+            topics.entry(*topic_id).or_default().push(request_partition(*index, proposal, speaker));
         }
         let topics = topics.into_iter().map(|(topic_id, partitions)| RequestTopicData { topic_id, partitions });
         let request =
             AlterPartitionRequest { broker_id: speaker.id, broker_epoch: speaker.epoch, topics: topics.collect() };
-        if let Some(pending) = speaker.ask(request) {
+        if let Some(pending) = speaker.send(request) {
             self.slot.send(pending, ());
         } else {
             self.requeue(speaker.now);
@@ -131,7 +131,12 @@ impl State {
         self.slot.back_off(now);
     }
 
-    fn hear(&mut self, response: Result<RawResponse, NoResponse>, failures: &FailureTracker, now: Monotonic) {
+    fn handle_response(
+        &mut self,
+        response: Result<RawResponse, NoResponse>,
+        failures: &FailureTracker,
+        now: Monotonic,
+    ) {
         let response = response.and_then(|response| response.read::<AlterPartitionRequest>()).map_err(Into::into);
         let response = response.and_then(|response| RequestError::check(response.error_code).map(|()| response));
         let result = response.as_ref().map(drop).map_err(|error| *error);
@@ -148,7 +153,7 @@ impl State {
                     self.shrinks += u64::from(isr.len() < in_sync);
                     self.expands += u64::from(isr.len() > in_sync);
                 }
-                let (follows, again) = partition.answered(&proposal, &verdict);
+                let (follows, again) = partition.handle_alter_partition_result(&proposal, &verdict);
                 self.follows.push((Arc::clone(&partition), follows));
                 if again {
                     self.proposing.insert(key, partition);
@@ -162,7 +167,11 @@ impl State {
     }
 }
 
-fn asked_of(partition_index: i32, proposal: &Proposal, speaker: ControllerChannel<'_>) -> RequestPartitionData {
+fn request_partition(
+    partition_index: i32,
+    proposal: &Proposal,
+    speaker: ControllerChannel<'_>,
+) -> RequestPartitionData {
     let state = |(broker_id, broker_epoch): (BrokerId, i64)| BrokerState { broker_id, broker_epoch };
     let isr = [(speaker.id, speaker.epoch)].into_iter().chain(proposal.followers.iter().copied());
     RequestPartitionData {

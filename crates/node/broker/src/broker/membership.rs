@@ -68,7 +68,7 @@ struct Session {
 impl Session {
     /// Notices the end of the session. Call it before extending the session: after a pause, the next response may
     /// arrive before any other check.
-    fn look(&mut self, now: Monotonic) {
+    fn update(&mut self, now: Monotonic) {
         let was_over = std::mem::replace(&mut self.is_over, self.ends <= now);
         if self.is_over && !was_over {
             self.in_doubt_until = now.plus_ms(CATCHES_UP_MS);
@@ -113,7 +113,7 @@ struct State {
 
 /// A broker's membership in the cluster.
 #[derive(Debug)]
-pub struct Membership {
+pub struct BrokerLifecycleManager {
     introduction: BrokerRegistrationRequest<'static>,
     /// What the log directories say about the last stop. That is known only once the metadata are read.
     previous_epoch: AtomicI64,
@@ -122,7 +122,7 @@ pub struct Membership {
     state: Mutex<State>,
 }
 
-impl Membership {
+impl BrokerLifecycleManager {
     /// The membership of a broker that has not registered yet.
     ///
     /// # Arguments
@@ -196,7 +196,7 @@ impl Membership {
     #[must_use]
     pub fn in_doubt_until(&self, now: Monotonic) -> Option<Monotonic> {
         let session = &mut self.state.lock().session;
-        session.look(now);
+        session.update(now);
         Some(session.in_doubt_until).filter(|until| now < *until)
     }
 
@@ -204,7 +204,7 @@ impl Membership {
     #[must_use]
     pub fn is_in_touch(&self, now: Monotonic) -> bool {
         let session = &mut self.state.lock().session;
-        session.look(now);
+        session.update(now);
         !session.is_over && session.in_touch_from <= now
     }
 
@@ -272,10 +272,10 @@ impl Membership {
                 .broker(speaker.id)
                 .is_some_and(|known| known.log_dirs.is_empty() && known.incarnation_id == self.incarnation());
         let state = &mut *self.state.lock();
-        let answer = speaker.answer(&mut state.slot);
+        let answer = speaker.poll_response(&mut state.slot);
         let has_answer = answer.is_some();
         if let Some((answer, ())) = answer {
-            self.hear(state, answer, speaker.now);
+            self.handle_response(state, answer, speaker.now);
         }
         if let Some(since) = stalled_since {
             state.session.ends = state.session.ends.min(since.plus_ms(self.session_ms));
@@ -289,11 +289,11 @@ impl Membership {
         if !state.slot.is_in_flight() && (state.due <= speaker.now || has_news) {
             state.told = speaker.applied;
             let pending = match state.stage {
-                Stage::Joining => speaker.ask(BrokerRegistrationRequest {
+                Stage::Joining => speaker.send(BrokerRegistrationRequest {
                     previous_broker_epoch: self.previous_epoch.load(Ordering::Acquire),
                     ..self.introduction.clone()
                 }),
-                Stage::Member | Stage::Leaving => speaker.ask_on(
+                Stage::Member | Stage::Leaving => speaker.send_to(
                     Destination::Heartbeat,
                     BrokerHeartbeatRequest {
                         broker_id: speaker.id,
@@ -317,7 +317,7 @@ impl Membership {
         has_answer
     }
 
-    fn hear(&self, state: &mut State, answer: Result<RawResponse, NoResponse>, now: Monotonic) {
+    fn handle_response(&self, state: &mut State, answer: Result<RawResponse, NoResponse>, now: Monotonic) {
         let heard = answer.and_then(|answer| match state.stage {
             Stage::Joining => {
                 let response = answer.read::<BrokerRegistrationRequest<'_>>()?;
@@ -337,7 +337,7 @@ impl Membership {
                 Ok(response.error_code)
             }
         });
-        state.session.look(now);
+        state.session.update(now);
         let was_unheard = std::mem::replace(&mut state.is_unheard, heard.is_err());
         if was_unheard && heard.is_ok() {
             tracing::info!("the controller is responding to this broker again");
@@ -384,7 +384,7 @@ impl Membership {
 }
 
 /// The request with which this node's broker registers.
-pub(crate) fn introduction(
+pub(crate) fn registration_request(
     config: &ServerConfig,
     cluster_id: &str,
     dirs: &LogDirs,

@@ -19,37 +19,37 @@ use crate::{
 };
 
 /// A producer id, or the reason why there is none.
-type Given = Result<ProducerId, ErrorCode>;
+type Allocation = Result<ProducerId, ErrorCode>;
 
 #[derive(Default)]
 struct State {
     left: Range<i64>,
     /// Callers that wait for the next block, oldest first.
-    waiting: VecDeque<Promise<Given>>,
+    waiting: VecDeque<Promise<Allocation>>,
     /// Its backoff is unused: each producer that retries causes the next request.
     slot: RequestSlot,
 }
 
 /// The producer ids that this broker hands out.
-pub struct ProducerIds {
+pub struct ProducerIdManager {
     state: Mutex<State>,
     /// Wakes the worker that talks to the controller.
     waker: Waker,
 }
 
-impl std::fmt::Debug for ProducerIds {
+impl std::fmt::Debug for ProducerIdManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("ProducerIds").field(&self.state.lock().left).finish()
     }
 }
 
-impl ProducerIds {
+impl ProducerIdManager {
     pub(super) fn new(waker: Waker) -> Self {
         Self { state: Mutex::default(), waker }
     }
 
     /// Returns an id that no other producer ever gets.
-    pub fn next(&self) -> Reply<Given> {
+    pub fn next(&self) -> Reply<Allocation> {
         let mut state = self.state.lock();
         if let Some(id) = state.left.next() {
             return Reply::Now(Ok(ProducerId(id)));
@@ -66,7 +66,7 @@ impl ProducerIds {
 
     pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
-        let response = speaker.answer(&mut state.slot);
+        let response = speaker.poll_response(&mut state.slot);
         let has_response = response.is_some();
         if let Some((response, ())) = response {
             let response = response.and_then(|response| response.read::<AllocateProducerIdsRequest>());
@@ -78,7 +78,10 @@ impl ProducerIds {
             });
             if result.is_err() {
                 // Producers retry on this error.
-                state.waiting.drain(..).for_each(|waiting| waiting.keep(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
+                state
+                    .waiting
+                    .drain(..)
+                    .for_each(|waiting| waiting.complete(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
             } else if state.slot.is_failing() {
                 tracing::info!("the controller is allocating producer IDs again");
             }
@@ -89,12 +92,12 @@ impl ProducerIds {
         while !state.waiting.is_empty()
             && let Some(id) = state.left.next()
         {
-            state.waiting.pop_front().into_iter().for_each(|waiting| waiting.keep(Ok(ProducerId(id))));
+            state.waiting.pop_front().into_iter().for_each(|waiting| waiting.complete(Ok(ProducerId(id))));
         }
         if !state.waiting.is_empty()
             && !state.slot.is_in_flight()
             && let Some(pending) =
-                speaker.ask(AllocateProducerIdsRequest { broker_id: speaker.id, broker_epoch: speaker.epoch })
+                speaker.send(AllocateProducerIdsRequest { broker_id: speaker.id, broker_epoch: speaker.epoch })
         {
             state.slot.send(pending, ());
         }

@@ -34,7 +34,7 @@ use protocol::{
 use super::QuorumController;
 use crate::{
     outbox::{Destination, NoResponse, Outbox, Purpose},
-    published::Published,
+    published::MetadataCache,
     request_slot::RequestSlot,
 };
 
@@ -239,7 +239,7 @@ impl FailureDetector {
 
 impl QuorumController {
     /// Asks brokers that may be dead, and moves leadership away from those that are.
-    pub(crate) fn notice_deaths(&self, published: &Published, outbox: &Outbox, now: Now) {
+    pub(crate) fn notice_deaths(&self, published: &MetadataCache, outbox: &Outbox, now: Now) {
         let (waker, (mark, image)) = (self.quorum.waker(), published.latest());
         // Every closing connection locks `state`, so it is never held while waiting for the controller.
         let (is_active, mut refusing, mut vacated) = (self.is_active(), Vec::new(), Vec::new());
@@ -276,7 +276,7 @@ impl QuorumController {
                     ..ApiVersionsRequest::default()
                 };
                 let destination = Destination::Broker { id, purpose: Purpose::Liveness };
-                let mut asked = outbox.ask(destination, question, now.mono.plus_ms(ANSWER_MS));
+                let mut asked = outbox.send(destination, question, now.mono.plus_ms(ANSWER_MS));
                 known.ask_at = now.mono.plus_ms(AGAIN_MS);
                 // Poll once, so that the answer wakes the caller.
                 if asked.poll(now.mono, &waker).is_pending() {

@@ -22,9 +22,9 @@ use protocol::{
 
 use super::{NotController, QuorumController};
 use crate::{
-    answer::{Broken, Promise, Reply, Ticket, Wait, promise},
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Promise, Reply, promise},
     metrics::Metrics,
-    published::Published,
+    published::MetadataCache,
     quorum::Quorum,
 };
 
@@ -68,10 +68,10 @@ struct PendingHeartbeat {
     request: BrokerHeartbeatRequest,
     received_at: Monotonic,
     deadline: Monotonic,
-    decision: Ticket<Reply<BrokerHeartbeatResponse>>,
-    commit: Option<Box<dyn Wait<Answer = BrokerHeartbeatResponse> + Send>>,
+    decision: PendingResult<Reply<BrokerHeartbeatResponse>>,
+    commit: Option<Box<dyn DelayedOperation<Output = BrokerHeartbeatResponse> + Send>>,
     heartbeats: Arc<Heartbeats>,
-    published: Arc<Published>,
+    published: Arc<MetadataCache>,
     quorum: Arc<Quorum>,
 }
 
@@ -93,15 +93,15 @@ impl PendingHeartbeat {
     }
 }
 
-impl Wait for PendingHeartbeat {
-    type Answer = BrokerHeartbeatResponse;
+impl DelayedOperation for PendingHeartbeat {
+    type Output = BrokerHeartbeatResponse;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         if let Poll::Ready(Ok(reply)) = self.decision.poll(waker) {
             match reply {
                 Reply::Now(response) => return Poll::Ready(Ok(response)),
                 Reply::Later(commit) => self.commit = Some(commit),
-                Reply::None | Reply::Close(_) => return Poll::Ready(Err(Broken)),
+                Reply::None | Reply::Close(_) => return Poll::Ready(Err(BrokenPromise)),
             }
         }
         match self.commit.as_mut().map_or(Poll::Pending, |commit| commit.poll(now, waker)) {
@@ -125,7 +125,7 @@ impl QuorumController {
         &self,
         request: BrokerHeartbeatRequest,
         from: SocketAddr,
-        published: &Arc<Published>,
+        published: &Arc<MetadataCache>,
         now: Now,
     ) -> Reply<BrokerHeartbeatResponse> {
         let (id, epoch) = (request.broker_id, request.broker_epoch);
@@ -158,7 +158,7 @@ impl QuorumController {
                 metrics.false_deaths.add(1);
             }
             let reason = if request.want_shut_down { "the broker shut down" } else { "requested by the broker" };
-            decision.keep(self.answer_for(&request, reason.into(), received_at));
+            decision.complete(self.answer_for(&request, reason.into(), received_at));
         }
         is_any
     }

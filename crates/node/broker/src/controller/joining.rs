@@ -65,7 +65,7 @@ impl AutoJoin {
     /// response has arrived.
     pub(crate) fn step(&self, speaker: ControllerChannel<'_>, wish: Option<VoterChange>) -> bool {
         let slot = &mut *self.slot.lock();
-        let answer = speaker.answer(slot);
+        let answer = speaker.poll_response(slot);
         let has_answer = answer.is_some();
         if let Some((answer, adds)) = answer {
             let code = answer.and_then(|answer| match adds {
@@ -80,8 +80,8 @@ impl AutoJoin {
         if slot.is_ready(speaker.now()) && speaker.is_remote() {
             let adds = matches!(wish, Some(VoterChange::Add(_)));
             let pending = match wish {
-                Some(VoterChange::Add(voter)) => speaker.ask_for_voters(self.add(voter)),
-                Some(VoterChange::Remove(key)) => speaker.ask_for_voters(self.remove(key)),
+                Some(VoterChange::Add(voter)) => speaker.send_voter_change(self.add(voter)),
+                Some(VoterChange::Remove(key)) => speaker.send_voter_change(self.remove(key)),
                 _ => None,
             };
             pending.into_iter().for_each(|pending| slot.send(pending, adds));

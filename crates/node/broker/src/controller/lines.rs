@@ -18,24 +18,24 @@ use protocol::{
     types::{BrokerId, Uuid},
 };
 
-use super::Fate;
-use crate::logging::Asker;
+use super::DecisionOutcome;
+use crate::logging::AuditContext;
 
 mod audit;
 mod state;
 
 /// Why the controller decides.
 #[derive(Debug)]
-pub enum Reason {
+pub enum DecisionReason {
     /// A client has asked for it.
-    Asked(Asker),
+    Asked(AuditContext),
     /// A broker registers, and names the epoch in which it has last stopped cleanly.
     Registers { previous_epoch: i64 },
     /// Anything else, as a clause for the log.
     Other(Cow<'static, str>),
 }
 
-impl From<&'static str> for Reason {
+impl From<&'static str> for DecisionReason {
     fn from(text: &'static str) -> Self {
         Self::Other(text.into())
     }
@@ -106,7 +106,7 @@ impl Touched {
 
 /// A decision that is appended to the metadata log.
 pub(super) struct Decided {
-    pub(super) reason: Reason,
+    pub(super) reason: DecisionReason,
     pub(super) touched: Touched,
     pub(super) before: Image,
     pub(super) after: Image,
@@ -123,17 +123,17 @@ struct Changed<'a> {
 
 impl Decided {
     /// Writes the lines.
-    pub(super) fn log(&self, fate: Fate) {
+    pub(super) fn log(&self, fate: DecisionOutcome) {
         let partitions = self.partitions();
-        if let Reason::Asked(asker) = &self.reason {
+        if let DecisionReason::Asked(asker) = &self.reason {
             for change in self.changes(asker.api, &partitions) {
                 match fate {
-                    Fate::Committed => asker.did(&change),
-                    Fate::Unknown => asker.may_have_done(&change),
+                    DecisionOutcome::Committed => asker.log_change(&change),
+                    DecisionOutcome::Unknown => asker.log_unconfirmed(&change),
                 }
             }
         }
-        if fate == Fate::Committed {
+        if fate == DecisionOutcome::Committed {
             self.log_states(&partitions);
         }
     }

@@ -52,7 +52,7 @@ impl RegistrationManager {
     /// arrived.
     pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image) -> bool {
         let slot = &mut *self.slot.lock();
-        let answer = speaker.answer(slot);
+        let answer = speaker.poll_response(slot);
         let has_answer = answer.is_some();
         if let Some((answer, ())) = answer {
             let code = answer.and_then(|answer| Ok(answer.read::<ControllerRegistrationRequest<'_>>()?.error_code));
@@ -66,7 +66,7 @@ impl RegistrationManager {
         if slot.is_ready(speaker.now())
             && known.is_none_or(|known| known.incarnation_id != self.own.incarnation_id)
             && image.metadata_version().has_controllers()
-            && let Some(pending) = speaker.ask(self.request())
+            && let Some(pending) = speaker.send(self.request())
         {
             slot.send(pending, ());
         }
@@ -81,7 +81,7 @@ impl RegistrationManager {
 }
 
 /// The registration of this node's controller.
-pub(crate) fn registration_of(config: &ServerConfig, incarnation_id: Uuid) -> ControllerRegistration {
+pub(crate) fn controller_registration(config: &ServerConfig, incarnation_id: Uuid) -> ControllerRegistration {
     let listeners = config.advertised_controller_listeners.iter().map(|listener| metadata::image::Listener {
         name: listener.name.clone(),
         host: listener.host.clone(),

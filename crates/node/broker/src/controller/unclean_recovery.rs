@@ -113,7 +113,7 @@ impl Inquiries {
             };
             inquiry.after = Some(last.key);
             let destination = Destination::Broker { id: broker.id, purpose: Purpose::LogEnds };
-            let mut asked = outbox.ask(destination, question(&partitions), now.plus_ms(ANSWER_MS));
+            let mut asked = outbox.send(destination, question(&partitions), now.plus_ms(ANSWER_MS));
             // Poll once, so that the response wakes the caller.
             if asked.poll(now, waker).is_pending() {
                 inquiry.slot.send(asked, (broker.epoch, partitions));

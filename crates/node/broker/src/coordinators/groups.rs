@@ -17,20 +17,20 @@ use protocol::{
 use storage::VerificationGuard;
 
 use super::{
-    host::{Host, Kind, Notifies},
+    host::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
     metadata::Current,
-    of_file, waits,
+    static_config, waits,
 };
 use crate::{
-    answer::{Reply, Room, Ticket},
-    logging::Asker,
-    published::Published,
+    answer::{PendingResult, Reply, ResponseBudget},
+    logging::AuditContext,
+    published::MetadataCache,
     random::Random,
-    replicas::Replicas,
-    request::{Context, Rights},
+    replicas::ReplicaManager,
+    request::{Permissions, RequestContext},
 };
 
-impl Kind for GroupCoordinator {
+impl CoordinatorKind for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;
     type Settings = (GroupConfig, Arc<Current>, Arc<RebalanceCounts>);
 
@@ -49,7 +49,7 @@ impl Kind for GroupCoordinator {
 
 /// The client that sent a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Client<'a> {
+pub struct GroupClient<'a> {
     /// The version of the request.
     pub version: i16,
     /// Its client id.
@@ -57,45 +57,45 @@ pub struct Client<'a> {
     /// Its address: a slash and the IP address.
     pub host: &'a str,
     /// The memory left for the response.
-    pub room: &'a Room,
+    pub room: &'a ResponseBudget,
     /// What it may do; `None` for everything.
-    pub rights: Option<&'a Rights>,
+    pub rights: Option<&'a Permissions>,
 }
 
-impl<'a> From<&'a Context<'_>> for Client<'a> {
-    fn from(cx: &'a Context<'_>) -> Self {
+impl<'a> From<&'a RequestContext<'_>> for GroupClient<'a> {
+    fn from(cx: &'a RequestContext<'_>) -> Self {
         let (version, id, host) = (cx.version(), cx.client_id.as_ref(), cx.peer.host());
-        Self { version, id, host, room: &cx.room, rights: cx.rights.as_ref() }
+        Self { version, id, host, room: &cx.budget, rights: cx.rights.as_ref() }
     }
 }
 
 /// The group coordinators of this broker.
 #[derive(Debug)]
-pub struct Groups {
+pub struct GroupCoordinatorService {
     /// One coordinator for each partition of `__consumer_offsets` that this broker leads.
-    pub host: Host<GroupCoordinator>,
+    pub runtime: CoordinatorRuntime<GroupCoordinator>,
     /// Counts the rebalances of its groups.
     pub rebalances: Arc<RebalanceCounts>,
     metadata: Arc<Current>,
     random: Arc<Random>,
 }
 
-impl Groups {
+impl GroupCoordinatorService {
     /// Starts without coordinators.
     #[must_use]
     pub fn new(
         config: GroupConfig,
         compression: Compression,
-        published: Arc<Published>,
-        replicas: Arc<Replicas>,
+        published: Arc<MetadataCache>,
+        replicas: Arc<ReplicaManager>,
         random: Arc<Random>,
-        notifies: Notifies,
+        notifies: WorkerNotifiers,
     ) -> Self {
         let metadata = Arc::new(Current::new(Arc::clone(&published), Arc::clone(&replicas)));
         let rebalances = Arc::<RebalanceCounts>::default();
         let settings = (config, Arc::clone(&metadata), Arc::clone(&rebalances));
         Self {
-            host: Host::new(settings, published, replicas, notifies).writing(compression),
+            runtime: CoordinatorRuntime::new(settings, published, replicas, notifies).writing(compression),
             rebalances,
             metadata,
             random,
@@ -105,15 +105,15 @@ impl Groups {
     /// Applies a change of the metadata. This node's partitions have applied it already.
     pub fn apply(&self, delta: &Delta, now: Now) {
         self.metadata.apply(delta);
-        self.host.apply(delta);
+        self.runtime.apply(delta);
         let deleted = delta.topics_deleted.iter().map(|(id, topic)| (topic.name.to_string(), *id)).collect::<Vec<_>>();
         self.topics_deleted(&deleted, now);
     }
 
     /// Asks the coordinator of `group`, and converts its response with `answer`.
-    pub fn ask<R: Send + 'static>(
+    pub fn submit<R: Send + 'static>(
         &self,
-        client: Client<'_>,
+        client: GroupClient<'_>,
         group: &Str<'_>,
         body: Body<'_>,
         now: Now,
@@ -123,77 +123,92 @@ impl Groups {
     }
 
     /// The same for a request whose changes the log names with their `asker`.
-    pub fn ask_as<R: Send + 'static>(
+    pub fn submit_audited<R: Send + 'static>(
         &self,
-        asker: &Asker,
-        client: Client<'_>,
+        asker: &AuditContext,
+        client: GroupClient<'_>,
         group: &Str<'_>,
         body: Body<'_>,
         now: Now,
         answer: impl FnOnce(Response) -> R + Send + 'static,
     ) -> Reply<R> {
-        let ticket = self.with_caller(client, |caller| self.host.ask_as(asker, group, Request { caller, body }, now));
+        let ticket =
+            self.with_caller(client, |caller| self.runtime.submit_audited(asker, group, Request { caller, body }, now));
         waits::mapped(ticket, answer)
     }
 
     /// Asks the coordinator of `group`. The ticket may be answered already.
-    pub fn ticket(&self, client: Client<'_>, group: &Str<'_>, body: Body<'_>, now: Now) -> Ticket<Response> {
-        self.ask_in(self.host.partition_of(group).unwrap_or(-1), client, body, now)
+    pub fn ticket(
+        &self,
+        client: GroupClient<'_>,
+        group: &Str<'_>,
+        body: Body<'_>,
+        now: Now,
+    ) -> PendingResult<Response> {
+        self.ask_in(self.runtime.partition_of(group).unwrap_or(-1), client, body, now)
     }
 
     /// Sends the same request to every group coordinator on this broker.
-    pub fn ask_all(&self, client: Client<'_>, body: &Body<'_>, now: Now) -> Vec<Ticket<Response>> {
-        self.host.partitions().into_iter().map(|index| self.ask_in(index, client, body.clone(), now)).collect()
+    pub fn submit_to_all(&self, client: GroupClient<'_>, body: &Body<'_>, now: Now) -> Vec<PendingResult<Response>> {
+        self.runtime.partitions().into_iter().map(|index| self.ask_in(index, client, body.clone(), now)).collect()
     }
 
     /// Asks the coordinator of `group` on behalf of this broker, not of a client. The log names its changes with
     /// `asker`.
-    pub fn ask_plain(&self, asker: Option<&Asker>, group: &Str<'_>, body: Body<'_>, now: Now) -> Reply<Response> {
+    pub fn submit_internal(
+        &self,
+        asker: Option<&AuditContext>,
+        group: &Str<'_>,
+        body: Body<'_>,
+        now: Now,
+    ) -> Reply<Response> {
         let topics = self.metadata.snapshot(None);
         let caller =
             Caller { version: 0, client_id: "", client_host: "", random: [0; 16], topics: &topics, room: &|_| true };
         let ticket = match asker {
-            Some(asker) => self.host.ask_as(asker, group, Request { caller, body }, now),
-            None => self.host.ask(group, Request { caller, body }, now),
+            Some(asker) => self.runtime.submit_audited(asker, group, Request { caller, body }, now),
+            None => self.runtime.submit(group, Request { caller, body }, now),
         };
         waits::mapped(ticket, |response| response)
     }
 
     /// Offers the coordinator of a partition the offsets that its groups have committed at a mirror's source.
-    pub fn mirror_offsets(&self, partition: i32, offsets: &[MirroredOffset], now: Now) -> Ticket<Response> {
-        let client = Client { version: 0, id: None, host: "", room: &Room::new(0), rights: None };
+    pub fn mirror_offsets(&self, partition: i32, offsets: &[MirroredOffset], now: Now) -> PendingResult<Response> {
+        let client = GroupClient { version: 0, id: None, host: "", room: &ResponseBudget::new(0), rights: None };
         self.ask_in(partition, client, Body::MirrorOffsets(offsets), now)
     }
 
     /// Asks the group coordinator about what a share group has read, or reports it.
-    pub fn ask_share(&self, group: &Str<'_>, body: ShareBody<'_>, now: Now) -> Reply<ShareResponse> {
-        self.ask_plain(None, group, Body::Share(group.borrowed(), body), now).map(|response| match response {
+    pub fn submit_share(&self, group: &Str<'_>, body: ShareBody<'_>, now: Now) -> Reply<ShareResponse> {
+        self.submit_internal(None, group, Body::Share(group.borrowed(), body), now).map(|response| match response {
             Response::Share(response) => response,
             other => unreachable!("a question about a share group was answered with {other:?}"),
         })
     }
 
-    fn ask_in(&self, partition: i32, client: Client<'_>, body: Body<'_>, now: Now) -> Ticket<Response> {
-        self.ask_in_transaction(partition, client, body, None, now)
+    fn ask_in(&self, partition: i32, client: GroupClient<'_>, body: Body<'_>, now: Now) -> PendingResult<Response> {
+        self.submit_transactional(partition, client, body, None, now)
     }
 
     /// Asks the coordinator of a partition for something that belongs to a transaction: see
-    /// [`Host::ask_in_transaction`].
-    pub fn ask_in_transaction(
+    /// [`CoordinatorRuntime::submit_transactional`].
+    pub fn submit_transactional(
         &self,
         partition: i32,
-        client: Client<'_>,
+        client: GroupClient<'_>,
         body: Body<'_>,
         guard: Option<&VerificationGuard>,
         now: Now,
-    ) -> Ticket<Response> {
-        self.with_caller(client, |caller| self.host.ask_in_transaction(partition, Request { caller, body }, guard, now))
+    ) -> PendingResult<Response> {
+        self.with_caller(client, |caller| {
+            self.runtime.submit_transactional(partition, Request { caller, body }, guard, now)
+        })
     }
 
-    fn with_caller<T>(&self, client: Client<'_>, ask: impl FnOnce(Caller<'_>) -> T) -> T {
+    fn with_caller<T>(&self, client: GroupClient<'_>, ask: impl FnOnce(Caller<'_>) -> T) -> T {
         let topics = self.metadata.snapshot(client.rights);
         let client_id = client.id.map(Str::to_text).unwrap_or_default();
-        let room = |bytes| client.room.take(bytes);
+        let room = |bytes| client.room.try_reserve(bytes);
         let caller = Caller {
             version: client.version,
             client_id: &client_id,
@@ -211,9 +226,9 @@ impl Groups {
             return;
         }
         let (topics, deleted) = (Arc::new(self.metadata.snapshot(None)), Arc::<[_]>::from(deleted));
-        for partition in self.host.partitions() {
+        for partition in self.runtime.partitions() {
             let (topics, deleted) = (Arc::clone(&topics), Arc::clone(&deleted));
-            self.host.tell(partition, now, move |tell| {
+            self.runtime.tell(partition, now, move |tell| {
                 let caller = Caller {
                     version: 0,
                     client_id: "",
@@ -229,7 +244,7 @@ impl Groups {
 }
 
 /// The configs of groups from the file.
-pub(crate) fn config(config: &ServerConfig) -> GroupConfig {
+pub(crate) fn group_config(config: &ServerConfig) -> GroupConfig {
     let groups = &config.groups;
     GroupConfig {
         min_session_timeout_ms: groups.min_session_timeout_ms,
@@ -245,9 +260,9 @@ pub(crate) fn config(config: &ServerConfig) -> GroupConfig {
             },
         },
         streams_max_size: groups.streams_max_size as usize,
-        share_max_size: of_file(config, "group.share.max.size"),
-        share_retry_ms: of_file(config, "group.share.initialize.retry.interval.ms") as u64,
-        commit_timeout_ms: of_file(config, "offsets.commit.timeout.ms") as u64,
+        share_max_size: static_config(config, "group.share.max.size"),
+        share_retry_ms: static_config(config, "group.share.initialize.retry.interval.ms") as u64,
+        commit_timeout_ms: static_config(config, "offsets.commit.timeout.ms") as u64,
         offset_metadata_max: groups.offset_metadata_max_bytes as usize,
         offsets_retention_ms: groups.offsets_retention_ms,
         offsets_retention_check_interval_ms: groups.offsets_retention_check_interval_ms.max(1) as u64,

@@ -24,9 +24,9 @@ use protocol::{
 use crate::{
     notify::Notify,
     outbox::{Destination, Outbox, PendingResponse, Purpose},
-    published::Published,
+    published::MetadataCache,
     replicas::{
-        Replicas,
+        ReplicaManager,
         partition::{OpenTransaction, Partition},
     },
 };
@@ -42,7 +42,7 @@ const TRANSACTIONS_MAX: usize = 10_000;
 
 /// An open transaction in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Found {
+pub struct HangingTransaction {
     pub topic: String,
     pub partition: i32,
     /// The transaction.
@@ -54,12 +54,12 @@ struct State {
     /// When to search next. `None` before the first step.
     due: Option<Monotonic>,
     /// The open transactions that this search is about.
-    open: Vec<Found>,
+    open: Vec<HangingTransaction>,
     asked: Vec<PendingResponse>,
     known: SortedSet<ProducerId>,
     /// Transactions that no coordinator knew in the last search.
-    suspected: SortedSet<Found>,
-    hanging: SortedSet<Found>,
+    suspected: SortedSet<HangingTransaction>,
+    hanging: SortedSet<HangingTransaction>,
 }
 
 /// See the [module](self).
@@ -79,7 +79,7 @@ impl std::fmt::Debug for HangingTransactions {
 impl HangingTransactions {
     /// The hanging transactions that are still open.
     #[must_use]
-    pub fn hanging(&self, replicas: &Replicas) -> Vec<Found> {
+    pub fn hanging(&self, replicas: &ReplicaManager) -> Vec<HangingTransaction> {
         let hanging = self.state.lock().hanging.clone();
         hanging.into_iter().filter(|found| is_open(replicas, found)).collect()
     }
@@ -91,8 +91,8 @@ impl HangingTransactions {
     /// When to call it again if `notify` does not wake the worker first.
     pub fn step(
         &self,
-        replicas: &Replicas,
-        published: &Published,
+        replicas: &ReplicaManager,
+        published: &MetadataCache,
         outbox: &Outbox,
         after_crash: bool,
         now: Monotonic,
@@ -124,7 +124,7 @@ impl HangingTransactions {
 
 impl State {
     /// Asks all brokers about the transactions that are open here.
-    fn begin(&mut self, replicas: &Replicas, image: &Image, outbox: &Outbox, now: Monotonic) {
+    fn begin(&mut self, replicas: &ReplicaManager, image: &Image, outbox: &Outbox, now: Monotonic) {
         self.due = Some(now.plus_ms(DAY_MS));
         let coordinators = image.topics.by_name(TRANSACTION_STATE);
         let is_led = coordinators.is_none_or(|topic| topic.partitions.values().all(|one| one.leader.is_some()));
@@ -150,7 +150,7 @@ impl State {
                     producer_id_filters: producers.iter().copied().collect(),
                     ..ListTransactionsRequest::default()
                 };
-                outbox.ask(
+                outbox.send(
                     Destination::Broker { id: broker.id, purpose: Purpose::HangingTransactions },
                     request,
                     now.plus_ms(ANSWER_MS),
@@ -186,7 +186,7 @@ impl State {
         asked.is_empty().then_some(true)
     }
 
-    fn end(&mut self, replicas: &Replicas, is_complete: bool, now: Monotonic) {
+    fn end(&mut self, replicas: &ReplicaManager, is_complete: bool, now: Monotonic) {
         let open = std::mem::take(&mut self.open);
         if !is_complete {
             self.due = Some(now.plus_ms(AGAIN_MS));
@@ -195,7 +195,7 @@ impl State {
         let unknown = open.into_iter().filter(|found| !self.known.contains(&found.open.producer_id));
         let unknown = unknown.filter(|found| is_open(replicas, found)).collect::<SortedSet<_>>();
         for found in unknown.intersection(&self.suspected).filter(|found| !self.hanging.contains(found)) {
-            let Found { topic, partition, open } = found;
+            let HangingTransaction { topic, partition, open } = found;
             tracing::warn!(
                 "producer {} has a hanging transaction in {topic}-{partition}: no coordinator tracks it, and \
                  read_committed consumers are blocked at offset {}. To resolve it, run `milena transaction \
@@ -212,12 +212,12 @@ impl State {
     }
 }
 
-fn found(partition: &Partition) -> Vec<Found> {
-    let of = |open| Found { topic: partition.topic().to_owned(), partition: partition.index(), open };
+fn found(partition: &Partition) -> Vec<HangingTransaction> {
+    let of = |open| HangingTransaction { topic: partition.topic().to_owned(), partition: partition.index(), open };
     partition.open_transactions().into_iter().map(of).collect()
 }
 
-fn is_open(replicas: &Replicas, found: &Found) -> bool {
+fn is_open(replicas: &ReplicaManager, found: &HangingTransaction) -> bool {
     let topic = replicas.topics.by_name(&found.topic);
     let partition = topic.as_ref().and_then(|topic| topic.partition(found.partition));
     partition.is_some_and(|partition| partition.is_open() && partition.open_transactions().contains(&found.open))

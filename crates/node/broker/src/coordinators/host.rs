@@ -39,25 +39,25 @@ use protocol::{
 use storage::{VerificationGuard, WalkError};
 
 use super::{
-    hosted::{Haste, Hosted},
+    hosted::{CoordinatorShard, SyncPolicy},
     loading,
 };
 use crate::{
-    answer::{Ticket, promise},
+    answer::{PendingResult, promise},
     failures::{Cause, Operation},
-    logging::{Asker, STATE, ids},
+    logging::{AuditContext, STATE, ids},
     metrics::{CoordinatorMetrics, Stopwatch},
     notify::Notify,
-    published::Published,
+    published::MetadataCache,
     replicas::{
-        Replicas,
-        partition::{Marked, Partition, TransactionEnd},
+        ReplicaManager,
+        partition::{MarkerResult, Partition, TransactionEnd},
     },
     stall::{self, DiskLock, LockTimeout},
 };
 
 /// A kind of coordinator.
-pub trait Kind:
+pub trait CoordinatorKind:
     Coordinator<Response: Send + 'static, Change: Send + 'static, Effect: Send + 'static> + Send + 'static
 {
     /// The internal topic whose partitions are the logs of these coordinators.
@@ -75,7 +75,7 @@ pub trait Kind:
     fn refuse(request: &Self::Request<'_>, error: ErrorCode) -> Self::Response;
 }
 
-/// When the worker that calls [`Host::tick`] will next do so. Only earlier deadlines need to wake it: every offset
+/// When the worker that calls [`CoordinatorRuntime::tick`] will next do so. Only earlier deadlines need to wake it: every offset
 /// commit sets a deadline, and hardly any is ever reached.
 #[derive(Debug)]
 pub struct NextTick(AtomicU64);
@@ -103,19 +103,19 @@ impl NextTick {
 
 /// Wake the workers that serve coordinators. Shared by coordinators of all kinds.
 #[derive(Clone, Debug, Default)]
-pub struct Notifies {
-    /// Wakes the worker that calls [`Host::tick`] when a deadline is earlier than the one it sleeps for.
+pub struct WorkerNotifiers {
+    /// Wakes the worker that calls [`CoordinatorRuntime::tick`] when a deadline is earlier than the one it sleeps for.
     pub timers: Arc<Notify>,
     /// When that worker looks at the timers in any case.
     pub next_tick: Arc<NextTick>,
-    /// Wakes the worker that calls [`Host::load`].
+    /// Wakes the worker that calls [`CoordinatorRuntime::load`].
     pub loading: Arc<Notify>,
-    /// Wakes the worker that calls [`Host::take_effects`].
+    /// Wakes the worker that calls [`CoordinatorRuntime::take_effects`].
     pub effects: Arc<Notify>,
 }
 
 /// Something that a coordinator wants done outside of it. The result goes back to the coordinator as a request, with
-/// [`Host::ask_in`].
+/// [`CoordinatorRuntime::submit_to`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CoordinatorEffect<E> {
     /// The partition of the coordinator.
@@ -126,12 +126,12 @@ pub struct CoordinatorEffect<E> {
 }
 
 /// See the [module](self).
-pub struct Host<C: Kind> {
+pub struct CoordinatorRuntime<C: CoordinatorKind> {
     settings: C::Settings,
     compression: Compression,
-    published: Arc<Published>,
-    pub(super) replicas: Arc<Replicas>,
-    notifies: Notifies,
+    published: Arc<MetadataCache>,
+    pub(super) replicas: Arc<ReplicaManager>,
+    notifies: WorkerNotifiers,
     table: RwLock<Table<C>>,
     effects: Mutex<Vec<CoordinatorEffect<C::Effect>>>,
     /// The shards for which something may wait, also those that the table no longer has.
@@ -141,17 +141,17 @@ pub struct Host<C: Kind> {
     pub metrics: Arc<CoordinatorMetrics>,
 }
 
-type Act<C> = Box<dyn FnOnce(&mut Hosted<C>, &Replicas) + Send>;
+type Act<C> = Box<dyn FnOnce(&mut CoordinatorShard<C>, &ReplicaManager) + Send>;
 
 type Shared<C> = Arc<Shard<C>>;
 
-struct Shard<C: Kind> {
-    hosted: DiskLock<Hosted<C>>,
+struct Shard<C: CoordinatorKind> {
+    hosted: DiskLock<CoordinatorShard<C>>,
     /// What has to be done first, because the shard was stalled.
     late: Mutex<Vec<Act<C>>>,
 }
 
-struct Table<C: Kind> {
+struct Table<C: CoordinatorKind> {
     /// The number of partitions of the topic, on all brokers.
     count: i32,
     /// The partitions that this node coordinates.
@@ -159,29 +159,34 @@ struct Table<C: Kind> {
 }
 
 /// A shard, and what the metadata have last said about it.
-struct Entry<C: Kind> {
+struct Entry<C: CoordinatorKind> {
     shard: Shared<C>,
     partition: Arc<Partition>,
     epoch: LeaderEpoch,
 }
 
-impl<C: Kind> Default for Table<C> {
+impl<C: CoordinatorKind> Default for Table<C> {
     fn default() -> Self {
         Self { count: 0, hosted: SortedMap::new() }
     }
 }
 
-impl<C: Kind> std::fmt::Debug for Host<C> {
+impl<C: CoordinatorKind> std::fmt::Debug for CoordinatorRuntime<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let hosted = self.table.read().hosted.keys().copied().collect::<Vec<_>>();
         f.debug_struct("Host").field("topic", &C::TOPIC).field("partitions", &hosted).finish_non_exhaustive()
     }
 }
 
-impl<C: Kind> Host<C> {
+impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     /// Starts without coordinators.
     #[must_use]
-    pub fn new(settings: C::Settings, published: Arc<Published>, replicas: Arc<Replicas>, notifies: Notifies) -> Self {
+    pub fn new(
+        settings: C::Settings,
+        published: Arc<MetadataCache>,
+        replicas: Arc<ReplicaManager>,
+        notifies: WorkerNotifiers,
+    ) -> Self {
         let (table, effects) = (RwLock::default(), Mutex::default());
         Self {
             settings,
@@ -248,8 +253,12 @@ impl<C: Kind> Host<C> {
                 }
                 given_up.extend(match partition {
                     Some(partition) => {
-                        let new =
-                            Hosted::new(Arc::clone(partition), epoch, self.compression, Arc::clone(&self.metrics));
+                        let new = CoordinatorShard::new(
+                            Arc::clone(partition),
+                            epoch,
+                            self.compression,
+                            Arc::clone(&self.metrics),
+                        );
                         let (shard, partition) =
                             (Shard { hosted: DiskLock::new(new), late: Mutex::default() }, Arc::clone(partition));
                         table.hosted.insert(index, Entry { shard: Arc::new(shard), partition, epoch })
@@ -298,36 +307,42 @@ impl<C: Kind> Host<C> {
     }
 
     /// Asks the coordinator responsible for `id`. The ticket may be answered already.
-    pub fn ask(&self, id: &Str<'_>, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
-        self.ask_in(self.partition_of(id).unwrap_or(-1), request, now)
+    pub fn submit(&self, id: &Str<'_>, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
+        self.submit_to(self.partition_of(id).unwrap_or(-1), request, now)
     }
 
     /// The same for a request whose changes the log names with their `asker`.
-    pub fn ask_as(&self, asker: &Asker, id: &Str<'_>, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
-        self.ask_with(self.partition_of(id).unwrap_or(-1), request, None, Haste::AtOnce, Some(asker), now)
+    pub fn submit_audited(
+        &self,
+        asker: &AuditContext,
+        id: &Str<'_>,
+        request: C::Request<'_>,
+        now: Now,
+    ) -> PendingResult<C::Response> {
+        self.ask_with(self.partition_of(id).unwrap_or(-1), request, None, SyncPolicy::AtOnce, Some(asker), now)
     }
 
     /// Asks the coordinator of a partition.
-    pub fn ask_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
-        self.ask_in_transaction(partition, request, None, now)
+    pub fn submit_to(&self, partition: i32, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
+        self.submit_transactional(partition, request, None, now)
     }
 
     /// Asks the coordinator of a partition for something that belongs to a producer's transaction. If the transaction
     /// begins in this partition, `guard` proves that the transaction's coordinator has confirmed it.
-    pub fn ask_in_transaction(
+    pub fn submit_transactional(
         &self,
         partition: i32,
         request: C::Request<'_>,
         guard: Option<&VerificationGuard>,
         now: Now,
-    ) -> Ticket<C::Response> {
-        self.ask_with(partition, request, guard, Haste::AtOnce, None, now)
+    ) -> PendingResult<C::Response> {
+        self.ask_with(partition, request, guard, SyncPolicy::AtOnce, None, now)
     }
 
     /// For facts that a coordinator can rediscover after a crash. Their records are synced with the next request, or
     /// within a second. Only a refusal is answered at once. Timers that the request makes due run at once, too.
-    pub fn note_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
-        self.ask_with(partition, request, None, Haste::WithTheNext, None, now)
+    pub fn note_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
+        self.ask_with(partition, request, None, SyncPolicy::WithTheNext, None, now)
     }
 
     fn ask_with(
@@ -335,19 +350,19 @@ impl<C: Kind> Host<C> {
         partition: i32,
         request: C::Request<'_>,
         guard: Option<&VerificationGuard>,
-        haste: Haste,
-        asker: Option<&Asker>,
+        haste: SyncPolicy,
+        asker: Option<&AuditContext>,
         now: Now,
-    ) -> Ticket<C::Response> {
+    ) -> PendingResult<C::Response> {
         let (kept, ticket) = promise();
         let shard = self.shard(partition);
         match shard.as_ref().map(|shard| (shard, shard.hosted.try_lock(LockTimeout::Request))) {
-            None => kept.keep(C::refuse(&request, ErrorCode::NOT_COORDINATOR)),
-            Some((_, None)) => kept.keep(C::refuse(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE)),
+            None => kept.complete(C::refuse(&request, ErrorCode::NOT_COORDINATOR)),
+            Some((_, None)) => kept.complete(C::refuse(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE)),
             Some((shard, Some(hosted))) => self.with(shard, hosted, |hosted| {
                 hosted.ask(&self.replicas, request, Some(kept), guard, haste, now);
                 hosted.log_events(asker, now);
-                if haste == Haste::WithTheNext {
+                if haste == SyncPolicy::WithTheNext {
                     hosted.tick(&self.replicas, now);
                 }
             }),
@@ -364,7 +379,7 @@ impl<C: Kind> Host<C> {
         if let Some(shard) = self.shard(partition) {
             self.now_or_later(&shard, move |hosted, replicas| {
                 if hosted.is_loaded() {
-                    make(&mut |request| hosted.ask(replicas, request, None, None, Haste::AtOnce, now));
+                    make(&mut |request| hosted.ask(replicas, request, None, None, SyncPolicy::AtOnce, now));
                     hosted.log_events(None, now);
                 }
             });
@@ -378,7 +393,7 @@ impl<C: Kind> Host<C> {
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, or the reason why the log refused the marker.
-    pub fn mark(&self, partition: i32, end: &TransactionEnd, now: Now) -> Result<Marked, ErrorCode> {
+    pub fn mark(&self, partition: i32, end: &TransactionEnd, now: Now) -> Result<MarkerResult, ErrorCode> {
         let shard = self.shard(partition).ok_or(ErrorCode::NOT_COORDINATOR)?;
         let hosted = shard.hosted.try_lock(LockTimeout::Long).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         self.with(&shard, hosted, |hosted| hosted.mark(&self.replicas, end, now))
@@ -389,13 +404,17 @@ impl<C: Kind> Host<C> {
     }
 
     /// Locks a shard; `None` if it waits for its disk, or would have to.
-    fn try_lock(shard: &Shard<C>) -> Option<MutexGuard<'_, Hosted<C>>> {
+    fn try_lock(shard: &Shard<C>) -> Option<MutexGuard<'_, CoordinatorShard<C>>> {
         let hosted = shard.hosted.try_lock(LockTimeout::Short)?;
         (!hosted.is_loaded() || !hosted.partition.is_stalled(LockTimeout::Short)).then_some(hosted)
     }
 
     /// Calls `act` with a coordinator now or, if it is stalled, before anything else happens there.
-    fn now_or_later(&self, shard: &Shared<C>, act: impl FnOnce(&mut Hosted<C>, &Replicas) + Send + 'static) {
+    fn now_or_later(
+        &self,
+        shard: &Shared<C>,
+        act: impl FnOnce(&mut CoordinatorShard<C>, &ReplicaManager) + Send + 'static,
+    ) {
         if let Some(hosted) = Self::try_lock(shard) {
             return self.with(shard, hosted, |hosted| act(hosted, &self.replicas));
         }
@@ -411,7 +430,7 @@ impl<C: Kind> Host<C> {
     pub fn catch_up(&self, now: Monotonic) -> Option<Monotonic> {
         let mut behind = std::mem::take(&mut *self.behind.lock());
         behind.retain(|shard| Self::try_lock(shard).map(|hosted| self.with(shard, hosted, |_| ())).is_none());
-        let again = (!behind.is_empty()).then(|| now.plus_ms(stall::AGAIN_MS));
+        let again = (!behind.is_empty()).then(|| now.plus_ms(stall::STALLED_RETRY_MS));
         let mut all = self.behind.lock();
         behind.retain(|shard| !all.iter().any(|known| Arc::ptr_eq(known, shard)));
         all.extend(behind);
@@ -423,8 +442,8 @@ impl<C: Kind> Host<C> {
     fn with<R>(
         &self,
         shard: &Shard<C>,
-        mut hosted: MutexGuard<'_, Hosted<C>>,
-        act: impl FnOnce(&mut Hosted<C>) -> R,
+        mut hosted: MutexGuard<'_, CoordinatorShard<C>>,
+        act: impl FnOnce(&mut CoordinatorShard<C>) -> R,
     ) -> R {
         let before = hosted.poll_timeout();
         let waiting = std::mem::take(&mut *shard.late.lock());
@@ -454,7 +473,7 @@ impl<C: Kind> Host<C> {
     }
 
     /// Calls `look` with each loaded coordinator in turn, except those that are stalled.
-    pub fn look(&self, mut look: impl FnMut(&C)) {
+    pub fn for_each_loaded(&self, mut look: impl FnMut(&C)) {
         for shard in self.all() {
             shard.hosted.try_lock(LockTimeout::Long).inspect(|hosted| _ = hosted.core().inspect(|core| look(core)));
         }
@@ -470,7 +489,7 @@ impl<C: Kind> Host<C> {
     }
 
     /// Passes each partition's high watermark to its coordinator.
-    pub fn look_at_commits(&self) {
+    pub fn refresh_high_watermarks(&self) {
         self.all().iter().for_each(|shard| self.now_or_later(shard, |hosted, _| hosted.look_at_commits()));
     }
 
@@ -533,7 +552,7 @@ impl<C: Kind> Host<C> {
     /// When to call [`tick`](Self::tick).
     #[must_use]
     pub fn poll_timeout(&self, now: Monotonic) -> Option<Monotonic> {
-        let again = Some(now.plus_ms(stall::AGAIN_MS));
+        let again = Some(now.plus_ms(stall::STALLED_RETRY_MS));
         let due = |shard: &Shared<C>| Self::try_lock(shard).map_or(again, |hosted| hosted.poll_timeout());
         self.all().iter().filter_map(due).min()
     }

@@ -14,19 +14,19 @@ use protocol::{
 };
 use storage::VerificationGuard;
 
-use super::{host::Kind, lines::Lines};
+use super::{host::CoordinatorKind, lines::EventLog};
 use crate::{
     answer::Promise,
-    logging::Asker,
+    logging::AuditContext,
     metrics::CoordinatorMetrics,
     replicas::{
-        Replicas,
-        partition::{Marked, Partition, TransactionEnd},
+        ReplicaManager,
+        partition::{MarkerResult, Partition, TransactionEnd},
     },
 };
 
 /// See the [module](self).
-pub(super) struct Hosted<C: Kind> {
+pub(super) struct CoordinatorShard<C: CoordinatorKind> {
     pub(super) partition: Arc<Partition>,
     /// The leader epoch in which this node coordinates it.
     pub(super) epoch: LeaderEpoch,
@@ -34,7 +34,7 @@ pub(super) struct Hosted<C: Kind> {
     stage: Stage<C>,
     promises: SortedMap<Token, Promise<C::Response>>,
     effects: Vec<C::Effect>,
-    lines: Lines,
+    lines: EventLog,
     metrics: Arc<CoordinatorMetrics>,
     next_token: u64,
     /// Whether the last records were appended without a request to sync them.
@@ -43,14 +43,14 @@ pub(super) struct Hosted<C: Kind> {
 
 /// When to sync the records of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Haste {
+pub(super) enum SyncPolicy {
     /// At once, because a caller waits for them.
     AtOnce,
     /// With the next request that a caller waits for, or within a second.
     WithTheNext,
 }
 
-enum Stage<C: Kind> {
+enum Stage<C: CoordinatorKind> {
     /// The log has yet to be read.
     Waiting,
     /// A worker reads the log.
@@ -60,13 +60,13 @@ enum Stage<C: Kind> {
     Failed,
 }
 
-impl<C: Kind> std::fmt::Debug for Hosted<C> {
+impl<C: CoordinatorKind> std::fmt::Debug for CoordinatorShard<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Hosted({:?} in epoch {})", self.partition, self.epoch)
     }
 }
 
-impl<C: Kind> Hosted<C> {
+impl<C: CoordinatorKind> CoordinatorShard<C> {
     pub(super) fn new(
         partition: Arc<Partition>,
         epoch: LeaderEpoch,
@@ -81,7 +81,7 @@ impl<C: Kind> Hosted<C> {
             stage,
             promises,
             effects,
-            lines: Lines::default(),
+            lines: EventLog::default(),
             metrics,
             next_token: 0,
             owes_sync: false,
@@ -127,7 +127,7 @@ impl<C: Kind> Hosted<C> {
 
     /// Logs what has happened in the coordinator since the last call, once it is committed. `asker` has sent the
     /// request that it has just decided on.
-    pub(super) fn log_events(&mut self, asker: Option<&Asker>, now: Now) {
+    pub(super) fn log_events(&mut self, asker: Option<&AuditContext>, now: Now) {
         let Stage::Loaded(shard) = &mut self.stage else { return };
         for event in shard.take_events() {
             self.metrics.timeouts.add(matches!(event, coordinator::event::Event::TransactionTimedOut { .. }).into());
@@ -153,11 +153,11 @@ impl<C: Kind> Hosted<C> {
     /// Passes a request to the coordinator. The promise, if any, is kept now or later.
     pub(super) fn ask(
         &mut self,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         request: C::Request<'_>,
         kept: Option<Promise<C::Response>>,
         guard: Option<&VerificationGuard>,
-        haste: Haste,
+        haste: SyncPolicy,
         now: Now,
     ) {
         let refusal = match &mut self.stage {
@@ -172,12 +172,17 @@ impl<C: Kind> Hosted<C> {
             }
         };
         if let Some(kept) = kept {
-            kept.keep(C::refuse(&request, refusal));
+            kept.complete(C::refuse(&request, refusal));
         }
     }
 
     /// Writes the marker that ends a transaction, and applies it to the coordinator.
-    pub(super) fn mark(&mut self, replicas: &Replicas, end: &TransactionEnd, now: Now) -> Result<Marked, ErrorCode> {
+    pub(super) fn mark(
+        &mut self,
+        replicas: &ReplicaManager,
+        end: &TransactionEnd,
+        now: Now,
+    ) -> Result<MarkerResult, ErrorCode> {
         let shard = match &mut self.stage {
             Stage::Waiting | Stage::Loading => return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             Stage::Failed => return Err(ErrorCode::NOT_COORDINATOR),
@@ -185,7 +190,7 @@ impl<C: Kind> Hosted<C> {
         };
         match self.partition.end_transaction(end, self.epoch, now) {
             Ok((offsets, ticket, follows)) => {
-                replicas.follow(&self.partition, follows);
+                replicas.apply_effects(&self.partition, follows);
                 let marker = if end.is_committed { Marker::Commit } else { Marker::Abort };
                 if !bugs::on("marker-before-offsets") {
                     shard.end_transaction(offsets.start, end.producer_id, marker);
@@ -219,12 +224,12 @@ impl<C: Kind> Hosted<C> {
     }
 
     /// Runs the timers that are due.
-    pub(super) fn tick(&mut self, replicas: &Replicas, now: Now) {
+    pub(super) fn tick(&mut self, replicas: &ReplicaManager, now: Now) {
         while let Stage::Loaded(shard) = &mut self.stage
             && shard.poll_timeout().is_some_and(|at| at <= now.mono)
         {
             let step = shard.tick(now);
-            self.take(replicas, step, None, Haste::AtOnce, now);
+            self.take(replicas, step, None, SyncPolicy::AtOnce, now);
             self.log_events(None, now);
         }
         self.lines.tick(now.mono);
@@ -258,19 +263,26 @@ impl<C: Kind> Hosted<C> {
     fn keep(&mut self, completions: Vec<Completion<C::Response>>) {
         for Completion { token, response } in completions {
             if let Some(promise) = self.promises.remove(&token) {
-                promise.keep(response);
+                promise.complete(response);
             }
         }
     }
 
     /// Carries out what the coordinator decided: appends its records, or answers.
-    fn take(&mut self, replicas: &Replicas, step: Step<C>, guard: Option<&VerificationGuard>, haste: Haste, now: Now) {
+    fn take(
+        &mut self,
+        replicas: &ReplicaManager,
+        step: Step<C>,
+        guard: Option<&VerificationGuard>,
+        haste: SyncPolicy,
+        now: Now,
+    ) {
         let Stage::Loaded(shard) = &mut self.stage else { return };
         let append = match step {
             Step::Done(released) => {
                 // The response waits until all earlier records are committed, so sync them now.
                 if std::mem::take(&mut self.owes_sync) {
-                    replicas.ask_for_sync(&self.partition);
+                    replicas.request_sync(&self.partition);
                 }
                 return self.release(released);
             }
@@ -293,18 +305,18 @@ impl<C: Kind> Hosted<C> {
         for record in append.records() {
             batch.append(now.wall, Some(&record.key), record.value.as_deref(), &[]);
         }
-        match self.partition.append_own(&batch.build(), guard, self.epoch, now) {
+        match self.partition.append_internal(&batch.build(), guard, self.epoch, now) {
             Ok((offsets, mut follows)) => {
-                self.owes_sync = haste == Haste::WithTheNext;
-                follows.sync = !self.owes_sync;
-                replicas.follow(&self.partition, follows);
+                self.owes_sync = haste == SyncPolicy::WithTheNext;
+                follows.needs_sync = !self.owes_sync;
+                replicas.apply_effects(&self.partition, follows);
                 shard.appended(append, offsets);
                 // A quick sync may have moved the high watermark past these records already.
                 self.look_at_commits();
             }
             Err(error) => {
                 self.metrics.failed_writes.add(1);
-                let is_overtaken = guard.is_some() && error.is_overtaken();
+                let is_overtaken = guard.is_some() && error.is_guard_stale();
                 let code = if is_overtaken { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { error.code() };
                 let completions = shard.append_failed(append, code);
                 let is_offline = self.partition.is_offline();

@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use crate::{
-    logging::{Asker, Change, STATE, cut, listed},
+    logging::{AuditContext, Change, STATE, join_bounded, truncate},
     request::LogLimit,
 };
 
@@ -21,15 +21,15 @@ const COMMITTERS_MAX: usize = 1000;
 
 /// The lines of one coordinator.
 #[derive(Debug)]
-pub(super) struct Lines {
+pub(super) struct EventLog {
     /// Events, each with the offset up to which the log must be committed. Ascending.
-    waiting: VecDeque<(Offset, Option<Asker>, Event)>,
+    waiting: VecDeque<(Offset, Option<AuditContext>, Event)>,
     /// When each connection has last set offsets of a group, without being a member.
     committers: SortedMap<(SocketAddr, Arc<str>), Monotonic>,
     limit: LogLimit,
 }
 
-impl Default for Lines {
+impl Default for EventLog {
     fn default() -> Self {
         let limit = LogLimit::per_minute(|about, count| {
             tracing::info!(target: STATE, about, count, "suppressed log messages that exceeded the per-minute limit");
@@ -38,9 +38,9 @@ impl Default for Lines {
     }
 }
 
-impl Lines {
+impl EventLog {
     /// Notes an event that counts once everything below `end` is committed.
-    pub(super) fn add(&mut self, event: Event, asker: Option<&Asker>, end: Offset, now: Monotonic) {
+    pub(super) fn add(&mut self, event: Event, asker: Option<&AuditContext>, end: Offset, now: Monotonic) {
         let limited = match &event {
             Event::OffsetsSet { group, offsets } => {
                 let is_consumer = asker.is_none_or(|asker| self.commits_again(asker, group, now));
@@ -60,14 +60,14 @@ impl Lines {
             | Event::MembersRemoved { .. }
             | Event::TransactionTakenOver { .. } => None,
         };
-        if limited.is_none_or(|(kind, name)| self.limit.allows(&format!("{kind} {}", cut(name)), now)) {
+        if limited.is_none_or(|(kind, name)| self.limit.allows(&format!("{kind} {}", truncate(name)), now)) {
             self.waiting.push_back((end, asker.cloned(), event));
         }
     }
 
     /// An administrator and a consumer that chooses its own partitions send the same request. Only the consumer
     /// repeats it all the time.
-    fn commits_again(&mut self, asker: &Asker, group: &Arc<str>, now: Monotonic) -> bool {
+    fn commits_again(&mut self, asker: &AuditContext, group: &Arc<str>, now: Monotonic) -> bool {
         let is_recent = |last: &Monotonic| now < last.plus_ms(COMMITS_AGAIN_MS);
         let key = (asker.address, Arc::clone(group));
         if self.committers.len() >= COMMITTERS_MAX && !self.committers.contains_key(&key) {
@@ -81,7 +81,7 @@ impl Lines {
     pub(super) fn committed(&mut self, high_watermark: Offset) {
         while let Some((_, asker, event)) = self.waiting.pop_front_if(|(end, ..)| *end <= high_watermark) {
             match (asker, change(&event)) {
-                (Some(asker), Some(change)) => asker.did(&change),
+                (Some(asker), Some(change)) => asker.log_change(&change),
                 _ => log_state(&event),
             }
         }
@@ -91,7 +91,7 @@ impl Lines {
     pub(super) fn give_up(&mut self) {
         for (_, asker, event) in self.waiting.drain(..) {
             if let (Some(asker), Some(change)) = (asker, change(&event)) {
-                asker.may_have_done(&change);
+                asker.log_unconfirmed(&change);
             }
         }
     }
@@ -107,17 +107,17 @@ fn change(event: &Event) -> Option<Change> {
     let old = |offsets: &[OffsetChange]| offsets_in(offsets, |offset| offset.old);
     Some(match event {
         Event::OffsetsSet { group, offsets } => Change::of("set offsets of a group", "group", group)
-            .was(old(offsets))
-            .is(offsets_in(offsets, |offset| offset.new)),
+            .old_value(old(offsets))
+            .new_value(offsets_in(offsets, |offset| offset.new)),
         Event::OffsetsDeleted { group, offsets } => {
-            Change::of("deleted offsets of a group", "group", group).was(old(offsets))
+            Change::of("deleted offsets of a group", "group", group).old_value(old(offsets))
         }
-        Event::GroupDeleted { group, offsets } => Change::of("deleted a group", "group", group).was(old(offsets)),
+        Event::GroupDeleted { group, offsets } => Change::of("deleted a group", "group", group).old_value(old(offsets)),
         Event::MembersRemoved { group, members } => Change::of("removed members of a group", "group", group)
-            .was(listed(members.iter().map(|member| cut(member)))),
+            .old_value(join_bounded(members.iter().map(|member| truncate(member)))),
         Event::TransactionTakenOver { id, producer } => {
             Change::of("aborted a transaction by taking over its id", "transactional id", id)
-                .was(format!("producer {}, epoch {}", producer.id, producer.epoch))
+                .old_value(format!("producer {}, epoch {}", producer.id, producer.epoch))
         }
         Event::RebalanceBegan { .. }
         | Event::RebalanceEnded { .. }
@@ -130,24 +130,24 @@ fn log_state(event: &Event) {
     match event {
         Event::RebalanceBegan { group, epoch, cause } => {
             tracing::info!(
-                target: STATE, group = cut(group), epoch, reason = cause.to_string(),
+                target: STATE, group = truncate(group), epoch, reason = cause.to_string(),
                 "a group is rebalancing"
             );
         }
         Event::RebalanceEnded { group, epoch, took_ms } => {
-            tracing::info!(target: STATE, group = cut(group), epoch, took_ms, "a group finished rebalancing");
+            tracing::info!(target: STATE, group = truncate(group), epoch, took_ms, "a group finished rebalancing");
         }
         Event::OffsetsExpired { group, offsets } => {
             let old = offsets_in(offsets, |offset| offset.old);
-            tracing::info!(target: STATE, group = cut(group), old, "a group's committed offsets expired");
+            tracing::info!(target: STATE, group = truncate(group), old, "a group's committed offsets expired");
         }
         Event::TransactionTimedOut { id, producer, timeout_ms } => {
-            let (transactional_id, producer) = (cut(id), producer.id.0);
+            let (transactional_id, producer) = (truncate(id), producer.id.0);
             tracing::info!(target: STATE, transactional_id, producer, timeout_ms, "a transaction timed out");
         }
         // A request that had to wait is decided without its sender.
         Event::TransactionTakenOver { id, producer } => {
-            let (transactional_id, producer) = (cut(id), producer.id.0);
+            let (transactional_id, producer) = (truncate(id), producer.id.0);
             tracing::info!(target: STATE, transactional_id, producer, "a new producer aborted a transaction");
         }
         Event::OffsetsSet { .. }
@@ -163,5 +163,5 @@ fn offsets_in(offsets: &[OffsetChange], value: fn(&OffsetChange) -> Option<Offse
         let value = value(offset).map_or_else(|| "none".to_owned(), |value| value.to_string());
         format!("{}-{}: {value}", offset.topic, offset.partition)
     };
-    (!offsets.is_empty()).then(|| listed(offsets.iter().map(entry)))
+    (!offsets.is_empty()).then(|| join_bounded(offsets.iter().map(entry)))
 }

@@ -33,11 +33,11 @@ use protocol::{
     types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch, ProducerId},
 };
 
-use super::host::Host;
+use super::host::CoordinatorRuntime;
 use crate::{
     notify::Notify,
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    published::Published,
+    published::MetadataCache,
 };
 
 /// How long to wait for a response. Leaders report a marker that was not committed in time, after the same time.
@@ -101,8 +101,8 @@ impl MarkerSender {
     /// first.
     pub(super) fn step(
         &self,
-        host: &Host<TransactionCoordinator>,
-        published: &Published,
+        host: &CoordinatorRuntime<TransactionCoordinator>,
+        published: &MetadataCache,
         outbox: &Outbox,
         now: Now,
     ) -> Option<Monotonic> {
@@ -185,7 +185,7 @@ impl State {
                 Leader::None => doubtful.push((again, place)),
                 Leader::Is(id) => {
                     let destination = Destination::Broker { id, purpose: Purpose::Markers };
-                    doubted.push((outbox.ask(destination, producers_of(&place), now.plus_ms(ANSWER_MS)), place));
+                    doubted.push((outbox.send(destination, producers_of(&place), now.plus_ms(ANSWER_MS)), place));
                 }
             }
         }
@@ -230,7 +230,7 @@ impl State {
             while under_way < UNDER_WAY_MAX
                 && let Some((request, missing)) = self.markers.take(broker)
             {
-                let asked = outbox.ask(
+                let asked = outbox.send(
                     Destination::Broker { id: broker, purpose: Purpose::Markers },
                     request,
                     now.plus_ms(ANSWER_MS),
@@ -243,7 +243,13 @@ impl State {
     }
 
     /// Informs the coordinator that all markers of a transaction are written.
-    fn complete(&mut self, host: &Host<TransactionCoordinator>, decider: Decider, ending: Ending, now: Now) {
+    fn complete(
+        &mut self,
+        host: &CoordinatorRuntime<TransactionCoordinator>,
+        decider: Decider,
+        ending: Ending,
+        now: Now,
+    ) {
         let transactional_id = Arc::clone(&ending.transactional_id);
         let request = Request::Marked { transactional_id, decided: ending.decided };
         let mut answer = host.note_in(decider.0, request, now);

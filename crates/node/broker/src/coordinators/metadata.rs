@@ -19,13 +19,13 @@ use protocol::{
     types::{Now, Offset, Timestamp, Uuid},
 };
 
-use crate::{published::Published, replicas::Replicas, request::Rights};
+use crate::{published::MetadataCache, replicas::ReplicaManager, request::Permissions};
 
 /// Gives group coordinators the current metadata.
 #[derive(Debug)]
 pub struct Current {
-    published: Arc<Published>,
-    replicas: Arc<Replicas>,
+    published: Arc<MetadataCache>,
+    replicas: Arc<ReplicaManager>,
     /// Increases when a partition is added, or when a replica moves to another broker or rack. Groups then check all
     /// their partitions again.
     version: AtomicU64,
@@ -45,11 +45,11 @@ struct Defaults {
 }
 
 impl Current {
-    pub(super) fn new(published: Arc<Published>, replicas: Arc<Replicas>) -> Self {
+    pub(super) fn new(published: Arc<MetadataCache>, replicas: Arc<ReplicaManager>) -> Self {
         let (version, defaults) = (AtomicU64::new(0), Arc::default());
         let seen = Mutex::new(published.image());
         let is_guarded =
-            published.layers(&published.image()).text("authorizer.class.name").is_some_and(|of| !of.is_empty());
+            published.config_layers(&published.image()).text("authorizer.class.name").is_some_and(|of| !of.is_empty());
         Self { published, replicas, version, seen, is_guarded, defaults }
     }
 
@@ -64,7 +64,7 @@ impl Current {
     }
 
     /// The metadata now. `rights` are those of the client that asks; without them, a guarded node matches no patterns.
-    pub(super) fn snapshot(&self, rights: Option<&Rights>) -> Snapshot {
+    pub(super) fn snapshot(&self, rights: Option<&Permissions>) -> Snapshot {
         // Read the versions before the image. They may then be older than the image, but never newer: the worst that
         // happens is that a group computes something twice.
         let version = self.version.load(Ordering::Acquire);
@@ -75,7 +75,7 @@ impl Current {
             offset,
             may_match: rights.is_some() || !self.is_guarded,
             // Groups remember which topics match by the version of the names in `image`, which covers its ACLs.
-            rights: rights.map(|rights| rights.by(Arc::clone(&image))),
+            rights: rights.map(|rights| rights.with_image(Arc::clone(&image))),
             image,
             published: Arc::clone(&self.published),
             defaults: Arc::clone(&self.defaults),
@@ -113,22 +113,22 @@ impl MetadataSource for Current {
 pub(super) struct Snapshot {
     version: u64,
     offset: Offset,
-    rights: Option<Rights>,
+    rights: Option<Permissions>,
     may_match: bool,
     image: Arc<Image>,
-    published: Arc<Published>,
+    published: Arc<MetadataCache>,
     defaults: Arc<Mutex<Defaults>>,
 }
 
 impl Snapshot {
     fn may_describe(&self, topic: &str) -> bool {
-        self.rights.as_ref().is_none_or(|rights| rights.sees(Operation::Describe, Resource::topic(topic)))
+        self.rights.as_ref().is_none_or(|rights| rights.is_authorized(Operation::Describe, Resource::topic(topic)))
     }
 
     /// A config of a group, where `own` are the values set for this group.
     fn setting(&self, own: &Overrides, name: &str) -> i32 {
         let def = table::find(ResourceType::Group, name).unwrap_or_else(|| panic!("there is no group config {name}"));
-        let layers = self.published.layers(&self.image);
+        let layers = self.published.config_layers(&self.image);
         let Some(Value::Int(value)) = layers.effective(def, own) else { panic!("{name} is not a number") };
         // The limits may have changed since the value was set.
         let limit = |which: &str| {
@@ -222,7 +222,7 @@ impl ClusterMetadata for Snapshot {
 
     fn may_create(&self, topic: &str) -> bool {
         self.rights.as_ref().is_none_or(|rights| {
-            [Resource::CLUSTER, Resource::topic(topic)].iter().any(|of| rights.sees(Operation::Create, *of))
+            [Resource::CLUSTER, Resource::topic(topic)].iter().any(|of| rights.is_authorized(Operation::Create, *of))
         })
     }
 

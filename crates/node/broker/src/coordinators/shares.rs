@@ -6,9 +6,9 @@ use coordinator::share_state::{Request, Response, ShareCoordinator, ShareStateCo
 use metadata::{config::ServerConfig, topic_name::SHARE_GROUP_STATE};
 use protocol::ErrorCode;
 
-use super::{host::Kind, of_file};
+use super::{host::CoordinatorKind, static_config};
 
-impl Kind for ShareCoordinator {
+impl CoordinatorKind for ShareCoordinator {
     const TOPIC: &'static str = SHARE_GROUP_STATE;
     type Settings = ShareStateConfig;
 
@@ -26,11 +26,11 @@ impl Kind for ShareCoordinator {
 }
 
 /// The configs of share coordinators from the file.
-pub(crate) fn config(config: &ServerConfig) -> ShareStateConfig {
+pub(crate) fn share_config(config: &ServerConfig) -> ShareStateConfig {
     ShareStateConfig {
-        updates_per_snapshot: of_file(config, "share.coordinator.snapshot.update.records.per.snapshot") as u32,
-        write_timeout_ms: of_file(config, "share.coordinator.write.timeout.ms") as u64,
-        cut_interval_ms: of_file(config, "share.coordinator.state.topic.prune.interval.ms") as u64,
-        cold_interval_ms: of_file(config, "share.coordinator.cold.partition.snapshot.interval.ms") as u64,
+        updates_per_snapshot: static_config(config, "share.coordinator.snapshot.update.records.per.snapshot") as u32,
+        write_timeout_ms: static_config(config, "share.coordinator.write.timeout.ms") as u64,
+        cut_interval_ms: static_config(config, "share.coordinator.state.topic.prune.interval.ms") as u64,
+        cold_interval_ms: static_config(config, "share.coordinator.cold.partition.snapshot.interval.ms") as u64,
     }
 }

@@ -12,14 +12,16 @@ use protocol::{
 };
 
 use super::{
-    host::{Host, Kind, Notifies},
+    host::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
     markers::MarkerSender,
 };
-use crate::{answer::Ticket, logging::Asker, outbox::Outbox, published::Published, replicas::Replicas};
+use crate::{
+    answer::PendingResult, logging::AuditContext, outbox::Outbox, published::MetadataCache, replicas::ReplicaManager,
+};
 
 /// The feature levels in the current metadata.
 #[derive(Debug)]
-struct CurrentFeatures(Arc<Published>);
+struct CurrentFeatures(Arc<MetadataCache>);
 
 impl Features for CurrentFeatures {
     fn transaction_version(&self) -> i16 {
@@ -27,11 +29,11 @@ impl Features for CurrentFeatures {
     }
 }
 
-impl Kind for TransactionCoordinator {
+impl CoordinatorKind for TransactionCoordinator {
     const TOPIC: &'static str = TRANSACTION_STATE;
-    type Settings = (TransactionConfig, Arc<Published>);
+    type Settings = (TransactionConfig, Arc<MetadataCache>);
 
-    fn new((config, published): &(TransactionConfig, Arc<Published>)) -> Self {
+    fn new((config, published): &(TransactionConfig, Arc<MetadataCache>)) -> Self {
         Self::new(config.clone(), Arc::new(CurrentFeatures(Arc::clone(published))))
     }
 
@@ -46,29 +48,30 @@ impl Kind for TransactionCoordinator {
 
 /// The transaction coordinators of this broker, and the sender of their markers.
 #[derive(Debug)]
-pub struct Transactions {
+pub struct TransactionCoordinatorService {
     /// One coordinator for each partition of `__transaction_state` that this broker leads.
-    pub host: Host<TransactionCoordinator>,
+    pub runtime: CoordinatorRuntime<TransactionCoordinator>,
     /// Sends the markers that end transactions in other partitions.
     pub markers: MarkerSender,
-    published: Arc<Published>,
+    published: Arc<MetadataCache>,
     epoch_max: ProducerEpoch,
 }
 
-impl Transactions {
+impl TransactionCoordinatorService {
     /// Starts without coordinators.
     #[must_use]
     pub fn new(
         config: TransactionConfig,
-        published: Arc<Published>,
-        replicas: Arc<Replicas>,
-        notifies: &Notifies,
+        published: Arc<MetadataCache>,
+        replicas: Arc<ReplicaManager>,
+        notifies: &WorkerNotifiers,
     ) -> Self {
         let markers = MarkerSender::default();
-        let notifies = Notifies { effects: Arc::clone(&markers.notify), ..notifies.clone() };
+        let notifies = WorkerNotifiers { effects: Arc::clone(&markers.notify), ..notifies.clone() };
         let epoch_max = config.epoch_max;
-        let host = Host::new((config, Arc::clone(&published)), Arc::clone(&published), replicas, notifies);
-        Self { host, markers, published, epoch_max }
+        let host =
+            CoordinatorRuntime::new((config, Arc::clone(&published)), Arc::clone(&published), replicas, notifies);
+        Self { runtime: host, markers, published, epoch_max }
     }
 
     /// Whether the epochs of a producer id are used up, so that the producer needs a new id for its next transaction.
@@ -79,22 +82,22 @@ impl Transactions {
 
     /// Applies a change of the metadata. This node's partitions have applied it already.
     pub fn apply(&self, delta: &Delta) {
-        self.host.apply(delta);
+        self.runtime.apply(delta);
         if !delta.partitions_changed.is_empty() || !delta.topics_deleted.is_empty() {
             self.markers.metadata_changed(delta, &self.published.image());
         }
     }
 
     /// Asks the coordinator of a transactional id. The ticket may be answered already.
-    pub fn ask(&self, request: Request<'_>, now: Now) -> Ticket<Response> {
+    pub fn submit(&self, request: Request<'_>, now: Now) -> PendingResult<Response> {
         let id = request.transactional_id().unwrap_or_default().to_owned();
-        self.host.ask(&Str::from(id), request, now)
+        self.runtime.submit(&Str::from(id), request, now)
     }
 
     /// The same for a request whose changes the log names with their `asker`.
-    pub fn ask_as(&self, asker: &Asker, request: Request<'_>, now: Now) -> Ticket<Response> {
+    pub fn submit_audited(&self, asker: &AuditContext, request: Request<'_>, now: Now) -> PendingResult<Response> {
         let id = request.transactional_id().unwrap_or_default().to_owned();
-        self.host.ask_as(asker, &Str::from(id), request, now)
+        self.runtime.submit_audited(asker, &Str::from(id), request, now)
     }
 
     /// Sends markers, and handles the responses.
@@ -102,13 +105,13 @@ impl Transactions {
     /// # Returns
     /// When to call it again if [`MarkerSender::notify`] does not wake the worker first.
     pub fn send_markers(&self, outbox: &Outbox, now: Now) -> Option<Monotonic> {
-        self.markers.step(&self.host, &self.published, outbox, now)
+        self.markers.step(&self.runtime, &self.published, outbox, now)
     }
 }
 
 /// The configs of transaction coordinators.
 #[must_use]
-pub fn config(layers: BrokerLayers<'_>, epoch_max: ProducerEpoch) -> TransactionConfig {
+pub fn transaction_config(layers: BrokerLayers<'_>, epoch_max: ProducerEpoch) -> TransactionConfig {
     let ms = |name| u64::try_from(layers.int(name)).unwrap_or(0);
     TransactionConfig {
         max_timeout_ms: layers.int("transaction.max.timeout.ms"),

@@ -40,10 +40,10 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Promise, Ticket, promise},
+    answer::{PendingResult, Promise, promise},
     notify::Notify,
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    published::Published,
+    published::MetadataCache,
 };
 
 /// How many connections to a transaction coordinator there are. There are several because
@@ -54,7 +54,7 @@ const CONNECTIONS: usize = 4;
 const MOMENT_MS: u64 = 5;
 
 /// How long a coordinator may take to answer. The default of Kafka's `request.timeout.ms`.
-pub const ANSWER_MS: u64 = 30_000;
+pub const VERIFICATION_TIMEOUT_MS: u64 = 30_000;
 
 /// The most transactions in one request.
 const TRANSACTIONS_MAX: usize = 1000;
@@ -64,7 +64,7 @@ const PARKED_BYTES_MAX: usize = 64 << 20;
 
 /// Asks whether partitions belong to a transaction.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct VerificationRequest {
     pub transactional_id: Str<'static>,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
@@ -75,32 +75,32 @@ pub struct Question {
     pub adds_partitions: bool,
 }
 
-/// The coordinator's answer for each partition of a [`Question`], in the same order. NONE: the batch may be appended.
-pub type Verdicts = Vec<ErrorCode>;
+/// The coordinator's answer for each partition of a [`VerificationRequest`], in the same order. NONE: the batch may be appended.
+pub type VerificationResults = Vec<ErrorCode>;
 
 struct Waiting {
-    question: Question,
+    question: VerificationRequest,
     /// Until when the question may be repeated.
     again_until: Monotonic,
-    promise: Promise<Verdicts>,
+    promise: Promise<VerificationResults>,
 }
 
 impl Waiting {
     fn refuse(self, error: ErrorCode) {
         let verdicts = vec![error; self.question.partitions.len()];
-        self.promise.keep(verdicts);
+        self.promise.complete(verdicts);
     }
 }
 
 /// The questions for one coordinator.
 #[derive(Default)]
-struct Talk {
+struct CoordinatorQueue {
     next: VecDeque<Waiting>,
     /// Requests in flight, at most one on each of the [`CONNECTIONS`].
-    under_way: Vec<UnderWay>,
+    under_way: Vec<InFlight>,
 }
 
-struct UnderWay {
+struct InFlight {
     connection: usize,
     since: Monotonic,
     asked: PendingResponse,
@@ -109,21 +109,21 @@ struct UnderWay {
 
 #[derive(Default)]
 struct State {
-    talks: SortedMap<BrokerId, Talk>,
+    talks: SortedMap<BrokerId, CoordinatorQueue>,
     /// Questions to repeat, ordered by time.
     again: VecDeque<(Monotonic, Waiting)>,
 }
 
 /// See the [module](self).
 #[derive(Default)]
-pub struct Verifier {
+pub struct TransactionVerifier {
     state: Mutex<State>,
     parked: Arc<AtomicUsize>,
     /// Wakes the worker that calls [`step`](Self::step).
     pub notify: Arc<Notify>,
 }
 
-impl std::fmt::Debug for Verifier {
+impl std::fmt::Debug for TransactionVerifier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Verifier").field("parked", &self.parked).finish_non_exhaustive()
     }
@@ -131,32 +131,37 @@ impl std::fmt::Debug for Verifier {
 
 /// Reserves memory for a waiting batch until it is dropped.
 #[derive(Debug)]
-pub struct Parked {
+pub struct MemoryReservation {
     all: Arc<AtomicUsize>,
     bytes: usize,
 }
 
-impl Drop for Parked {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.all.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-impl Verifier {
+impl TransactionVerifier {
     /// Reserves memory for a batch that has to wait. `None` if waiting batches use too much already.
     #[must_use]
-    pub fn park(&self, bytes: usize) -> Option<Parked> {
-        let parked = Parked { all: Arc::clone(&self.parked), bytes };
+    pub fn reserve_memory(&self, bytes: usize) -> Option<MemoryReservation> {
+        let parked = MemoryReservation { all: Arc::clone(&self.parked), bytes };
         let before = self.parked.fetch_add(bytes, Ordering::Relaxed);
         (before + bytes <= PARKED_BYTES_MAX).then_some(parked)
     }
 
     /// Queues a question for the transaction's coordinator.
-    pub fn ask(&self, published: &Published, question: Question, now: Monotonic) -> Ticket<Verdicts> {
+    pub fn verify(
+        &self,
+        published: &MetadataCache,
+        question: VerificationRequest,
+        now: Monotonic,
+    ) -> PendingResult<VerificationResults> {
         let (promise, ticket) = promise();
         let again_ms = if question.adds_partitions {
             let image = published.image();
-            let again_ms = published.layers(&image).int("add.partitions.to.txn.retry.backoff.max.ms");
+            let again_ms = published.config_layers(&image).int("add.partitions.to.txn.retry.backoff.max.ms");
             u64::try_from(again_ms).unwrap_or(0)
         } else {
             0
@@ -169,16 +174,16 @@ impl Verifier {
 
     /// Whether a leader has to ask the coordinator at all (`transaction.partition.verification.enable`).
     #[must_use]
-    pub fn is_needed(published: &Published, adds_partitions: bool) -> bool {
+    pub fn is_needed(published: &MetadataCache, adds_partitions: bool) -> bool {
         let image = published.image();
-        adds_partitions || published.layers(&image).boolean("transaction.partition.verification.enable")
+        adds_partitions || published.config_layers(&image).boolean("transaction.partition.verification.enable")
     }
 
     /// Sends queued questions, and handles the responses.
     ///
     /// # Returns
     /// When to call it again if `notify` does not wake the worker first.
-    pub fn step(&self, published: &Published, outbox: &Outbox, now: Monotonic) -> Option<Monotonic> {
+    pub fn step(&self, published: &MetadataCache, outbox: &Outbox, now: Monotonic) -> Option<Monotonic> {
         let waker = Waker::from(Arc::clone(&self.notify));
         let image = published.image();
         let state = &mut *self.state.lock();
@@ -191,7 +196,7 @@ impl Verifier {
             talk.ask(broker, outbox, now);
             again.extend(talk.hear(now, &waker));
             if !again.is_empty() {
-                let backoff_ms = published.layers(&image).int("add.partitions.to.txn.retry.backoff.ms");
+                let backoff_ms = published.config_layers(&image).int("add.partitions.to.txn.retry.backoff.ms");
                 let again_at = now.plus_ms(u64::try_from(backoff_ms).unwrap_or(0));
                 state.again.extend(again.into_iter().map(|waiting| (again_at, waiting)));
             }
@@ -203,7 +208,7 @@ impl Verifier {
 
 impl State {
     /// Queues a question for its coordinator.
-    fn add(&mut self, published: &Published, waiting: Waiting) {
+    fn add(&mut self, published: &MetadataCache, waiting: Waiting) {
         let image = published.image();
         let leader = image.topics.by_name(TRANSACTION_STATE).and_then(|topic| {
             let count = i32::try_from(topic.partitions.len()).ok()?;
@@ -216,15 +221,15 @@ impl State {
     }
 }
 
-impl Talk {
+impl CoordinatorQueue {
     /// The connection for the next request. `None` while the request has to wait.
     fn free_connection(&self, now: Monotonic) -> Option<usize> {
-        let is_long = |one: &UnderWay| one.since.plus_ms(MOMENT_MS) <= now;
+        let is_long = |one: &InFlight| one.since.plus_ms(MOMENT_MS) <= now;
         let is_free = |connection: &usize| self.under_way.iter().all(|one| one.connection != *connection);
         if self.under_way.iter().all(is_long) { (0..CONNECTIONS).find(is_free) } else { None }
     }
 
-    /// When to call [`Verifier::step`] again if no response arrives first.
+    /// When to call [`TransactionVerifier::step`] again if no response arrives first.
     fn due(&self, now: Monotonic) -> Option<Monotonic> {
         let deadlines = self.under_way.iter().map(|one| one.asked.deadline());
         let moments = self.under_way.iter().map(|one| one.since.plus_ms(MOMENT_MS)).filter(|at| *at > now);
@@ -246,12 +251,12 @@ impl Talk {
         self.next = later;
         let transactions = about.iter().map(|waiting| transaction(&waiting.question)).collect();
         let request = AddPartitionsToTxnRequest { transactions, ..AddPartitionsToTxnRequest::default() };
-        let asked = outbox.ask(
+        let asked = outbox.send(
             Destination::Broker { id: broker, purpose: Purpose::Verification(connection) },
             request,
-            now.plus_ms(ANSWER_MS),
+            now.plus_ms(VERIFICATION_TIMEOUT_MS),
         );
-        self.under_way.push(UnderWay { connection, since: now, asked, about });
+        self.under_way.push(InFlight { connection, since: now, asked, about });
     }
 
     /// Handles the responses that have arrived. Returns the questions to repeat.
@@ -285,7 +290,7 @@ fn take_answer(about: Vec<Waiting>, answer: Result<RawResponse, NoResponse>, now
     Vec::new()
 }
 
-fn transaction(question: &Question) -> AddPartitionsToTxnTransaction<'static> {
+fn transaction(question: &VerificationRequest) -> AddPartitionsToTxnTransaction<'static> {
     let mut topics = Vec::<AddPartitionsToTxnTopic<'static>>::new();
     for (topic, partition) in &question.partitions {
         match topics.last_mut().filter(|last| last.name == **topic) {
@@ -324,11 +329,11 @@ fn settle(about: Vec<Waiting>, response: &AddPartitionsToTxnResponse<'_>, now: M
             Some(&ErrorCode::PRODUCER_FENCED) => ErrorCode::INVALID_PRODUCER_EPOCH,
             Some(code) => *code,
         };
-        let verdicts = waiting.question.partitions.iter().map(verdict).collect::<Verdicts>();
+        let verdicts = waiting.question.partitions.iter().map(verdict).collect::<VerificationResults>();
         if now < waiting.again_until && verdicts.contains(&ErrorCode::CONCURRENT_TRANSACTIONS) {
             again.push(waiting);
         } else {
-            waiting.promise.keep(verdicts);
+            waiting.promise.complete(verdicts);
         }
     }
     again

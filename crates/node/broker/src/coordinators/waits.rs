@@ -5,11 +5,11 @@ use std::task::{Poll, Waker};
 use coordinator::group::Response;
 use protocol::types::{Monotonic, Now};
 
-use crate::answer::{Broken, Reply, Ticket, Wait};
+use crate::answer::{BrokenPromise, DelayedOperation, PendingResult, Reply};
 
 /// A reply with the ticket's response, converted by `answer`.
 pub(super) fn mapped<R: Send + 'static>(
-    mut ticket: Ticket<Response>,
+    mut ticket: PendingResult<Response>,
     answer: impl FnOnce(Response) -> R + Send + 'static,
 ) -> Reply<R> {
     match ticket.poll(Waker::noop()) {
@@ -20,19 +20,19 @@ pub(super) fn mapped<R: Send + 'static>(
 
 /// Converts the response of a ticket.
 struct Mapped<F> {
-    ticket: Ticket<Response>,
+    ticket: PendingResult<Response>,
     answer: Option<F>,
 }
 
-impl<R, F: FnOnce(Response) -> R> Wait for Mapped<F>
+impl<R, F: FnOnce(Response) -> R> DelayedOperation for Mapped<F>
 where
     F: Send,
 {
-    type Answer = R;
+    type Output = R;
 
-    fn poll(&mut self, _: Now, waker: &Waker) -> Poll<Result<R, Broken>> {
+    fn poll(&mut self, _: Now, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
         self.ticket.poll(waker).map(|answered| {
-            let answer = self.answer.take().ok_or(Broken)?;
+            let answer = self.answer.take().ok_or(BrokenPromise)?;
             answered.map(answer)
         })
     }
@@ -44,7 +44,7 @@ where
 
 /// A response, or the ticket for it. A request may have thousands of them.
 enum Slot<A> {
-    Waiting(Ticket<A>),
+    Waiting(PendingResult<A>),
     Answered(A),
 }
 
@@ -56,7 +56,7 @@ pub struct Gather<A, F> {
 
 impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'static> Gather<A, F> {
     /// The reply that `finish` makes from all responses, in the order of `tickets`.
-    pub fn reply(tickets: impl IntoIterator<Item = Ticket<A>>, finish: F) -> Reply<R> {
+    pub fn reply(tickets: impl IntoIterator<Item = PendingResult<A>>, finish: F) -> Reply<R> {
         let slots = tickets.into_iter().map(|mut ticket| match ticket.poll(Waker::noop()) {
             Poll::Ready(Ok(response)) => Slot::Answered(response),
             _ => Slot::Waiting(ticket),
@@ -68,13 +68,13 @@ impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'stat
         }
     }
 
-    fn collect(&mut self, waker: &Waker) -> Poll<Result<R, Broken>> {
+    fn collect(&mut self, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
         let mut missing = false;
         for slot in &mut self.slots {
             if let Slot::Waiting(ticket) = slot {
                 match ticket.poll(waker) {
                     Poll::Ready(Ok(response)) => *slot = Slot::Answered(response),
-                    Poll::Ready(Err(Broken)) => return Poll::Ready(Err(Broken)),
+                    Poll::Ready(Err(BrokenPromise)) => return Poll::Ready(Err(BrokenPromise)),
                     Poll::Pending => missing = true,
                 }
             }
@@ -82,7 +82,7 @@ impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'stat
         if missing {
             return Poll::Pending;
         }
-        let finish = self.finish.take().ok_or(Broken)?;
+        let finish = self.finish.take().ok_or(BrokenPromise)?;
         let answers = self.slots.drain(..).filter_map(|slot| match slot {
             Slot::Answered(response) => Some(response),
             Slot::Waiting(_) => None,
@@ -91,10 +91,10 @@ impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'stat
     }
 }
 
-impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'static> Wait for Gather<A, F> {
-    type Answer = R;
+impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'static> DelayedOperation for Gather<A, F> {
+    type Output = R;
 
-    fn poll(&mut self, _: Now, waker: &Waker) -> Poll<Result<R, Broken>> {
+    fn poll(&mut self, _: Now, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
         self.collect(waker)
     }
 
@@ -113,20 +113,20 @@ pub fn all<R: Send + 'static>(replies: Vec<Reply<R>>) -> Reply<Vec<R>> {
     Reply::later(All(parts.collect()))
 }
 
-type Part<R> = (Option<R>, Option<Box<dyn Wait<Answer = R> + Send>>);
+type Part<R> = (Option<R>, Option<Box<dyn DelayedOperation<Output = R> + Send>>);
 
 struct All<R>(Vec<Part<R>>);
 
-impl<R> Wait for All<R> {
-    type Answer = Vec<R>;
+impl<R> DelayedOperation for All<R> {
+    type Output = Vec<R>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Vec<R>, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Vec<R>, BrokenPromise>> {
         let mut is_done = true;
         for (answer, wait) in &mut self.0 {
             let Some(waiting) = wait else { continue };
             match waiting.poll(now, waker) {
                 Poll::Pending => is_done = false,
-                Poll::Ready(Err(Broken)) => return Poll::Ready(Err(Broken)),
+                Poll::Ready(Err(BrokenPromise)) => return Poll::Ready(Err(BrokenPromise)),
                 Poll::Ready(Ok(found)) => (*answer, *wait) = (Some(found), None),
             }
         }

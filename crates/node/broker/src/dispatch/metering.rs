@@ -20,20 +20,20 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Answer, Response},
+    answer::{Answer, ResponseFrame},
     node::Node,
     quotas::Reservation,
-    request::{Context, Peer, Rights},
+    request::{Peer, Permissions, RequestContext},
 };
 
 /// Applies the quotas to the answer of a request.
-pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotonic) -> Answer {
-    if !node.quotas.are_set() || cx.is_free() {
+pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, answer: Answer, now: Monotonic) -> Answer {
+    if !node.quotas.has_any() || cx.is_quota_exempt() {
         return answer;
     }
-    let (to, meter) = (cx.to, |of| cx.meter(&node.quotas, of, now));
+    let (to, meter) = (cx.header, |of| cx.quota_meter(&node.quotas, of, now));
     // Nothing could tell a producer with acks=0 why it waits, and its bytes are limited anyway.
-    let timed = meter(QuotaType::Request).filter(|_| !matches!(answer, Answer::None));
+    let timed = meter(QuotaType::Request).filter(|_| !matches!(answer, Answer::NoResponse));
     let mut until = timed.as_ref().map_or(now, |meter| meter.throttle(node.quotas.window(), now));
     if to.api.key == ApiKey::PRODUCE
         && let Some(meter) = meter(QuotaType::Produce)
@@ -41,7 +41,7 @@ pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotoni
         until = until.max(node.quotas.charge(&meter, (FRAME_SIZE_LEN + cx.frame.len()) as f64, now).unwrap_or(now));
     }
     let fetches = matches!(to.api.key, ApiKey::FETCH | ApiKey::SHARE_FETCH).then(|| meter(QuotaType::Fetch)).flatten();
-    let tenant = &mut *cx.peer.tenant.borrow_mut();
+    let tenant = &mut *cx.peer.quota_state.borrow_mut();
     (tenant.timed, tenant.muted_until) = (timed, if until > now { until } else { Monotonic::default() });
     // The controller has named the wait for these. It cannot mute the client of a broker.
     let mutates = matches!(to.api.key, ApiKey::CREATE_TOPICS | ApiKey::CREATE_PARTITIONS | ApiKey::DELETE_TOPICS);
@@ -49,7 +49,7 @@ pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotoni
         return answer;
     }
     let fetches = fetches.map(|meter| (meter, Arc::clone(&node.quotas), tenant.turn_at));
-    answer.then(now, move |response: &mut Response, now| {
+    answer.modify_frame(now, move |response: &mut ResponseFrame, now| {
         let for_bytes = fetches.and_then(|(meter, quotas, turn_at)| {
             // The records are locked until their acknowledgement, which needs this connection. The next fetch waits.
             if to.api.key == ApiKey::SHARE_FETCH && turn_at.is_none() {
@@ -70,8 +70,8 @@ pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotoni
 
 /// Counts the time that the last request of a connection has taken in its handler. `took` is only called if a quota
 /// asks for that.
-pub fn count_time(node: &Node, peer: &mut Peer, took: impl FnOnce() -> Duration, now: Now) {
-    if let Some(meter) = peer.tenant.get_mut().timed.take() {
+pub fn record_handler_time(node: &Node, peer: &mut Peer, took: impl FnOnce() -> Duration, now: Now) {
+    if let Some(meter) = peer.quota_state.get_mut().timed.take() {
         node.quotas.charge(&meter, took().as_secs_f64() * 100.0, now.mono);
     }
 }
@@ -87,24 +87,24 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<RequestHeader<'a>> {
 /// A mute holds for one connection, so a producer could escape it with a new one for each request. If its debt is
 /// larger than its bucket, the first Produce of a connection waits for the difference. Then it is its turn.
 #[must_use]
-pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Monotonic> {
-    partial_held_until(node, peer, frame, frame.len(), now)
+pub fn throttled_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Monotonic> {
+    partial_throttled_until(node, peer, frame, frame.len(), now)
 }
 
-/// Like [`held_until`], for a request of `size` bytes of which only `start` has arrived.
+/// Like [`throttled_until`], for a request of `size` bytes of which only `start` has arrived.
 #[must_use]
-pub fn partial_held_until(node: &Node, peer: &mut Peer, start: &[u8], size: usize, now: Now) -> Option<Monotonic> {
-    let (tenant, now) = (peer.tenant.get_mut(), now.mono);
-    if tenant.first_produce_at.is_some_and(|at| at <= now) || !node.quotas.are_set() {
+pub fn partial_throttled_until(node: &Node, peer: &mut Peer, start: &[u8], size: usize, now: Now) -> Option<Monotonic> {
+    let (tenant, now) = (peer.quota_state.get_mut(), now.mono);
+    if tenant.first_produce_at.is_some_and(|at| at <= now) || !node.quotas.has_any() {
         tenant.reserved = None;
         return None;
     }
     let client_id = header(&mut Reader::new(start))?.client_id;
     let client = (&*peer.principal.name, client_id.as_ref().map_or(&[][..], Str::as_bytes));
     let meter = node.quotas.meter(tenant, QuotaType::Produce, client, now);
-    let is_node = |authorizer| Rights::new(authorizer, node.image(), peer, "Produce", now).is_node();
+    let is_node = |authorizer| Permissions::new(authorizer, node.image(), peer, "Produce", now).is_node();
     let is_free = peer.is_node() && node.authorizer.as_ref().is_none_or(is_node);
-    let tenant = peer.tenant.get_mut();
+    let tenant = peer.quota_state.get_mut();
     let meter = meter.filter(|_| !is_free);
     let seconds = meter.as_ref().map_or(0.0, |meter| {
         let (balance, limit) = meter.balance(now);
@@ -119,7 +119,7 @@ pub fn partial_held_until(node: &Node, peer: &mut Peer, start: &[u8], size: usiz
 
 /// Whether these bytes begin a Produce with acks=0. Its client may close the connection, and still mean it.
 #[must_use]
-pub fn expects_no_answer(frame: &[u8]) -> bool {
+pub fn expects_no_response(frame: &[u8]) -> bool {
     let reader = &mut Reader::new(frame);
     header(reader).is_some_and(|header| {
         let format = ProduceRequest::SCHEMA.format(header.api_version);

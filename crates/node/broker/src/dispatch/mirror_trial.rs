@@ -29,13 +29,13 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Broken, Reply, Wait},
-    forwarding::{Forwarded, enclose},
+    answer::{BrokenPromise, DelayedOperation, Reply},
+    forwarding::{ForwardedResponse, build_envelope},
     handlers::mirror_configs::{self, DENIED, OWN_SOURCE, SET},
-    logging::cut_at,
+    logging::truncate_to,
     node::Node,
     outbox::Outbox,
-    request::Context,
+    request::RequestContext,
     sources::{self, SourceClient, SourceRequest, Target},
 };
 
@@ -47,12 +47,12 @@ const SERVER_MS_MIN: u64 = 5_000;
 
 const MESSAGE_CHARS_MAX: usize = 1000;
 
-type Response = Forwarded<IncrementalAlterConfigsResponse<'static>>;
+type Response = ForwardedResponse<IncrementalAlterConfigsResponse<'static>>;
 
 /// `None` if the request needs no trial.
 pub(super) fn begin(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: &IncrementalAlterConfigsRequest<'_>,
     now: Now,
 ) -> Option<Reply<Response>> {
@@ -63,7 +63,8 @@ pub(super) fn begin(
     let mut keys = changes.iter().filter_map(|(name, _)| split_config_name(name));
     keys.find(|(_, key)| MirrorConfig::is_connection_key(key))?;
     // The controller's metadata may be newer, so passing on a request that fails here could skip its trial.
-    if !(cx.may(Operation::Alter, Resource::CLUSTER) && cx.may(Operation::AlterConfigs, Resource::CLUSTER)) {
+    if !(cx.authorize(Operation::Alter, Resource::CLUSTER) && cx.authorize(Operation::AlterConfigs, Resource::CLUSTER))
+    {
         return Some(rejected(request, DENIED.0, DENIED.1));
     }
     let defaults = MirrorConfig::defaults(&node.image()).cloned().unwrap_or_default();
@@ -80,7 +81,7 @@ pub(super) fn begin(
         outbox: Arc::clone(&node.outbox),
         deadline,
     };
-    let (mut request, to, forwarding) = (owned(request), cx.to, Arc::clone(&node.broker.forwarding));
+    let (mut request, to, forwarding) = (owned(request), cx.header, Arc::clone(&node.broker.forwarding));
     let client_id = cx.client_id.clone().map(Str::into_owned);
     let (principal, address) = (Arc::clone(&cx.peer.principal), cx.peer.address.ip());
     Some(Reply::later(trials).then(now, move |outcome: Result<Vec<ClusterId>, String>, now| {
@@ -91,12 +92,12 @@ pub(super) fn begin(
         let Ok(frame) = api::request_frame(&request, to.version, to.correlation_id, client_id) else {
             return rejected(&request, ErrorCode::INVALID_CONFIG, "The source's cluster ID is too long.");
         };
-        forwarding.send(enclose(frame[FRAME_SIZE_LEN..].to_vec(), &principal, address), &request, now.mono)
+        forwarding.send(build_envelope(frame[FRAME_SIZE_LEN..].to_vec(), &principal, address), &request, now.mono)
     }))
 }
 
 fn rejected(request: &IncrementalAlterConfigsRequest<'_>, code: ErrorCode, message: &str) -> Reply<Response> {
-    Reply::Now(Forwarded::Refused(request.refuse(code, &cut_at(message, MESSAGE_CHARS_MAX))))
+    Reply::Now(ForwardedResponse::Refused(request.refuse(code, &truncate_to(message, MESSAGE_CHARS_MAX))))
 }
 
 fn owned(request: &IncrementalAlterConfigsRequest<'_>) -> IncrementalAlterConfigsRequest<'static> {
@@ -138,10 +139,10 @@ struct Trials {
     deadline: Monotonic,
 }
 
-impl Wait for Trials {
-    type Answer = Result<Vec<ClusterId>, String>;
+impl DelayedOperation for Trials {
+    type Output = Result<Vec<ClusterId>, String>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         loop {
             let outcome = ready!(self.current.poll(&self.outbox, now.mono, self.deadline, waker));
             let mirror = Arc::clone(&self.current.mirror);

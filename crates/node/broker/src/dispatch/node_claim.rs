@@ -16,7 +16,7 @@ use crate::{
     authenticator::FAILED,
     node::Node,
     outbox::{Destination, Purpose},
-    request::{Origin, Peer, Rights},
+    request::{Origin, Peer, Permissions},
 };
 
 /// Runs before each request. An error is the reason to close the connection.
@@ -70,7 +70,7 @@ fn first_request(frame: &[u8]) -> Option<ApiVersionsRequest<'_>> {
 
 fn is_registered(node: &Node, id: i32, incarnation_id: Uuid) -> bool {
     let cluster = &node.image().cluster;
-    incarnation_id == node.broker.membership.incarnation()
+    incarnation_id == node.broker.lifecycle.incarnation()
         || cluster.broker(BrokerId(id)).is_some_and(|broker| broker.incarnation_id == incarnation_id)
         || cluster.controllers.get(&id).is_some_and(|controller| controller.incarnation_id == incarnation_id)
 }
@@ -78,8 +78,8 @@ fn is_registered(node: &Node, id: i32, incarnation_id: Uuid) -> bool {
 /// Without TLS, an eavesdropper can learn a key, so the principal must be a node's too.
 fn may_delegate(node: &Node, peer: &Peer, incarnation_id: Uuid, now: Now) -> bool {
     let Some(authorizer) = &node.authorizer else { return true };
-    Rights::new(authorizer, node.image(), peer, "ApiVersions", now.mono).is_node()
-        || incarnation_id == node.broker.membership.incarnation() && is_own_principal(node, peer)
+    Permissions::new(authorizer, node.image(), peer, "ApiVersions", now.mono).is_node()
+        || incarnation_id == node.broker.lifecycle.incarnation() && is_own_principal(node, peer)
 }
 
 /// A node needs no ACLs on itself: a single node may have none, and those of others may name only remote hosts.

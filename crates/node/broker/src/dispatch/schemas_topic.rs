@@ -13,18 +13,18 @@ use protocol::{
 use crate::{
     answer::Answer,
     node::Node,
-    request::{Context, REGISTRY},
+    request::{REGISTRY, RequestContext},
 };
 
 /// Records the outcome of a CreateTopics request, if a node's registry has sent it to this broker.
-pub(super) fn track_creation(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotonic) -> Answer {
+pub(super) fn track_creation(node: &Node, cx: &RequestContext<'_>, answer: Answer, now: Monotonic) -> Answer {
     // Anybody can claim the client id, but only nodes are exempt from quotas.
-    let is_registry = cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY) && cx.is_free();
+    let is_registry = cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY) && cx.is_quota_exempt();
     if !is_registry || cx.envelope.is_some() {
         return answer;
     }
     let (failures, version) = (Arc::clone(&node.replicas.failures), cx.version());
-    answer.then(now, move |response, now| {
+    answer.modify_frame(now, move |response, now| {
         let frame = response.bytes.get(FRAME_SIZE_LEN..).unwrap_or_default();
         if let Ok((_, response)) = api::decode_response::<CreateTopicsRequest<'_>>(frame, version)
             && let Some(result) = response.topics.iter().find(|result| result.name == SCHEMAS)

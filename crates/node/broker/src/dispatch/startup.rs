@@ -19,7 +19,7 @@ use protocol::{
 use crate::{
     node::Node,
     quorum::replay_batch,
-    request::{Authorizer, Peer, Rights},
+    request::{Authorizer, Peer, Permissions},
 };
 
 /// Why a request cannot be served before the metadata is loaded.
@@ -47,7 +47,7 @@ pub(super) fn authorize(
     peer: &Peer,
     api: &Api,
     now: Now,
-) -> Result<Rights, NotLoaded> {
+) -> Result<Permissions, NotLoaded> {
     if !is_raft(peer, api.key) {
         return Err(NotLoaded::Denied);
     }
@@ -55,7 +55,7 @@ pub(super) fn authorize(
     let awaited = node.quorum.awaited_voters();
     let is_intact = node.quorum.lost_offsets().is_none();
     let image = local_acls(node).ok_or(NotLoaded::Denied)?;
-    let rights = Rights::new(authorizer, image, peer, api.name, now.mono);
+    let rights = Permissions::new(authorizer, image, peer, api.name, now.mono);
     if !rights.is_node() {
         if is_election(api.key)
             && authorizer.note_rejected_voter(peer)

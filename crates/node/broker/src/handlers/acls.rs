@@ -16,10 +16,10 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Reply, Room},
+    answer::{Reply, ResponseBudget},
     controller::Decision,
     node::Node,
-    request::Context,
+    request::RequestContext,
 };
 
 const DISABLED: &str = "this broker has no authorizer, so there are no ACLs";
@@ -27,7 +27,7 @@ const DISABLED: &str = "this broker has no authorizer, so there are no ACLs";
 /// Answers DescribeAcls.
 pub fn describe(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeAclsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeAclsResponse<'static>> {
@@ -48,8 +48,8 @@ pub fn describe(
     let image = node.image();
     let mut resources = SortedMap::<_, Vec<AclDescription<'static>>>::new();
     for acl in image.acls.matching(filter) {
-        if !cx.room.take(size_of::<AclDescription<'_>>() + acl.principal.len() + acl.host.len()) {
-            return refused(ErrorCode::INVALID_REQUEST, Room::FULL);
+        if !cx.budget.try_reserve(size_of::<AclDescription<'_>>() + acl.principal.len() + acl.host.len()) {
+            return refused(ErrorCode::INVALID_REQUEST, ResponseBudget::EXHAUSTED_MESSAGE);
         }
         let resource = (acl.resource_type, acl.pattern_type, acl.resource_name.clone());
         resources.entry(resource).or_default().push(AclDescription {
@@ -69,25 +69,25 @@ pub fn describe(
 /// Answers CreateAcls.
 pub fn create(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: CreateAclsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateAclsResponse<'static>>> {
     match &node.authorizer {
         None => Ok(request.refuse(ErrorCode::SECURITY_DISABLED, DISABLED)).into(),
-        Some(_) => node.controller.decide(&request, cx.asker(), now),
+        Some(_) => node.controller.decide(&request, cx.audit_context(), now),
     }
 }
 
 /// Answers DeleteAcls.
 pub fn delete(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DeleteAclsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<DeleteAclsResponse<'static>>> {
     match &node.authorizer {
         None => Ok(request.refuse(ErrorCode::SECURITY_DISABLED, DISABLED)).into(),
-        Some(_) => node.controller.decide(&request, cx.asker(), now),
+        Some(_) => node.controller.decide(&request, cx.audit_context(), now),
     }
 }

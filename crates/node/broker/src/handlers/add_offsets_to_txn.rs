@@ -18,18 +18,18 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers AddOffsetsToTxn.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AddOffsetsToTxnRequest<'_>,
     now: Now,
 ) -> Reply<AddOffsetsToTxnResponse> {
     let image = node.image();
     let Some(topic) = image.topics.by_name(CONSUMER_OFFSETS) else {
-        node.broker.new_topics.mention(node.published.layers(&image), CONSUMER_OFFSETS, None);
+        node.broker.auto_topic_creation.request_topic(node.published.config_layers(&image), CONSUMER_OFFSETS, None);
         let error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
         return AddOffsetsToTxnResponse { error_code, ..AddOffsetsToTxnResponse::default() }.into();
     };
@@ -41,7 +41,7 @@ pub fn handle(
         partitions: Partitions::from([(topic.name.clone(), SortedSet::from([partition]))]),
         client_version: 0,
     };
-    let (version, ticket) = (cx.version(), node.transactions.ask(Request::Add(add), now));
+    let (version, ticket) = (cx.version(), node.transactions.submit(Request::Add(add), now));
     Gather::reply(vec![ticket], move |responses| {
         let [Response::Done(result)] = &responses[..] else {
             unreachable!("an AddOffsetsToTxn was answered with {responses:?}")

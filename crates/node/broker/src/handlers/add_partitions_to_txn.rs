@@ -24,10 +24,10 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Reply, Ticket, promise},
+    answer::{PendingResult, Reply, promise},
     coordinators::waits::Gather,
     node::Node,
-    request::Context,
+    request::RequestContext,
 };
 
 /// One transaction of the request, kept to make its part of the answer.
@@ -41,7 +41,7 @@ struct Asked {
 /// Answers AddPartitionsToTxn.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AddPartitionsToTxnRequest<'_>,
     now: Now,
 ) -> Reply<AddPartitionsToTxnResponse<'static>> {
@@ -77,7 +77,7 @@ fn ask(
     transaction: AddPartitionsToTxnTransaction<'_>,
     client_version: i16,
     now: Now,
-) -> (Ticket<Response>, Asked) {
+) -> (PendingResult<Response>, Asked) {
     let (mut partitions, mut unknown) = (Partitions::new(), SortedSet::new());
     for (at, asked) in transaction.topics.iter().enumerate() {
         let name = asked.name.to_text();
@@ -93,10 +93,10 @@ fn ask(
         let producer = Producer { id: transaction.producer_id, epoch: transaction.producer_epoch };
         let transactional_id = transaction.transactional_id.to_text().into_owned();
         let add = Add { transactional_id, producer, partitions, client_version };
-        node.transactions.ask(if transaction.verify_only { Request::Verify(add) } else { Request::Add(add) }, now)
+        node.transactions.submit(if transaction.verify_only { Request::Verify(add) } else { Request::Add(add) }, now)
     } else {
         let (kept, ticket) = promise();
-        kept.keep(Response::Done(Err(ErrorCode::OPERATION_NOT_ATTEMPTED)));
+        kept.complete(Response::Done(Err(ErrorCode::OPERATION_NOT_ATTEMPTED)));
         ticket
     };
     let topics = transaction

@@ -8,17 +8,17 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers AlterConfigs.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AlterConfigsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AlterConfigsResponse<'static>>> {
     if let Some(refusal) = super::own_configs::refuse_for_quorum(node, &request, now) {
         return Ok(refusal).into();
     }
-    node.controller.decide(&request, cx.asker(), now)
+    node.controller.decide(&request, cx.audit_context(), now)
 }

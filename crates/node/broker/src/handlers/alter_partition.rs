@@ -7,9 +7,14 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers AlterPartition.
-pub fn handle(node: &Node, _: &Context<'_>, request: AlterPartitionRequest, now: Now) -> Reply<AlterPartitionResponse> {
+pub fn handle(
+    node: &Node,
+    _: &RequestContext<'_>,
+    request: AlterPartitionRequest,
+    now: Now,
+) -> Reply<AlterPartitionResponse> {
     node.controller.answer_for(&request, "requested by the partition leader".into(), now)
 }

@@ -31,16 +31,16 @@ use storage::LogDir;
 
 use crate::{
     answer::Reply,
-    logging::{Change, listed},
+    logging::{Change, join_bounded},
     node::Node,
     replicas::{log_dirs::DataDir, partition::Partition},
-    request::Context,
+    request::RequestContext,
 };
 
 /// Answers AlterReplicaLogDirs.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AlterReplicaLogDirsRequest<'_>,
     _: Now,
 ) -> Reply<AlterReplicaLogDirsResponse<'static>> {
@@ -71,9 +71,11 @@ pub fn handle(
         });
         let partitions = partitions.collect();
         if !changed.is_empty() {
-            let old = listed(changed.iter().map(|(index, old, _)| format!("{index}: {old}")));
-            let new = listed(changed.iter().map(|(index, _, new)| format!("{index}: {new}")));
-            cx.asker().did(&Change::of("sent replicas to other log directories", "topic", name).was(old).is(new));
+            let old = join_bounded(changed.iter().map(|(index, old, _)| format!("{index}: {old}")));
+            let new = join_bounded(changed.iter().map(|(index, _, new)| format!("{index}: {new}")));
+            cx.audit_context().log_change(
+                &Change::of("sent replicas to other log directories", "topic", name).old_value(old).new_value(new),
+            );
         }
         AlterReplicaLogDirTopicResult { topic_name: name.clone().into_owned(), partitions }
     });

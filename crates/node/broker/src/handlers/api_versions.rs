@@ -1,6 +1,6 @@
 //! ApiVersions (key 18), versions 0–4: which APIs, versions and features a node has.
 //!
-//! A node advertises the APIs in [`SERVED`], with the versions of Kafka 4.3. One range is not true: Produce is
+//! A node advertises the APIs in [`SERVED_APIS`], with the versions of Kafka 4.3. One range is not true: Produce is
 //! advertised from 0 on, although 3 is the lowest version served. Old librdkafka switches compression off where 0 is
 //! missing (KAFKA-18659), so Apache Kafka does the same.
 //!
@@ -23,13 +23,13 @@ use protocol::{
 use crate::{
     answer::Reply,
     node::Node,
-    request::{Context, SERVED, is_served, versions},
+    request::{RequestContext, SERVED_APIS, is_served, served_versions},
 };
 
 /// Answers ApiVersions.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ApiVersionsRequest<'_>,
     _: Now,
 ) -> Reply<ApiVersionsResponse<'static>> {
@@ -97,7 +97,7 @@ pub fn unsupported_version() -> ApiVersionsResponse<'static> {
 
 fn advertised(node: &Node, is_controller: bool) -> Vec<ApiVersion> {
     let is_telemetry = |key| matches!(key, ApiKey::GET_TELEMETRY_SUBSCRIPTIONS | ApiKey::PUSH_TELEMETRY);
-    let keys = SERVED.iter().map(|(key, _)| *key).filter(|key| is_served(*key, is_controller));
+    let keys = SERVED_APIS.iter().map(|(key, _)| *key).filter(|key| is_served(*key, is_controller));
     let keys = keys.filter(|key| !is_telemetry(*key) || node.config.http_listener.is_some());
     keys.map(|key| range(key, node.config.unstable_api_versions)).collect()
 }
@@ -105,7 +105,7 @@ fn advertised(node: &Node, is_controller: bool) -> Vec<ApiVersion> {
 fn range(key: ApiKey, with_unstable: bool) -> ApiVersion {
     let api = Api::of(key).expect("every API that is served is known");
     let min_version = if key == ApiKey::PRODUCE { 0 } else { api.min };
-    ApiVersion { api_key: key.0, min_version, max_version: *versions(api, with_unstable).end() }
+    ApiVersion { api_key: key.0, min_version, max_version: *served_versions(api, with_unstable).end() }
 }
 
 /// Whether a word has letters or digits at both ends, and only those, `-` and `.` between them.

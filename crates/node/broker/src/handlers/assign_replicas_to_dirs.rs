@@ -7,12 +7,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers AssignReplicasToDirs.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: AssignReplicasToDirsRequest,
     now: Now,
 ) -> Reply<AssignReplicasToDirsResponse> {

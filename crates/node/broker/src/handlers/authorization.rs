@@ -2,13 +2,13 @@
 //!
 //! Without an authorizer, nothing here runs. With one, a request is checked before its handler sees it. What is refused
 //! is taken out, the handler answers the rest, and then the refused parts get their errors. So handlers know nothing of
-//! rights, except where a request asks for "all", or waits: those get the [`Rights`] from the context.
+//! rights, except where a request asks for "all", or waits: those get the [`Permissions`] from the context.
 //!
-//! A check sees only the image of its [`Rights`]. A topic that is not there is taken out as well, unless the sender has
+//! A check sees only the image of its [`Permissions`]. A topic that is not there is taken out as well, unless the sender has
 //! the right for its name: the handler may know the topic already, or still. For the same reason, handlers
 //! [find](super::find) only partitions of that image.
 //!
-//! An API without an implementation of [`Guarded`] does not compile.
+//! An API without an implementation of [`Authorize`] does not compile.
 //!
 //! Source: the `authorize…` calls in Kafka's `KafkaApis` and `ControllerApis`.
 
@@ -27,7 +27,7 @@ use protocol::{
 use crate::{
     answer::Reply,
     node::Node,
-    request::{Context, Rights},
+    request::{Permissions, RequestContext},
 };
 
 mod cluster;
@@ -39,28 +39,28 @@ mod topics;
 mod transactions;
 
 /// Adds the refused parts to the answer for the others.
-type Add<R> = Box<dyn FnOnce(R) -> R + Send>;
+type AddDenied<R> = Box<dyn FnOnce(R) -> R + Send>;
 
 /// A request after the check.
-pub(crate) enum Checked<Q, R> {
+pub(crate) enum Authorization<Q, R> {
     /// Nothing is refused.
-    Whole(Q),
+    Allowed(Q),
     /// What is left of it.
-    Part(Q, Add<R>),
+    Partial(Q, AddDenied<R>),
     /// All of it is refused.
-    Refused(R),
+    Denied(R),
     /// All of it is refused, and the client expects no answer.
-    Closed(&'static str),
+    Close(&'static str),
 }
 
 /// A request that can be checked. `R` is what its handler answers with.
-pub(crate) trait Guarded<R>: Sized {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, R>;
+pub(crate) trait Authorize<R>: Sized {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, R>;
 }
 
 /// What a check depends on.
-pub(crate) struct Checks<'a> {
-    rights: &'a Rights,
+pub(crate) struct AuthorizationContext<'a> {
+    rights: &'a Permissions,
     /// `delete.topic.enable`
     deletes_topics: bool,
     version: i16,
@@ -68,17 +68,17 @@ pub(crate) struct Checks<'a> {
     is_controller: bool,
 }
 
-impl Deref for Checks<'_> {
-    type Target = Rights;
+impl Deref for AuthorizationContext<'_> {
+    type Target = Permissions;
 
-    fn deref(&self) -> &Rights {
+    fn deref(&self) -> &Permissions {
         self.rights
     }
 }
 
-impl Checks<'_> {
+impl AuthorizationContext<'_> {
     fn may_topic(&self, operation: Operation, name: &Str<'_>) -> bool {
-        self.may(operation, Resource::topic(&name.to_text()))
+        self.authorize(operation, Resource::topic(&name.to_text()))
     }
 
     /// Checks a topic that a request gives by name, or from the version `by_id` on by id.
@@ -91,15 +91,15 @@ impl Checks<'_> {
     }
 
     fn may_group(&self, operation: Operation, id: &Str<'_>) -> bool {
-        self.may(operation, Resource::group(&id.to_text()))
+        self.authorize(operation, Resource::group(&id.to_text()))
     }
 
     fn may_transact(&self, operation: Operation, id: &Str<'_>) -> bool {
-        self.may(operation, Resource::transactional_id(&id.to_text()))
+        self.authorize(operation, Resource::transactional_id(&id.to_text()))
     }
 
     fn may_cluster(&self, operation: Operation) -> bool {
-        self.may(operation, Resource::CLUSTER)
+        self.authorize(operation, Resource::CLUSTER)
     }
 
     /// A mirror can create ACLs and send secrets to other hosts.
@@ -114,43 +114,48 @@ const OF_MIRROR_MANAGERS: [ApiKey; 4] =
     [ApiKey::CREATE_PARTITIONS, ApiKey::INCREMENTAL_ALTER_CONFIGS, ApiKey::CREATE_ACLS, ApiKey::DELETE_ACLS];
 
 /// Checks a request, if there is an authorizer.
-pub(crate) fn check<Q: Guarded<R>, R>(
+pub(crate) fn check<Q: Authorize<R>, R>(
     node: &Node,
-    cx: &Context<'_>,
-    rights: Option<&Rights>,
+    cx: &RequestContext<'_>,
+    rights: Option<&Permissions>,
     request: Q,
-) -> Checked<Q, R> {
+) -> Authorization<Q, R> {
     match rights {
-        None => Checked::Whole(request),
+        None => Authorization::Allowed(request),
         Some(rights) => {
             let is_controller = cx.peer.is_controller && cx.envelope.is_none();
             if is_controller
-                && OF_MIRROR_MANAGERS.contains(&cx.to.api.key)
+                && OF_MIRROR_MANAGERS.contains(&cx.header.api.key)
                 && rights.is_node()
                 && MirrorConfig::exists_in(rights.image())
             {
-                return Checked::Whole(request);
+                return Authorization::Allowed(request);
             }
             let deletes_topics = node.config.logs.delete_topics;
-            request.check(&Checks { rights, deletes_topics, version: cx.version(), is_controller })
+            request.check(&AuthorizationContext { rights, deletes_topics, version: cx.version(), is_controller })
         }
     }
 }
 
 /// Lets `handler` answer what the sender has the right to.
-pub(crate) fn guard<Q, R>(node: &Node, cx: &Context<'_>, request: Q, handler: impl FnOnce(Q) -> Reply<R>) -> Reply<R>
+pub(crate) fn handle_authorized<Q, R>(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    request: Q,
+    handler: impl FnOnce(Q) -> Reply<R>,
+) -> Reply<R>
 where
-    Q: Guarded<R>,
+    Q: Authorize<R>,
     R: 'static,
 {
     match check(node, cx, cx.rights.as_ref(), request) {
-        Checked::Whole(request) => handler(request),
-        Checked::Part(request, add) => match handler(request) {
+        Authorization::Allowed(request) => handler(request),
+        Authorization::Partial(request, add) => match handler(request) {
             Reply::None => Reply::Close("a request that has no response was partially denied"),
             reply => reply.map(add),
         },
-        Checked::Refused(response) => response.into(),
-        Checked::Closed(reason) => Reply::Close(reason),
+        Authorization::Denied(response) => response.into(),
+        Authorization::Close(reason) => Reply::Close(reason),
     }
 }
 
@@ -159,15 +164,15 @@ fn part<Q, R: 'static, T: Send + 'static>(
     request: Q,
     refused: Vec<T>,
     list: fn(&mut R) -> &mut Vec<T>,
-) -> Checked<Q, R> {
+) -> Authorization<Q, R> {
     if refused.is_empty() {
-        return Checked::Whole(request);
+        return Authorization::Allowed(request);
     }
     let add = move |mut response| {
         list(&mut response).extend(refused);
         response
     };
-    Checked::Part(request, Box::new(add))
+    Authorization::Partial(request, Box::new(add))
 }
 
 /// Takes out what is not allowed.
@@ -185,15 +190,15 @@ fn take_failed<T>(items: &mut Vec<T>, mut check: impl FnMut(&T) -> Result<(), Er
 /// Requests that are allowed or refused as a whole, with an error next to nothing else.
 macro_rules! whole {
     ($($request:ty => $response:ty: $code:ident, $may:expr;)*) => {$(
-        impl Guarded<$response> for $request {
-            fn check(self, by: &Checks<'_>) -> Checked<Self, $response> {
-                let may: fn(&Self, &Checks<'_>) -> bool = $may;
+        impl Authorize<$response> for $request {
+            fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, $response> {
+                let may: fn(&Self, &AuthorizationContext<'_>) -> bool = $may;
                 if may(&self, by) {
-                    return Checked::Whole(self);
+                    return Authorization::Allowed(self);
                 }
                 let mut response = <$response>::default();
                 response.error_code = protocol::ErrorCode::$code;
-                Checked::Refused(response)
+                Authorization::Denied(response)
             }
         }
     )*};
@@ -202,9 +207,9 @@ macro_rules! whole {
 /// Requests that everybody may send, or whose handlers check them.
 macro_rules! open {
     ($($request:ty => $response:ty;)*) => {$(
-        impl Guarded<$response> for $request {
-            fn check(self, _: &Checks<'_>) -> Checked<Self, $response> {
-                Checked::Whole(self)
+        impl Authorize<$response> for $request {
+            fn check(self, _: &AuthorizationContext<'_>) -> Authorization<Self, $response> {
+                Authorization::Allowed(self)
             }
         }
     )*};

@@ -8,12 +8,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers BrokerHeartbeat.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: BrokerHeartbeatRequest,
     now: Now,
 ) -> Reply<BrokerHeartbeatResponse> {

@@ -8,12 +8,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Reason, node::Node, request::Context};
+use crate::{answer::Reply, controller::DecisionReason, node::Node, request::RequestContext};
 
 /// Answers BrokerRegistration.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: BrokerRegistrationRequest<'_>,
     now: Now,
 ) -> Reply<BrokerRegistrationResponse> {
@@ -22,5 +22,9 @@ pub fn handle(
         return BrokerRegistrationResponse { error_code, ..BrokerRegistrationResponse::default() }.into();
     }
     node.controller.notice_claim(&request, &node.image(), now.mono);
-    node.controller.answer_for(&request, Reason::Registers { previous_epoch: request.previous_broker_epoch }, now)
+    node.controller.answer_for(
+        &request,
+        DecisionReason::Registers { previous_epoch: request.previous_broker_epoch },
+        now,
+    )
 }

@@ -18,7 +18,7 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// How a part of an entity is matched.
 const EXACT: i8 = 0;
@@ -28,7 +28,7 @@ const ANY: i8 = 2;
 /// Answers DescribeClientQuotas.
 pub fn describe(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: DescribeClientQuotasRequest<'_>,
     _: Now,
 ) -> Reply<DescribeClientQuotasResponse<'static>> {
@@ -88,11 +88,11 @@ fn check(components: &[ComponentData<'_>]) -> Result<(), (ErrorCode, &'static st
 /// Answers AlterClientQuotas.
 pub fn alter(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AlterClientQuotasRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AlterClientQuotasResponse<'static>>> {
-    node.controller.decide(&request, cx.asker(), now)
+    node.controller.decide(&request, cx.audit_context(), now)
 }
 
 /// Decides on a request that creates or deletes partitions, within the `controller_mutation_rate` of its client.
@@ -102,18 +102,18 @@ pub fn alter(
 /// - `throttle_time_ms`: that field of the response.
 pub(super) fn mutate<Q: Decide<Response: Send + 'static>>(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: &Q,
     refusable_since: i16,
     throttle_time_ms: fn(&mut Q::Response) -> &mut i32,
     now: Now,
 ) -> Reply<Decision<Q::Response>> {
-    let Some(meter) = cx.meter(&node.quotas, QuotaType::Mutation, now.mono) else {
-        return node.controller.decide(request, cx.asker(), now);
+    let Some(meter) = cx.quota_meter(&node.quotas, QuotaType::Mutation, now.mono) else {
+        return node.controller.decide(request, cx.audit_context(), now);
     };
     let balance = (cx.version() >= refusable_since).then(|| meter.balance(now.mono).0);
     let mut mutations = Mutations { balance, ..Mutations::default() };
-    let reply = node.controller.decide_within(request, cx.asker(), &mut mutations, now);
+    let reply = node.controller.decide_within(request, cx.audit_context(), &mut mutations, now);
     meter.count(mutations.spent as f64, now.mono);
     // A client that can be refused waits only then, as in Apache Kafka.
     let until = (balance.is_none() || mutations.is_refused).then(|| node.quotas.charge(&meter, 0.0, now.mono));

@@ -9,12 +9,12 @@ use protocol::{
 };
 
 use super::consumer_group_heartbeat::are_offered;
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers ConsumerGroupDescribe.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ConsumerGroupDescribeRequest<'_>,
     now: Now,
 ) -> Reply<ConsumerGroupDescribeResponse<'static>> {

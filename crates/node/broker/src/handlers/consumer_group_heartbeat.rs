@@ -11,7 +11,7 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Whether this broker offers consumer groups.
 pub(super) fn are_offered(node: &Node) -> bool {
@@ -21,7 +21,7 @@ pub(super) fn are_offered(node: &Node) -> bool {
 /// Answers ConsumerGroupHeartbeat.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ConsumerGroupHeartbeatRequest<'_>,
     now: Now,
 ) -> Reply<ConsumerGroupHeartbeatResponse<'static>> {
@@ -30,7 +30,7 @@ pub fn handle(
         return ConsumerGroupHeartbeatResponse { error_code, ..ConsumerGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.groups.ask(cx.into(), &group, Body::ConsumerGroupHeartbeat(request), now, |response| match response {
+    node.groups.submit(cx.into(), &group, Body::ConsumerGroupHeartbeat(request), now, |response| match response {
         Response::ConsumerGroupHeartbeat(response) => response,
         other => unreachable!("a ConsumerGroupHeartbeat was answered with {other:?}"),
     })

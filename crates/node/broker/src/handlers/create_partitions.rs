@@ -9,12 +9,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers CreatePartitions.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: CreatePartitionsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreatePartitionsResponse<'static>>> {

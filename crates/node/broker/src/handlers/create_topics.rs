@@ -16,13 +16,13 @@ use crate::{
     answer::Reply,
     controller::Decision,
     node::Node,
-    request::{Context, REGISTRY},
+    request::{REGISTRY, RequestContext},
 };
 
 /// Answers CreateTopics.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: CreateTopicsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateTopicsResponse<'static>>> {
@@ -30,7 +30,7 @@ pub fn handle(
     if cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY)
         && matches!(&request.topics[..], [topic] if topic.name == *SCHEMAS)
         && let Some(image) = node.controller.image().filter(|image| image.topics.id(SCHEMAS).is_none())
-        && let Some(mirror) = node.broker.new_topics.reserved.mirror_of(&image, SCHEMAS)
+        && let Some(mirror) = node.broker.auto_topic_creation.reserved.mirror_of(&image, SCHEMAS)
     {
         let message = format!("The mirror '{mirror}' copies {SCHEMAS}, so schemas are read-only until it is stopped.");
         return Ok(request.refuse(ErrorCode::POLICY_VIOLATION, &message)).into();

@@ -32,12 +32,12 @@ use crate::{
     answer::Reply,
     controller::{Decision, NotController},
     node::Node,
-    request::{Context, Principal},
+    request::{Principal, RequestContext},
 };
 
 const NOT_ALLOWED: ErrorCode = ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
 
-fn has_own_login(cx: &Context<'_>) -> bool {
+fn has_own_login(cx: &RequestContext<'_>) -> bool {
     !cx.peer.principal.by_token && cx.peer.principal != Principal::anonymous()
 }
 
@@ -53,14 +53,14 @@ fn parts(principal: &dyn std::fmt::Display) -> [Str<'static>; 2] {
 }
 
 /// Older versions have no requester.
-fn requester(cx: &Context<'_>, principal: &dyn std::fmt::Display) -> [Str<'static>; 2] {
+fn requester(cx: &RequestContext<'_>, principal: &dyn std::fmt::Display) -> [Str<'static>; 2] {
     if cx.version() >= 3 { parts(principal) } else { <_>::default() }
 }
 
 /// Answers CreateDelegationToken. A refusal still names the owner, and who has asked.
 pub fn create(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: CreateDelegationTokenRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateDelegationTokenResponse<'static>>> {
@@ -80,7 +80,7 @@ pub fn create(
     };
     let renewers = request.renewers.iter().map(|it| principal(&it.principal_type, &it.principal_name));
     let renewers: Vec<_> = renewers.collect();
-    let may_act_for = |name: &str| cx.may(Operation::CreateTokens, Resource { kind: ResourceKind::User, name });
+    let may_act_for = |name: &str| cx.authorize(Operation::CreateTokens, Resource { kind: ResourceKind::User, name });
     let created = if !has_own_login(cx) {
         Ok(Err(NOT_ALLOWED)).into()
     } else if owner != asker && !may_act_for(&owner.to_string()) {
@@ -90,7 +90,7 @@ pub fn create(
         Ok(Err(ErrorCode::INVALID_PRINCIPAL_TYPE)).into()
     } else {
         let create = Create { owner, requester: asker, renewers, lifetime_ms: request.max_lifetime_ms, now: now.wall };
-        node.controller.decide(&create, cx.asker(), now)
+        node.controller.decide(&create, cx.audit_context(), now)
     };
     let key = secret_key(&node.config.file).unwrap_or_default().to_owned();
     created.map(move |decision: Decision<Result<Token, ErrorCode>>| {
@@ -108,14 +108,14 @@ pub fn create(
     })
 }
 
-fn change(node: &Node, cx: &Context<'_>, hmac: &[u8], period: Period, now: Now) -> Reply<Decision<Expiry>> {
+fn change(node: &Node, cx: &RequestContext<'_>, hmac: &[u8], period: Period, now: Now) -> Reply<Decision<Expiry>> {
     if !has_own_login(cx) {
         return Ok(Err(NOT_ALLOWED)).into();
     }
     let Some(image) = node.controller.image() else { return Err(NotController).into() };
     let id = secret_key(&node.config.file).and_then(|key| node.logins.tokens.find(&image.tokens, key, hmac));
     let change = Change { id, asker: Principal::clone(&cx.peer.principal), period, now: now.wall };
-    node.controller.decide(&change, cx.asker(), now)
+    node.controller.decide(&change, cx.audit_context(), now)
 }
 
 fn fields(expiry: Expiry) -> (ErrorCode, Timestamp) {
@@ -125,7 +125,7 @@ fn fields(expiry: Expiry) -> (ErrorCode, Timestamp) {
 /// Answers RenewDelegationToken.
 pub fn renew(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: RenewDelegationTokenRequest<'_>,
     now: Now,
 ) -> Reply<Decision<RenewDelegationTokenResponse>> {
@@ -138,7 +138,7 @@ pub fn renew(
 /// Answers ExpireDelegationToken.
 pub fn expire(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ExpireDelegationTokenRequest<'_>,
     now: Now,
 ) -> Reply<Decision<ExpireDelegationTokenResponse>> {
@@ -151,7 +151,7 @@ pub fn expire(
 /// Answers DescribeDelegationToken. The answer has the password of each token that the client may see.
 pub fn describe(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeDelegationTokenRequest<'_>,
     _: Now,
 ) -> Reply<DescribeDelegationTokenResponse<'static>> {
@@ -170,8 +170,8 @@ pub fn describe(
         let users = || token.renewers.iter().chain([&token.owner, &token.requester]).map(Str::to_text);
         asked.as_ref().is_none_or(|asked| users().any(|user| asked.contains(&*user)))
             && (users().any(|user| user == asker)
-                || cx.sees(Operation::Describe, Resource { kind: ResourceKind::DelegationToken, name: id })
-                || cx.sees(
+                || cx.is_authorized(Operation::Describe, Resource { kind: ResourceKind::DelegationToken, name: id })
+                || cx.is_authorized(
                     Operation::DescribeTokens,
                     Resource { kind: ResourceKind::User, name: &token.owner.to_text() },
                 ))

@@ -18,29 +18,29 @@ use protocol::{
 use crate::{
     answer::Reply,
     coordinators::waits::{Gather, all},
-    logging::Asker,
+    logging::AuditContext,
     node::Node,
-    request::Context,
+    request::RequestContext,
 };
 
 /// Answers DeleteGroups. A group named twice is deleted once.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DeleteGroupsRequest<'_>,
     now: Now,
 ) -> Reply<DeleteGroupsResponse<'static>> {
     let groups = request.groups_names.iter().collect::<SortedSet<_>>();
-    let replies = groups.into_iter().map(|id| delete(node, id, cx.asker(), now)).collect();
+    let replies = groups.into_iter().map(|id| delete(node, id, cx.audit_context(), now)).collect();
     all(replies)
         .map(|results| DeleteGroupsResponse { throttle_time_ms: 0, results: results.into_iter().flatten().collect() })
 }
 
 type Results = Vec<DeletableGroupResult<'static>>;
 
-fn delete(node: &Node, id: &Str<'_>, asker: Asker, now: Now) -> Reply<Results> {
+fn delete(node: &Node, id: &Str<'_>, asker: AuditContext, now: Now) -> Reply<Results> {
     let (shares, groups, id) = (Arc::clone(&node.shares), Arc::clone(&node.groups), id.clone().into_owned());
-    node.groups.ask_share(&id, ShareBody::DeleteAll, now).then(now, move |response, now| {
+    node.groups.submit_share(&id, ShareBody::DeleteAll, now).then(now, move |response, now| {
         let refused = |id, error_code| vec![DeletableGroupResult { group_id: id, error_code, error_message: None }];
         let topics = match response {
             ShareResponse::Delete { topics, .. } => topics,
@@ -55,12 +55,12 @@ fn delete(node: &Node, id: &Str<'_>, asker: Asker, now: Now) -> Reply<Results> {
             if !error.is_none() {
                 return Reply::Now(refused(id, error));
             }
-            groups.ask_plain(Some(&asker), &id, Body::DeleteGroups(vec![id.clone()]), now).map(
-                |response| match response {
+            groups.submit_internal(Some(&asker), &id, Body::DeleteGroups(vec![id.clone()]), now).map(|response| {
+                match response {
                     Response::DeleteGroups(results) => results,
                     other => unreachable!("a DeleteGroups was answered with {other:?}"),
-                },
-            )
+                }
+            })
         })
     })
 }

@@ -28,21 +28,21 @@ use protocol::{
 use replication::fetch_session::TopicKey;
 
 use crate::{
-    answer::{Broken, Reply, Ticket, Wait},
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
     coordinators::waits::Gather,
-    logging::{Change, listed},
+    logging::{Change, join_bounded},
     node::Node,
     replicas::{
         log_dirs::DataDir,
-        partition::{Committed, Deleted},
+        partition::{CommitStatus, DeletedRecords},
     },
-    request::Context,
+    request::RequestContext,
 };
 
 /// Answers DeleteRecords.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DeleteRecordsRequest<'_>,
     now: Now,
 ) -> Reply<DeleteRecordsResponse<'static>> {
@@ -74,9 +74,9 @@ pub fn handle(
                 DeleteRecordsPartitionResult { partition_index: asked.partition_index, ..Default::default() };
             let place = (topics.len(), partitions.len());
             (result.low_watermark, result.error_code) = match deleted {
-                Ok((old, Deleted { start, dir, by_followers })) => {
+                Ok((old, DeletedRecords { start, dir, by_followers })) => {
                     moved.extend((start > old).then_some((asked.partition_index, old, start)));
-                    if let Committed::Later(ticket) = by_followers {
+                    if let CommitStatus::Pending(ticket) = by_followers {
                         waits.push((place, ticket));
                     }
                     if let Some(dir) = dir {
@@ -93,9 +93,9 @@ pub fn handle(
         }
         // The records are gone for readers now, whatever becomes of the wait for the disk and the followers.
         if !moved.is_empty() {
-            let old = listed(moved.iter().map(|(index, old, _)| format!("{index}: {old}")));
-            let new = listed(moved.iter().map(|(index, _, new)| format!("{index}: {new}")));
-            cx.asker().did(&Change::of("deleted records", "topic", &name).was(old).is(new));
+            let old = join_bounded(moved.iter().map(|(index, old, _)| format!("{index}: {old}")));
+            let new = join_bounded(moved.iter().map(|(index, _, new)| format!("{index}: {new}")));
+            cx.audit_context().log_change(&Change::of("deleted records", "topic", &name).old_value(old).new_value(new));
         }
         topics.push(DeleteRecordsTopicResult { name: topic.name.clone().into_owned(), partitions });
     }
@@ -125,14 +125,14 @@ fn refuse(response: &mut DeleteRecordsResponse<'_>, (topic, partition): Place, c
 struct Waiting {
     response: DeleteRecordsResponse<'static>,
     /// The partitions that wait, each with the ticket for its followers.
-    waits: Vec<(Place, Ticket<Result<(), ErrorCode>>)>,
+    waits: Vec<(Place, PendingResult<Result<(), ErrorCode>>)>,
     deadline: Monotonic,
 }
 
-impl Wait for Waiting {
-    type Answer = DeleteRecordsResponse<'static>;
+impl DelayedOperation for Waiting {
+    type Output = DeleteRecordsResponse<'static>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         let Self { response, waits, deadline } = self;
         waits.retain_mut(|(place, ticket)| {
             let error = match ticket.poll(waker) {
@@ -140,7 +140,7 @@ impl Wait for Waiting {
                 Poll::Pending => return true,
                 Poll::Ready(Ok(Ok(()))) => return false,
                 Poll::Ready(Ok(Err(code))) => code,
-                Poll::Ready(Err(Broken)) => ErrorCode::KAFKA_STORAGE_ERROR,
+                Poll::Ready(Err(BrokenPromise)) => ErrorCode::KAFKA_STORAGE_ERROR,
             };
             refuse(response, *place, error);
             false
@@ -156,36 +156,36 @@ impl Wait for Waiting {
 /// Milena's own use of the request: lets this replica, leader or not, give up offsets of which no copy is left.
 fn discard(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     topic: &str,
     asked: &DeleteRecordsPartition,
     now: Now,
 ) -> Result<(), ErrorCode> {
     let key = TopicKey::Name(topic.into());
-    let partition = super::find(&node.replicas, cx.rights.as_ref(), &key, asked.partition_index)?;
+    let partition = super::find_partition(&node.replicas, cx.rights.as_ref(), &key, asked.partition_index)?;
     let offsets = Some(asked.discard_start..asked.discard_end).filter(|offsets| !offsets.is_empty());
     let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
     let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);
     node.replicas.repairs.discard(&partition, offsets.clone()).map_err(|_| ErrorCode::INVALID_REQUEST)?;
     node.remote.discard(&partition, &offsets, now);
-    cx.asker().did(&Change::of("discarded lost offsets", "topic", topic).is(description));
+    cx.audit_context().log_change(&Change::of("discarded lost offsets", "topic", topic).new_value(description));
     Ok(())
 }
 
 /// Returns where the log began before, too.
 fn delete(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     topic: &TopicKey,
     partition: i32,
     before: Offset,
-) -> Result<(Offset, Deleted), ErrorCode> {
-    let partition = super::find(&node.replicas, cx.rights.as_ref(), topic, partition)?;
+) -> Result<(Offset, DeletedRecords), ErrorCode> {
+    let partition = super::find_partition(&node.replicas, cx.rights.as_ref(), topic, partition)?;
     let config = partition.config();
     if config.topic.cleanup_compact && !config.topic.cleanup_delete {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
-    node.follow(&partition, partition.brokers_changed(&node.image()));
+    node.apply_effects(&partition, partition.brokers_changed(&node.image()));
     let old = partition.log_start();
     let deleted = partition.delete_records(before).map_err(|error| error.code())?;
     node.replicas.note_deleted_records(&partition);

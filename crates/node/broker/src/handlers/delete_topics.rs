@@ -13,7 +13,7 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// From this version on clients know TOPIC_DELETION_DISABLED.
 pub(super) const DISABLED_SINCE: i16 = 3;
@@ -21,7 +21,7 @@ pub(super) const DISABLED_SINCE: i16 = 3;
 /// Answers DeleteTopics.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DeleteTopicsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<DeleteTopicsResponse<'static>>> {

@@ -17,7 +17,7 @@ use protocol::{
     types::{BrokerId, Now},
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
@@ -25,7 +25,7 @@ const CONTROLLERS: i8 = 2;
 /// Answers DescribeCluster.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeClusterRequest,
     _: Now,
 ) -> Reply<DescribeClusterResponse<'static>> {

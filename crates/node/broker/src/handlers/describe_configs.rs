@@ -26,15 +26,20 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Listed, Reply, Room},
+    answer::{EncodedList, Reply, ResponseBudget},
     node::Node,
-    request::Context,
+    request::RequestContext,
 };
 
 mod status;
 
 /// Answers DescribeConfigs.
-pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>, now: Now) -> Reply<Listed> {
+pub fn handle(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    request: DescribeConfigsRequest<'_>,
+    now: Now,
+) -> Reply<EncodedList> {
     let sections = Sections(request.status_sections);
     let status = status::LazyStatus::new(node, sections, now.mono);
     let result = |resource: &DescribeConfigsResource<'_>, has_room| {
@@ -46,7 +51,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
         let entries = if has_room {
             entries(node, cx, resource, sections)
         } else {
-            Err((ErrorCode::INVALID_REQUEST, Room::FULL))
+            Err((ErrorCode::INVALID_REQUEST, ResponseBudget::EXHAUSTED_MESSAGE))
         };
         match entries {
             Ok(entries) => {
@@ -63,22 +68,22 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
         }
         result
     };
-    Listed::new(cx.to, &cx.room, &DescribeConfigsResponse::default(), &request.resources, result).into()
+    EncodedList::new(cx.header, &cx.budget, &DescribeConfigsResponse::default(), &request.resources, result).into()
 }
 
 /// Whether the client may see the configs of a resource. Otherwise, the error.
-fn refused(cx: &Context<'_>, kind: i8, name: &str) -> Option<ErrorCode> {
+fn refused(cx: &RequestContext<'_>, kind: i8, name: &str) -> Option<ErrorCode> {
     let (resource, code) = match ResourceType::from_code(kind) {
         Some(ResourceType::Topic) => (Resource::topic(name), ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         Some(ResourceType::Group) => (Resource::group(name), ErrorCode::GROUP_AUTHORIZATION_FAILED),
         _ => (Resource::CLUSTER, ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
     };
-    (!cx.may(Operation::DescribeConfigs, resource)).then_some(code)
+    (!cx.authorize(Operation::DescribeConfigs, resource)).then_some(code)
 }
 
 fn entries(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     resource: &DescribeConfigsResource<'_>,
     sections: Sections,
 ) -> Result<Vec<describe::Entry>, (ErrorCode, &'static str)> {
@@ -92,7 +97,7 @@ fn entries(
         && matches!(resource.configuration_keys.as_deref(), Some([only]) if *only == legacy::CHECKS)
         && (Sections::CHECKS | Sections::MIRRORS).contains(sections)
         && *name == *node.broker_id.to_string()
-        && cx.sees(Operation::ClusterAction, Resource::CLUSTER)
+        && cx.is_authorized(Operation::ClusterAction, Resource::CLUSTER)
     {
         return Ok(Vec::new());
     }

@@ -8,12 +8,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers DescribeGroups.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeGroupsRequest<'_>,
     now: Now,
 ) -> Reply<DescribeGroupsResponse<'static>> {

@@ -18,7 +18,7 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, node::Node, replicas::partition::Partition, request::Context, stall::LockTimeout};
+use crate::{answer::Reply, node::Node, replicas::partition::Partition, request::RequestContext, stall::LockTimeout};
 
 /// By directory and topic.
 type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>;
@@ -26,13 +26,16 @@ type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>
 /// Answers DescribeLogDirs.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: DescribeLogDirsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeLogDirsResponse<'static>> {
     let mut sizes = Sizes::new();
     let mut add = |partition: &Partition| {
-        let Some(dir) = partition.named_dir().filter(|_| partition.open() && !partition.is_beginning()) else { return };
+        let Some(dir) = partition.named_dir().filter(|_| partition.open() && !partition.is_restoring_tier_state())
+        else {
+            return;
+        };
         let topics = sizes.entry(dir.name.clone()).or_default();
         topics.entry(partition.topic().to_owned()).or_default().push(DescribeLogDirsPartition {
             partition_index: partition.index(),

@@ -11,15 +11,15 @@ use protocol::{
 use replication::fetch_session::TopicKey;
 
 use crate::{
-    answer::{Reply, Room},
+    answer::{Reply, ResponseBudget},
     node::Node,
-    request::Context,
+    request::RequestContext,
 };
 
 /// Answers DescribeProducers.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeProducersRequest<'_>,
     now: Now,
 ) -> Reply<DescribeProducersResponse<'static>> {
@@ -30,8 +30,8 @@ pub fn handle(
         let producers = |index| {
             let key = key.as_ref().map_err(|code| (*code, code.message()))?;
             let producers = producers(node, cx, key, index, now).map_err(|code| (code, code.message()))?;
-            let has_room = cx.room.take(size_of_val(&*producers));
-            if has_room { Ok(producers) } else { Err((ErrorCode::INVALID_REQUEST, Room::FULL)) }
+            let has_room = cx.budget.try_reserve(size_of_val(&*producers));
+            if has_room { Ok(producers) } else { Err((ErrorCode::INVALID_REQUEST, ResponseBudget::EXHAUSTED_MESSAGE)) }
         };
         let partitions = topic.partition_indexes.iter().map(|&index| match producers(index) {
             Ok(active_producers) => {
@@ -51,12 +51,12 @@ pub fn handle(
 
 fn producers(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     topic: &TopicKey,
     index: i32,
     now: Now,
 ) -> Result<Vec<ProducerState>, ErrorCode> {
-    let partition = super::find(&node.replicas, cx.rights.as_ref(), topic, index)?;
+    let partition = super::find_partition(&node.replicas, cx.rights.as_ref(), topic, index)?;
     let states = partition.producers(now).into_iter().map(|(producer_id, producer)| ProducerState {
         producer_id,
         producer_epoch: producer.epoch.0.into(),

@@ -12,12 +12,12 @@ use protocol::{
     types::{Now, Uuid},
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers DescribeQuorum.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeQuorumRequest<'_>,
     now: Now,
 ) -> Reply<Decision<DescribeQuorumResponse<'static>>> {

@@ -22,12 +22,12 @@ use protocol::{
     types::{BrokerId, Now},
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers DescribeTopicPartitions.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeTopicPartitionsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeTopicPartitionsResponse<'static>> {
@@ -62,7 +62,7 @@ pub fn handle(
         // Of all topics, those are left out that the client may not see, also from the cursor. One that it names is
         // refused.
         let is_named = !request.topics.is_empty();
-        if !is_named && !cx.sees(Operation::Describe, Resource::topic(&name)) {
+        if !is_named && !cx.is_authorized(Operation::Describe, Resource::topic(&name)) {
             continue;
         }
         let from = if name == first_topic { first_partition } else { 0 };
@@ -70,7 +70,7 @@ pub fn handle(
             response.next_cursor = Some(ResponseCursor { topic_name: name.into(), partition_index: from });
             break;
         }
-        if is_named && !cx.may(Operation::Describe, Resource::topic(&name)) {
+        if is_named && !cx.authorize(Operation::Describe, Resource::topic(&name)) {
             let error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
             response.topics.push(DescribeTopicPartitionsResponseTopic { error_code, ..unknown(name) });
             continue;

@@ -10,19 +10,19 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers DescribeTransactions.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DescribeTransactionsRequest<'_>,
     now: Now,
 ) -> Reply<DescribeTransactionsResponse<'static>> {
-    let room = |bytes| cx.room.take(bytes);
+    let room = |bytes| cx.budget.try_reserve(bytes);
     let ask = |id: &Str<'_>| {
         let transactional_id = id.to_text().into_owned();
-        node.transactions.ask(Request::Describe { transactional_id, room: &room }, now)
+        node.transactions.submit(Request::Describe { transactional_id, room: &room }, now)
     };
     let tickets = request.transactional_ids.iter().map(ask).collect::<Vec<_>>();
     let ids = request.transactional_ids.into_iter().map(Str::into_owned).collect::<Vec<_>>();

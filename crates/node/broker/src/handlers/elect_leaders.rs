@@ -9,17 +9,17 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers ElectLeaders.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ElectLeadersRequest<'_>,
     now: Now,
 ) -> Reply<Decision<ElectLeadersResponse<'static>>> {
     let version = cx.version();
-    node.controller.decide(&request, cx.asker(), now).map(move |decision| {
+    node.controller.decide(&request, cx.audit_context(), now).map(move |decision| {
         let mut response = decision?;
         // Version 0 has no error for the whole response.
         if version == 0 {

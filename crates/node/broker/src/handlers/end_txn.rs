@@ -16,10 +16,10 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers EndTxn.
-pub fn handle(node: &Node, cx: &Context<'_>, request: EndTxnRequest<'_>, now: Now) -> Reply<EndTxnResponse> {
+pub fn handle(node: &Node, cx: &RequestContext<'_>, request: EndTxnRequest<'_>, now: Now) -> Reply<EndTxnResponse> {
     let version = cx.version();
     let mut end = End {
         transactional_id: request.transactional_id.to_text().into_owned(),
@@ -33,12 +33,12 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: EndTxnRequest<'_>, now: No
         node.broker.producer_ids.next().then(now, move |id, now| match id {
             Ok(id) => {
                 end.fresh = Some(id);
-                Reply::later(transactions.ask(Request::End(end), now))
+                Reply::later(transactions.submit(Request::End(end), now))
             }
             Err(code) => Reply::Now(Response::Producer(Err(code))),
         })
     } else {
-        Reply::later(transactions.ask(Request::End(end), now))
+        Reply::later(transactions.submit(Request::End(end), now))
     };
     reply.map(move |response| match response {
         Response::Producer(Ok(next)) if version >= 5 => {

@@ -41,24 +41,24 @@ use replication::{
 };
 
 use crate::{
-    answer::{Reply, WithRanges},
+    answer::{Reply, WithFileRanges},
     node::Node,
-    replicas::partition::{Isolation, standing},
-    request::{Context, Rights},
+    replicas::partition::{Isolation, broker_standing},
+    request::{Permissions, RequestContext},
 };
 
 mod waiting;
 
-use waiting::{Answer, Kind, Parked, Waiting};
+use waiting::{DelayedFetch, FetchOperation, Response, SessionKind};
 
 /// Answers Fetch.
-pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Answer> {
+pub fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Response> {
     let (replica, broker_epoch) = if cx.version() >= 15 {
         (request.replica_state.replica_id, request.replica_state.replica_epoch)
     } else {
         (request.replica_id, NO_BROKER_EPOCH)
     };
-    let follower = cx.broker(replica);
+    let follower = cx.follower_id(replica);
     let is_repair = request.is_repair && follower.is_none();
     let is_replica = follower.is_some() || is_repair;
     cx.peer.is_follower.set(is_replica);
@@ -68,14 +68,20 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
         let key = topic_key(by_id, topic.topic_id, &topic.topic);
         topic.partitions.iter().map(move |partition| (key.clone(), *partition))
     });
-    let owner = cx.rights.as_ref().map(Rights::owner);
-    let resolved = node.sessions.resolve(session, owner.as_deref(), asked(&request, by_id), forgotten, now.mono);
+    let owner = cx.rights.as_ref().map(Permissions::owner);
+    let resolved = node.fetch_sessions.resolve(
+        session,
+        owner.as_deref(),
+        requested_partitions(&request, by_id),
+        forgotten,
+        now.mono,
+    );
     let numbered = |partitions: Vec<FetchPartition>| (0..).zip(partitions).collect::<Vec<_>>();
     let (kind, partitions, has_others, waiter) = match resolved {
-        Ok((Fetch::Sessionless(partitions), _)) => (Kind::Sessionless, numbered(partitions), false, None),
-        Ok((Fetch::Full(partitions), _)) => (Kind::Full, numbered(partitions), false, None),
+        Ok((Fetch::Sessionless(partitions), _)) => (SessionKind::Sessionless, numbered(partitions), false, None),
+        Ok((Fetch::Full(partitions), _)) => (SessionKind::Full, numbered(partitions), false, None),
         Ok((Fetch::Incremental { due, has_others }, waiter)) => {
-            (Kind::Incremental(session.id), due, has_others, waiter)
+            (SessionKind::Incremental(session.id), due, has_others, waiter)
         }
         Err(refused) => {
             let message = FetchResponse {
@@ -83,14 +89,14 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
                 session_id: refused.session_id(),
                 ..FetchResponse::default()
             };
-            return WithRanges { message, ranges: Vec::new() }.into();
+            return WithFileRanges { message, ranges: Vec::new() }.into();
         }
     };
     let metrics = &node.metrics;
     if is_replica { &metrics.follower_fetches } else { &metrics.consumer_fetches }.add(1);
     let allowed = cx.fetch_bytes_max(&node.quotas, node.settings.fetch_bytes_max, now.mono);
     let max_bytes = request.max_bytes.min(allowed.unwrap_or(0));
-    let wait = Waiting {
+    let wait = FetchOperation {
         version: cx.version(),
         kind,
         by_id,
@@ -100,64 +106,64 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
         listener: Arc::clone(&cx.peer.listener),
         rights: cx.rights.clone().filter(|_| !is_replica),
         partitions,
-        has_others,
+        has_unchanged_partitions: has_others,
         isolation: match request.isolation_level {
             _ if is_replica => Isolation::Everything,
             1 => Isolation::Committed,
             _ => Isolation::Uncommitted,
         },
         max_bytes,
-        is_metered: max_bytes < request.max_bytes.min(node.settings.fetch_bytes_max),
-        is_in_debt: allowed.is_none(),
+        is_limited_by_quota: max_bytes < request.max_bytes.min(node.settings.fetch_bytes_max),
+        is_over_quota: allowed.is_none(),
         min_bytes: i64::from(request.min_bytes.min(max_bytes)),
         deadline: now.mono.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0)),
         waiter: waiter.unwrap_or_default(),
         is_waiting: false,
     };
     if let Some(owner) = &owner {
-        _ = wait.waiter.belongs_to(owner);
+        _ = wait.waiter.claim_or_check_owner(owner);
     }
     // Only existing sessions register with partitions now. Other fetches do so once they wait.
-    let listens = matches!(wait.kind, Kind::Incremental(_));
+    let listens = matches!(wait.kind, SessionKind::Incremental(_));
     let attempt = match follower {
         Some(replica) => {
             if !listens {
-                node.replicas.calls.register(replica, &wait.waiter);
+                node.replicas.follower_wakeups.register(replica, &wait.waiter);
             }
-            let standing = standing(&node.image(), replica);
+            let standing = broker_standing(&node.image(), replica);
             if standing.is_some() {
                 node.replicas.checks.follower_fetches.record(replica, request.max_wait_ms, now.mono);
             }
             let noted = RefCell::new(Vec::new());
-            let attempt = wait.attempt(&node.replicas, listens, now.mono, |partition, wanted, read| {
+            let attempt = wait.read_partitions(&node.replicas, listens, now.mono, |partition, wanted, read| {
                 let (offset, log_start) = (wanted.offset, wanted.log_start);
                 let fetched = Fetched { replica, offset, log_start, broker_epoch, at: now.mono };
                 let (read, follows) = partition.read_for_follower(read, &fetched, standing)?;
-                node.follow(partition, follows);
-                if !node.replicas.calls.are_over(now.mono) {
+                node.apply_effects(partition, follows);
+                if !node.replicas.follower_wakeups.is_idle(now.mono) {
                     noted.borrow_mut().push((partition.key(), wanted.current_leader_epoch));
                 }
                 Ok(read)
             });
-            node.replicas.calls.note_fetch(replica, &noted.into_inner());
+            node.replicas.follower_wakeups.note_fetch(replica, &noted.into_inner());
             attempt
         }
-        None => wait.attempt(&node.replicas, listens, now.mono, |partition, _, read| partition.read(read)),
+        None => wait.read_partitions(&node.replicas, listens, now.mono, |partition, _, read| partition.read(read)),
     };
-    if wait.is_in_debt || attempt.is_enough(&wait) || request.max_wait_ms <= 0 && !attempt.opens_copy {
-        return wait.answer(&node.replicas, &node.sessions, &node.metrics, attempt, now).into();
+    if wait.is_over_quota || attempt.can_complete(&wait) || request.max_wait_ms <= 0 && !attempt.awaits_remote {
+        return wait.build_response(&node.replicas, &node.fetch_sessions, &node.metrics, attempt, now).into();
     }
-    let deadline = match (attempt.held_until, follower) {
+    let deadline = match (attempt.respond_by, follower) {
         (Some(until), _) => until.min(wait.deadline),
-        _ if attempt.opens_copy => now.mono.plus_ms(node.remote.wait_ms(&node.replicas)),
-        (None, Some(follower)) => node.replicas.calls.deadline(follower, wait.deadline, now.mono),
+        _ if attempt.awaits_remote => now.mono.plus_ms(node.remote.wait_ms(&node.replicas)),
+        (None, Some(follower)) => node.replicas.follower_wakeups.deadline(follower, wait.deadline, now.mono),
         (None, None) => wait.deadline,
     };
-    Reply::later(Parked {
+    Reply::later(DelayedFetch {
         missing_bytes: listens.then(|| attempt.missing_bytes(&wait)),
-        wait: Waiting { deadline, ..wait },
+        fetch: FetchOperation { deadline, ..wait },
         replicas: Arc::clone(&node.replicas),
-        sessions: Arc::clone(&node.sessions),
+        sessions: Arc::clone(&node.fetch_sessions),
         metrics: Arc::clone(&node.metrics),
     })
 }
@@ -175,7 +181,7 @@ fn topic_key(by_id: bool, id: Uuid, name: &protocol::types::Str<'_>) -> TopicKey
     if by_id { TopicKey::Id(id) } else { TopicKey::Name(name.to_text().into()) }
 }
 
-fn asked(request: &FetchRequest<'_>, by_id: bool) -> Vec<FetchPartition> {
+fn requested_partitions(request: &FetchRequest<'_>, by_id: bool) -> Vec<FetchPartition> {
     let mut asked = Vec::new();
     for topic in &request.topics {
         let key = topic_key(by_id, topic.topic_id, &topic.topic);

@@ -18,7 +18,7 @@ use protocol::{
     types::{BrokerId, Now, Str},
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -30,7 +30,7 @@ const SHARE_SINCE: i16 = 6;
 /// Answers FindCoordinator.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: FindCoordinatorRequest<'_>,
     _: Now,
 ) -> Reply<FindCoordinatorResponse<'static>> {
@@ -52,7 +52,7 @@ pub fn handle(
     .into()
 }
 
-fn find(node: &Node, cx: &Context<'_>, key_type: i8, key: &Str<'_>) -> Coordinator<'static> {
+fn find(node: &Node, cx: &RequestContext<'_>, key_type: i8, key: &Str<'_>) -> Coordinator<'static> {
     let failed = |error_code: ErrorCode, message: &'static str| Coordinator {
         key: key.clone().into_owned(),
         node_id: BrokerId(-1),
@@ -73,7 +73,7 @@ fn find(node: &Node, cx: &Context<'_>, key_type: i8, key: &Str<'_>) -> Coordinat
     };
     let image = node.image();
     let Some(topic) = image.topics.by_name(name) else {
-        node.broker.new_topics.mention(node.published.layers(&image), name, None);
+        node.broker.auto_topic_creation.request_topic(node.published.config_layers(&image), name, None);
         return failed(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the coordinator's internal topic is being created");
     };
     let leader = i32::try_from(topic.partitions.len())

@@ -8,12 +8,17 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers Heartbeat.
-pub fn handle(node: &Node, cx: &Context<'_>, request: HeartbeatRequest<'_>, now: Now) -> Reply<HeartbeatResponse> {
+pub fn handle(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    request: HeartbeatRequest<'_>,
+    now: Now,
+) -> Reply<HeartbeatResponse> {
     let group = request.group_id.clone();
-    node.groups.ask(cx.into(), &group, Body::Heartbeat(request), now, |response| match response {
+    node.groups.submit(cx.into(), &group, Body::Heartbeat(request), now, |response| match response {
         Response::Heartbeat(response) => response,
         other => unreachable!("a Heartbeat was answered with {other:?}"),
     })

@@ -8,12 +8,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers IncrementalAlterConfigs.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: IncrementalAlterConfigsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<IncrementalAlterConfigsResponse<'static>>> {
@@ -23,5 +23,5 @@ pub fn handle(
     if let Some(refusal) = super::mirror_configs::reject(node, &request) {
         return Ok(refusal).into();
     }
-    node.controller.decide(&request, cx.asker(), now)
+    node.controller.decide(&request, cx.audit_context(), now)
 }

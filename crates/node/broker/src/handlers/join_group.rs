@@ -9,17 +9,17 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers JoinGroup.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: JoinGroupRequest<'_>,
     now: Now,
 ) -> Reply<JoinGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask(cx.into(), &group, Body::JoinGroup(request), now, |response| match response {
+    node.groups.submit(cx.into(), &group, Body::JoinGroup(request), now, |response| match response {
         Response::JoinGroup(response) => response,
         other => unreachable!("a JoinGroup was answered with {other:?}"),
     })

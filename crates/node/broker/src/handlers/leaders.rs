@@ -13,20 +13,20 @@ use protocol::{
 use replication::fetch_session::TopicKey;
 
 /// The leaders that an answer names.
-pub(super) struct Leaders<'a> {
+pub(super) struct CurrentLeaders<'a> {
     image: Arc<Image>,
     listener: &'a str,
     named: SortedSet<BrokerId>,
 }
 
-impl<'a> Leaders<'a> {
+impl<'a> CurrentLeaders<'a> {
     /// Starts with no leaders. Clients get addresses on `listener`, the one that they have used here.
     pub(super) fn new(image: Arc<Image>, listener: &'a str) -> Self {
         Self { image, listener, named: SortedSet::new() }
     }
 
     /// The leader of a partition and its epoch; -1 if they are not known.
-    pub(super) fn of(&mut self, topic: &TopicKey, partition: i32) -> (BrokerId, LeaderEpoch) {
+    pub(super) fn leader_of(&mut self, topic: &TopicKey, partition: i32) -> (BrokerId, LeaderEpoch) {
         let topic = match topic {
             TopicKey::Id(id) => self.image.topics.by_id(*id),
             TopicKey::Name(name) => self.image.topics.by_name(name),

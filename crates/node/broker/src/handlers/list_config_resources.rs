@@ -11,7 +11,7 @@ use protocol::{
 };
 
 use super::loggers::BROKER_LOGGER;
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
@@ -22,7 +22,7 @@ const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 /// Answers ListConfigResources.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ListConfigResourcesRequest,
     _: Now,
 ) -> Reply<ListConfigResourcesResponse<'static>> {

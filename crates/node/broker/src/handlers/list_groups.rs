@@ -11,16 +11,16 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers ListGroups.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ListGroupsRequest<'_>,
     now: Now,
 ) -> Reply<ListGroupsResponse<'static>> {
-    let tickets = node.groups.ask_all(cx.into(), &Body::ListGroups(request), now);
+    let tickets = node.groups.submit_to_all(cx.into(), &Body::ListGroups(request), now);
     Gather::reply(tickets, |responses| {
         let mut answer = ListGroupsResponse::default();
         for response in responses {

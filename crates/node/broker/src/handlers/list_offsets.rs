@@ -47,13 +47,13 @@ use protocol::{
 use replication::fetch_session::TopicKey;
 
 use crate::{
-    answer::{Broken, Reply, Wait},
+    answer::{BrokenPromise, DelayedOperation, Reply},
     node::Node,
     replicas::{
-        Replicas,
+        ReplicaManager,
         partition::{FetchWaiter, Isolation, Partition},
     },
-    request::{Context, Rights},
+    request::{Permissions, RequestContext},
     stall::LockTimeout,
 };
 
@@ -66,12 +66,14 @@ const HURRY_MS: i32 = 10_000;
 /// Answers ListOffsets.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ListOffsetsRequest<'_>,
     now: Now,
 ) -> Reply<ListOffsetsResponse<'static>> {
     let isolation = match request.isolation_level {
-        _ if cx.broker(request.replica_id).is_some() || request.replica_id == DEBUGGING => Some(Isolation::Everything),
+        _ if cx.follower_id(request.replica_id).is_some() || request.replica_id == DEBUGGING => {
+            Some(Isolation::Everything)
+        }
         0 => Some(Isolation::Uncommitted),
         1 => Some(Isolation::Committed),
         _ => None,
@@ -89,7 +91,7 @@ pub fn handle(
         return response.into();
     }
     let timeout_ms = match request.timeout_ms {
-        ..=0 => node.published.layers(&node.image()).long("remote.list.offsets.request.timeout.ms"),
+        ..=0 => node.published.config_layers(&node.image()).long("remote.list.offsets.request.timeout.ms"),
         asked => asked.into(),
     };
     let mut asked = SortedMap::new();
@@ -109,8 +111,8 @@ fn is_incomplete(response: &ListOffsetsResponse<'_>) -> bool {
 /// What the answer depends on besides the request.
 struct Search {
     lock_timeout: LockTimeout,
-    replicas: Arc<Replicas>,
-    rights: Option<Rights>,
+    replicas: Arc<ReplicaManager>,
+    rights: Option<Permissions>,
     version: i16,
     isolation: Option<Isolation>,
     replica_id: BrokerId,
@@ -139,10 +141,10 @@ struct Searching {
     waiter: Option<Arc<FetchWaiter>>,
 }
 
-impl Wait for Searching {
-    type Answer = ListOffsetsResponse<'static>;
+impl DelayedOperation for Searching {
+    type Output = ListOffsetsResponse<'static>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         loop {
             let waiter = Arc::<FetchWaiter>::default();
             for (at, topic) in self.response.topics.iter_mut().enumerate() {
@@ -198,8 +200,12 @@ impl Search {
         waiter: Option<&Arc<FetchWaiter>>,
     ) -> ListOffsetsPartitionResponse {
         let partition_index = asked.partition_index;
-        let found =
-            super::find_within(&self.replicas, self.rights.as_ref(), (topic, partition_index), self.lock_timeout);
+        let found = super::find_partition_within(
+            &self.replicas,
+            self.rights.as_ref(),
+            (topic, partition_index),
+            self.lock_timeout,
+        );
         let found = found.and_then(|partition| {
             waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
             let mut found = find(&partition, self, asked)?;
@@ -232,12 +238,12 @@ impl Search {
         topic: &TopicKey,
         asked: &ListOffsetsPartition,
     ) -> Result<ListOffsetsPartitionResponse, ErrorCode> {
-        let partition = self.replicas.topics.held(topic, asked.partition_index);
+        let partition = self.replicas.topics.find_without_opening(topic, asked.partition_index);
         let partition = partition.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
         // Only a controller sends an epoch.
         let epoch = Some(asked.current_leader_epoch).filter(|epoch| *epoch >= LeaderEpoch(0));
         if partition.has_lost_end() && (epoch.is_some() || !self.replicas.is_withdrawal_ignored(&partition)) {
-            let is_current = epoch.is_none_or(|epoch| partition.with_assigned(|term| term.epoch == epoch));
+            let is_current = epoch.is_none_or(|epoch| partition.with_assigned_state(|term| term.epoch == epoch));
             let end = self.replicas.reportable_end(&partition).filter(|_| is_current);
             return end.map(Into::into).ok_or(ErrorCode::REPLICA_NOT_AVAILABLE);
         }
@@ -287,7 +293,10 @@ fn find(
         ..ListOffsetsPartitionResponse::default()
     };
     Ok(match timestamp {
-        -1 if replica_id == DEBUGGING && asked.current_leader_epoch < LeaderEpoch(0) && partition.is_beginning() => {
+        -1 if replica_id == DEBUGGING
+            && asked.current_leader_epoch < LeaderEpoch(0)
+            && partition.is_restoring_tier_state() =>
+        {
             return Err(ErrorCode::REPLICA_NOT_AVAILABLE);
         }
         -1 if replica_id == DEBUGGING => partition.reported_end().into(),

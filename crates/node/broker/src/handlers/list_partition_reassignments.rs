@@ -6,12 +6,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers ListPartitionReassignments.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: ListPartitionReassignmentsRequest<'_>,
     _: Now,
 ) -> Reply<Decision<ListPartitionReassignmentsResponse<'static>>> {

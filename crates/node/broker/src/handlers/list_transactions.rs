@@ -17,7 +17,7 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// States that Kafka has only in memory. They are valid filters, but match no transaction.
 const NEVER_SEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];
@@ -25,7 +25,7 @@ const NEVER_SEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];
 /// Answers ListTransactions.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ListTransactionsRequest<'_>,
     now: Now,
 ) -> Reply<ListTransactionsResponse<'static>> {
@@ -48,7 +48,7 @@ pub fn handle(
             false
         }),
     };
-    let room = |bytes| cx.room.take(bytes);
+    let room = |bytes| cx.budget.try_reserve(bytes);
     let filter = Filter {
         states: (!request.state_filters.is_empty()).then_some(&states),
         producers: (!producers.is_empty()).then_some(&producers),
@@ -56,8 +56,8 @@ pub fn handle(
         matches: &matches,
         room: &room,
     };
-    let host = &node.transactions.host;
-    let tickets = host.partitions().into_iter().map(|index| host.ask_in(index, Request::List(filter), now));
+    let host = &node.transactions.runtime;
+    let tickets = host.partitions().into_iter().map(|index| host.submit_to(index, Request::List(filter), now));
     let tickets = tickets.collect::<Vec<_>>();
     if is_too_complex.get() {
         return refused(ErrorCode::INVALID_REGULAR_EXPRESSION).into();

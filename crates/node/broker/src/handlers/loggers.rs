@@ -19,7 +19,7 @@ use crate::{
     loggers::{LEVELS, Loggers, ROOT},
     logging::Change,
     node::Node,
-    request::Context,
+    request::RequestContext,
 };
 
 pub(crate) const BROKER_LOGGER: i8 = 8;
@@ -51,7 +51,7 @@ pub(super) fn describe(node: &Node, id: &str) -> Result<Vec<Entry>, (ErrorCode, 
 /// Takes the loggers out of a request, and changes them. Returns their results.
 pub(crate) fn alter(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: &mut IncrementalAlterConfigsRequest<'_>,
 ) -> Vec<AlterConfigsResourceResponse<'static>> {
     let loggers = request.resources.extract_if(.., |of| of.resource_type == BROKER_LOGGER).collect::<Vec<_>>();
@@ -70,14 +70,14 @@ pub(crate) fn alter(
 
 fn change(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     resource: &AlterConfigsResource<'_>,
     is_repeated: bool,
     validate_only: bool,
 ) -> Result<(), (ErrorCode, String)> {
     let invalid = |message: &str| Err((ErrorCode::INVALID_REQUEST, message.to_owned()));
     let right = if cx.peer.is_controller { Operation::ClusterAction } else { Operation::AlterConfigs };
-    if !cx.may(right, Resource::CLUSTER) {
+    if !cx.authorize(right, Resource::CLUSTER) {
         let code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
         return Err((code, code.message().to_owned()));
     }
@@ -110,7 +110,8 @@ fn change(
     for (name, level) in changes.into_iter().filter(|_| !validate_only) {
         // First, because the change may hide its own line.
         let new = level.map_or("(not set)", |(word, _)| word).to_owned();
-        cx.asker().did(&Change::of("changed a log level", "node", node.broker_id).config(name).is(new));
+        cx.audit_context()
+            .log_change(&Change::of("changed a log level", "node", node.broker_id).config(name).new_value(new));
         node.loggers.set(name, level);
     }
     Ok(())

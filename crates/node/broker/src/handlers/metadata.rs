@@ -38,10 +38,10 @@ use protocol::{
 };
 
 use crate::{
-    answer::{Broken, Reply, Ticket, Wait},
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
     node::Node,
-    published::Published,
-    request::{Context, Rights},
+    published::MetadataCache,
+    request::{Permissions, RequestContext},
 };
 
 /// How long an answer waits for new topics.
@@ -50,7 +50,7 @@ const NEW_TOPICS_MS: u64 = 1000;
 /// Answers Metadata.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: MetadataRequest<'_>,
     now: Now,
 ) -> Reply<MetadataResponse<'static>> {
@@ -67,7 +67,7 @@ pub fn handle(
     let mut answered = Answered { teller, topics: Vec::new(), ids: SortedSet::new() };
     let mut new = SortedSet::new();
     if all {
-        let may_see = |topic: &&Arc<TopicImage>| cx.sees(Operation::Describe, Resource::topic(&topic.name));
+        let may_see = |topic: &&Arc<TopicImage>| cx.is_authorized(Operation::Describe, Resource::topic(&topic.name));
         if rights.is_none_or(|rights| rights.sees_any(ResourceKind::Topic)) {
             image.topics.iter().filter(may_see).for_each(|topic| answered.known(topic));
         }
@@ -91,15 +91,15 @@ pub fn handle(
             let mut refuse = || {
                 answered.failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name.clone().into_owned()), Uuid::ZERO);
             };
-            if !cx.may(Operation::Describe, Resource::topic(&text)) {
+            if !cx.authorize(Operation::Describe, Resource::topic(&text)) {
                 refuse();
             } else if let Some(topic) = image.topics.by_name(&text) {
                 answered.known(topic);
             } else if topic_name::check(&text).is_err() {
                 answered.missing(ErrorCode::INVALID_TOPIC_EXCEPTION, &name);
             } else if may_create
-                && !cx.sees(Operation::Create, Resource::CLUSTER)
-                && !cx.may(Operation::Create, Resource::topic(&text))
+                && !cx.is_authorized(Operation::Create, Resource::CLUSTER)
+                && !cx.authorize(Operation::Create, Resource::topic(&text))
             {
                 refuse();
             } else {
@@ -107,8 +107,12 @@ pub fn handle(
                 if may_create
                     && text != topic_name::REMOTE_LOG_METADATA
                     && image.topics.colliding_with(&text).is_none()
-                    && node.broker.new_topics.reserved.mirror_of(&image, &text).is_none()
-                    && node.broker.new_topics.mention(node.published.layers(&image), &text, Some(cx.asker()))
+                    && node.broker.auto_topic_creation.reserved.mirror_of(&image, &text).is_none()
+                    && node.broker.auto_topic_creation.request_topic(
+                        node.published.config_layers(&image),
+                        &text,
+                        Some(cx.audit_context()),
+                    )
                 {
                     new.insert(text.into_owned());
                 }
@@ -125,7 +129,7 @@ pub fn handle(
         cluster_authorized_operations: match rights {
             _ if !request.include_cluster_authorized_operations => i32::MIN,
             None => metadata::AUTHORIZED_CLUSTER,
-            Some(rights) if rights.may(Operation::Describe, Resource::CLUSTER) => {
+            Some(rights) if rights.authorize(Operation::Describe, Resource::CLUSTER) => {
                 rights.operations(Resource::CLUSTER, metadata::AUTHORIZED_CLUSTER)
             }
             Some(_) => 0,
@@ -136,7 +140,7 @@ pub fn handle(
         return response.into();
     }
     let deadline = now.mono.plus_ms(NEW_TOPICS_MS);
-    let ticket = node.broker.new_topics.wait_for(new, deadline);
+    let ticket = node.broker.auto_topic_creation.wait_for(new, deadline);
     let Some(ticket) = ticket else { return response.into() };
     let (published, listener) = (Arc::clone(&node.published), Arc::clone(&cx.peer.listener));
     let rights = cx.rights.clone();
@@ -145,27 +149,27 @@ pub fn handle(
 
 /// An answer that waits for topics which are being made.
 struct Held {
-    ticket: Ticket<()>,
+    ticket: PendingResult<()>,
     deadline: Monotonic,
-    published: Arc<Published>,
+    published: Arc<MetadataCache>,
     listener: Arc<str>,
     version: i16,
     with_operations: bool,
-    rights: Option<Rights>,
+    rights: Option<Permissions>,
     /// The answer without them.
     response: MetadataResponse<'static>,
 }
 
-impl Wait for Held {
-    type Answer = MetadataResponse<'static>;
+impl DelayedOperation for Held {
+    type Output = MetadataResponse<'static>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         if self.ticket.poll(waker).is_pending() && now.mono < self.deadline {
             return Poll::Pending;
         }
         let image = self.published.image();
         let Self { listener, version, with_operations, rights, .. } = self;
-        let rights = rights.as_ref().map(|rights| rights.renewed(Arc::clone(&image), now.mono));
+        let rights = rights.as_ref().map(|rights| rights.refreshed(Arc::clone(&image), now.mono));
         let (version, with_operations, rights) = (*version, *with_operations, rights.as_ref());
         let teller = Teller { image: &image, listener, version, with_operations, rights };
         let mut response = std::mem::take(&mut self.response);
@@ -244,12 +248,12 @@ struct Teller<'i> {
     listener: &'i str,
     version: i16,
     with_operations: bool,
-    rights: Option<&'i Rights>,
+    rights: Option<&'i Permissions>,
 }
 
 impl Teller<'_> {
     fn may_describe(&self, topic: &TopicImage) -> bool {
-        self.rights.is_none_or(|rights| rights.may(Operation::Describe, Resource::topic(&topic.name)))
+        self.rights.is_none_or(|rights| rights.authorize(Operation::Describe, Resource::topic(&topic.name)))
     }
 
     fn operations(&self, topic: &str) -> i32 {

@@ -8,12 +8,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers OffsetCommit.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: OffsetCommitRequest<'_>,
     now: Now,
 ) -> Reply<OffsetCommitResponse<'static>> {
@@ -24,7 +24,7 @@ pub fn handle(
     };
     // The log never names the commits of members.
     if request.generation_id_or_member_epoch >= 0 {
-        return node.groups.ask(cx.into(), &group, Body::OffsetCommit(request), now, answer);
+        return node.groups.submit(cx.into(), &group, Body::OffsetCommit(request), now, answer);
     }
-    node.groups.ask_as(&cx.asker(), cx.into(), &group, Body::OffsetCommit(request), now, answer)
+    node.groups.submit_audited(&cx.audit_context(), cx.into(), &group, Body::OffsetCommit(request), now, answer)
 }

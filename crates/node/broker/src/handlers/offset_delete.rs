@@ -8,18 +8,20 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers OffsetDelete.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: OffsetDeleteRequest<'_>,
     now: Now,
 ) -> Reply<OffsetDeleteResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask_as(&cx.asker(), cx.into(), &group, Body::OffsetDelete(request), now, |response| match response {
-        Response::OffsetDelete(response) => response,
-        other => unreachable!("a OffsetDelete was answered with {other:?}"),
+    node.groups.submit_audited(&cx.audit_context(), cx.into(), &group, Body::OffsetDelete(request), now, |response| {
+        match response {
+            Response::OffsetDelete(response) => response,
+            other => unreachable!("a OffsetDelete was answered with {other:?}"),
+        }
     })
 }

@@ -15,12 +15,12 @@ use protocol::{
     types::{LeaderEpoch, Now, Offset, Str},
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers OffsetFetch.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: OffsetFetchRequest<'_>,
     now: Now,
 ) -> Reply<OffsetFetchResponse<'static>> {

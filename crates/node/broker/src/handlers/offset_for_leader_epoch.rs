@@ -13,12 +13,12 @@ use protocol::{
 };
 use replication::fetch_session::TopicKey;
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers OffsetForLeaderEpoch.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: OffsetForLeaderEpochRequest<'_>,
     _: Now,
 ) -> Reply<OffsetForLeaderEpochResponse<'static>> {
@@ -32,8 +32,8 @@ pub fn handle(
     OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics: topics.collect() }.into()
 }
 
-fn end_of(node: &Node, cx: &Context<'_>, key: &TopicKey, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
-    let found = super::find(&node.replicas, cx.rights.as_ref(), key, asked.partition).and_then(|partition| {
+fn end_of(node: &Node, cx: &RequestContext<'_>, key: &TopicKey, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
+    let found = super::find_partition(&node.replicas, cx.rights.as_ref(), key, asked.partition).and_then(|partition| {
         partition.check_leader(asked.current_leader_epoch).map_err(|error| error.code())?;
         Ok(partition.end_of_epoch(asked.leader_epoch))
     });

@@ -24,7 +24,7 @@ use protocol::{
     types::{BrokerId, Now, Str},
 };
 
-use crate::{node::Node, replicas::log_dirs::working_dir, request::Context};
+use crate::{node::Node, replicas::log_dirs::working_dir, request::RequestContext};
 
 const CORDONED: &str = "cordoned.log.dirs";
 
@@ -102,9 +102,9 @@ fn text(text: &Str<'_>) -> String {
 }
 
 /// Refuses the whole request if a config that only a broker can check is not valid.
-pub(crate) fn refuse<Q: ChangesConfigs>(node: &Node, cx: &Context<'_>, request: &Q) -> Option<Q::Response> {
+pub(crate) fn refuse<Q: ChangesConfigs>(node: &Node, cx: &RequestContext<'_>, request: &Q) -> Option<Q::Response> {
     // A client that may not change configs must not learn which files there are.
-    if cx.envelope.is_some() || !cx.sees(Operation::AlterConfigs, Resource::CLUSTER) {
+    if cx.envelope.is_some() || !cx.is_authorized(Operation::AlterConfigs, Resource::CLUSTER) {
         return None;
     }
     let mut changes = request.of_brokers();
@@ -159,7 +159,7 @@ pub(crate) fn refuse_for_quorum<Q: ChangesConfigs>(node: &Node, request: &Q, now
 /// Tries the configs that this broker would get.
 fn try_own(node: &Node, changes: impl Iterator<Item = Change>) -> Result<(), String> {
     let image = node.published.image();
-    let layers = node.published.layers(&image);
+    let layers = node.published.config_layers(&image);
     let mut own = layers.per_broker.clone();
     let (mut of_security, mut has_cordons) = (Vec::new(), false);
     for Change { name, value, operation, .. } in changes {

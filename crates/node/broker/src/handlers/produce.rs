@@ -57,38 +57,38 @@ use replication::fetch_session::TopicKey;
 use storage::VerificationGuard;
 
 use crate::{
-    answer::{Broken, Reply, Room, Throttled, Ticket, Wait},
-    handlers::leaders::Leaders,
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget, Throttled},
+    handlers::leaders::CurrentLeaders,
     metrics::Metrics,
     node::Node,
     replicas::{
-        Replicas,
-        partition::{AppendError, Committed, Partition},
+        ReplicaManager,
+        partition::{AppendError, CommitStatus, Partition},
     },
-    request::{Context, Rights},
+    request::{Permissions, RequestContext},
 };
 
 mod schema_ids;
 mod verifying;
 
-use schema_ids::{Doubts, Held, Reading};
-use verifying::{Begins, First, Verifying};
+use schema_ids::{BatchAwaitingSchemas, SchemaRefresh, UnknownSchemaIds};
+use verifying::{TransactionVerification, UnverifiedBatch, VerificationNeed};
 
-type Answer = Throttled<ProduceResponse<'static>>;
+type Response = Throttled<ProduceResponse<'static>>;
 
 /// Answers Produce.
-pub fn handle(node: &Node, cx: &Context<'_>, request: ProduceRequest<'_>, now: Now) -> Reply<Answer> {
-    let asks = Asks {
+pub fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceRequest<'_>, now: Now) -> Reply<Response> {
+    let asks = ProduceParams {
         version: cx.version(),
         acks: request.acks,
         is_admin: cx.client_id.as_ref().is_some_and(|id| *id == "__admin_client"),
         transactional_id: request.transactional_id.as_ref(),
         rights: cx.rights.as_ref(),
-        avoids_stalled_disks: cx.peer.avoids_stalled_disks,
+        fail_on_stalled_disk: cx.peer.fail_on_stalled_disk,
     };
-    let mut answering = Answering { acks: asks.acks, ..Answering::default() };
+    let mut answering = ResponseBuilder { acks: asks.acks, ..ResponseBuilder::default() };
     let (mut firsts, mut held) = (Vec::new(), Vec::new());
-    let superseded = superseded(&request.topic_data);
+    let superseded = superseded_batches(&request.topic_data);
     answering.response.responses.reserve_exact(request.topic_data.len());
     for (t, topic) in request.topic_data.iter().enumerate() {
         let key =
@@ -101,35 +101,37 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ProduceRequest<'_>, now: N
             if superseded.contains(&(t, p)) {
                 continue;
             }
-            let place = answering.place(data.index);
+            let place = answering.add_partition(data.index);
             let records = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
-            match write(node, &asks, &key, data.index, records, now) {
-                Ok(Tried::Begins(first)) => firsts.push((place, first)),
-                Ok(Tried::Held(batch)) => held.push((place, batch)),
-                Ok(Tried::Written(written)) => answering.take(place, Ok(written), &cx.room),
-                Err(refusal) => answering.take(place, Err(refusal), &cx.room),
+            match validate_and_append(node, &asks, &key, data.index, records, now) {
+                Ok(BatchOutcome::AwaitsTransaction(first)) => firsts.push((place, first)),
+                Ok(BatchOutcome::AwaitsSchemas(batch)) => held.push((place, batch)),
+                Ok(BatchOutcome::Appended(written)) => answering.set_result(place, Ok(written), &cx.budget),
+                Err(refusal) => answering.set_result(place, Err(refusal), &cx.budget),
             }
         }
         answering.response.responses.pop_if(|topic| topic.partition_responses.is_empty());
     }
     let has_doubts = !held.is_empty() || firsts.iter().any(|(_, first)| first.doubts.is_some());
-    let reading = has_doubts.then(|| Box::new(Reading::begin(node, held, now)));
-    let verifying = Verifying::begin(node, &asks, firsts, &mut answering, now);
-    if answering.failed {
-        name_leaders(&mut answering.response, asks.version, &node.replicas, &cx.peer.listener);
+    let reading = has_doubts.then(|| Box::new(SchemaRefresh::begin(node, held, now)));
+    let verifying = TransactionVerification::begin(node, &asks, firsts, &mut answering, now);
+    if answering.has_errors {
+        add_current_leaders(&mut answering.response, asks.version, &node.replicas, &cx.peer.listener);
     }
     match request.acks {
-        0 if answering.failed && reading.is_none() => Reply::Close("a Produce request with acks=0 failed"),
+        0 if answering.has_errors && reading.is_none() => Reply::Close("a Produce request with acks=0 failed"),
         0 if reading.is_none() => Reply::None,
-        _ if answering.waits.is_empty() && verifying.is_none() && reading.is_none() => answering.finish(now).into(),
+        _ if answering.pending_commits.is_empty() && verifying.is_none() && reading.is_none() => {
+            answering.finish(now).into()
+        }
         _ => {
             // The timeout applies only to waiting for other replicas, not for this node's own disk.
             let timeout_ms = (request.acks == -1).then(|| u64::try_from(request.timeout_ms).unwrap_or(0));
-            Reply::later(Waiting {
+            Reply::later(DelayedProduce {
                 answering,
-                reading,
-                read: Ok(()),
-                verifying,
+                schema_refresh: reading,
+                refresh_result: Ok(()),
+                verification: verifying,
                 timeout_ms,
                 deadline: timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms)),
                 version: asks.version,
@@ -142,20 +144,20 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ProduceRequest<'_>, now: N
 }
 
 /// The parts of a request that concern every partition.
-struct Asks<'a> {
+struct ProduceParams<'a> {
     version: i16,
     acks: i16,
     is_admin: bool,
     transactional_id: Option<&'a Str<'a>>,
-    rights: Option<&'a Rights>,
-    avoids_stalled_disks: bool,
+    rights: Option<&'a Permissions>,
+    fail_on_stalled_disk: bool,
 }
 
 /// Up to this many partitions are compared with each other, which allocates nothing.
-const FEW: usize = 32;
+const LINEAR_SEARCH_MAX: usize = 32;
 
 /// The places of batches that do not count, because the request names their partition again later.
-fn superseded(topics: &[TopicProduceData<'_>]) -> SortedSet<Place> {
+fn superseded_batches(topics: &[TopicProduceData<'_>]) -> SortedSet<ResponseIndex> {
     let places = || {
         topics
             .iter()
@@ -163,8 +165,8 @@ fn superseded(topics: &[TopicProduceData<'_>]) -> SortedSet<Place> {
             .flat_map(|(t, topic)| topic.partition_data.iter().enumerate().map(move |(p, data)| ((t, p), data.index)))
     };
     let name = |t: usize| (topics[t].topic_id, &topics[t].name);
-    if places().take(FEW + 1).count() <= FEW {
-        let again = |((t, p), index): (Place, i32)| {
+    if places().take(LINEAR_SEARCH_MAX + 1).count() <= LINEAR_SEARCH_MAX {
+        let again = |((t, p), index): (ResponseIndex, i32)| {
             let mut later = places().skip_while(|(place, _)| *place <= (t, p));
             later.any(|((other, _), same)| same == index && name(other) == name(t)).then_some((t, p))
         };
@@ -172,31 +174,31 @@ fn superseded(topics: &[TopicProduceData<'_>]) -> SortedSet<Place> {
     }
     let mut first = IndexMap::<_, usize, foldhash::fast::FixedState>::default();
     let numbers = (0..topics.len()).map(|t| *first.entry(name(t)).or_insert(t)).collect::<Vec<_>>();
-    let mut last = IndexMap::<_, Place, foldhash::fast::FixedState>::default();
+    let mut last = IndexMap::<_, ResponseIndex, foldhash::fast::FixedState>::default();
     places().filter_map(|((t, p), index)| last.insert((numbers[t], index), (t, p))).collect()
 }
 
-struct Written {
+struct AppendInfo {
     base_offset: Offset,
     log_append_time: protocol::types::Timestamp,
     log_start: Offset,
-    committed: Committed,
+    committed: CommitStatus,
     /// How long the producer should rest, because a disk is getting full.
     throttle_ms: u64,
 }
 
 /// What became of a valid batch.
-enum Tried {
-    Written(Written),
+enum BatchOutcome {
+    Appended(AppendInfo),
     /// It begins a transaction, and waits for the coordinator.
-    Begins(Box<First>),
+    AwaitsTransaction(Box<UnverifiedBatch>),
     /// It has a schema id that is not known yet.
-    Held(Box<Held>),
+    AwaitsSchemas(Box<BatchAwaitingSchemas>),
 }
 
-enum Refusal {
+enum ProduceError {
     /// An error without details.
-    Early(ErrorCode),
+    Code(ErrorCode),
     /// The batch is invalid.
     Invalid { error: ValidateError, log_start: Offset },
     /// The log did not take it.
@@ -205,11 +207,11 @@ enum Refusal {
     Unverified { code: ErrorCode, reason: Cow<'static, str> },
 }
 
-impl Refusal {
-    fn fill(self, response: &mut PartitionProduceResponse<'static>, room: &Room) {
+impl ProduceError {
+    fn write_to(self, response: &mut PartitionProduceResponse<'static>, room: &ResponseBudget) {
         response.base_offset = Offset::NONE;
         match self {
-            Self::Early(code) => response.error_code = code,
+            Self::Code(code) => response.error_code = code,
             Self::Invalid { error, log_start } => {
                 response.error_code = error.error_code();
                 if error.is_before_append() && response.error_code == ErrorCode::INVALID_RECORD {
@@ -225,7 +227,7 @@ impl Refusal {
                 let size = |error: &BatchIndexAndErrorMessage<'_>| {
                     size_of_val(error) + error.batch_index_error_message.as_ref().map_or(0, Str::len)
                 };
-                response.record_errors = rejected.take_while(|error| room.take(size(error))).collect();
+                response.record_errors = rejected.take_while(|error| room.try_reserve(size(error))).collect();
             }
             Self::Append { error, log_start } => {
                 response.error_code = error.code();
@@ -242,19 +244,19 @@ impl Refusal {
 
 /// An answer that is being made.
 #[derive(Default)]
-struct Answering {
+struct ResponseBuilder {
     response: ProduceResponse<'static>,
     /// The partitions that wait for a commit, each with the ticket for it.
-    waits: Vec<(Place, Ticket<Result<(), ErrorCode>>)>,
+    pending_commits: Vec<(ResponseIndex, PendingResult<Result<(), ErrorCode>>)>,
     acks: i16,
     /// How long the producer should rest, because a disk is getting full.
     throttle_ms: u64,
-    failed: bool,
+    has_errors: bool,
 }
 
-impl Answering {
+impl ResponseBuilder {
     /// Takes the response, once it is complete.
-    fn finish(&mut self, now: Now) -> Answer {
+    fn finish(&mut self, now: Now) -> Response {
         let mut message = std::mem::take(&mut self.response);
         message.throttle_time_ms = i32::try_from(self.throttle_ms).unwrap_or(i32::MAX);
         let until = if self.throttle_ms > 0 { now.mono.plus_ms(self.throttle_ms) } else { Monotonic::default() };
@@ -262,7 +264,7 @@ impl Answering {
     }
 
     /// Adds a result for the next partition of the last topic, and returns its place.
-    fn place(&mut self, index: i32) -> Place {
+    fn add_partition(&mut self, index: i32) -> ResponseIndex {
         let topic = self.response.responses.len() - 1;
         let responses = &mut self.response.responses[topic].partition_responses;
         responses.push(PartitionProduceResponse { index, ..PartitionProduceResponse::default() });
@@ -270,7 +272,7 @@ impl Answering {
     }
 
     /// Fills in the result of a partition's batch.
-    fn take(&mut self, place: Place, written: Result<Written, Refusal>, room: &Room) {
+    fn set_result(&mut self, place: ResponseIndex, written: Result<AppendInfo, ProduceError>, room: &ResponseBudget) {
         let response = &mut self.response.responses[place.0].partition_responses[place.1];
         match written {
             Ok(written) => {
@@ -278,91 +280,100 @@ impl Answering {
                 response.base_offset = written.base_offset;
                 response.log_append_time_ms = written.log_append_time;
                 response.log_start_offset = written.log_start;
-                if let Committed::Later(ticket) = written.committed {
-                    self.waits.push((place, ticket));
+                if let CommitStatus::Pending(ticket) = written.committed {
+                    self.pending_commits.push((place, ticket));
                 }
             }
             Err(refusal) => {
-                self.failed = true;
-                refusal.fill(response, room);
+                self.has_errors = true;
+                refusal.write_to(response, room);
             }
         }
     }
 }
 
-fn write(
+fn validate_and_append(
     node: &Node,
-    asks: &Asks<'_>,
+    asks: &ProduceParams<'_>,
     topic: &TopicKey,
     index: i32,
     records: &[u8],
     now: Now,
-) -> Result<Tried, Refusal> {
+) -> Result<BatchOutcome, ProduceError> {
     if !matches!(asks.acks, -1..=1) {
-        return Err(Refusal::Early(ErrorCode::INVALID_REQUIRED_ACKS));
+        return Err(ProduceError::Code(ErrorCode::INVALID_REQUIRED_ACKS));
     }
-    if asks.avoids_stalled_disks && node.replicas.topics.held(topic, index).is_ok_and(|held| held.is_in_stalled_dir()) {
-        return Err(Refusal::Early(ErrorCode::KAFKA_STORAGE_ERROR));
+    if asks.fail_on_stalled_disk
+        && node.replicas.topics.find_without_opening(topic, index).is_ok_and(|held| held.is_in_stalled_dir())
+    {
+        return Err(ProduceError::Code(ErrorCode::KAFKA_STORAGE_ERROR));
     }
-    let partition = super::find(&node.replicas, asks.rights, topic, index).map_err(Refusal::Early)?;
+    let partition = super::find_partition(&node.replicas, asks.rights, topic, index).map_err(ProduceError::Code)?;
     if is_internal(partition.topic()) && !asks.is_admin {
-        return Err(Refusal::Early(ErrorCode::INVALID_TOPIC_EXCEPTION));
+        return Err(ProduceError::Code(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
     let topic_config = partition.config();
-    let log_start = partition.begin_produce(asks.acks, records, now.wall).map_err(|error| match error {
-        AppendError::ReadOnly(_) => Refusal::Append { error, log_start: partition.log_start() },
-        error => Refusal::Early(error.code()),
+    let log_start = partition.check_produce(asks.acks, records, now.wall).map_err(|error| match error {
+        AppendError::ReadOnly(_) => ProduceError::Append { error, log_start: partition.log_start() },
+        error => ProduceError::Code(error.code()),
     })?;
     let validated = validate_produce(records, &topic_config.rules, now.wall)
-        .map_err(|error| Refusal::Invalid { error, log_start })?;
+        .map_err(|error| ProduceError::Invalid { error, log_start })?;
     let attributes = validated.header.attributes;
     if asks.version < 7 && attributes.compression() == Some(CompressionType::Zstd) {
-        return Err(Refusal::Early(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE));
+        return Err(ProduceError::Code(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE));
     }
-    let doubts = Doubts::of(node, &partition, &topic_config, &validated, now)?;
+    let doubts = UnknownSchemaIds::find(node, &partition, &topic_config, &validated, now)?;
     let guard = match attributes.is_transactional() {
-        true => match First::of(node, asks, &partition, &validated, now)? {
-            Begins::No(guard) => guard,
-            Begins::Transaction(mut first) => {
+        true => match UnverifiedBatch::check(node, asks, &partition, &validated, now)? {
+            VerificationNeed::None(guard) => guard,
+            VerificationNeed::Required(mut first) => {
                 first.doubts = doubts;
-                return Ok(Tried::Begins(first));
+                return Ok(BatchOutcome::AwaitsTransaction(first));
             }
         },
         false => None,
     };
     if let Some(doubts) = doubts {
-        let memory = node.verifier.park(validated.bytes.len());
+        let memory = node.verifier.reserve_memory(validated.bytes.len());
         let memory = memory.ok_or_else(|| {
-            schema_ids::unread(&partition, &validated, "too many batches are waiting for validation", now)
+            schema_ids::schemas_unavailable(&partition, &validated, "too many batches are waiting for validation", now)
         })?;
         let batch = Validated { bytes: validated.bytes.into_owned().into(), ..validated };
-        return Ok(Tried::Held(Box::new(Held { partition, batch, guard, doubts, _memory: memory })));
+        return Ok(BatchOutcome::AwaitsSchemas(Box::new(BatchAwaitingSchemas {
+            partition,
+            batch,
+            guard,
+            doubts,
+            _memory: memory,
+        })));
     }
-    append(&node.replicas, &node.metrics, &partition, &validated, asks.acks, guard.as_ref(), now).map(Tried::Written)
+    append(&node.replicas, &node.metrics, &partition, &validated, asks.acks, guard.as_ref(), now)
+        .map(BatchOutcome::Appended)
 }
 
 fn append(
-    replicas: &Replicas,
+    replicas: &ReplicaManager,
     metrics: &Metrics,
     partition: &Arc<Partition>,
     batch: &Validated<'_>,
     acks: i16,
     guard: Option<&VerificationGuard>,
     now: Now,
-) -> Result<Written, Refusal> {
+) -> Result<AppendInfo, ProduceError> {
     let topic = replicas.topics.by_id(partition.topic_id());
     let topic = topic.as_ref().map(|topic| &*topic.traffic);
     metrics.count(topic, |traffic| traffic.produce_requests.add(1));
-    let appended = partition.append(batch, acks, guard, now).map_err(|error| {
+    let appended = partition.append_as_leader(batch, acks, guard, now).map_err(|error| {
         metrics.count(topic, |traffic| traffic.produce_failures.add(1));
-        Refusal::Append { error, log_start: partition.log_start() }
+        ProduceError::Append { error, log_start: partition.log_start() }
     })?;
-    replicas.follow(partition, appended.follows);
+    replicas.apply_effects(partition, appended.follows);
     metrics.count(topic, |traffic| {
         traffic.bytes_in.add(batch.bytes.len() as u64);
         traffic.messages_in.add(batch.header.record_count.max(0) as u64);
     });
-    Ok(Written {
+    Ok(AppendInfo {
         base_offset: appended.base_offset,
         log_append_time: appended.log_append_time,
         log_start: appended.log_start,
@@ -372,19 +383,24 @@ fn append(
 }
 
 /// Names the leaders of the partitions that this node does not lead.
-fn name_leaders(response: &mut ProduceResponse<'static>, version: i16, replicas: &Replicas, listener: &str) {
+fn add_current_leaders(
+    response: &mut ProduceResponse<'static>,
+    version: i16,
+    replicas: &ReplicaManager,
+    listener: &str,
+) {
     if version < 10 {
         return;
     }
-    let mut leaders = None::<Leaders<'_>>;
+    let mut leaders = None::<CurrentLeaders<'_>>;
     for topic in &mut response.responses {
         let elsewhere =
             |partition: &&mut PartitionProduceResponse<'_>| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER;
         for partition in topic.partition_responses.iter_mut().filter(elsewhere) {
-            let leaders = leaders.get_or_insert_with(|| Leaders::new(replicas.published.image(), listener));
+            let leaders = leaders.get_or_insert_with(|| CurrentLeaders::new(replicas.published.image(), listener));
             let key =
                 if version >= 13 { TopicKey::Id(topic.topic_id) } else { TopicKey::Name(topic.name.to_text().into()) };
-            let (leader_id, leader_epoch) = leaders.of(&key, partition.index);
+            let (leader_id, leader_epoch) = leaders.leader_of(&key, partition.index);
             partition.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
         }
     }
@@ -398,64 +414,69 @@ fn name_leaders(response: &mut ProduceResponse<'static>, version: i16, replicas:
 }
 
 /// A partition's place in the answer: the index of its topic, and its own index there.
-type Place = (usize, usize);
+type ResponseIndex = (usize, usize);
 
 /// A Produce that cannot be answered yet.
-struct Waiting {
-    answering: Answering,
+struct DelayedProduce {
+    answering: ResponseBuilder,
     /// Batches that are not written yet, because they wait for a read of `_schemas`, and how that has ended.
-    reading: Option<Box<Reading>>,
-    read: Result<(), String>,
+    schema_refresh: Option<Box<SchemaRefresh>>,
+    refresh_result: Result<(), String>,
     /// Those that wait for a coordinator.
-    verifying: Option<Verifying>,
+    verification: Option<TransactionVerification>,
     /// How long a commit may take; `None` if no other replica has to confirm it.
     timeout_ms: Option<u64>,
     deadline: Option<Monotonic>,
     version: i16,
-    replicas: Arc<Replicas>,
+    replicas: Arc<ReplicaManager>,
     metrics: Arc<Metrics>,
     /// The listener that the request came to.
     listener: Arc<str>,
 }
 
-impl Wait for Waiting {
-    type Answer = Answer;
+impl DelayedOperation for DelayedProduce {
+    type Output = Response;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, BrokenPromise>> {
         let (replicas, metrics) = (&self.replicas, &self.metrics);
-        if let Some(reading) = &mut self.reading {
-            let write =
-                |it: &Held, acks| append(replicas, metrics, &it.partition, &it.batch, acks, it.guard.as_ref(), now);
-            self.read = std::task::ready!(reading.poll(&mut self.answering, write, now, waker));
-            self.reading = None;
+        if let Some(reading) = &mut self.schema_refresh {
+            let write = |it: &BatchAwaitingSchemas, acks| {
+                append(replicas, metrics, &it.partition, &it.batch, acks, it.guard.as_ref(), now)
+            };
+            self.refresh_result = std::task::ready!(reading.poll(&mut self.answering, write, now, waker));
+            self.schema_refresh = None;
             self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
-            if self.is_silent() {
-                return Poll::Ready(if self.answering.failed { Err(Broken) } else { Ok(self.answering.finish(now)) });
+            if self.expects_no_response() {
+                return Poll::Ready(if self.answering.has_errors {
+                    Err(BrokenPromise)
+                } else {
+                    Ok(self.answering.finish(now))
+                });
             }
         }
-        if let Some(verifying) = &mut self.verifying {
-            let write = |first: &First, acks| first.write(replicas, metrics, acks, now);
-            if verifying.poll(&mut self.answering, self.version, &self.read, write, now, waker).is_pending() {
+        if let Some(verifying) = &mut self.verification {
+            let write = |first: &UnverifiedBatch, acks| first.append(replicas, metrics, acks, now);
+            if verifying.poll(&mut self.answering, self.version, &self.refresh_result, write, now, waker).is_pending() {
                 return Poll::Pending;
             }
-            self.verifying = None;
+            self.verification = None;
             self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
         }
         let due = self.deadline.is_some_and(|deadline| now.mono >= deadline);
-        let Answering { response, waits, .. } = &mut self.answering;
+        let ResponseBuilder { response, pending_commits: waits, .. } = &mut self.answering;
         waits.retain_mut(|((topic, partition), ticket)| {
             let error = match ticket.poll(waker) {
                 Poll::Pending if due => ErrorCode::REQUEST_TIMED_OUT,
                 Poll::Pending => return true,
                 Poll::Ready(Ok(Ok(()))) => return false,
                 Poll::Ready(Ok(Err(code))) => code,
-                Poll::Ready(Err(Broken)) => ErrorCode::KAFKA_STORAGE_ERROR,
+                Poll::Ready(Err(BrokenPromise)) => ErrorCode::KAFKA_STORAGE_ERROR,
             };
             response.responses[*topic].partition_responses[*partition].error_code = error;
             false
         });
         if waits.is_empty() {
-            name_leaders(response, self.version, &self.replicas, &self.listener);
+            add_current_leaders(response, self.version, &self.replicas, &self.listener);
             Poll::Ready(Ok(self.answering.finish(now)))
         } else {
             Poll::Pending
@@ -463,18 +484,18 @@ impl Wait for Waiting {
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        match (&self.reading, &self.verifying) {
+        match (&self.schema_refresh, &self.verification) {
             (Some(reading), _) => Some(reading.deadline),
             (None, Some(verifying)) => Some(verifying.deadline),
             (None, None) => self.deadline,
         }
     }
 
-    fn is_appended(&self) -> bool {
-        self.reading.is_none() && self.verifying.is_none()
+    fn has_appended_all(&self) -> bool {
+        self.schema_refresh.is_none() && self.verification.is_none()
     }
 
-    fn is_silent(&self) -> bool {
+    fn expects_no_response(&self) -> bool {
         self.answering.acks == 0
     }
 }

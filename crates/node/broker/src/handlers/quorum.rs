@@ -19,22 +19,22 @@ use protocol::{
 use raft::message::{Answer, Response};
 
 use crate::{
-    answer::{Reply, WithRanges},
+    answer::{Reply, WithFileRanges},
     node::Node,
-    quorum::messages::Via,
-    request::{Context, Peer},
+    quorum::messages::RequestOrigin,
+    request::{Peer, RequestContext},
 };
 
 macro_rules! handlers {
     ($($(#[$doc:meta])* $name:ident: $request:ident => $response:ident, $read:ident, $write:expr;)*) => {$(
         $(#[$doc])*
-        pub fn $name(node: &Node, cx: &Context<'_>, request: $request<'_>, now: Now) -> Reply<$response<'static>> {
-            let request = match node.quorum.here().$read(&request) {
+        pub fn $name(node: &Node, cx: &RequestContext<'_>, request: $request<'_>, now: Now) -> Reply<$response<'static>> {
+            let request = match node.quorum.local_replica().$read(&request) {
                 Ok(request) => request,
                 Err(refusal) => return refusal.into(),
             };
-            let via = Via { version: cx.version(), listener: cx.peer.listener.to_string() };
-            let write: fn(&Via, Response) -> $response<'static> = $write;
+            let via = RequestOrigin { version: cx.version(), listener: cx.peer.listener.to_string() };
+            let write: fn(&RequestOrigin, Response) -> $response<'static> = $write;
             Reply::later(node.quorum.ask(request, now)).map(move |told| write(&via, told.response))
         }
     )*};
@@ -62,28 +62,28 @@ handlers! {
 pub(crate) fn postpone_vote(node: &Node, peer: &Peer, version: i16) -> VoteResponse<'static> {
     let (error, epoch) = (ErrorCode::BROKER_NOT_AVAILABLE, node.quorum.status().epoch);
     let response = Response { error, epoch, leader: None, endpoints: Vec::new(), answer: Answer::Heard };
-    Via { version, listener: peer.listener.to_string() }.vote(&response)
+    RequestOrigin { version, listener: peer.listener.to_string() }.vote(&response)
 }
 
 /// Answers Fetch of the metadata log. The records are sent from the file, because many replicas may wait for the same
 /// ones.
 pub fn fetch(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: FetchRequest<'_>,
     now: Now,
-) -> Reply<WithRanges<FetchResponse<'static>>> {
-    let request = match node.quorum.here().read_fetch(&request) {
+) -> Reply<WithFileRanges<FetchResponse<'static>>> {
+    let request = match node.quorum.local_replica().read_fetch(&request) {
         Ok(request) => request,
-        Err(message) => return WithRanges { message, ranges: Vec::new() }.into(),
+        Err(message) => return WithFileRanges { message, ranges: Vec::new() }.into(),
     };
-    let via = Via { version: cx.version(), listener: cx.peer.listener.to_string() };
+    let via = RequestOrigin { version: cx.version(), listener: cx.peer.listener.to_string() };
     Reply::later(node.quorum.ask(request, now)).map(move |told| {
         let mut message = via.fetch(told.response);
         let partition = message.responses.iter_mut().flat_map(|topic| &mut topic.partitions).next();
         if let (Some(partition), Some(range)) = (partition, &told.records) {
             partition.records = Some(Records::Elsewhere(range.len as usize));
         }
-        WithRanges { message, ranges: told.records.into_iter().collect() }
+        WithFileRanges { message, ranges: told.records.into_iter().collect() }
     })
 }

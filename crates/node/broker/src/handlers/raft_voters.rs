@@ -26,11 +26,11 @@ use security::Mechanism;
 use crate::{
     answer::Reply,
     controller::Decision,
-    logging::{Asker, Change, ids},
+    logging::{AuditContext, Change, ids},
     node::Node,
     outbox::Destination,
     quorum::Quorum,
-    request::Context,
+    request::RequestContext,
 };
 
 type Refusal = (ErrorCode, String);
@@ -48,7 +48,13 @@ fn check_cluster(node: &Node, cluster_id: Option<&Str<'_>>) -> Result<(), Refusa
 }
 
 /// Changes the voters. If `waits`, the reply comes once the change is committed.
-fn change(quorum: &Quorum, change: VoterChange, waits: bool, asker: Asker, now: Now) -> Reply<Result<(), Refusal>> {
+fn change(
+    quorum: &Quorum,
+    change: VoterChange,
+    waits: bool,
+    asker: AuditContext,
+    now: Now,
+) -> Reply<Result<(), Refusal>> {
     let line = match &change {
         VoterChange::Add(voter) if waits => Change::of("added a voter", "controller", voter.key.id),
         VoterChange::Add(voter) => Change::of("began to add a voter", "controller", voter.key.id),
@@ -61,7 +67,7 @@ fn change(quorum: &Quorum, change: VoterChange, waits: bool, asker: Asker, now: 
         Ok(ticket) => ticket,
         Err(error) => return Err(refusal(&error)).into(),
     };
-    let under_way = asker.began(vec![line.was(old).is(voters())]);
+    let under_way = asker.begin(vec![line.old_value(old).new_value(voters())]);
     if !waits {
         under_way.done();
         return Ok(()).into();
@@ -86,7 +92,7 @@ fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpo
         port: listener.port,
     });
     let endpoints = endpoints.collect::<Vec<_>>();
-    let needed = &node.quorum.here().listener;
+    let needed = &node.quorum.local_replica().listener;
     let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.name == *needed).cloned() else {
         return Err((ErrorCode::INVALID_REQUEST, format!("the voter has no listener {needed}")));
     };
@@ -107,7 +113,7 @@ fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpo
 /// Answers AddRaftVoter.
 pub fn add(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AddRaftVoterRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AddRaftVoterResponse<'static>>> {
@@ -119,7 +125,7 @@ pub fn add(
         Ok(greeting) => Reply::later(greeting).map(|answer| answer.map_err(|error| (error.code(), error.to_string()))),
         Err(refusal) => Err(refusal).into(),
     };
-    let (quorum, waits, asker) = (Arc::clone(&node.quorum), request.ack_when_committed, cx.asker());
+    let (quorum, waits, asker) = (Arc::clone(&node.quorum), request.ack_when_committed, cx.audit_context());
     let done = greeted.then(now, move |greeted, now| match greeted {
         Ok(voter) => change(&quorum, VoterChange::Add(voter), waits, asker, now),
         Err(refusal) => Err(refusal).into(),
@@ -137,14 +143,14 @@ pub fn add(
 /// Answers RemoveRaftVoter.
 pub fn remove(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: RemoveRaftVoterRequest<'_>,
     now: Now,
 ) -> Reply<Decision<RemoveRaftVoterResponse<'static>>> {
     let key = ReplicaKey::new(BrokerId(request.voter_id), request.voter_directory_id);
     let done = match check_cluster(node, request.cluster_id.as_ref()) {
         Ok(()) => {
-            let (quorum, asker) = (Arc::clone(&node.quorum), cx.asker());
+            let (quorum, asker) = (Arc::clone(&node.quorum), cx.audit_context());
             Reply::later(node.quorum.call_roll(key, now)).then(now, move |checked, now| match checked {
                 Ok(()) => change(&quorum, VoterChange::Remove(key), true, asker, now),
                 Err(error) => Err(refusal(&error)).into(),

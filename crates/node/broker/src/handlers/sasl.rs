@@ -10,12 +10,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers SaslHandshake.
 pub fn handshake(
     _: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     _: SaslHandshakeRequest<'_>,
     _: Now,
 ) -> Reply<SaslHandshakeResponse<'static>> {
@@ -25,7 +25,7 @@ pub fn handshake(
 /// Answers SaslAuthenticate.
 pub fn authenticate(
     _: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     _: SaslAuthenticateRequest<'_>,
     _: Now,
 ) -> Reply<SaslAuthenticateResponse<'static>> {

@@ -16,12 +16,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers DescribeUserScramCredentials.
 pub fn describe(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: DescribeUserScramCredentialsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeUserScramCredentialsResponse<'static>> {
@@ -78,9 +78,9 @@ pub fn describe(
 /// Answers AlterUserScramCredentials.
 pub fn alter(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AlterUserScramCredentialsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AlterUserScramCredentialsResponse<'static>>> {
-    node.controller.decide(&request, cx.asker(), now)
+    node.controller.decide(&request, cx.audit_context(), now)
 }

@@ -24,13 +24,13 @@ use replication::{
     share_session::{FINAL_EPOCH, Key, Member},
 };
 
-use super::leaders::Leaders;
+use super::leaders::CurrentLeaders;
 use crate::{
-    answer::{Broken, Reply, Ticket, Wait},
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
     node::Node,
-    published::Published,
-    request::Context,
-    shares::{Shares, Stored, settings::Settings},
+    published::MetadataCache,
+    request::RequestContext,
+    shares::{AcknowledgeResult, SharePartitionManager, settings::ShareGroupConfig},
 };
 
 /// The longest member id, in UTF-16 units: it is a UUID.
@@ -58,8 +58,8 @@ pub(super) fn member(
 
 /// The state of a partition's acknowledgements.
 enum Said {
-    Done(Stored),
-    Waits(Ticket<Stored>),
+    Done(AcknowledgeResult),
+    Waits(PendingResult<AcknowledgeResult>),
 }
 
 /// The acknowledgements of a request, by partition.
@@ -69,10 +69,10 @@ pub(super) struct Acknowledged(Vec<(Key, Said)>);
 impl Acknowledged {
     /// Passes a member's acknowledgements to their partitions.
     pub(super) fn begin(
-        shares: &Shares,
+        shares: &SharePartitionManager,
         member: &Member,
         said: impl Iterator<Item = (Key, Vec<Acknowledgement>)>,
-        settings: &Settings,
+        settings: &ShareGroupConfig,
         renews: bool,
         now: Now,
     ) -> Self {
@@ -101,7 +101,7 @@ impl Acknowledged {
                 match ticket.poll(waker) {
                     Poll::Pending => is_done = false,
                     Poll::Ready(Ok(result)) => *said = Said::Done(result),
-                    Poll::Ready(Err(Broken)) => {
+                    Poll::Ready(Err(BrokenPromise)) => {
                         let error = ErrorCode::COORDINATOR_NOT_AVAILABLE;
                         *said = Said::Done(Err((error, error.message())));
                     }
@@ -112,7 +112,7 @@ impl Acknowledged {
     }
 
     /// The results.
-    pub(super) fn results(&self) -> impl Iterator<Item = (Key, Stored)> {
+    pub(super) fn results(&self) -> impl Iterator<Item = (Key, AcknowledgeResult)> {
         self.0.iter().filter_map(|(key, said)| match said {
             Said::Done(result) => Some((*key, *result)),
             Said::Waits(_) => None,
@@ -140,7 +140,7 @@ fn is_valid(said: &[Acknowledgement], renews: bool) -> bool {
 /// Answers ShareAcknowledge.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ShareAcknowledgeRequest<'_>,
     now: Now,
 ) -> Reply<ShareAcknowledgeResponse<'static>> {
@@ -181,8 +181,8 @@ pub fn handle(
 
 /// Waits until all acknowledgements are stored.
 struct Waiting {
-    shares: Arc<Shares>,
-    published: Arc<Published>,
+    shares: Arc<SharePartitionManager>,
+    published: Arc<MetadataCache>,
     listener: Arc<str>,
     member: Member,
     is_final: bool,
@@ -190,10 +190,10 @@ struct Waiting {
     lock_ms: i32,
 }
 
-impl Wait for Waiting {
-    type Answer = ShareAcknowledgeResponse<'static>;
+impl DelayedOperation for Waiting {
+    type Output = ShareAcknowledgeResponse<'static>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         if !self.acknowledged.poll(waker) {
             return Poll::Pending;
         }
@@ -201,7 +201,7 @@ impl Wait for Waiting {
             end_session(&self.shares, &self.member, now);
         }
         let mut responses = Vec::<ShareAcknowledgeTopicResponse<'static>>::new();
-        let mut leaders = Leaders::new(self.published.image(), &self.listener);
+        let mut leaders = CurrentLeaders::new(self.published.image(), &self.listener);
         for ((topic_id, partition_index), result) in self.acknowledged.results() {
             if responses.last().is_none_or(|topic| topic.topic_id != topic_id) {
                 responses.push(ShareAcknowledgeTopicResponse { topic_id, partitions: Vec::new() });
@@ -209,7 +209,7 @@ impl Wait for Waiting {
             let (error_code, message) = result.err().map_or((ErrorCode::NONE, None), |(code, text)| (code, Some(text)));
             let mut current_leader = LeaderIdAndEpoch::default();
             if error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                let (id, epoch) = leaders.of(&TopicKey::Id(topic_id), partition_index);
+                let (id, epoch) = leaders.leader_of(&TopicKey::Id(topic_id), partition_index);
                 (current_leader.leader_id, current_leader.leader_epoch) = (id.0, epoch);
             }
             let error_message = message.map(Into::into);
@@ -236,7 +236,7 @@ impl Wait for Waiting {
 }
 
 /// Ends a member's session, and releases the records that it still holds.
-pub(super) fn end_session(shares: &Shares, member: &Member, now: Now) {
+pub(super) fn end_session(shares: &SharePartitionManager, member: &Member, now: Now) {
     let partitions = shares.sessions.lock().close(member);
     shares.release(member, &partitions.unwrap_or_default(), now);
 }

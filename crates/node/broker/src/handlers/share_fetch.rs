@@ -33,29 +33,29 @@ use replication::{
 use storage::disk::FileRange;
 
 use super::{
-    leaders::Leaders,
+    leaders::CurrentLeaders,
     share_acknowledge::{Acknowledged, end_session, member},
 };
 use crate::{
-    answer::{Broken, Reply, Wait, WithRanges},
+    answer::{BrokenPromise, DelayedOperation, Reply, WithFileRanges},
     metrics::Metrics,
     node::Node,
-    published::Published,
-    replicas::{Replicas, partition::FetchWaiter},
-    request::{Context, Rights},
-    shares::{Shares, settings::Settings, share_partition::Taken},
+    published::MetadataCache,
+    replicas::{ReplicaManager, partition::FetchWaiter},
+    request::{Permissions, RequestContext},
+    shares::{SharePartitionManager, settings::ShareGroupConfig, share_partition::AcquireResult},
 };
 
-type Answer = WithRanges<ShareFetchResponse<'static>>;
+type Answer = WithFileRanges<ShareFetchResponse<'static>>;
 
 fn failed(error_code: ErrorCode, message: Option<&'static str>) -> Answer {
     let message =
         ShareFetchResponse { error_code, error_message: message.map(Into::into), ..ShareFetchResponse::default() };
-    WithRanges { message, ranges: Vec::new() }
+    WithFileRanges { message, ranges: Vec::new() }
 }
 
 /// Answers ShareFetch.
-pub fn handle(node: &Node, cx: &Context<'_>, request: ShareFetchRequest<'_>, now: Now) -> Reply<Answer> {
+pub fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRequest<'_>, now: Now) -> Reply<Answer> {
     let member = match member(node, request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(member) => member,
         Err((error, message)) => return failed(error, message).into(),
@@ -152,10 +152,10 @@ struct Refused {
     deadline: Monotonic,
 }
 
-impl Wait for Refused {
-    type Answer = Answer;
+impl DelayedOperation for Refused {
+    type Output = Answer;
 
-    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Answer, Broken>> {
+    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Answer, BrokenPromise>> {
         if now.mono < self.deadline {
             return Poll::Pending;
         }
@@ -176,15 +176,15 @@ enum Found {
 
 /// A fetch that waits for records.
 struct Fetching {
-    shares: Arc<Shares>,
-    published: Arc<Published>,
+    shares: Arc<SharePartitionManager>,
+    published: Arc<MetadataCache>,
     metrics: Arc<Metrics>,
-    replicas: Arc<Replicas>,
+    replicas: Arc<ReplicaManager>,
     listener: Arc<str>,
     /// What the member may read. Its session remembers partitions, and rights can end.
-    rights: Option<Rights>,
+    rights: Option<Permissions>,
     member: Member,
-    settings: Settings,
+    settings: ShareGroupConfig,
     wanted: Wanted,
     max_bytes: i64,
     min_bytes: i64,
@@ -203,7 +203,7 @@ impl Fetching {
     fn look(&self, waiter: &Arc<FetchWaiter>, now: Now, waker: &Waker) -> Option<Vec<(Key, Found)>> {
         let is_due = now.mono >= self.deadline;
         let (mut found, mut led) = (Vec::new(), Vec::new());
-        let rights = self.rights.as_ref().map(|rights| rights.renewed(self.published.image(), now.mono));
+        let rights = self.rights.as_ref().map(|rights| rights.refreshed(self.published.image(), now.mono));
         for key in &self.partitions {
             let allowed = rights.as_ref().map_or(Ok(()), |rights| rights.check_topic_id(Operation::Read, key.0));
             match allowed.and_then(|()| self.shares.find(&self.member.group, *key, now)) {
@@ -238,12 +238,12 @@ impl Fetching {
             }
             let is_first = !found.iter().any(|(_, found)| matches!(found, Found::Records(..)));
             match share.take(&self.member.id, wanted, part, is_first, &self.settings, now, waker) {
-                Ok(Taken::Records { range, acquired }) => {
+                Ok(AcquireResult::Records { range, acquired }) => {
                     wanted.records -= acquired.iter().map(|range| range.last.0 - range.first.0 + 1).sum::<i64>();
                     found.push((key, Found::Records(range, acquired)));
                     is_urgent = true;
                 }
-                Ok(Taken::Nothing { is_ready }) => {
+                Ok(AcquireResult::Nothing { is_ready }) => {
                     is_urgent |= is_ready && self.min_bytes <= 0;
                     if is_ready {
                         found.push((key, Found::Nothing));
@@ -260,7 +260,7 @@ impl Fetching {
     }
 
     fn answer(&self, found: Vec<(Key, Found)>, now: Now) -> Answer {
-        let mut leaders = Leaders::new(self.published.image(), &self.listener);
+        let mut leaders = CurrentLeaders::new(self.published.image(), &self.listener);
         let mut said = self.acknowledged.results().collect::<SortedMap<_, _>>();
         let (mut responses, mut ranges) = (Vec::<ShareFetchableTopicResponse<'static>>::new(), Vec::new());
         let mut tell = |(topic_id, _): Key, partition| {
@@ -283,7 +283,7 @@ impl Fetching {
                 continue;
             }
             if partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                let (id, leader_epoch) = leaders.of(&TopicKey::Id(key.0), key.1);
+                let (id, leader_epoch) = leaders.leader_of(&TopicKey::Id(key.0), key.1);
                 partition.current_leader = LeaderIdAndEpoch { leader_id: id.0, leader_epoch };
             }
             if let Some(Err((error, message))) = result {
@@ -334,14 +334,14 @@ impl Fetching {
             node_endpoints,
             ..ShareFetchResponse::default()
         };
-        WithRanges { message, ranges: ranges.into_iter().map(|(_, range)| range).collect() }
+        WithFileRanges { message, ranges: ranges.into_iter().map(|(_, range)| range).collect() }
     }
 }
 
-impl Wait for Fetching {
-    type Answer = Answer;
+impl DelayedOperation for Fetching {
+    type Output = Answer;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Answer, BrokenPromise>> {
         let is_said = self.acknowledged.poll(waker);
         while self.found.is_none() {
             // The waiter is registered before the look, so that records appended meanwhile wake it.

@@ -7,12 +7,12 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers ShareGroupDescribe.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ShareGroupDescribeRequest<'_>,
     now: Now,
 ) -> Reply<ShareGroupDescribeResponse<'static>> {

@@ -9,12 +9,12 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers ShareGroupHeartbeat.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: ShareGroupHeartbeatRequest<'_>,
     now: Now,
 ) -> Reply<ShareGroupHeartbeatResponse<'static>> {
@@ -23,7 +23,7 @@ pub fn handle(
         return ShareGroupHeartbeatResponse { error_code, ..ShareGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.groups.ask(cx.into(), &group, Body::ShareGroupHeartbeat(request), now, |response| match response {
+    node.groups.submit(cx.into(), &group, Body::ShareGroupHeartbeat(request), now, |response| match response {
         Response::ShareGroupHeartbeat(response) => response,
         other => unreachable!("a ShareGroupHeartbeat was answered with {other:?}"),
     })

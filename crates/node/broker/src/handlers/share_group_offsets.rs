@@ -39,13 +39,13 @@ use protocol::{
 use replication::{fetch_session::TopicKey, share_session::Key};
 
 use crate::{
-    answer::{Broken, Reply, Wait},
+    answer::{BrokenPromise, DelayedOperation, Reply},
     coordinators::waits::{Gather, all},
-    logging::{Change, listed},
+    logging::{Change, join_bounded},
     node::Node,
     outbox::{Destination, PendingResponse, Purpose},
     replicas::partition::Isolation,
-    request::Context,
+    request::RequestContext,
 };
 
 /// How long another broker has to say where its logs end.
@@ -54,7 +54,7 @@ const ANSWER_MS: u64 = 10_000;
 /// Answers DescribeShareGroupOffsets.
 pub fn describe(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: DescribeShareGroupOffsetsRequest<'_>,
     now: Now,
 ) -> Reply<DescribeShareGroupOffsetsResponse<'static>> {
@@ -84,7 +84,7 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
     let (shares, outbox, published, replicas) =
         (Arc::clone(&node.shares), Arc::clone(&node.outbox), Arc::clone(&node.published), Arc::clone(&node.replicas));
     let (known, unknown) = match &asked.topics {
-        None => (node.groups.ask_share(&asked.group_id, ShareBody::Partitions, now), Vec::new()),
+        None => (node.groups.submit_share(&asked.group_id, ShareBody::Partitions, now), Vec::new()),
         Some(topics) => {
             let image = node.image();
             let (mut known, mut unknown) = (Topics::new(), Vec::new());
@@ -145,7 +145,7 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
             for (id, topics) in elsewhere {
                 let request = ListOffsetsRequest { replica_id: BrokerId(-1), topics, ..ListOffsetsRequest::default() };
                 let destination = Destination::Broker { id, purpose: Purpose::ShareOffsets };
-                ends.asked.push(outbox.ask(destination, request, now.mono.plus_ms(ANSWER_MS)));
+                ends.asked.push(outbox.send(destination, request, now.mono.plus_ms(ANSWER_MS)));
             }
             ends.names = topics.iter().map(|(id, (name, _))| (name.to_string(), *id)).collect();
             let reply = if ends.asked.is_empty() { Reply::Now(ends.found) } else { Reply::later(ends) };
@@ -213,10 +213,10 @@ struct Ends {
     asked: Vec<PendingResponse>,
 }
 
-impl Wait for Ends {
-    type Answer = SortedMap<Key, Result<Offset, ErrorCode>>;
+impl DelayedOperation for Ends {
+    type Output = SortedMap<Key, Result<Offset, ErrorCode>>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         let Self { found, names, asked } = self;
         asked.retain_mut(|asked| {
             let Poll::Ready(answer) = asked.poll(now.mono, waker) else { return true };
@@ -252,7 +252,7 @@ fn check_group(node: &Node, id: &Str<'_>) -> Result<(), ErrorCode> {
 /// Answers AlterShareGroupOffsets.
 pub fn alter(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: AlterShareGroupOffsetsRequest<'_>,
     now: Now,
 ) -> Reply<AlterShareGroupOffsetsResponse<'static>> {
@@ -265,8 +265,8 @@ pub fn alter(
         return failed(error, error.message()).into();
     }
     let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
-    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.asker());
-    let begun = node.groups.ask_share(&request.group_id, ShareBody::Alter(&request.topics), now);
+    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.audit_context());
+    let begun = node.groups.submit_share(&request.group_id, ShareBody::Alter(&request.topics), now);
     begun.then(now, move |response, now| {
         let (state_epoch, starts, others, new_topics, mut responses) = match response {
             ShareResponse::Alter { state_epoch, starts, others, new_topics, response } => {
@@ -278,7 +278,7 @@ pub fn alter(
         let group = Arc::<str>::from(&*group_id.to_text());
         let names = responses.iter().map(|topic| (topic.topic_id, topic.topic_name.to_string()));
         let names = names.collect::<SortedMap<_, _>>();
-        let under_way = asker.began(offsets_set(&group_id, &names, starts.iter().collect()));
+        let under_way = asker.begin(offsets_set(&group_id, &names, starts.iter().collect()));
         let tickets = starts.iter().chain(&others).map(|(topic, partition, start)| {
             let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
@@ -301,7 +301,8 @@ pub fn alter(
                 }
             }
             let has_changes = !done.is_empty();
-            let note = |topics, is_done| groups.ask_share(&group_id, ShareBody::Initialized { topics, is_done }, now);
+            let note =
+                |topics, is_done| groups.submit_share(&group_id, ShareBody::Initialized { topics, is_done }, now);
             all(vec![note(&done, true), note(&undone, false)]).map(move |noted| match noted[0] {
                 // The coordinator would initialize new partitions again, without these offsets.
                 ShareResponse::Refused(error, message) if has_changes => failed(error, message),
@@ -325,21 +326,21 @@ fn fail_whole_topics(topics: &SortedSet<Uuid>, ids: &[Uuid], results: &mut [coor
 /// The change for the log. It has no old offsets: only the share coordinators know them.
 fn offsets_set(group: &Str<'_>, names: &SortedMap<Uuid, String>, starts: Vec<&(Uuid, i32, Offset)>) -> Vec<Change> {
     let name = |id| names.get(id).map_or("", String::as_str);
-    let new = listed(starts.iter().map(|(id, index, start)| format!("{}-{index}: {start}", name(id))));
-    let change = Change::of("set offsets of a share group", "group", group).is(new);
+    let new = join_bounded(starts.iter().map(|(id, index, start)| format!("{}-{index}: {start}", name(id))));
+    let change = Change::of("set offsets of a share group", "group", group).new_value(new);
     if starts.is_empty() { Vec::new() } else { vec![change] }
 }
 
 /// The changes for the log: one for each topic.
 fn offsets_deleted<'a>(group: &Str<'_>, topics: impl Iterator<Item = &'a (Arc<str>, SortedSet<i32>)>) -> Vec<Change> {
     let change = || Change::of("deleted offsets of a share group", "group", group);
-    topics.map(|(name, _)| change().was(format!("offsets in {name}"))).collect()
+    topics.map(|(name, _)| change().old_value(format!("offsets in {name}"))).collect()
 }
 
 /// Answers DeleteShareGroupOffsets.
 pub fn delete(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: DeleteShareGroupOffsetsRequest<'_>,
     now: Now,
 ) -> Reply<DeleteShareGroupOffsetsResponse<'static>> {
@@ -352,16 +353,16 @@ pub fn delete(
         return failed(error, error.message()).into();
     }
     let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
-    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.asker());
+    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.audit_context());
     let names = request.topics.iter().map(|topic| topic.topic_name.clone()).collect::<Vec<_>>();
-    node.groups.ask_share(&request.group_id, ShareBody::Delete(&names), now).then(now, move |response, now| {
+    node.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now).then(now, move |response, now| {
         let (topics, mut responses) = match response {
             ShareResponse::Delete { topics, response } => (topics, response),
             ShareResponse::Refused(error, message) => return failed(error, message).into(),
             other => unreachable!("the end of offsets was answered with {other:?}"),
         };
         let group = Arc::<str>::from(&*group_id.to_text());
-        let under_way = asker.began(offsets_deleted(&group_id, topics.values()));
+        let under_way = asker.begin(offsets_deleted(&group_id, topics.values()));
         let tickets = shares.ask_about(&group, &topics, &Body::Delete, now);
         Gather::reply(tickets, |results| results).then(now, move |results, now| {
             let mut results = results.into_iter();
@@ -380,7 +381,7 @@ pub fn delete(
                 });
             }
             under_way.ended_with(&offsets_deleted(&group_id, deleted.iter().filter_map(|id| topics.get(id))));
-            let noted = groups.ask_share(&group_id, ShareBody::Deleted(&deleted), now);
+            let noted = groups.submit_share(&group_id, ShareBody::Deleted(&deleted), now);
             noted.map(move |_| DeleteShareGroupOffsetsResponse {
                 responses,
                 ..DeleteShareGroupOffsetsResponse::default()

@@ -19,7 +19,7 @@ use protocol::{
     types::{Now, Str, Uuid},
 };
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Asks the coordinators of share partitions. `answer` gets their responses by topic.
 fn ask<R: Send + 'static>(
@@ -40,7 +40,7 @@ fn ask<R: Send + 'static>(
             let key = SharePartitionKey { group: Arc::clone(&group), topic, partition };
             let exists = node.shares.exists(topic, partition);
             let request = Request::Partition { key, exists, body };
-            tickets.push(node.share_states.ask_in(coordinator.unwrap_or(-1), request, now));
+            tickets.push(node.share_states.submit_to(coordinator.unwrap_or(-1), request, now));
             indexes.push(partition);
         }
         topics.push((topic, indexes));
@@ -55,7 +55,7 @@ fn ask<R: Send + 'static>(
 /// Answers InitializeShareGroupState.
 pub fn initialize(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: initialize::InitializeShareGroupStateRequest<'_>,
     now: Now,
 ) -> Reply<initialize::InitializeShareGroupStateResponse<'static>> {
@@ -81,7 +81,7 @@ pub fn initialize(
 /// Answers ReadShareGroupState.
 pub fn read(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: read::ReadShareGroupStateRequest<'_>,
     now: Now,
 ) -> Reply<read::ReadShareGroupStateResponse<'static>> {
@@ -115,7 +115,7 @@ pub fn read(
 /// Answers WriteShareGroupState.
 pub fn write(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: write::WriteShareGroupStateRequest<'_>,
     now: Now,
 ) -> Reply<write::WriteShareGroupStateResponse<'static>> {
@@ -150,7 +150,7 @@ pub fn write(
 /// Answers DeleteShareGroupState.
 pub fn delete(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: delete::DeleteShareGroupStateRequest<'_>,
     now: Now,
 ) -> Reply<delete::DeleteShareGroupStateResponse<'static>> {
@@ -175,7 +175,7 @@ pub fn delete(
 /// Answers ReadShareGroupStateSummary.
 pub fn summary(
     node: &Node,
-    _: &Context<'_>,
+    _: &RequestContext<'_>,
     request: summary::ReadShareGroupStateSummaryRequest<'_>,
     now: Now,
 ) -> Reply<summary::ReadShareGroupStateSummaryResponse<'static>> {

@@ -8,12 +8,12 @@ use protocol::{
 };
 
 use super::streams_group_heartbeat::are_offered;
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::Context};
+use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
 
 /// Answers StreamsGroupDescribe.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: StreamsGroupDescribeRequest<'_>,
     now: Now,
 ) -> Reply<StreamsGroupDescribeResponse<'static>> {

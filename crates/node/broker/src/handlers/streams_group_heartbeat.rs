@@ -12,7 +12,7 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// The status for topics of the application that do not exist yet.
 const MISSING_INTERNAL_TOPICS: i8 = 3;
@@ -25,7 +25,7 @@ pub(super) fn are_offered(node: &Node) -> bool {
 /// Answers StreamsGroupHeartbeat.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: StreamsGroupHeartbeatRequest<'_>,
     now: Now,
 ) -> Reply<StreamsGroupHeartbeatResponse<'static>> {
@@ -41,8 +41,8 @@ pub fn handle(
         let reason = format!("a Streams application cannot use a topic named {name}");
         return refuse(ErrorCode::STREAMS_INVALID_TOPOLOGY, Some(reason)).into();
     }
-    let (group, failures) = (request.group_id.clone(), node.broker.new_topics.failures());
-    node.groups.ask(cx.into(), &group, Body::StreamsGroupHeartbeat(request), now, move |response| match response {
+    let (group, failures) = (request.group_id.clone(), node.broker.auto_topic_creation.failures());
+    node.groups.submit(cx.into(), &group, Body::StreamsGroupHeartbeat(request), now, move |response| match response {
         Response::StreamsGroupHeartbeat(mut response, missing) => {
             let mut statuses = response.status.iter_mut().flatten();
             if let Some(status) = statuses.find(|status| status.status_code == MISSING_INTERNAL_TOPICS)

@@ -8,17 +8,17 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Answers SyncGroup.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: SyncGroupRequest<'_>,
     now: Now,
 ) -> Reply<SyncGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask(cx.into(), &group, Body::SyncGroup(request), now, |response| match response {
+    node.groups.submit(cx.into(), &group, Body::SyncGroup(request), now, |response| match response {
         Response::SyncGroup(response) => response,
         other => unreachable!("a SyncGroup was answered with {other:?}"),
     })

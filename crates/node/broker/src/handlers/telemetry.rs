@@ -19,8 +19,8 @@ use crate::{
     answer::Reply,
     metrics::Client,
     node::Node,
-    request::Context,
-    telemetry::{Instance, Push, Wanted},
+    request::RequestContext,
+    telemetry::{ClientInstance, EffectiveSubscription, Push},
 };
 
 /// zstd, lz4, gzip and snappy.
@@ -33,38 +33,43 @@ fn bytes_max(node: &Node) -> i32 {
     BrokerLayers::of_file(&node.config.file).int("telemetry.max.bytes")
 }
 
-fn client_id(cx: &Context<'_>) -> String {
+fn client_id(cx: &RequestContext<'_>) -> String {
     cx.client_id.as_ref().map(Str::to_text).unwrap_or_default().into_owned()
 }
 
 /// Calls `act` with the instance of a connection, which has one at a time, and with what it has to push now.
-fn with_instance<R>(node: &Node, cx: &Context<'_>, id: Uuid, act: impl FnOnce(&mut Instance, Wanted) -> R) -> R {
+fn with_instance<R>(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    id: Uuid,
+    act: impl FnOnce(&mut ClientInstance, EffectiveSubscription) -> R,
+) -> R {
     let (name, version) = cx.peer.software.get().map_or(("unknown", "unknown"), |software| software.program());
     let (host, port) = (metadata::authorizer::host(cx.peer.address.ip()), cx.peer.address.port().to_string());
     let client = [id.to_string(), client_id(cx), name.to_owned(), version.to_owned(), host, port];
     let wanted = node.telemetry.wanted(&node.published, &client);
     let known = &mut *cx.peer.instance.borrow_mut();
     known.take_if(|known| known.id != id);
-    let instance = known.get_or_insert_with(|| Instance::new(&node.telemetry, id, wanted.id));
+    let instance = known.get_or_insert_with(|| ClientInstance::new(&node.telemetry, id, wanted.id));
     if std::mem::replace(&mut instance.subscription, wanted.id) != wanted.id {
         instance.heard_at = None;
     }
     act(instance, wanted)
 }
 
-fn is_early(instance: &Instance, wanted: &Wanted, now: Monotonic) -> bool {
+fn is_early(instance: &ClientInstance, wanted: &EffectiveSubscription, now: Monotonic) -> bool {
     instance.heard_at.is_some_and(|at| now.plus_ms(SLACK_MS) < at.plus_ms(wanted.interval_ms.unsigned_abs().into()))
 }
 
 /// Answers GetTelemetrySubscriptions.
 pub fn subscriptions(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: GetTelemetrySubscriptionsRequest,
     now: Now,
 ) -> Reply<GetTelemetrySubscriptionsResponse<'static>> {
     let id = Some(request.client_instance_id).filter(|id| *id != Uuid::ZERO).unwrap_or_else(|| node.random.uuid());
-    let answer = |instance: &mut Instance, wanted: Wanted| {
+    let answer = |instance: &mut ClientInstance, wanted: EffectiveSubscription| {
         if is_early(instance, &wanted, now.mono) {
             let error_code = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
             return GetTelemetrySubscriptionsResponse { error_code, ..GetTelemetrySubscriptionsResponse::default() };
@@ -96,7 +101,7 @@ pub fn without_null(body: &[u8]) -> Option<Vec<u8>> {
 /// Answers PushTelemetry.
 pub fn push(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: PushTelemetryRequest<'_>,
     now: Now,
 ) -> Reply<PushTelemetryResponse> {
@@ -110,9 +115,9 @@ pub fn push(
 
 fn take(
     node: &Node,
-    cx: &Context<'_>,
-    instance: &mut Instance,
-    wanted: &Wanted,
+    cx: &RequestContext<'_>,
+    instance: &mut ClientInstance,
+    wanted: &EffectiveSubscription,
     request: &PushTelemetryRequest<'_>,
     now: Monotonic,
 ) -> Result<(), ErrorCode> {

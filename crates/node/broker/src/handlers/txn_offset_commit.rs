@@ -28,13 +28,15 @@ use replication::fetch_session::TopicKey;
 use storage::VerificationGuard;
 
 use crate::{
-    answer::{Broken, Reply, Room, Ticket, Wait},
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget},
     coordinators::{
-        groups::{Client, Groups},
-        verify::{ANSWER_MS, Parked, Question, Verdicts, Verifier},
+        groups::{GroupClient, GroupCoordinatorService},
+        verify::{
+            MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS, VerificationRequest, VerificationResults,
+        },
     },
     node::Node,
-    request::Context,
+    request::RequestContext,
 };
 
 /// From this version on, the transaction's coordinator adds the partition when it is asked.
@@ -47,16 +49,16 @@ const LOADING_SINCE: i16 = 2;
 /// Answers TxnOffsetCommit.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: TxnOffsetCommitRequest<'_>,
     now: Now,
 ) -> Reply<TxnOffsetCommitResponse<'static>> {
     let version = cx.version();
-    let partition = node.groups.host.partition_of(&request.group_id).unwrap_or(-1);
+    let partition = node.groups.runtime.partition_of(&request.group_id).unwrap_or(-1);
     let committing = match begin(node, version, &request, partition, now) {
         Err(code) => return refuse_txn_offset_commit(&request, told(code, version)).into(),
         Ok(Begun::Verified(guard)) => {
-            let ticket = node.groups.ask_in_transaction(
+            let ticket = node.groups.submit_transactional(
                 partition,
                 cx.into(),
                 Body::TxnOffsetCommit(request),
@@ -86,10 +88,10 @@ enum Begun {
 }
 
 struct Verifying {
-    ticket: Ticket<Verdicts>,
+    ticket: PendingResult<VerificationResults>,
     guard: VerificationGuard,
     deadline: Monotonic,
-    _memory: Parked,
+    _memory: MemoryReservation,
 }
 
 fn begin(
@@ -116,22 +118,27 @@ fn begin(
         code => code,
     })?;
     let Some(guard) = begun else { return Ok(Begun::Verified(None)) };
-    if !Verifier::is_needed(&node.published, adds) {
+    if !TransactionVerifier::is_needed(&node.published, adds) {
         return Ok(Begun::Verified(Some(guard)));
     }
     let offsets = request.topics.iter().flat_map(|topic| &topic.partitions);
     let bytes =
         offsets.map(|offset| size_of_val(offset) + offset.committed_metadata.as_ref().map_or(0, Str::len)).sum();
-    let memory = node.verifier.park(bytes).ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
-    let question = Question {
+    let memory = node.verifier.reserve_memory(bytes).ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
+    let question = VerificationRequest {
         transactional_id: request.transactional_id.clone().into_owned(),
         producer_id: request.producer_id,
         producer_epoch: request.producer_epoch,
         partitions: vec![(CONSUMER_OFFSETS.into(), index)],
         adds_partitions: adds,
     };
-    let ticket = node.verifier.ask(&node.published, question, now.mono);
-    Ok(Begun::Asked(Verifying { ticket, guard, deadline: now.mono.plus_ms(2 * ANSWER_MS), _memory: memory }))
+    let ticket = node.verifier.verify(&node.published, question, now.mono);
+    Ok(Begun::Asked(Verifying {
+        ticket,
+        guard,
+        deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS),
+        _memory: memory,
+    }))
 }
 
 /// The error for a client that may not commit, because a coordinator answered `code`.
@@ -175,7 +182,7 @@ fn owned(request: TxnOffsetCommitRequest<'_>) -> TxnOffsetCommitRequest<'static>
 /// A commit that waits for the transaction's coordinator, with all that the group's coordinator will need.
 struct Parking {
     verifying: Verifying,
-    groups: Arc<Groups>,
+    groups: Arc<GroupCoordinatorService>,
     partition: i32,
     client_id: Option<Str<'static>>,
     host: Box<str>,
@@ -185,28 +192,28 @@ struct Parking {
 impl Parking {
     /// Asks the group's coordinator, or returns the error that prevents it. `None` if the transaction's coordinator has
     /// not answered yet.
-    fn go_on(&mut self, version: i16, now: Now, waker: &Waker) -> Option<Result<Ticket<Response>, ErrorCode>> {
+    fn go_on(&mut self, version: i16, now: Now, waker: &Waker) -> Option<Result<PendingResult<Response>, ErrorCode>> {
         let verdict = match self.verifying.ticket.poll(waker) {
             Poll::Pending if now.mono < self.verifying.deadline => return None,
             Poll::Ready(Ok(verdicts)) => verdicts[0],
-            Poll::Pending | Poll::Ready(Err(Broken)) => ErrorCode::NETWORK_EXCEPTION,
+            Poll::Pending | Poll::Ready(Err(BrokenPromise)) => ErrorCode::NETWORK_EXCEPTION,
         };
         if verdict != ErrorCode::NONE {
             return Some(Err(verdict));
         }
-        let (id, room) = (self.client_id.as_ref(), &Room::new(Room::BYTES));
+        let (id, room) = (self.client_id.as_ref(), &ResponseBudget::new(ResponseBudget::BYTES));
         // The rights to commit were checked before, and nothing else is asked for.
-        let client = Client { version, id, host: &self.host, room, rights: None };
+        let client = GroupClient { version, id, host: &self.host, room, rights: None };
         let body = Body::TxnOffsetCommit(self.request.clone());
         let guard = Some(&self.verifying.guard);
-        Some(Ok(self.groups.ask_in_transaction(self.partition, client, body, guard, now)))
+        Some(Ok(self.groups.submit_transactional(self.partition, client, body, guard, now)))
     }
 }
 
 enum Committing {
     Verifying(Box<Parking>),
     /// This broker has asked the group's coordinator.
-    Asked(Ticket<Response>),
+    Asked(PendingResult<Response>),
 }
 
 struct Waiting {
@@ -214,10 +221,10 @@ struct Waiting {
     committing: Committing,
 }
 
-impl Wait for Waiting {
-    type Answer = TxnOffsetCommitResponse<'static>;
+impl DelayedOperation for Waiting {
+    type Output = TxnOffsetCommitResponse<'static>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         if let Committing::Verifying(parking) = &mut self.committing {
             match parking.go_on(self.version, now, waker) {
                 None => return Poll::Pending,
@@ -230,7 +237,7 @@ impl Wait for Waiting {
         }
         let Committing::Asked(ticket) = &mut self.committing else { return Poll::Pending };
         ticket.poll(waker).map(|answer| {
-            let Response::TxnOffsetCommit(mut response) = answer? else { return Err(Broken) };
+            let Response::TxnOffsetCommit(mut response) = answer? else { return Err(BrokenPromise) };
             for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 partition.error_code = told(partition.error_code, self.version);
             }

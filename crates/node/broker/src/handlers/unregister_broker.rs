@@ -7,14 +7,14 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
+use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
 
 /// Answers UnregisterBroker.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: UnregisterBrokerRequest,
     now: Now,
 ) -> Reply<Decision<UnregisterBrokerResponse<'static>>> {
-    node.controller.decide(&request, cx.asker(), now)
+    node.controller.decide(&request, cx.audit_context(), now)
 }

@@ -21,15 +21,15 @@ use protocol::{
 use raft::{KRAFT_VERSIONS, VoterChange, VoterChangeError};
 
 use crate::{
-    answer::{Broken, Reply, Ticket, Wait},
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
     controller::{Decision, NotController},
-    logging::{Asker, Change, UnderWay},
+    logging::{AuditContext, Change, PendingChanges},
     node::Node,
     quorum::{
         Quorum,
-        voters::{Greeting, NotAdded},
+        voters::{AddVoterError, VoterProbe},
     },
-    request::Context,
+    request::RequestContext,
 };
 
 type Response = Decision<UpdateFeaturesResponse<'static>>;
@@ -38,10 +38,15 @@ type Response = Decision<UpdateFeaturesResponse<'static>>;
 const UPGRADE: i8 = 1;
 
 /// Answers UpdateFeatures.
-pub fn handle(node: &Node, cx: &Context<'_>, mut request: UpdateFeaturesRequest<'_>, now: Now) -> Reply<Response> {
+pub fn handle(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    mut request: UpdateFeaturesRequest<'_>,
+    now: Now,
+) -> Reply<Response> {
     let of_quorum = request.feature_updates.extract_if(.., |update| update.feature == KRAFT_VERSION).last();
     let Some(asked) = of_quorum.filter(|_| node.quorum.status().is_active) else {
-        return node.controller.decide(&request, cx.asker(), now);
+        return node.controller.decide(&request, cx.audit_context(), now);
     };
     let (level, wanted) = (node.quorum.kraft_version(), asked.max_version_level);
     let is_upgrade = asked.upgrade_type == UPGRADE;
@@ -59,7 +64,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, mut request: UpdateFeaturesRequest<
     if let Err(refusal) = checked {
         return refusal.into();
     }
-    let decided = node.controller.decide(&request, cx.asker(), now).map(|decision| {
+    let decided = node.controller.decide(&request, cx.audit_context(), now).map(|decision| {
         let mut response = decision?;
         if response.error_code == ErrorCode::NONE {
             let feature = KRAFT_VERSION.into();
@@ -70,7 +75,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, mut request: UpdateFeaturesRequest<
     if wanted == level || request.validate_only {
         return decided;
     }
-    let (quorum, asker) = (Arc::clone(&node.quorum), cx.asker());
+    let (quorum, asker) = (Arc::clone(&node.quorum), cx.audit_context());
     match decided {
         Reply::Now(response) if is_done(&response) => {
             Reply::later(Upgrade { quorum, asker, stage: Stage::Decided(response) })
@@ -98,27 +103,27 @@ fn refuse(error: &VoterChangeError) -> Response {
 
 enum Stage {
     /// The other levels are being set.
-    Deciding(Box<dyn Wait<Answer = Response> + Send>),
+    Deciding(Box<dyn DelayedOperation<Output = Response> + Send>),
     /// The other levels are set.
     Decided(Response),
     /// These voters have yet to answer at the addresses that they advertise.
-    Greeting(Response, Vec<Greeting>),
+    Greeting(Response, Vec<VoterProbe>),
     /// The log is being given the voters, which raises `kraft.version`.
-    Upgrading(Response, Ticket<Result<(), VoterChangeError>>, UnderWay),
+    Upgrading(Response, PendingResult<Result<(), VoterChangeError>>, PendingChanges),
     Over,
 }
 
 /// Raises `kraft.version` once the other levels are set.
 struct Upgrade {
     quorum: Arc<Quorum>,
-    asker: Asker,
+    asker: AuditContext,
     stage: Stage,
 }
 
-impl Wait for Upgrade {
-    type Answer = Response;
+impl DelayedOperation for Upgrade {
+    type Output = Response;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, BrokenPromise>> {
         loop {
             match std::mem::replace(&mut self.stage, Stage::Over) {
                 Stage::Deciding(mut wait) => match wait.poll(now, waker) {
@@ -131,7 +136,7 @@ impl Wait for Upgrade {
                 },
                 Stage::Decided(response) => match self.quorum.greet_untried(now) {
                     Ok(greetings) => self.stage = Stage::Greeting(response, greetings),
-                    Err(NotAdded::Refused(error)) => return Poll::Ready(Ok(refuse(&error))),
+                    Err(AddVoterError::Refused(error)) => return Poll::Ready(Ok(refuse(&error))),
                     Err(error) => return Poll::Ready(Ok(refused(1, Reason::Quorum(error.to_string())))),
                 },
                 Stage::Greeting(response, mut greetings) if !greetings.is_empty() => {
@@ -149,8 +154,8 @@ impl Wait for Upgrade {
                 Stage::Greeting(response, _) => match self.quorum.change_voters(VoterChange::Upgrade, now) {
                     Ok(ticket) => {
                         let change = Change::of("changed a feature", "feature", KRAFT_VERSION);
-                        let change = change.was("0".to_owned()).is("1".to_owned());
-                        self.stage = Stage::Upgrading(response, ticket, self.asker.clone().began(vec![change]));
+                        let change = change.old_value("0".to_owned()).new_value("1".to_owned());
+                        self.stage = Stage::Upgrading(response, ticket, self.asker.clone().begin(vec![change]));
                     }
                     Err(error) => return Poll::Ready(Ok(refuse(&error))),
                 },
@@ -169,7 +174,7 @@ impl Wait for Upgrade {
                         }
                     };
                 }
-                Stage::Over => return Poll::Ready(Err(Broken)),
+                Stage::Over => return Poll::Ready(Err(BrokenPromise)),
             }
         }
     }

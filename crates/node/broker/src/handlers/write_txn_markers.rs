@@ -26,11 +26,11 @@ use protocol::{
 use replication::fetch_session::TopicKey;
 
 use crate::{
-    answer::{Broken, Reply, Wait},
-    logging::{Change, UnderWay, ids},
+    answer::{BrokenPromise, DelayedOperation, Reply},
+    logging::{Change, PendingChanges, ids},
     node::Node,
-    replicas::partition::{Marked, TransactionEnd},
-    request::{Context, Rights},
+    replicas::partition::{MarkerResult, TransactionEnd},
+    request::{Permissions, RequestContext},
     stall::LockTimeout,
 };
 
@@ -40,7 +40,7 @@ const TIMEOUT_MS: u64 = 30_000;
 /// Answers WriteTxnMarkers.
 pub fn handle(
     node: &Node,
-    cx: &Context<'_>,
+    cx: &RequestContext<'_>,
     request: WriteTxnMarkersRequest<'_>,
     now: Now,
 ) -> Reply<WriteTxnMarkersResponse<'static>> {
@@ -79,15 +79,15 @@ pub fn handle(
     if waits.is_empty() {
         return response.into();
     }
-    let under_way = is_operator.then(|| cx.asker().began(changes));
+    let under_way = is_operator.then(|| cx.audit_context().begin(changes));
     Reply::later(Waiting { response, waits, under_way, deadline: now.mono.plus_ms(TIMEOUT_MS) })
 }
 
 /// Whether a transaction coordinator sends the markers, as it does for every transaction. Milena's have no client id,
 /// and Apache Kafka's always the same one.
-fn is_coordinator(cx: &Context<'_>) -> bool {
+fn is_coordinator(cx: &RequestContext<'_>) -> bool {
     let has_its_id = cx.client_id.as_ref().is_none_or(|id| id.as_bytes().ends_with(b"-txn-marker-sender"));
-    cx.is_own || has_its_id && cx.rights.as_ref().is_none_or(Rights::is_node)
+    cx.is_loopback || has_its_id && cx.rights.as_ref().is_none_or(Permissions::is_node)
 }
 
 /// What an operator's marker has changed in a topic; `None` if all partitions have refused it.
@@ -106,7 +106,7 @@ fn change(
         marker.producer_epoch,
         ids(&written)
     );
-    (!written.is_empty()).then(|| Change::of(what, "topic", topic).was(open))
+    (!written.is_empty()).then(|| Change::of(what, "topic", topic).old_value(open))
 }
 
 fn end_of(marker: &WritableTxnMarker<'_>) -> TransactionEnd {
@@ -126,10 +126,10 @@ fn write(
     end: &TransactionEnd,
     is_operator: bool,
     now: Now,
-) -> Result<Marked, ErrorCode> {
+) -> Result<MarkerResult, ErrorCode> {
     let partition = node.replicas.topics.find_within(topic, index, LockTimeout::Long)?;
     if partition.topic() == CONSUMER_OFFSETS {
-        return node.groups.host.mark(index, end, now).map_err(|code| match code {
+        return node.groups.runtime.mark(index, end, now).map_err(|code| match code {
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
             | ErrorCode::NOT_COORDINATOR => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -142,7 +142,7 @@ fn write(
         tracing::debug!(?partition, producer = %end.producer_id, %error, "a transaction marker was rejected");
         error.code()
     })?;
-    node.follow(&partition, follows);
+    node.apply_effects(&partition, follows);
     if is_operator && offsets.is_empty() { Err(ErrorCode::POLICY_VIOLATION) } else { Ok(ticket) }
 }
 
@@ -150,16 +150,16 @@ fn write(
 struct Waiting {
     response: WriteTxnMarkersResponse<'static>,
     /// The partitions that wait, by their place in the answer: the indexes of producer, topic and partition.
-    waits: Vec<((usize, usize, usize), Marked)>,
+    waits: Vec<((usize, usize, usize), MarkerResult)>,
     /// For the log, if an operator has asked for the markers.
-    under_way: Option<UnderWay>,
+    under_way: Option<PendingChanges>,
     deadline: Monotonic,
 }
 
-impl Wait for Waiting {
-    type Answer = WriteTxnMarkersResponse<'static>;
+impl DelayedOperation for Waiting {
+    type Output = WriteTxnMarkersResponse<'static>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         let Self { response, waits, under_way, deadline } = self;
         waits.retain_mut(|((producer, topic, partition), ticket)| {
             let error = match ticket.poll(waker) {
@@ -167,7 +167,7 @@ impl Wait for Waiting {
                 Poll::Pending => return true,
                 Poll::Ready(Ok(Ok(()))) => return false,
                 Poll::Ready(Ok(Err(code))) => code,
-                Poll::Ready(Err(Broken)) => ErrorCode::KAFKA_STORAGE_ERROR,
+                Poll::Ready(Err(BrokenPromise)) => ErrorCode::KAFKA_STORAGE_ERROR,
             };
             response.markers[*producer].topics[*topic].partitions[*partition].error_code = error;
             // The marker is in the log, and may be committed later.

@@ -37,11 +37,11 @@ pub struct Connections(Mutex<SortedMap<u64, Client>>);
 
 impl Connections {
     /// Lists a connection until the result is dropped.
-    pub fn add(self: &Arc<Self>, client: Client) -> Arc<Connected> {
+    pub fn add(self: &Arc<Self>, client: Client) -> Arc<ConnectionRegistration> {
         let mut all = self.0.lock();
         let key = all.last_key_value().map_or(0, |(last, _)| last + 1);
         all.insert(key, client);
-        Arc::new(Connected { key, among: Arc::clone(self) })
+        Arc::new(ConnectionRegistration { key, among: Arc::clone(self) })
     }
 
     /// How many connections each client has.
@@ -57,12 +57,12 @@ impl Connections {
 }
 
 /// A connection that is listed.
-pub struct Connected {
+pub struct ConnectionRegistration {
     key: u64,
     among: Arc<Connections>,
 }
 
-impl Connected {
+impl ConnectionRegistration {
     /// Notes who the client is.
     pub(crate) fn log_in(&self, principal: &Arc<Principal>, host: IpAddr) {
         if let Some(client) = self.among.0.lock().get_mut(&self.key) {
@@ -72,13 +72,13 @@ impl Connected {
 }
 
 /// Leaves out the other connections.
-impl std::fmt::Debug for Connected {
+impl std::fmt::Debug for ConnectionRegistration {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Connected").field("key", &self.key).finish_non_exhaustive()
     }
 }
 
-impl Drop for Connected {
+impl Drop for ConnectionRegistration {
     fn drop(&mut self) {
         self.among.0.lock().remove(&self.key);
     }

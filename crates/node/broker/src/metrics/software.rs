@@ -19,7 +19,7 @@ pub struct Software(Mutex<SortedMap<Program, u64>>);
 
 impl Software {
     /// Counts a connection until the result is dropped.
-    pub fn count(self: &Arc<Self>, name: &str, version: &str) -> Arc<Named> {
+    pub fn count(self: &Arc<Self>, name: &str, version: &str) -> Arc<SoftwareRegistration> {
         let said: Program = (name.into(), version.into());
         let mut program = said.clone();
         let mut programs = self.0.lock();
@@ -27,7 +27,7 @@ impl Software {
             program = (OTHERS.into(), OTHERS.into());
         }
         *programs.entry(program.clone()).or_default() += 1;
-        Arc::new(Named { said, program, among: Arc::clone(self) })
+        Arc::new(SoftwareRegistration { said, program, among: Arc::clone(self) })
     }
 
     /// The name, the version and the number of connections of each program.
@@ -39,14 +39,14 @@ impl Software {
 
 /// A connection whose program is known.
 #[derive(Debug)]
-pub struct Named {
+pub struct SoftwareRegistration {
     said: Program,
     /// What it counts as.
     program: Program,
     among: Arc<Software>,
 }
 
-impl Named {
+impl SoftwareRegistration {
     /// Its name and version.
     #[must_use]
     pub fn program(&self) -> (&str, &str) {
@@ -54,7 +54,7 @@ impl Named {
     }
 }
 
-impl Drop for Named {
+impl Drop for SoftwareRegistration {
     fn drop(&mut self) {
         let mut programs = self.among.0.lock();
         if let Some(count) = programs.get_mut(&self.program) {

@@ -18,7 +18,7 @@ use protocol::{
 
 use self::plan::Binding;
 use super::{
-    Context, METADATA_VERSION,
+    METADATA_VERSION, MirrorContext,
     controller::{BATCH_MAX, ControllerCall, Write},
     fault, fault_of, require_cluster_id,
     rounds::{Round, Scope},
@@ -52,7 +52,7 @@ impl Round for AclsRound {
         mirror.phase == Phase::Active && !mirror.acl_principals.is_empty()
     }
 
-    fn poll(&mut self, cx: &Context<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
+    fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
         loop {
             *self = match self {
                 Self::Start if !cx.has_authorizer => {
@@ -107,7 +107,11 @@ impl Round for AclsRound {
     }
 }
 
-fn calls(cx: &Context<'_>, scope: &mut Scope, listing: &DescribeAclsResponse<'_>) -> VecDeque<(ControllerCall, bool)> {
+fn calls(
+    cx: &MirrorContext<'_>,
+    scope: &mut Scope,
+    listing: &DescribeAclsResponse<'_>,
+) -> VecDeque<(ControllerCall, bool)> {
     let source = listing.resources.iter().flat_map(|resource| {
         resource.acls.iter().map(move |acl| Binding {
             resource_type: resource.resource_type,

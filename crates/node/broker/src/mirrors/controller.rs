@@ -17,9 +17,9 @@ use protocol::{
     types::Str,
 };
 
-use super::{Context, fault};
+use super::{MirrorContext, fault};
 use crate::{
-    logging::cut,
+    logging::truncate,
     outbox::{NoResponse, RawResponse},
     request_slot::RequestSlot,
 };
@@ -71,14 +71,14 @@ impl ControllerCall {
         resources.chunks(BATCH_MAX).map(move |batch| Self::new(Write::AlterConfigs(request(batch))))
     }
 
-    pub(super) fn poll(&mut self, cx: &Context<'_>) -> Poll<Result<Vec<Written>, MirrorFault>> {
+    pub(super) fn poll(&mut self, cx: &MirrorContext<'_>) -> Poll<Result<Vec<Written>, MirrorFault>> {
         if !self.slot.is_in_flight() {
             let pending = match &self.write {
-                Write::CreateTopics(request) => cx.channel.ask(request.clone()),
-                Write::CreatePartitions(request) => cx.channel.ask(request.clone()),
-                Write::AlterConfigs(request) => cx.channel.ask(request.clone()),
-                Write::CreateAcls(request) => cx.channel.ask(request.clone()),
-                Write::DeleteAcls(request) => cx.channel.ask(request.clone()),
+                Write::CreateTopics(request) => cx.channel.send(request.clone()),
+                Write::CreatePartitions(request) => cx.channel.send(request.clone()),
+                Write::AlterConfigs(request) => cx.channel.send(request.clone()),
+                Write::CreateAcls(request) => cx.channel.send(request.clone()),
+                Write::DeleteAcls(request) => cx.channel.send(request.clone()),
             };
             let Some(pending) = pending else {
                 return Poll::Ready(Err(fault(MirrorFaultKind::Destination, "this cluster has no active controller")));
@@ -86,7 +86,7 @@ impl ControllerCall {
             self.slot.send(pending, ());
             cx.controller_waker.wake_by_ref();
         }
-        let Some((response, ())) = cx.channel.answer(&mut self.slot) else {
+        let Some((response, ())) = cx.channel.poll_response(&mut self.slot) else {
             cx.wake_at(cx.now.mono.plus_ms(CHECK_MS));
             return Poll::Pending;
         };
@@ -99,7 +99,7 @@ impl ControllerCall {
         let written = |resource: &Str<'_>, error: ErrorCode, message: Option<Str<'_>>| Written {
             resource: resource.to_text().into_owned(),
             error,
-            message: message.map_or_else(|| error.message().to_owned(), |message| cut(&message.to_text())),
+            message: message.map_or_else(|| error.message().to_owned(), |message| truncate(&message.to_text())),
         };
         Ok(match &self.write {
             Write::CreateTopics(_) => {

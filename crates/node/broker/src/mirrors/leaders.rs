@@ -10,7 +10,7 @@ use protocol::{
     types::{BrokerId, Monotonic},
 };
 
-use super::Context;
+use super::MirrorContext;
 use crate::outbox::{Destination, PendingResponse, Purpose, RawResponse};
 
 const TIMEOUT_MS: u64 = 2_000;
@@ -24,19 +24,19 @@ pub(super) struct LeaderPoll {
 }
 
 impl LeaderPoll {
-    pub(super) fn send<'a>(cx: &Context<'_>, topics: impl Iterator<Item = &'a str>) -> Self {
+    pub(super) fn send<'a>(cx: &MirrorContext<'_>, topics: impl Iterator<Item = &'a str>) -> Self {
         let partitions = topics.filter_map(|name| cx.image.topics.by_name(name)).flat_map(|it| it.partitions.values());
         let leaders = partitions.filter_map(|partition| partition.leader).collect::<SortedSet<_>>();
         let send = |id| {
             let (destination, deadline) =
                 (Destination::Broker { id, purpose: Purpose::Mirrors }, cx.now.mono.plus_ms(TIMEOUT_MS));
-            (id, cx.channel.outbox.ask(destination, request(id), deadline))
+            (id, cx.channel.outbox.send(destination, request(id), deadline))
         };
         Self { sent_at: cx.now.mono, pending: leaders.into_iter().map(send).collect(), statuses: SortedMap::new() }
     }
 
     /// Ready once every leader has responded or failed to.
-    pub(super) fn poll(&mut self, cx: &Context<'_>) -> Poll<()> {
+    pub(super) fn poll(&mut self, cx: &MirrorContext<'_>) -> Poll<()> {
         self.pending.retain_mut(|(id, pending)| {
             let Poll::Ready(response) = pending.poll(cx.now.mono, cx.channel.waker) else {
                 cx.wake_at(pending.deadline());

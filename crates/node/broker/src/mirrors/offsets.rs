@@ -31,13 +31,13 @@ use protocol::{
 
 use self::reader::{BrokerReader, SourceOffsets};
 use super::{
-    Context, METADATA_VERSION, elapsed_ms, fault, fault_of,
+    METADATA_VERSION, MirrorContext, elapsed_ms, fault, fault_of,
     leaders::LeaderPoll,
     require_cluster_id,
     rounds::{Round, Scope},
 };
 use crate::{
-    answer::Ticket,
+    answer::PendingResult,
     sources::{self, SourceRequest, Target},
 };
 
@@ -63,13 +63,13 @@ pub(super) enum OffsetsRound {
         due: Monotonic,
         leaders: Option<LeaderPoll>,
     },
-    Writing(Vec<Ticket<Response>>),
+    Writing(Vec<PendingResult<Response>>),
 }
 
 impl Round for OffsetsRound {
     const TASK: SyncTask = SyncTask::Offsets;
 
-    fn poll(&mut self, cx: &Context<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
+    fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
         let now = cx.now.mono;
         loop {
             *self = match self {
@@ -143,7 +143,7 @@ impl Round for OffsetsRound {
 }
 
 fn readers(
-    cx: &Context<'_>,
+    cx: &MirrorContext<'_>,
     scope: &mut Scope,
     metadata: &MetadataResponse<'_>,
 ) -> Result<Vec<BrokerReader>, MirrorFault> {
@@ -159,7 +159,7 @@ fn readers(
     Ok(brokers.into_iter().map(|id| BrokerReader::new(cx, &mut scope.client, id)).collect())
 }
 
-fn mirroring_topics<'a>(cx: &Context<'a>, scope: &Scope) -> Vec<(&'a TopicImage, TopicMirror)> {
+fn mirroring_topics<'a>(cx: &MirrorContext<'a>, scope: &Scope) -> Vec<(&'a TopicImage, TopicMirror)> {
     let mut topics = Vec::new();
     for name in cx.image.configs.mirror_topics() {
         let member = cx.member(&scope.mirror, name).filter(|member| member.state == TopicState::Mirroring);
@@ -171,7 +171,7 @@ fn mirroring_topics<'a>(cx: &Context<'a>, scope: &Scope) -> Vec<(&'a TopicImage,
 }
 
 /// Whether the mirror has everything that the source had at `read_at`.
-fn has_caught_up(cx: &Context<'_>, scope: &Scope, leaders: &LeaderPoll, read_at: Monotonic) -> bool {
+fn has_caught_up(cx: &MirrorContext<'_>, scope: &Scope, leaders: &LeaderPoll, read_at: Monotonic) -> bool {
     let since_ms = elapsed_ms(read_at, leaders.sent_at);
     mirroring_topics(cx, scope).iter().all(|(topic, member)| {
         topic.partitions.keys().all(|partition| !is_awaited(leaders.status(topic, *partition, member), since_ms))
@@ -223,7 +223,7 @@ struct Confirmed {
 }
 
 fn confirm(
-    cx: &Context<'_>,
+    cx: &MirrorContext<'_>,
     scope: &Scope,
     offsets: &SourceOffsets,
     leaders: &LeaderPoll,
@@ -261,13 +261,13 @@ fn confirm(
     confirmed
 }
 
-fn write(cx: &Context<'_>, mut offsets: Vec<MirroredOffset>) -> Vec<Ticket<Response>> {
+fn write(cx: &MirrorContext<'_>, mut offsets: Vec<MirroredOffset>) -> Vec<PendingResult<Response>> {
     // Keeps most groups within one batch, which is written atomically.
     offsets.sort_by(|a, b| a.group.cmp(&b.group));
     let mut batches = SortedMap::<i32, (Vec<MirroredOffset>, usize)>::new();
     let mut tickets = Vec::new();
     for offset in offsets {
-        let partition = cx.groups.host.partition_at(KeyHash::default().then(&offset.group)).unwrap_or(-1);
+        let partition = cx.groups.runtime.partition_at(KeyHash::default().then(&offset.group)).unwrap_or(-1);
         let (batch, bytes) = batches.entry(partition).or_default();
         *bytes += size_of::<MirroredOffset>() + offset.group.len() + offset.topic.len() + offset.metadata.len();
         batch.push(offset);

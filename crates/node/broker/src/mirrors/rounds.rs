@@ -9,7 +9,7 @@ use protocol::{
     types::Monotonic,
 };
 
-use super::Context;
+use super::MirrorContext;
 use crate::{logging::STATE, sources::SourceClient};
 
 /// From the start of a round to the start of the next one.
@@ -32,7 +32,7 @@ pub(super) trait Round: Default {
     }
 
     /// An error ends the round. Problems that affect only a part of it go to [`Scope::faults`].
-    fn poll(&mut self, cx: &Context<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>>;
+    fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>>;
 }
 
 /// What a round works with.
@@ -91,7 +91,7 @@ impl<R: Round> Rounds<R> {
         self.mirrors = None;
     }
 
-    pub(super) fn step(&mut self, cx: &Context<'_>, mirrors: &Arc<[Arc<MirrorConfig>]>) {
+    pub(super) fn step(&mut self, cx: &MirrorContext<'_>, mirrors: &Arc<[Arc<MirrorConfig>]>) {
         let mut has_news = self.mirrors.as_ref().is_none_or(|known| !Arc::ptr_eq(known, mirrors));
         if has_news {
             self.configure(mirrors, cx.now.mono);
@@ -139,7 +139,7 @@ impl<R: Round> Rounds<R> {
 
 impl<R: Round> Task<R> {
     /// Returns whether a round has ended.
-    fn step(&mut self, cx: &Context<'_>) -> bool {
+    fn step(&mut self, cx: &MirrorContext<'_>) -> bool {
         let now = cx.now.mono;
         if self.round.is_none() && cx.sleep_until(self.due).is_ready() {
             (self.round, self.started, self.due) = (Some(R::default()), now, now.plus_ms(INTERVAL_MS));

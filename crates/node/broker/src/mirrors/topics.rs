@@ -25,13 +25,13 @@ use protocol::{
 
 use self::plan::{Local, SourceTopic};
 use super::{
-    Context, METADATA_VERSION,
+    METADATA_VERSION, MirrorContext,
     controller::{BATCH_MAX, ControllerCall, Write, set_configs},
     fault, fault_of,
     rounds::{Round, Scope},
 };
 use crate::{
-    logging::{STATE, cut, listed},
+    logging::{STATE, join_bounded, truncate},
     outbox::RawResponse,
     sources::{self, SourceRequest, Target},
 };
@@ -60,7 +60,7 @@ pub(super) enum TopicsRound {
 impl Round for TopicsRound {
     const TASK: SyncTask = SyncTask::Topics;
 
-    fn poll(&mut self, cx: &Context<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
+    fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
         loop {
             *self = match self {
                 Self::Start => {
@@ -93,7 +93,7 @@ impl Round for TopicsRound {
 }
 
 impl TopicsRound {
-    fn listed(cx: &Context<'_>, scope: &mut Scope, metadata: &MetadataResponse<'_>) -> Result<Self, MirrorFault> {
+    fn listed(cx: &MirrorContext<'_>, scope: &mut Scope, metadata: &MetadataResponse<'_>) -> Result<Self, MirrorFault> {
         scope.client.update(metadata)?;
         let mirror = &*scope.mirror;
         if mirror.source_cluster_id.is_none() {
@@ -126,7 +126,7 @@ impl TopicsRound {
     }
 }
 
-fn local<'a>(cx: &Context<'a>, name: &str) -> Option<Local<'a>> {
+fn local<'a>(cx: &MirrorContext<'a>, name: &str) -> Option<Local<'a>> {
     let topic = cx.image.topics.by_name(name)?;
     Some(Local {
         id: topic.id,
@@ -150,7 +150,7 @@ fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTop
         let Some(topic) = topics.get_mut(&*result.resource_name.to_text()) else { continue };
         let values = result.configs.iter().filter_map(|config| {
             let key = configs::source_keys().find(|key| config.name == *key)?;
-            Some((key.to_owned(), cut(&config.value.as_ref()?.to_text())))
+            Some((key.to_owned(), truncate(&config.value.as_ref()?.to_text())))
         });
         topic.configs = match result.error_code {
             ErrorCode::NONE => Ok(values.collect::<Configs>()),
@@ -160,7 +160,11 @@ fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTop
     Ok(())
 }
 
-fn calls(cx: &Context<'_>, scope: &mut Scope, topics: &SortedMap<String, SourceTopic>) -> VecDeque<ControllerCall> {
+fn calls(
+    cx: &MirrorContext<'_>,
+    scope: &mut Scope,
+    topics: &SortedMap<String, SourceTopic>,
+) -> VecDeque<ControllerCall> {
     let (mut created, mut grown, mut altered) = (Vec::new(), Vec::new(), Vec::new());
     let mut aligning = cx.require_aligned(&scope.mirror).err();
     let may_create = aligning.is_none();
@@ -212,7 +216,11 @@ fn batches<T>(topics: Vec<(i32, T)>) -> impl Iterator<Item = Vec<T>> {
     })
 }
 
-fn write(cx: &Context<'_>, scope: &mut Scope, calls: &mut VecDeque<ControllerCall>) -> Poll<Result<(), MirrorFault>> {
+fn write(
+    cx: &MirrorContext<'_>,
+    scope: &mut Scope,
+    calls: &mut VecDeque<ControllerCall>,
+) -> Poll<Result<(), MirrorFault>> {
     while let Some(call) = calls.front_mut() {
         let results = ready!(call.poll(cx))?;
         if scope.mirror.source_cluster_id.is_none() {
@@ -223,7 +231,7 @@ fn write(cx: &Context<'_>, scope: &mut Scope, calls: &mut VecDeque<ControllerCal
         scope.faults.extend(results.iter().filter_map(|it| Some(fault_of(&it.resource, it.fault()?))));
         let done = results.into_iter().filter(|it| it.error.is_none()).map(|it| it.resource).collect::<Vec<_>>();
         if !done.is_empty() {
-            let (mirror, topics) = (&*scope.mirror.name, listed(done.into_iter()));
+            let (mirror, topics) = (&*scope.mirror.name, join_bounded(done.into_iter()));
             match call.write {
                 Write::CreateTopics(_) => tracing::info!(target: STATE, mirror, topics, "created mirror topics"),
                 _ => tracing::info!(target: STATE, mirror, topics, "updated mirror topics from their source"),

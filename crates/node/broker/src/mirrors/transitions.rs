@@ -15,7 +15,7 @@ use protocol::{
 };
 
 use super::{
-    Context,
+    MirrorContext,
     controller::{ControllerCall, set_configs},
     elapsed_ms, fault_of,
     leaders::LeaderPoll,
@@ -49,7 +49,7 @@ impl Transitions {
         self.changed_at = None;
     }
 
-    pub(super) fn step(&mut self, cx: &Context<'_>) {
+    pub(super) fn step(&mut self, cx: &MirrorContext<'_>) {
         let now = cx.now.mono;
         if self.changed_at.is_none() {
             self.due = now;
@@ -73,7 +73,7 @@ impl Transitions {
     }
 
     /// Ready when an attempt has ended.
-    fn poll(&mut self, cx: &Context<'_>) -> Poll<()> {
+    fn poll(&mut self, cx: &MirrorContext<'_>) -> Poll<()> {
         if self.calls.is_empty() {
             if self.leaders.is_none() && (self.topics.is_empty() || cx.sleep_until(self.due).is_pending()) {
                 return Poll::Pending;
@@ -105,7 +105,7 @@ fn successor(state: TopicState) -> Option<TopicState> {
     }
 }
 
-fn transition(cx: &Context<'_>, leaders: &LeaderPoll, name: &str) -> Option<AlterConfigsResource<'static>> {
+fn transition(cx: &MirrorContext<'_>, leaders: &LeaderPoll, name: &str) -> Option<AlterConfigsResource<'static>> {
     let (topic, member) = (cx.image.topics.by_name(name)?, TopicMirror::of_topic(cx.image, name)?);
     let mut next = member.next(successor(member.state)?);
     if member.state == TopicState::LogAlignment {

@@ -28,7 +28,7 @@ struct Shard(Mutex<Sessions>);
 
 /// See the [module](self).
 #[derive(Debug)]
-pub struct SessionCache {
+pub struct FetchSessionCache {
     shards: Box<[Shard]>,
     slots: usize,
     /// Slots that hold a session, or are reserved for one that is being created.
@@ -38,7 +38,7 @@ pub struct SessionCache {
     random: Arc<Random>,
 }
 
-impl SessionCache {
+impl FetchSessionCache {
     pub(crate) fn new(slots: usize, shards: usize, random: Arc<Random>) -> Self {
         let shards = (0..shards.max(1)).map(|_| Shard::default()).collect();
         Self { shards, slots, used: AtomicUsize::new(0), next_shard: AtomicUsize::new(0), random }
@@ -88,10 +88,10 @@ impl SessionCache {
         self.with_shard(request.id, |shard| {
             let waiter = shard.watcher(request.id).cloned();
             if let Some(waiter) = &waiter {
-                if owner.is_some_and(|owner| !waiter.belongs_to(owner)) {
+                if owner.is_some_and(|owner| !waiter.claim_or_check_owner(owner)) {
                     return Err(SessionError::NotFound);
                 }
-                shard.mark_due(request.id, &waiter.take_news());
+                shard.mark_due(request.id, &waiter.take_changed());
             }
             Ok((shard.fetch(request, partitions, forgotten, now)?, waiter))
         })

@@ -59,7 +59,7 @@ impl Node {
                 None => format!("node {leader} is the active controller, but its address is unknown"),
             };
         }
-        match self.broker.membership.refusal() {
+        match self.broker.lifecycle.refusal() {
             Some(ErrorCode::DUPLICATE_BROKER_REGISTRATION) => {
                 format!(
                     "another broker with node.id={} is registered with the active controller: it is still running, \
@@ -99,8 +99,7 @@ impl Node {
     /// Says so if this broker has no session at a controller. Its metadata may then be outdated.
     #[must_use]
     pub fn why_out_of_touch(&self, now: Monotonic) -> Option<String> {
-        let is_in_touch =
-            !self.config.roles.broker || self.quorum.is_alone() || self.broker.membership.is_in_touch(now);
+        let is_in_touch = !self.config.roles.broker || self.quorum.is_alone() || self.broker.lifecycle.is_in_touch(now);
         (!is_in_touch)
             .then(|| "this broker has no session with a controller, so it cannot tell whether it is in sync".into())
     }

@@ -8,34 +8,34 @@ use std::{
 use protocol::{api, types::Now};
 
 use super::{NoResponse, Outbox, RawResponse};
-use crate::answer::{Pending, Response};
+use crate::answer::{DelayedResponse, ResponseFrame};
 
 /// A request of this node to itself that has no response yet.
-pub(crate) struct OwnRequest {
+pub(crate) struct LoopbackRequest {
     pub(crate) correlation_id: i32,
     pub(crate) version: i16,
-    pub(crate) answer: Box<dyn Pending>,
+    pub(crate) answer: Box<dyn DelayedResponse>,
 }
 
-impl fmt::Debug for OwnRequest {
+impl fmt::Debug for LoopbackRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OwnRequest").field("correlation_id", &self.correlation_id).finish_non_exhaustive()
     }
 }
 
-impl OwnRequest {
+impl LoopbackRequest {
     /// Hands the response to the caller, if it is ready.
     pub(crate) fn end(&mut self, outbox: &Outbox, now: Now, waker: &Waker) -> bool {
         let Poll::Ready(answer) = self.answer.poll(now, waker) else { return false };
         let answer = answer.map_err(|_| NoResponse::Disconnected);
-        outbox.answered(self.correlation_id, answer.and_then(|response| RawResponse::own(response, self.version)));
+        outbox.complete(self.correlation_id, answer.and_then(|response| RawResponse::own(response, self.version)));
         true
     }
 }
 
 impl RawResponse {
     /// Encodes a response of this node to itself.
-    pub(crate) fn own(response: Response, version: i16) -> Result<Self, NoResponse> {
+    pub(crate) fn own(response: ResponseFrame, version: i16) -> Result<Self, NoResponse> {
         let bytes = response.into_bytes().map_err(|_| NoResponse::Unreadable)?;
         Ok(Self::new(bytes, api::FRAME_SIZE_LEN, version))
     }

@@ -6,7 +6,7 @@ use std::fmt;
 use protocol::{ErrorCode, types::BrokerId};
 use raft::message::Response;
 
-use super::messages::Here;
+use super::messages::LocalReplica;
 use crate::outbox::NoResponse;
 
 /// The result of a request to another controller.
@@ -26,7 +26,7 @@ pub enum Contact {
 
 impl Contact {
     /// Reads the result from a response.
-    pub(super) fn of(response: &Response, here: &Here) -> Self {
+    pub(super) fn of(response: &Response, here: &LocalReplica) -> Self {
         match response.error {
             error @ (ErrorCode::INCONSISTENT_CLUSTER_ID
             | ErrorCode::INVALID_VOTER_KEY

@@ -23,11 +23,11 @@ use storage::{
 };
 
 use super::{
-    AppendFailed, LoadError, News, Quorum, Replica, comparison::Comparison, contacts::Contact,
+    AppendFailed, LoadError, Quorum, QuorumEvent, Replica, comparison::Comparison, contacts::Contact,
     load::SNAPSHOT_BYTES_MAX, messages::refused, reads::ReadFailure, sync_mark::SyncMarkFile,
 };
 use crate::{
-    answer::{Ticket, promise},
+    answer::{PendingResult, promise},
     outbox::{Destination, NoResponse, PendingResponse},
 };
 
@@ -37,7 +37,7 @@ const ANSWER_BYTES: u32 = 1 << 20;
 
 /// A response to another replica.
 #[derive(Debug)]
-pub struct Told {
+pub struct RaftResponse {
     /// The response. [`Answer::Records`] has bytes only if they are not in the log.
     pub response: Response,
     /// Where the records are, if there are any. A file range costs no memory for each replica that waits for it.
@@ -46,7 +46,7 @@ pub struct Told {
 
 /// A request to another replica.
 #[derive(Debug)]
-struct Asked {
+struct InFlightRequest {
     id: RequestId,
     request: Request,
     response: PendingResponse,
@@ -58,7 +58,7 @@ struct Asked {
 /// The requests of this replica to others. Lock this to give raft an input.
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
-    asked: Vec<Asked>,
+    asked: Vec<InFlightRequest>,
     /// Whether the leader has been asked for this node's last batch since the last request without an answer.
     is_compared: bool,
     /// Whether the log has said that another quorum has this cluster id.
@@ -77,7 +77,7 @@ pub(super) struct Exchange {
 
 impl Quorum {
     /// Takes a request of another replica. The ticket resolves to the response.
-    pub(crate) fn ask(&self, request: Request, now: Now) -> Ticket<Told> {
+    pub(crate) fn ask(&self, request: Request, now: Now) -> PendingResult<RaftResponse> {
         let mut exchange = self.exchange.lock();
         exchange.last_token += 1;
         let token = Token(exchange.last_token);
@@ -128,7 +128,7 @@ impl Quorum {
                 at += 1;
                 continue;
             };
-            let Asked { id, request, response, is_fallback, comparison } = exchange.asked.swap_remove(at);
+            let InFlightRequest { id, request, response, is_fallback, comparison } = exchange.asked.swap_remove(at);
             let destination = response.destination();
             drop(response);
             // Begin again: there may be new requests, and another one is at this place now.
@@ -177,7 +177,7 @@ impl Quorum {
         let (request, comparison) = comparison.map_or((request, None), |(again, comparison)| (again, Some(comparison)));
         let response = self.here.ask(&self.outbox, to, &request, now.mono.plus_ms(self.request_timeout_ms));
         let is_fallback = matches!(to, Destination::Quorum(voter) if self.fallback.is_in_use(voter));
-        exchange.asked.push(Asked { id, request, response, is_fallback, comparison });
+        exchange.asked.push(InFlightRequest { id, request, response, is_fallback, comparison });
     }
 
     /// Gives raft an input, and carries out the effects.
@@ -289,19 +289,19 @@ impl Quorum {
                 replica.high_watermark = high_watermark;
                 self.mark_committed(replica);
                 replica.commits.committed(high_watermark, now.mono);
-                replica.news.push(News::Committed(high_watermark));
+                replica.news.push(QuorumEvent::Committed(high_watermark));
                 replica.end_change(high_watermark);
             }
-            Effect::BecameLeader { epoch } => replica.news.push(News::Leads(epoch)),
+            Effect::BecameLeader { epoch } => replica.news.push(QuorumEvent::Leads(epoch)),
             Effect::Resigned { epoch } => {
-                replica.news.push(News::Resigned(epoch));
+                replica.news.push(QuorumEvent::Resigned(epoch));
                 replica.commits.give_up();
                 replica.give_up_change();
             }
             Effect::SnapshotNeeded => replica.snapshot_wanted = true,
             Effect::Reply { token, response } => {
                 if let Some(promise) = replica.asking.remove(&token) {
-                    promise.keep(self.fill(replica, response));
+                    promise.complete(self.fill(replica, response));
                 }
             }
             Effect::Halt { reason } => return Err(AppendFailed::Broken(reason)),
@@ -319,7 +319,7 @@ impl Quorum {
     }
 
     /// Adds the data to a response: records, or a part of a snapshot.
-    fn fill(&self, replica: &mut Replica, mut response: Response) -> Told {
+    fn fill(&self, replica: &mut Replica, mut response: Response) -> RaftResponse {
         let filled = match &mut response.answer {
             Answer::Records { bytes, .. } if !bytes.is_empty() => Ok(None),
             Answer::Records { from, .. } => {
@@ -338,7 +338,7 @@ impl Quorum {
             | Answer::NoRoom { .. } => Ok(None),
         };
         match filled {
-            Ok(records) => Told { response, records },
+            Ok(records) => RaftResponse { response, records },
             Err(error) => {
                 // Corruption is logged once, not for every request until it is repaired.
                 if !matches!(error, ReadFailure::Corrupt(_)) {
@@ -348,7 +348,7 @@ impl Quorum {
                     Answer::Part { .. } => ErrorCode::SNAPSHOT_NOT_FOUND,
                     _ => ErrorCode::KAFKA_STORAGE_ERROR,
                 };
-                Told { response: Response { error, answer: Answer::Heard, ..response }, records: None }
+                RaftResponse { response: Response { error, answer: Answer::Heard, ..response }, records: None }
             }
         }
     }

@@ -22,7 +22,7 @@ use super::{
     marks::{self, read_optional},
     sync_mark,
 };
-use crate::published::Mark;
+use crate::published::MetadataPosition;
 
 /// The content of the metadata log's directory.
 pub(super) struct Inspection {
@@ -31,7 +31,7 @@ pub(super) struct Inspection {
     /// Has processed `snapshot`, the intact part of `tail`, and `reattached`.
     pub(super) control: ControlState,
     /// The latest intact snapshot.
-    pub(super) snapshot: (Mark, Image),
+    pub(super) snapshot: (MetadataPosition, Image),
     /// The later ones, newest first, and what is wrong with each.
     pub(super) corrupt_snapshots: Vec<(PathBuf, String)>,
     pub(super) tail: RawTail,
@@ -71,7 +71,7 @@ impl Inspection {
         };
 
         let mut control = ControlState::new(static_voters(config));
-        let (mut snapshot, mut corrupt_snapshots) = (<(Mark, Image)>::default(), Vec::new());
+        let (mut snapshot, mut corrupt_snapshots) = (<(MetadataPosition, Image)>::default(), Vec::new());
         let mut corrupt_bootstrap = None;
         for id in list_snapshots(disk, &dir)?.into_iter().rev() {
             match read_snapshot(disk, &dir, id, |it| control.on_snapshot(id, it).map_err(|error| error.to_string())) {

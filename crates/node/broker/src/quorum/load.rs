@@ -34,12 +34,12 @@ use storage::{
 
 use super::{
     AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, checks::Checked, inspection::Inspection, marks,
-    messages::Here, sync_mark::SyncMarkFile,
+    messages::LocalReplica, sync_mark::SyncMarkFile,
 };
 use crate::{
     notify::Notify,
     outbox::Outbox,
-    published::{Committed, Mark, Published},
+    published::{CommittedMetadata, MetadataCache, MetadataPosition},
 };
 
 /// The largest snapshot that is read.
@@ -53,12 +53,12 @@ const READ_BYTES: u32 = 1 << 20;
 /// The largest batch that is decompressed.
 const DECOMPRESSED_MAX: usize = 64 << 20;
 
-/// The result of [`load`].
+/// The result of [`load_quorum`].
 #[derive(Debug)]
-pub struct Loaded {
+pub struct LoadedQuorum {
     pub quorum: Quorum,
     /// Where the latest snapshot ends, and its metadata.
-    pub snapshot: (Mark, Image),
+    pub snapshot: (MetadataPosition, Image),
     /// The records that the formatter left for the first controller of the cluster.
     pub bootstrap: Vec<MetadataRecord>,
     /// Whether a node has run on this directory before.
@@ -72,13 +72,13 @@ pub struct Loaded {
 ///
 /// # Errors
 /// The log is unchanged, except if a write failed.
-pub fn load(
+pub fn load_quorum(
     dir: &LogDir,
     trace: impl FnOnce(bool) -> Option<PathBuf>,
     config: &ServerConfig,
     outbox: Arc<Outbox>,
     now: Now,
-) -> Result<Loaded, LoadError> {
+) -> Result<LoadedQuorum, LoadError> {
     let disk = Arc::clone(dir.disk());
     let mut raft_config = raft_config(dir, config);
     let (node_id, request_timeout_ms) = (raft_config.local.id, raft_config.timers.request_timeout_ms);
@@ -131,8 +131,11 @@ pub fn load(
     let raft = Raft::start(raft_config, control, mode.election, now, &mut effects);
     remove_leftovers(&*disk, &path)?;
     let retention = Retention { bytes: config.quorum.max_retention_bytes, ms: config.quorum.max_retention_ms };
-    let here =
-        Here { cluster_id: dir.meta().cluster_id.clone(), node_id, listener: config.controller_listener_name.clone() };
+    let here = LocalReplica {
+        cluster_id: dir.meta().cluster_id.clone(),
+        node_id,
+        listener: config.controller_listener_name.clone(),
+    };
     let replica = Replica {
         raft,
         log,
@@ -178,7 +181,7 @@ pub fn load(
         quorum.follow_effects(&mut exchange, effects, now);
         quorum.step(&mut exchange, Input::Synced { next: end }, now);
     }
-    Ok(Loaded { has_run, quorum, snapshot, bootstrap })
+    Ok(LoadedQuorum { has_run, quorum, snapshot, bootstrap })
 }
 
 fn raft_config(dir: &LogDir, config: &ServerConfig) -> Config {
@@ -354,7 +357,7 @@ pub(super) fn list_snapshots(disk: &dyn Disk, dir: &Path) -> Result<Vec<Snapshot
 }
 
 /// Reads the latest snapshot, if there is one.
-pub(super) fn load_snapshot(disk: &dyn Disk, dir: &Path) -> Result<(Mark, Image), LoadError> {
+pub(super) fn load_snapshot(disk: &dyn Disk, dir: &Path) -> Result<(MetadataPosition, Image), LoadError> {
     let Some(id) = list_snapshots(disk, dir)?.pop() else { return Ok(Default::default()) };
     read_snapshot(disk, dir, id, |_| Ok(()))
 }
@@ -365,7 +368,7 @@ pub(super) fn read_snapshot(
     dir: &Path,
     id: SnapshotId,
     each: impl FnOnce(&Snapshot<'_>) -> Result<(), String>,
-) -> Result<(Mark, Image), LoadError> {
+) -> Result<(MetadataPosition, Image), LoadError> {
     let path = dir.join(id.file_name());
     let bytes = salvage_file(disk, &path, SNAPSHOT_BYTES_MAX)?;
     let wrong = |reason: String| LoadError::Content { path: path.clone(), reason };
@@ -377,7 +380,10 @@ pub(super) fn read_snapshot(
         let record = MetadataRecord::decode(value).map_err(|error| wrong(error.to_string()))?;
         image.replay(record, &mut Delta::default()).map_err(|error| wrong(error.to_string()))?;
     }
-    Ok((Mark { end: id.end_offset, appended_at: snapshot.last_contained_log_timestamp, epoch: id.epoch }, image))
+    Ok((
+        MetadataPosition { end: id.end_offset, appended_at: snapshot.last_contained_log_timestamp, epoch: id.epoch },
+        image,
+    ))
 }
 
 impl Quorum {
@@ -388,9 +394,9 @@ impl Quorum {
     /// The log cannot be read, or has an invalid record.
     pub(crate) fn committed_since(
         &self,
-        published: &Published,
+        published: &MetadataCache,
         high_watermark: Offset,
-    ) -> Result<Option<Committed>, LoadError> {
+    ) -> Result<Option<CommittedMetadata>, LoadError> {
         let (mark, image) = published.latest();
         if high_watermark <= mark.end {
             return Ok(None);
@@ -422,7 +428,7 @@ impl Quorum {
             replay_batch(&mut replay, batch, covered)?;
             let header = batch.header();
             let epoch = header.partition_leader_epoch;
-            mark = Mark { end: header.next_offset(), appended_at: header.max_timestamp, epoch };
+            mark = MetadataPosition { end: header.next_offset(), appended_at: header.max_timestamp, epoch };
             match is_about_brokers {
                 true => published.note_brokers(loader.image(), mark.appended_at, mark),
                 false => published.note_time(mark),
@@ -431,7 +437,7 @@ impl Quorum {
         })?;
         // The next call reads the open transaction again from its beginning.
         mark.end = loader.transaction_began_at().unwrap_or(mark.end);
-        Ok(Some(Committed { mark, image: loader.image().clone(), delta }))
+        Ok(Some(CommittedMetadata { mark, image: loader.image().clone(), delta }))
     }
 
     /// The image of a snapshot that ends at `from`, with the configs of brokers and the users in the log behind it,

@@ -37,7 +37,7 @@ mod tests;
 
 /// What a replica needs to know of itself to read requests and write its own.
 #[derive(Clone, Debug)]
-pub struct Here {
+pub struct LocalReplica {
     pub cluster_id: String,
     /// This node. The first versions of some requests name no receiver, so they are meant for the node that gets them.
     pub node_id: BrokerId,
@@ -47,13 +47,13 @@ pub struct Here {
 
 /// How a request arrived, which decides what its response can contain.
 #[derive(Clone, Debug)]
-pub struct Via {
+pub struct RequestOrigin {
     pub version: i16,
     /// The name of the listener. The response has the leader's address for the same listener.
     pub listener: String,
 }
 
-impl Here {
+impl LocalReplica {
     /// Sends a request to another node.
     #[must_use]
     pub fn ask(
@@ -64,17 +64,17 @@ impl Here {
         deadline: Monotonic,
     ) -> PendingResponse {
         match request {
-            Request::Vote(vote) => outbox.ask(destination, self.vote(vote), deadline),
+            Request::Vote(vote) => outbox.send(destination, self.vote(vote), deadline),
             Request::BeginQuorumEpoch { leader, epoch, endpoints, voter } => {
-                outbox.ask(destination, self.begin_quorum_epoch(*leader, *epoch, endpoints, *voter), deadline)
+                outbox.send(destination, self.begin_quorum_epoch(*leader, *epoch, endpoints, *voter), deadline)
             }
             Request::EndQuorumEpoch { leader, epoch, endpoints, successors } => {
-                outbox.ask(destination, self.end_quorum_epoch(*leader, *epoch, endpoints, successors), deadline)
+                outbox.send(destination, self.end_quorum_epoch(*leader, *epoch, endpoints, successors), deadline)
             }
-            Request::Fetch(fetch) => outbox.ask(destination, self.fetch(fetch), deadline),
-            Request::FetchSnapshot(fetch) => outbox.ask(destination, self.fetch_snapshot(fetch), deadline),
+            Request::Fetch(fetch) => outbox.send(destination, self.fetch(fetch), deadline),
+            Request::FetchSnapshot(fetch) => outbox.send(destination, self.fetch_snapshot(fetch), deadline),
             Request::UpdateVoter { epoch, voter } => {
-                outbox.ask(destination, self.update_voter(*epoch, voter), deadline)
+                outbox.send(destination, self.update_voter(*epoch, voter), deadline)
             }
         }
     }
@@ -137,7 +137,7 @@ fn leader_id(response: &Response) -> BrokerId {
     response.leader.unwrap_or(BrokerId(-1))
 }
 
-impl Via {
+impl RequestOrigin {
     /// The leader's address, if it is known and `since` is not after the version of the request.
     fn leader_address(&self, response: &Response, since: i16) -> Option<(BrokerId, Str<'static>, u16)> {
         let endpoint = response.endpoints.iter().find(|endpoint| endpoint.name == self.listener);

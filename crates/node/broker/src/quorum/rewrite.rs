@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     failures::{Cause, FailureTracker, Operation},
-    published::Published,
+    published::MetadataCache,
 };
 
 /// The interval of the periodic check, and of further attempts at a repair.
@@ -69,7 +69,7 @@ impl Quorum {
     }
 
     /// Checks the files and repairs them, if either is due. Returns when to call again.
-    pub(crate) fn repair_if_due(&self, published: &Published, failures: &FailureTracker, now: Now) -> Monotonic {
+    pub(crate) fn repair_if_due(&self, published: &MetadataCache, failures: &FailureTracker, now: Now) -> Monotonic {
         let later = now.mono.plus_ms(CHECK_MS);
         let due = *self.checked.lock().due.get_or_insert(later);
         if now.mono < due && !self.replica.lock().is_rewrite_due {
@@ -81,7 +81,7 @@ impl Quorum {
     }
 
     /// Checks the files now, and repairs whatever is known to be corrupt. Only one thread at a time may call this.
-    pub fn repair(&self, published: &Published, failures: &FailureTracker, now: Now) {
+    pub fn repair(&self, published: &MetadataCache, failures: &FailureTracker, now: Now) {
         if self.trouble().is_some() || !self.replica.lock().log.is_usable() {
             return;
         }
@@ -134,7 +134,7 @@ impl Quorum {
         Ok(())
     }
 
-    fn rewrite(&self, corruption: Corruption, published: &Published, now: Now) -> Result<(), Postponed> {
+    fn rewrite(&self, corruption: Corruption, published: &MetadataCache, now: Now) -> Result<(), Postponed> {
         let (mark, image) = published.latest();
         let plan = self.replica.lock().raft.begin_rewrite(mark.end, mark.appended_at, now);
         let snapshot = match plan {

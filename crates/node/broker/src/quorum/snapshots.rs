@@ -17,7 +17,7 @@ use storage::disk::{DiskError, salvage_file, wait_in_shortage, write_file};
 use super::{AppendFailed, Quorum, reads::Corruption};
 use crate::{
     failures::{Cause, FailureTracker, Operation},
-    published::Published,
+    published::MetadataCache,
 };
 
 /// How long to wait before retrying a failed snapshot.
@@ -25,7 +25,7 @@ const RETRY_MS: u64 = 10_000;
 
 impl Quorum {
     /// Writes a snapshot of the published metadata if one is due, and removes what is covered and old.
-    pub fn snapshot_if_wanted(&self, published: &Published, failures: &FailureTracker, now: Now) {
+    pub fn snapshot_if_wanted(&self, published: &MetadataCache, failures: &FailureTracker, now: Now) {
         let is_due = {
             let replica = self.replica.lock();
             replica.snapshot_wanted && replica.snapshot_retry_at.is_none_or(|at| at <= now.mono)
@@ -47,7 +47,7 @@ impl Quorum {
         }
     }
 
-    fn snapshot(&self, published: &Published, now: Now) -> Result<(), DiskError> {
+    fn snapshot(&self, published: &MetadataCache, now: Now) -> Result<(), DiskError> {
         let (mark, image) = published.latest();
         let writer = {
             let mut replica = self.replica.lock();

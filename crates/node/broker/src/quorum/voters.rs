@@ -26,19 +26,19 @@ use raft::{Endpoint, ReplicaKey, RollCall, Voter, VoterChange, VoterChangeError,
 
 use super::{Quorum, Replica, contacts::Contact};
 use crate::{
-    answer::{Broken, Promise, Ticket, Wait, promise},
+    answer::{BrokenPromise, DelayedOperation, PendingResult, Promise, promise},
     outbox::{Destination, PendingResponse},
 };
 
 /// A change in the log, with the promise to keep once it is committed.
-pub(super) struct Changing {
+pub(super) struct PendingVoterChange {
     end: Offset,
     promise: Promise<Result<(), VoterChangeError>>,
 }
 
 /// Why a node cannot become a voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum NotAdded {
+pub(crate) enum AddVoterError {
     /// The rules forbid it, or do not allow it yet.
     Refused(VoterChangeError),
     /// The node does not answer at the address that it is supposed to listen on.
@@ -49,7 +49,7 @@ pub(crate) enum NotAdded {
     },
 }
 
-impl NotAdded {
+impl AddVoterError {
     /// The error code for Kafka's clients.
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
@@ -59,7 +59,7 @@ impl NotAdded {
     }
 }
 
-impl fmt::Display for NotAdded {
+impl fmt::Display for AddVoterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused(error) => write!(f, "{error}"),
@@ -70,14 +70,14 @@ impl fmt::Display for NotAdded {
     }
 }
 
-impl From<VoterChangeError> for NotAdded {
+impl From<VoterChangeError> for AddVoterError {
     fn from(error: VoterChangeError) -> Self {
         Self::Refused(error)
     }
 }
 
 /// A request that finds out whether a future voter can be reached.
-pub(crate) struct Greeting {
+pub(crate) struct VoterProbe {
     quorum: Arc<Quorum>,
     voter: Voter,
     address: String,
@@ -85,17 +85,17 @@ pub(crate) struct Greeting {
     asked: PendingResponse,
 }
 
-impl Greeting {
+impl VoterProbe {
     /// The node that is asked.
     pub(crate) fn id(&self) -> BrokerId {
         self.voter.key.id
     }
 }
 
-impl Wait for Greeting {
-    type Answer = Result<Voter, NotAdded>;
+impl DelayedOperation for VoterProbe {
+    type Output = Result<Voter, AddVoterError>;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         let Poll::Ready(answer) = self.asked.poll(now.mono, waker) else { return Poll::Pending };
         let here = &self.quorum.here;
         let contact = match answer.and_then(|answer| here.read(&self.request, &answer)) {
@@ -103,7 +103,7 @@ impl Wait for Greeting {
             Ok(response) => Contact::of(&response, here),
             Err(why) => Contact::Silent(why),
         };
-        Poll::Ready(Ok(Err(NotAdded::Unreachable { address: self.address.clone(), contact })))
+        Poll::Ready(Ok(Err(AddVoterError::Unreachable { address: self.address.clone(), contact })))
     }
 
     fn deadline(&self) -> Option<Monotonic> {
@@ -111,7 +111,7 @@ impl Wait for Greeting {
     }
 }
 
-impl Drop for Greeting {
+impl Drop for VoterProbe {
     fn drop(&mut self) {
         self.quorum.greeted.lock().remove(&self.voter.key.id);
     }
@@ -121,7 +121,7 @@ impl Drop for Greeting {
 const ROLL_CALL_POLL_MS: u64 = 10;
 
 /// Finds out whether the quorum can do without a voter.
-pub(crate) struct Removal {
+pub(crate) struct RemovalCheck {
     quorum: Arc<Quorum>,
     voter: ReplicaKey,
     roll_call: RollCall,
@@ -129,10 +129,10 @@ pub(crate) struct Removal {
     until: Monotonic,
 }
 
-impl Wait for Removal {
-    type Answer = Result<(), VoterChangeError>;
+impl DelayedOperation for RemovalCheck {
+    type Output = Result<(), VoterChangeError>;
 
-    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         match self.quorum.replica.lock().raft.may_remove(now, self.voter, self.roll_call) {
             Err(VoterChangeError::NoMajority(_)) if now.mono < self.until => {
                 self.poll_at = now.mono.plus_ms(ROLL_CALL_POLL_MS);
@@ -149,19 +149,19 @@ impl Wait for Removal {
 
 impl Quorum {
     /// Waits until a majority of the voters without `voter` has shown that it runs, and has the whole log.
-    pub(crate) fn call_roll(self: &Arc<Self>, voter: ReplicaKey, now: Now) -> Removal {
+    pub(crate) fn call_roll(self: &Arc<Self>, voter: ReplicaKey, now: Now) -> RemovalCheck {
         let (mut exchange, mut effects) = (self.exchange.lock(), Vec::new());
         let roll_call = self.replica.lock().raft.roll_call(now, &mut effects);
         self.follow_effects(&mut exchange, effects, now);
         let until = now.mono.plus_ms(self.request_timeout_ms);
-        Removal { quorum: Arc::clone(self), voter, roll_call, poll_at: now.mono, until }
+        RemovalCheck { quorum: Arc::clone(self), voter, roll_call, poll_at: now.mono, until }
     }
 
     /// Asks a future voter whether it is there, at the endpoint `at`.
     ///
     /// # Errors
     /// The node cannot become a voter, whatever its address.
-    pub(crate) fn greet(self: &Arc<Self>, voter: Voter, at: Endpoint, now: Now) -> Result<Greeting, NotAdded> {
+    pub(crate) fn greet(self: &Arc<Self>, voter: Voter, at: Endpoint, now: Now) -> Result<VoterProbe, AddVoterError> {
         let request = self.replica.lock().raft.may_add(now, &voter)?;
         self.send_greeting(voter, at, request, now)
     }
@@ -170,7 +170,7 @@ impl Quorum {
     ///
     /// # Errors
     /// `kraft.version` cannot rise, whatever their addresses.
-    pub(crate) fn greet_untried(self: &Arc<Self>, now: Now) -> Result<Vec<Greeting>, NotAdded> {
+    pub(crate) fn greet_untried(self: &Arc<Self>, now: Now) -> Result<Vec<VoterProbe>, AddVoterError> {
         let untried = self.replica.lock().raft.may_upgrade(now)?;
         let greet = |(voter, request): (Voter, Request)| {
             let at = voter.endpoints.iter().find(|endpoint| endpoint.name == self.here.listener).cloned();
@@ -186,7 +186,7 @@ impl Quorum {
         at: Endpoint,
         request: Request,
         now: Now,
-    ) -> Result<Greeting, NotAdded> {
+    ) -> Result<VoterProbe, AddVoterError> {
         let (id, address) = (voter.key.id, (at.host, at.port));
         {
             let mut greeted = self.greeted.lock();
@@ -199,7 +199,7 @@ impl Quorum {
         let asked = self.here.ask(&self.outbox, Destination::Voters(id), &request, deadline);
         let (host, port) = address;
         let address = Address { host, port }.to_string();
-        Ok(Greeting { quorum: Arc::clone(self), voter, address, request, asked })
+        Ok(VoterProbe { quorum: Arc::clone(self), voter, address, request, asked })
     }
 
     /// Changes the voters. The ticket resolves once the change is committed, or once this node no longer leads: then it
@@ -211,7 +211,7 @@ impl Quorum {
         &self,
         change: VoterChange,
         now: Now,
-    ) -> Result<Ticket<Result<(), VoterChangeError>>, VoterChangeError> {
+    ) -> Result<PendingResult<Result<(), VoterChangeError>>, VoterChangeError> {
         let what = match &change {
             VoterChange::Add(voter) => format!("add node {}", voter.key.id),
             VoterChange::Remove(key) => format!("remove node {}", key.id),
@@ -227,7 +227,7 @@ impl Quorum {
                 return Err(VoterChangeError::NotYet("the leader's disk is full"));
             }
             let end = replica.raft.change_voters(now, change, &mut effects)?;
-            replica.changing = Some(Changing { end, promise });
+            replica.changing = Some(PendingVoterChange { end, promise });
         }
         tracing::info!(what, "changing the voters of the metadata quorum");
         self.follow_effects(&mut exchange, effects, now);
@@ -239,14 +239,14 @@ impl Replica {
     /// Answers the client that waits for a change, if that is below `high_watermark` and thus committed.
     pub(super) fn end_change(&mut self, high_watermark: Offset) {
         if let Some(changing) = self.changing.take_if(|changing| changing.end <= high_watermark) {
-            changing.promise.keep(Ok(()));
+            changing.promise.complete(Ok(()));
         }
     }
 
     /// Answers the client that waits for a change, because this node no longer leads.
     pub(super) fn give_up_change(&mut self) {
         if let Some(changing) = self.changing.take() {
-            changing.promise.keep(Err(VoterChangeError::NotLeader));
+            changing.promise.complete(Err(VoterChangeError::NotLeader));
         }
     }
 }

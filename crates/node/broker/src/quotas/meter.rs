@@ -6,7 +6,7 @@ use metadata::image::quotas::{Entity, QuotaType};
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
 
-use crate::pace::Bucket;
+use crate::pace::TokenBucket;
 
 /// What is shown covers the running period, and the one before.
 const PERIOD_MS: u64 = 30_000;
@@ -56,7 +56,7 @@ struct Period {
 
 #[derive(Debug, Default)]
 struct State {
-    bucket: Bucket,
+    bucket: TokenBucket,
     entity: Entity,
     limit: f64,
     /// That of the quotas from which it has its limit.

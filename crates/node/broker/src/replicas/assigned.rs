@@ -8,7 +8,7 @@
 //! | at the start: a directory is no partition of this node | it is renamed to `-stray`, and no longer used |
 //!
 //! A partition gets its directory when it is taken up ([`LogDirs::place`](super::log_dirs::LogDirs::place)). The first
-//! request opens its log, or [`Replicas::open_logs`]. If a node has one directory, the controller knows the place in
+//! request opens its log, or [`ReplicaManager::open_logs`]. If a node has one directory, the controller knows the place in
 //! advance. Otherwise the node reports it afterwards, and repeats that until the controller has confirmed it.
 //!
 //! Source: Kafka `ReplicaManager.applyDelta`, `LogManager.isStrayReplica`.
@@ -28,14 +28,14 @@ use protocol::{
 use storage::{Assigned, Holding, UnfinishedMove};
 
 use super::{
-    Replicas,
+    ReplicaManager,
     opening::LogOpener,
-    partition::{Opener, Partition, PartitionConfig, Term},
+    partition::{OpenLog, Partition, PartitionConfig, PartitionState},
     topics::Topic,
 };
 use crate::stall::LockTimeout;
 
-impl Replicas {
+impl ReplicaManager {
     /// Takes up the partitions of this node when it starts.
     ///
     /// # Errors
@@ -54,7 +54,7 @@ impl Replicas {
 
     /// Changes the roles of partitions that this node keeps, after a change of the metadata was published. This waits
     /// for no file, because producers may wait for it.
-    pub fn change_roles(&self, delta: &Delta, now: Now) {
+    pub fn apply_role_changes(&self, delta: &Delta, now: Now) {
         let image = self.published.image();
         // First, so that new leaders use the new settings.
         self.reconfigure(&image, delta, now);
@@ -66,22 +66,22 @@ impl Replicas {
                 let Some(term) = topic.partitions.get(index).and_then(|partition| self.term(&image, partition)) else {
                     continue;
                 };
-                let before = here.with_assigned(Term::clone);
-                self.calls.note_term(here.key(), Some(&before), &term, now.mono);
-                let follows = here.change_term(term);
-                here.with_assigned(|after| self.led.update(here, Some(&before), Some(after)));
-                self.follow(here, follows);
+                let before = here.with_assigned_state(PartitionState::clone);
+                self.follower_wakeups.note_term(here.key(), Some(&before), &term, now.mono);
+                let follows = here.apply_state(term);
+                here.with_assigned_state(|after| self.led.update(here, Some(&before), Some(after)));
+                self.apply_effects(here, follows);
                 self.fetchers.follow(here, per_leader);
                 self.listener.on_changed(here);
             }
         }
-        self.calls.end_waits();
+        self.follower_wakeups.end_waits();
         for broker in &delta.brokers_changed {
             for partition in &self.led.followed_by(*broker) {
                 self.update_racks(&image, partition);
                 // A broker that is fenced or has registered again does not join an ISR, and leaders do not wait for it.
                 if partition.is_open() {
-                    self.follow(partition, partition.brokers_changed(&image));
+                    self.apply_effects(partition, partition.brokers_changed(&image));
                 }
             }
         }
@@ -91,13 +91,13 @@ impl Replicas {
     fn update_racks(&self, image: &Image, partition: &Arc<Partition>) {
         let known = image.topics.by_id(partition.topic_id()).and_then(|topic| topic.partitions.get(&partition.index()));
         let Some(term) = known.and_then(|known| self.term(image, known)) else { return };
-        if partition.with_assigned(|before| before.racks != term.racks) {
-            self.follow(partition, partition.change_term(term));
+        if partition.with_assigned_state(|before| before.racks != term.racks) {
+            self.apply_effects(partition, partition.apply_state(term));
         }
     }
 
     /// Takes up new partitions and deletes those that are gone, after a change of the metadata was published.
-    pub fn change_places(&self, delta: &Delta, now: Now) {
+    pub fn apply_assignment_changes(&self, delta: &Delta, now: Now) {
         let image = self.published.image();
         // First, because a new topic may have the name of a deleted one.
         for id in delta.topics_deleted.keys() {
@@ -112,14 +112,14 @@ impl Replicas {
                 self.place_topic(&image, topic, &mut changed.iter().copied(), true, now);
             }
         }
-        self.calls.end_waits();
+        self.follower_wakeups.end_waits();
         self.mover.metadata_changed();
     }
 
     /// The term of a partition for this node; `None` if it holds no replica.
-    fn term(&self, image: &Image, partition: &PartitionImage) -> Option<Term> {
+    fn term(&self, image: &Image, partition: &PartitionImage) -> Option<PartitionState> {
         let broker = self.published.broker_id();
-        let mut term = partition.replicas.contains(&broker).then(|| Term::of(image, partition, broker))?;
+        let mut term = partition.replicas.contains(&broker).then(|| PartitionState::of(image, partition, broker))?;
         if self.published.is_replaced(image) {
             (term.leader, term.is_leader) = (None, false);
         }
@@ -168,11 +168,11 @@ impl Replicas {
             held.resize(held.len().max(topic.partitions.len()), None);
             held[index as usize] = term.map(|term| {
                 if is_new {
-                    self.calls.note_term((topic.id, index), None, &term, now.mono);
+                    self.follower_wakeups.note_term((topic.id, index), None, &term, now.mono);
                 }
                 let config = config.get_or_insert_with(|| self.partition_config(image, topic.id, &topic.name, now));
                 let partition = self.take_up(topic, index, term, config, is_new, now);
-                partition.with_assigned(|term| self.led.update(&partition, None, Some(term)));
+                partition.with_assigned_state(|term| self.led.update(&partition, None, Some(term)));
                 self.fetchers.follow(&partition, per_leader);
                 self.listener.on_changed(&partition);
                 partition
@@ -193,7 +193,7 @@ impl Replicas {
         &self,
         topic: &TopicImage,
         index: i32,
-        term: Term,
+        term: PartitionState,
         config: &Arc<PartitionConfig>,
         is_new: bool,
         now: Now,
@@ -231,7 +231,7 @@ impl Replicas {
                 unique: self.random.uuid(),
                 now: now.wall,
             };
-            let opener: Opener = Box::new(move |config, term| opener.open(config, term));
+            let opener: OpenLog = Box::new(move |config, term| opener.open(config, term));
             (dir, opener)
         });
         let partition = Partition::new(Arc::clone(&topic.name), index, topic.id, term, Arc::clone(config), log);
@@ -246,14 +246,14 @@ impl Replicas {
         self.mover.forget(partition);
         self.fetchers.forget(partition);
         self.listener.on_removed(partition);
-        partition.with_assigned(|term| self.led.update(partition, Some(term), None));
+        partition.with_assigned_state(|term| self.led.update(partition, Some(term), None));
         let Some((deleted, follows)) = partition.delete(self.random.uuid(), code) else {
             return self.stalled.note_deletion(partition, code);
         };
         self.lost_ends.remove(partition.key());
         self.cleaner.forget(partition.key());
         self.dir_work.iter().for_each(|work| work.retention.lock().set(partition.key(), None));
-        self.follow(partition, follows);
+        self.apply_effects(partition, follows);
         match deleted {
             Ok(Some(dir)) => self.discard_dir(dir, partition, now),
             Ok(None) => {}
@@ -311,7 +311,7 @@ impl Replicas {
 
     pub(super) fn topic_config(&self, image: &Image, name: &str) -> TopicConfig {
         let overrides = image.configs.topic(name).map(|configs| Overrides::clone(configs)).unwrap_or_default();
-        let mut topic = TopicConfig::new(self.published.layers(image), &overrides);
+        let mut topic = TopicConfig::new(self.published.config_layers(image), &overrides);
         if name == REMOTE_LOG_METADATA {
             // Ignore its configs and the defaults: a copy cannot be read once its record is deleted.
             (topic.retention_ms, topic.retention_bytes) = (-1, -1);
@@ -321,7 +321,7 @@ impl Replicas {
     }
 
     fn partition_config(&self, image: &Image, id: Uuid, name: &str, now: Now) -> Arc<PartitionConfig> {
-        let layers = self.published.layers(image);
+        let layers = self.published.config_layers(image);
         let producer_id_expiration_ms = layers.int("producer.id.expiration.ms").into();
         let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
         let topic = self.topic_config(image, name);
@@ -334,15 +334,16 @@ impl Replicas {
     }
 
     pub(crate) fn fetchers_per_leader(&self, image: &Image) -> usize {
-        usize::try_from(self.published.layers(image).int("num.replica.fetchers")).unwrap_or(1)
+        usize::try_from(self.published.config_layers(image).int("num.replica.fetchers")).unwrap_or(1)
     }
 
     /// The partition's term in `image`, if it has a new leader epoch. A mirror topic's state must not take effect
     /// before that term, or a deposed leader could act on a state that its successor has not seen yet.
-    fn next_epoch(&self, image: &Image, partition: &Partition) -> Option<Term> {
+    fn next_epoch(&self, image: &Image, partition: &Partition) -> Option<PartitionState> {
         let current = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
-        let term = self.term(image, current).unwrap_or_else(|| Term::of(image, current, self.published.broker_id()));
-        partition.with_assigned(|known| term.epoch > known.epoch).then_some(term)
+        let term =
+            self.term(image, current).unwrap_or_else(|| PartitionState::of(image, current, self.published.broker_id()));
+        partition.with_assigned_state(|known| term.epoch > known.epoch).then_some(term)
     }
 
     fn reconfigure(&self, image: &Image, delta: &Delta, now: Now) {
@@ -370,7 +371,7 @@ impl Replicas {
                     // From now on, a restart believes a saved start that is below the first segment.
                     drop(self.log_starts.save(&dir));
                 }
-                self.follow(partition, follows);
+                self.apply_effects(partition, follows);
                 // The partition may now have to sync before it fetches more, or need another connection.
                 self.fetchers.follow(partition, per_leader);
                 self.listener.on_changed(partition);

@@ -20,7 +20,7 @@ use protocol::{
 };
 use replication::remote_log::PartitionKey;
 
-use super::partition::{FetchWaiter, Term};
+use super::partition::{FetchWaiter, PartitionState};
 
 /// How much later than this node a follower may learn of a change.
 const LATE_MS: u64 = 1000;
@@ -28,7 +28,7 @@ const LATE_MS: u64 = 1000;
 const WAIT_MS: u64 = 20;
 
 #[derive(Debug, Default)]
-struct Call {
+struct Wakeup {
     until: Monotonic,
     /// The changed partitions, each with the leader epoch by which a fetch proves that the follower knows the change.
     /// A reassignment step that keeps the epoch has no such proof.
@@ -37,7 +37,7 @@ struct Call {
 
 #[derive(Debug, Default)]
 struct State {
-    calls: SortedMap<BrokerId, Call>,
+    calls: SortedMap<BrokerId, Wakeup>,
     /// Followers whose waiting fetches have yet to be completed.
     new: SortedSet<BrokerId>,
     /// The waiters of followers' fetches and sessions.
@@ -48,15 +48,21 @@ struct State {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Calls {
+pub(crate) struct FollowerWakeups {
     state: Mutex<State>,
     /// When the last call ends. Later fetches do not take the lock.
     until: AtomicU64,
 }
 
-impl Calls {
+impl FollowerWakeups {
     /// Calls the followers of a partition if its new `term` requires that. `before` is `None` for a new replica.
-    pub(super) fn note_term(&self, key: PartitionKey, before: Option<&Term>, term: &Term, now: Monotonic) {
+    pub(super) fn note_term(
+        &self,
+        key: PartitionKey,
+        before: Option<&PartitionState>,
+        term: &PartitionState,
+        now: Monotonic,
+    ) {
         if !term.is_leader || before.is_some_and(|before| !term.calls_followers(before)) {
             return;
         }
@@ -113,13 +119,13 @@ impl Calls {
 
     /// Until when a follower's fetch waits, if its request allows `usual`.
     pub(crate) fn deadline(&self, follower: BrokerId, usual: Monotonic, now: Monotonic) -> Monotonic {
-        let is_open = |call: &Call| now < call.until && !call.partitions.is_empty();
-        let is_called = !self.are_over(now) && self.state.lock().calls.get(&follower).is_some_and(is_open);
+        let is_open = |call: &Wakeup| now < call.until && !call.partitions.is_empty();
+        let is_called = !self.is_idle(now) && self.state.lock().calls.get(&follower).is_some_and(is_open);
         if is_called { usual.min(now.plus_ms(WAIT_MS)) } else { usual }
     }
 
     /// Whether no follower is being called, so that fetches need not be noted.
-    pub(crate) fn are_over(&self, now: Monotonic) -> bool {
+    pub(crate) fn is_idle(&self, now: Monotonic) -> bool {
         self.until.load(Ordering::Acquire) <= now.0
     }
 }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use protocol::{types::Now, visits};
 
-use super::{Replicas, log_dirs::DataDir, partition::Partition};
+use super::{ReplicaManager, log_dirs::DataDir, partition::Partition};
 
 /// A periodic task that only visits changed partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl DataDir {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// The open partitions in all directories that have changed or were scheduled since the last call for `task`.
     pub fn take_changed(&self, task: Task) -> Vec<Arc<Partition>> {
         self.dirs.all().flat_map(|dir| dir.take_changed(task)).collect()

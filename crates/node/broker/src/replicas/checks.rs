@@ -26,7 +26,7 @@ pub(crate) const INTERVAL_MS: u64 = 1000;
 
 /// The latest results. No lock here is held during disk I/O.
 #[derive(Debug, Default)]
-pub struct Checks {
+pub struct HealthChecks {
     /// When the last completed check began, and what it found.
     directories: Mutex<(Option<Monotonic>, Vec<DirectoryFault>)>,
     logs: Mutex<logs::CheckedLogs>,
@@ -34,7 +34,7 @@ pub struct Checks {
     pub(crate) follower_fetches: followers::LastFetches,
 }
 
-impl Checks {
+impl HealthChecks {
     /// The faults of the log directories. The age keeps growing while a disk hangs.
     #[must_use]
     pub fn directories(&self, now: Monotonic) -> DirectoryCheck {

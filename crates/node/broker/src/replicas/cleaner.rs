@@ -26,8 +26,8 @@ use storage::{Checkpoint, CleanError, CleanJob, CleanLimits};
 
 use crate::{
     notify::Notify,
-    pace::{Pace, Pay, Step},
-    replicas::{Replicas, log_dirs::DataDir, partition::Partition},
+    pace::{Step, ThrottleFn, Throttler},
+    replicas::{ReplicaManager, log_dirs::DataDir, partition::Partition},
     stall::LockTimeout,
 };
 
@@ -122,11 +122,11 @@ struct State {
 
 /// The state that all workers share.
 #[derive(Debug, Default)]
-pub struct Cleaner {
+pub struct LogCleaner {
     /// Serializes selections, so that a stale assessment cannot replace a newer one.
     selecting: Mutex<()>,
     state: Mutex<State>,
-    pace: Pace,
+    pace: Throttler,
     /// Wakes the workers.
     pub notify: Notify,
     dead: AtomicU64,
@@ -134,7 +134,7 @@ pub struct Cleaner {
     hurries: AtomicU64,
 }
 
-impl Cleaner {
+impl LogCleaner {
     /// Lets the workers look for logs now, because the rules of one have changed.
     pub(super) fn hurry(&self) {
         self.hurries.fetch_add(1, Ordering::Relaxed);
@@ -167,15 +167,15 @@ pub struct CleanerStatus {
     pub failure: Option<CleanFailure>,
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// The current settings of the cleaner.
     #[must_use]
     pub fn cleaner_config(&self) -> CleanerConfig {
-        CleanerConfig::new(self.published.layers(&self.published.image()))
+        CleanerConfig::new(self.published.config_layers(&self.published.image()))
     }
 }
 
-impl Cleaner {
+impl LogCleaner {
     /// Notes how many workers have ended, but should not have.
     pub fn note_dead(&self, count: usize) {
         self.dead.store(count as u64, Ordering::Relaxed);
@@ -183,21 +183,21 @@ impl Cleaner {
 
     /// The logs whose new segments did not fit at the last try.
     #[must_use]
-    pub fn without_space(&self, replicas: &Replicas) -> Vec<Arc<Partition>> {
+    pub fn without_space(&self, replicas: &ReplicaManager) -> Vec<Arc<Partition>> {
         let keys = self.state.lock().too_large.keys().copied().collect::<Vec<_>>();
         keys.into_iter()
-            .filter_map(|key| replicas.held(key))
+            .filter_map(|key| replicas.open_partition(key))
             .filter(|one| one.config().topic.cleanup_compact && !one.is_offline())
             .collect()
     }
 
     /// The current values of the metrics.
     #[must_use]
-    pub fn status(&self, replicas: &Replicas, now: Now) -> CleanerStatus {
+    pub fn status(&self, replicas: &ReplicaManager, now: Now) -> CleanerStatus {
         let dead_threads = self.dead.load(Ordering::Relaxed);
         let keys: Vec<_> = self.state.lock().uncleanable.keys().copied().collect();
         let mut uncleanable_bytes = SortedMap::new();
-        for partition in keys.iter().filter_map(|key| replicas.held(*key)) {
+        for partition in keys.iter().filter_map(|key| replicas.open_partition(*key)) {
             if !partition.is_stalled(LockTimeout::Long)
                 && let Some((cleanable, _)) = partition.cleanable(Now { wall: replicas.steady_now(now), ..now })
             {
@@ -205,7 +205,7 @@ impl Cleaner {
             }
         }
         let mut state = self.state.lock();
-        state.uncleanable.retain(|key, _| replicas.held(*key).is_some());
+        state.uncleanable.retain(|key, _| replicas.open_partition(*key).is_some());
         let most = |of: fn(&LastClean) -> f64| state.last.values().map(of).fold(0.0, f64::max) as i64;
         let (read, kept) =
             state.last.values().fold((0, 0), |(read, kept), last| (read + last.bytes_read, kept + last.bytes_kept));
@@ -252,7 +252,7 @@ struct Running {
 
 /// One worker of the cleaner.
 #[derive(Debug, Default)]
-pub(crate) struct Worker {
+pub(crate) struct CleanerWorker {
     index: usize,
     running: Option<Running>,
     rests_until: Monotonic,
@@ -265,13 +265,13 @@ pub(crate) struct Worker {
     unsaved: SortedMap<Uuid, Arc<DataDir>>,
 }
 
-impl Worker {
+impl CleanerWorker {
     #[must_use]
     pub(crate) fn new(index: usize) -> Self {
         Self { index, ..Self::default() }
     }
 
-    fn end(&mut self, replicas: &Replicas, now: Now, outcome: Result<(), CleanError>) {
+    fn end(&mut self, replicas: &ReplicaManager, now: Now, outcome: Result<(), CleanError>) {
         let Some(Running { partition, job, began, free, .. }) = self.running.take() else { return };
         let name = format!("{}-{}", partition.topic(), partition.index());
         let overdue_ms = job.what().overdue_ms;
@@ -340,19 +340,25 @@ impl Worker {
     ///
     /// # Arguments
     /// - `is_in_doubt`: see [`Partition::clean_job`].
-    pub(crate) fn clean(&mut self, replicas: &Replicas, is_in_doubt: bool, now: Now, pay: Pay<'_>) -> Step {
+    pub(crate) fn clean(
+        &mut self,
+        replicas: &ReplicaManager,
+        is_in_doubt: bool,
+        now: Now,
+        pay: ThrottleFn<'_>,
+    ) -> Step {
         let config = replicas.cleaner_config();
         let Some(running) = &mut self.running else {
             let seen = (replicas.cleaner.hurries.load(Ordering::Relaxed), config.backoff_ms);
             if std::mem::replace(&mut self.seen, seen) == seen && now.mono < self.rests_until {
-                return Step::Rest(self.rests_until);
+                return Step::SleepUntil(self.rests_until);
             }
             self.rests_until = now.mono;
             self.running = find(replicas, is_in_doubt, now, &config);
             if self.running.is_none() {
                 std::mem::take(&mut self.unsaved).values().for_each(|dir| dir.save_checkpoint(Checkpoint::Cleaner));
                 self.rests_until = now.mono.plus_ms(config.backoff_ms);
-                return Step::Rest(self.rests_until);
+                return Step::SleepUntil(self.rests_until);
             }
             return Step::Again;
         };
@@ -383,7 +389,7 @@ impl Worker {
     }
 
     /// Gives up the cleaning in progress. The files that it has written are removed.
-    pub(crate) fn give_up(&mut self, replicas: &Replicas) {
+    pub(crate) fn give_up(&mut self, replicas: &ReplicaManager) {
         if let Some(running) = self.running.take() {
             replicas.cleaner.state.lock().running.remove(&key(&running.partition));
         }
@@ -391,7 +397,7 @@ impl Worker {
 }
 
 /// Begins to clean the dirtiest of the logs that are due.
-fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig) -> Option<Running> {
+fn find(replicas: &ReplicaManager, is_in_doubt: bool, now: Now, config: &CleanerConfig) -> Option<Running> {
     let steady = Now { wall: replicas.steady_now(now), ..now };
     let partition = selection::claim_dirtiest(replicas, steady)?;
     let limits = CleanLimits {

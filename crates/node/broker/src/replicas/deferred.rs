@@ -11,8 +11,8 @@ use protocol::{
 use replication::remote_log::PartitionKey;
 
 use super::{
-    Replicas,
-    partition::{Follows, Partition},
+    ReplicaManager,
+    partition::{Partition, PartitionEffects},
 };
 
 /// See the [module](self).
@@ -46,14 +46,14 @@ impl Deferred {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Whether [`catch_up`](Self::catch_up) or [`delete_late`](Self::delete_late) have something left.
     pub(crate) fn is_behind(&self) -> bool {
         !self.stalled.changed.lock().is_empty() || !self.stalled.deleted.lock().is_empty()
     }
 
     /// The side effects of late changes to partitions that are no longer stalled.
-    pub(crate) fn catch_up(&self) -> Vec<(Arc<Partition>, Vec<Follows>)> {
+    pub(crate) fn catch_up(&self) -> Vec<(Arc<Partition>, Vec<PartitionEffects>)> {
         let changed = std::mem::take(&mut *self.stalled.changed.lock());
         let mut done = Vec::new();
         for partition in changed.into_values().flatten() {
@@ -83,7 +83,7 @@ impl Replicas {
                 }
             }
         }
-        self.calls.end_waits();
+        self.follower_wakeups.end_waits();
         is_any_gone
     }
 }

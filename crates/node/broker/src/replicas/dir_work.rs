@@ -8,14 +8,14 @@ use protocol::types::{Monotonic, Now, Timestamp};
 use storage::{Checkpoint, DeletedDir, RetiredSegments, SpaceLevel};
 
 use super::{
-    Replicas, changes::Task, log_dirs::DataDir, partition::Partition, ranking::Ranking, sync_queue::SyncQueue,
+    ReplicaManager, changes::Task, log_dirs::DataDir, partition::Partition, ranking::Ranking, sync_queue::SyncQueue,
     trash::Trash,
 };
 use crate::{notify::Notify, stall::LockTimeout};
 
 /// The queues of one log directory. They are not part of [`DataDir`], because queued partitions refer to that.
 #[derive(Debug)]
-pub struct DirWork {
+pub struct DirQueues {
     pub(crate) dir: Arc<DataDir>,
     /// Partitions whose logs need a sync.
     pub(crate) syncs: SyncQueue,
@@ -31,7 +31,7 @@ pub struct DirWork {
     pub(super) crowded_at: Mutex<Monotonic>,
 }
 
-impl DirWork {
+impl DirQueues {
     pub(super) fn new(dir: &Arc<DataDir>) -> Self {
         Self {
             dir: Arc::clone(dir),
@@ -67,9 +67,9 @@ impl DirWork {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// The queues of a partition's directory. A deleted partition has none, and does no disk I/O, so any will do.
-    pub(crate) fn work_of(&self, partition: &Partition) -> &DirWork {
+    pub(crate) fn work_of(&self, partition: &Partition) -> &DirQueues {
         self.dir_work.iter().find(|work| partition.is_in(&work.dir)).unwrap_or(&self.dir_work[0])
     }
 
@@ -79,19 +79,19 @@ impl Replicas {
     }
 
     /// Queues a sync, unless one is queued.
-    pub fn ask_for_sync(&self, partition: &Arc<Partition>) {
+    pub fn request_sync(&self, partition: &Arc<Partition>) {
         if partition.enter_sync_queue() {
             self.work_of(partition).syncs.push(Arc::clone(partition));
         }
     }
 
     /// Queues the syncs that are due by `flush.ms`, and those of logs that should get a checkpoint.
-    pub fn flush(&self, work: &DirWork, is_checkpoint_due: impl Fn(&Partition) -> bool, now: Now) {
+    pub fn flush(&self, work: &DirQueues, is_checkpoint_due: impl Fn(&Partition) -> bool, now: Now) {
         for partition in work.dir.take_changed(Task::Flush) {
             if partition.is_stalled(LockTimeout::Long) {
                 partition.schedule(Task::Flush);
             } else if partition.tick(is_checkpoint_due(&partition), now) {
-                self.ask_for_sync(&partition);
+                self.request_sync(&partition);
             }
         }
     }
@@ -113,14 +113,14 @@ impl Replicas {
     }
 
     /// Checks the free space of a directory, if the last check is long enough ago.
-    pub(crate) fn look_at_space(&self, work: &DirWork, now: Now) {
+    pub(crate) fn check_disk_space(&self, work: &DirQueues, now: Now) {
         let dir = &work.dir;
         if dir.is_offline() {
             return;
         }
         let Some(before) = dir.space.begin_look(now) else { return };
         let image = self.published.image();
-        let reserve = self.published.layers(&image).long("milena.disk.reserve.bytes");
+        let reserve = self.published.config_layers(&image).long("milena.disk.reserve.bytes");
         match dir.log_dir.look_at_space(u64::try_from(reserve).unwrap_or(0)) {
             Ok(status) => dir.space.looked(before, status, dir.log_dir.path()),
             Err(error) => dir.space.could_not_look(&error),

@@ -17,7 +17,7 @@
 //! occupy, so that one is always left for the others. No worker waits for a link that another one has. If one is stuck
 //! in a partition, the others are [rescued](rescue).
 //!
-//! A driver whose thread may wait for a disk can [deliver](Fetchers::deliver) a response and [write](step_once) it
+//! A driver whose thread may wait for a disk can [deliver](ReplicaFetcherManager::deliver) a response and [write](step_once) it
 //! there. That saves two switches between threads for each fetch, and the records are still in the CPU's cache.
 //!
 //! Source: Kafka `ReplicaFetcherManager`, `AbstractFetcherManager`.
@@ -34,8 +34,8 @@ use protocol::{
 };
 
 use super::{
-    Replicas,
-    partition::{Partition, following::Source},
+    ReplicaManager,
+    partition::{Partition, following::FetchSource},
 };
 use crate::{
     metrics::Counter,
@@ -53,10 +53,10 @@ mod settings;
 mod sizing;
 mod traffic;
 
-use link::{Link, News};
+use link::{Link, PartitionChanges};
 use rescue::{Progress, Watched};
 use schedule::Schedule;
-pub use settings::Settings;
+pub use settings::FetcherConfig;
 
 /// A partition by the id of its topic.
 type Key = (Uuid, i32);
@@ -73,11 +73,11 @@ impl LinkId {
     const KINDS: usize = 6;
 
     /// The link for a partition with this number. Partitions of one kind share up to `per_leader` links.
-    fn of(source: Source, partition: i32, per_leader: usize) -> Self {
+    fn of(source: FetchSource, partition: i32, per_leader: usize) -> Self {
         let share = partition as usize % per_leader.max(1);
         let load = match source {
-            Source { is_copied: true, .. } => Load::Copies,
-            Source { is_busy: true, .. } => Load::Heavy,
+            FetchSource { is_copied: true, .. } => Load::Copies,
+            FetchSource { is_busy: true, .. } => Load::Heavy,
             _ => Load::Light,
         };
         let kind = usize::from(source.syncs) + 2 * load as usize;
@@ -109,7 +109,7 @@ struct Slot {
     /// `None` while a worker has it.
     link: Option<Box<Link>>,
     waker: Waker,
-    news: News,
+    news: PartitionChanges,
     /// Whether there is something to do. If so, and no worker has the link, it is queued in the schedule.
     is_woken: bool,
     /// Its timer in the schedule.
@@ -125,12 +125,12 @@ struct Links {
     of: SortedMap<Key, (LinkId, Arc<Partition>)>,
     /// The partitions in which workers are stuck. Their links go on without them.
     stuck: Vec<(Key, Arc<Progress>)>,
-    /// How many calls of [`Fetchers::deliver`] are running.
+    /// How many calls of [`ReplicaFetcherManager::deliver`] are running.
     deliveries: usize,
     schedule: Schedule,
     /// The settings, and the end of the metadata that they come from. Cached, because a lookup takes longer than
     /// reading a response.
-    settings: Option<(Offset, Settings)>,
+    settings: Option<(Offset, FetcherConfig)>,
 }
 
 impl Links {
@@ -144,12 +144,12 @@ impl Links {
         needs_worker
     }
 
-    fn settings(&mut self, replicas: &Replicas) -> Settings {
+    fn settings(&mut self, replicas: &ReplicaManager) -> FetcherConfig {
         // Read the offset before the image, which is then at least as new.
         let end = replicas.published.offset();
         match self.settings {
             Some((from, settings)) if from == end => settings,
-            _ => self.settings.insert((end, Settings::of(replicas))).1,
+            _ => self.settings.insert((end, FetcherConfig::of(replicas))).1,
         }
     }
 }
@@ -158,14 +158,14 @@ impl Links {
 struct Taken {
     id: LinkId,
     link: Box<Link>,
-    news: News,
+    news: PartitionChanges,
     waker: Waker,
-    settings: Settings,
+    settings: FetcherConfig,
 }
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub struct Fetchers {
+pub struct ReplicaFetcherManager {
     links: Arc<Mutex<Links>>,
     /// Notified when a link has something to do.
     pub notify: Arc<Notify>,
@@ -177,13 +177,13 @@ pub struct Fetchers {
 }
 
 /// Wakes a link when its response has arrived.
-struct Knock {
+struct LinkWaker {
     links: Weak<Mutex<Links>>,
     id: LinkId,
     notify: Arc<Notify>,
 }
 
-impl Wake for Knock {
+impl Wake for LinkWaker {
     fn wake(self: Arc<Self>) {
         let Some(links) = self.links.upgrade() else { return };
         let mut links = links.lock();
@@ -195,7 +195,7 @@ impl Wake for Knock {
     }
 }
 
-impl Fetchers {
+impl ReplicaFetcherManager {
     /// Follows the current leader of a partition, or stops if this node leads it or cannot use its log. Call this
     /// whenever the partition's leader, epoch, state or durability may have changed.
     ///
@@ -207,7 +207,7 @@ impl Fetchers {
     }
 
     /// The same if it is being followed. Any thread may call this, also after the replica was deleted.
-    pub(crate) fn look_anew(&self, partition: &Arc<Partition>, per_leader: usize) {
+    pub(crate) fn refresh(&self, partition: &Arc<Partition>, per_leader: usize) {
         let mut links = self.links.lock();
         if links.of.get(&partition.key()).is_some_and(|(_, known)| Arc::ptr_eq(known, partition)) {
             self.link(&mut links, partition, Some(per_leader));
@@ -222,7 +222,7 @@ impl Fetchers {
     /// Puts a partition on the right link; without `per_leader`, on none.
     fn link(&self, links: &mut Links, partition: &Arc<Partition>, per_leader: Option<usize>) {
         let key = partition.key();
-        let wanted = per_leader.and_then(|count| Some(LinkId::of(partition.follows()?, partition.index(), count)));
+        let wanted = per_leader.and_then(|count| Some(LinkId::of(partition.fetch_source()?, partition.index(), count)));
         let known = match wanted {
             Some(id) => links.of.insert(key, (id, Arc::clone(partition))),
             None => links.of.remove(&key),
@@ -276,12 +276,12 @@ impl Fetchers {
         let slot = links.slots.entry(id).or_insert_with(|| Slot {
             link: Some(Box::new(Link::new(id.leader, id.index))),
             watched: Watched::default(),
-            waker: Waker::from(Arc::new(Knock {
+            waker: Waker::from(Arc::new(LinkWaker {
                 links: Arc::downgrade(&self.links),
                 id,
                 notify: Arc::clone(&self.notify),
             })),
-            news: News::default(),
+            news: PartitionChanges::default(),
             is_woken: false,
             due: None,
             fetches: 0,
@@ -291,7 +291,7 @@ impl Fetchers {
     }
 
     /// Takes a link that has something to do. If there is none, returns when to look again.
-    fn take(&self, replicas: &Replicas, now: Monotonic) -> Result<Taken, Step> {
+    fn take(&self, replicas: &ReplicaManager, now: Monotonic) -> Result<Taken, Step> {
         let links = &mut *self.links.lock();
         let settings = links.settings(replicas);
         while let Some(id) = links.schedule.pop_expired(now) {
@@ -300,7 +300,7 @@ impl Fetchers {
         }
         let Some(id) = links.schedule.start_next(settings.writers) else {
             // A worker that has a link looks again afterwards.
-            return Err(links.schedule.next_timer().map_or(Step::Wait, Step::Rest));
+            return Err(links.schedule.next_timer().map_or(Step::Idle, Step::SleepUntil));
         };
         if links.schedule.can_start(settings.writers) {
             self.notify.notify_one();
@@ -333,7 +333,7 @@ impl Fetchers {
 
 /// How many workers to run. A node without other brokers has no leader to follow.
 #[must_use]
-pub fn workers(replicas: &Replicas) -> usize {
+pub fn workers(replicas: &ReplicaManager) -> usize {
     if replicas.published.image().cluster.brokers.len() < 2 {
         return 0;
     }
@@ -345,22 +345,22 @@ pub fn workers(replicas: &Replicas) -> usize {
 ///
 /// # Arguments
 /// - `broker_epoch`: the epoch of this node's registration, by which leaders tell it from its earlier incarnations.
-pub fn step(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) -> Step {
+pub fn step(replicas: &ReplicaManager, outbox: &Outbox, broker_epoch: i64, now: Now) -> Step {
     run_link(replicas, outbox, broker_epoch, now).map_or_else(|step| step, |_| Step::Again)
 }
 
 /// Does one [`step`] on a thread that is no worker, and leaves the rest to the workers.
-pub fn step_once(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) {
+pub fn step_once(replicas: &ReplicaManager, outbox: &Outbox, broker_epoch: i64, now: Now) {
     if run_link(replicas, outbox, broker_epoch, now) == Ok(true) {
         replicas.fetchers.notify.notify_one();
     }
 }
 
 /// Steps one link, and returns whether that leaves work that sleeping workers would find too late.
-fn run_link(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) -> Result<bool, Step> {
+fn run_link(replicas: &ReplicaManager, outbox: &Outbox, broker_epoch: i64, now: Now) -> Result<bool, Step> {
     let fetchers = &replicas.fetchers;
     let Taken { id, mut link, news, waker, settings } = fetchers.take(replicas, now.mono)?;
-    let due = link.step(news, &link::Around { replicas, outbox, broker_epoch, settings, waker: &waker, now });
+    let due = link.step(news, &link::LinkContext { replicas, outbox, broker_epoch, settings, waker: &waker, now });
     let links = &mut *fetchers.links.lock();
     fetchers.put_back(links, id, link, due);
     Ok(links.schedule.can_start(settings.writers) || due.is_some_and(|due| due <= now.mono + NAP))

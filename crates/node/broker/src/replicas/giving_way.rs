@@ -26,7 +26,7 @@ use protocol::{
 };
 use storage::SpaceLevel;
 
-use super::{Replicas, partition::Partition};
+use super::{ReplicaManager, partition::Partition};
 
 /// The shortest time that a replica stays away. Without a reserve, only a write shows whether there is room.
 const AWAY_MS: u64 = 10_000;
@@ -36,9 +36,9 @@ type Away = SortedMap<(Uuid, i32), (Arc<Partition>, Monotonic)>;
 
 /// The replicas of this node that have left their places.
 #[derive(Debug, Default)]
-pub(super) struct GivingWay(Mutex<Away>);
+pub(super) struct Withdrawals(Mutex<Away>);
 
-impl Replicas {
+impl ReplicaManager {
     /// The replicas that would have returned by now if there were room.
     pub(super) fn long_away(&self, now: Monotonic) -> Vec<Arc<Partition>> {
         let away = self.giving_way.0.lock();
@@ -46,7 +46,7 @@ impl Replicas {
     }
 
     /// Lets replicas that block their partitions leave their places, and lets others return. Call this regularly.
-    pub(crate) fn give_way(&self, now: Now) {
+    pub(crate) fn update_withdrawals(&self, now: Now) {
         let (image, broker) = (self.published.image(), self.published.broker_id());
         let known = |partition: &Partition| {
             image.topics.by_id(partition.topic_id()).and_then(|topic| topic.partitions.get(&partition.index()))
@@ -64,7 +64,7 @@ impl Replicas {
                 return true;
             }
             tracing::info!(?partition, "a replica that had withdrawn from its partition is back online");
-            partition.set_gives_way(false);
+            partition.set_withdrawn(false);
             self.placed(&dir, topic_id, index);
             self.fetchers.follow(partition, self.fetchers_per_leader(&image));
             false
@@ -75,7 +75,7 @@ impl Replicas {
             // Without a leader, this replica may have the longest log, and the controller has to wait for it.
             if known(partition).is_some_and(|known| known.leader.is_some() && may(&known.directories)) {
                 tracing::warn!(?partition, "{why}: the partition continues without this broker's replica");
-                partition.set_gives_way(true);
+                partition.set_withdrawn(true);
                 let key = partition.key();
                 self.dir_assignments.add(key.0, key.1, directory::LOST);
                 away.insert(key, (Arc::clone(partition), now.mono.plus_ms(AWAY_MS)));
@@ -83,7 +83,7 @@ impl Replicas {
         };
         for (name, _) in self.repairs.states() {
             if let Some(topic) = self.topics.by_name(&name.topic)
-                && let Some(partition) = topic.partition(name.partition).filter(|partition| !partition.gives_way())
+                && let Some(partition) = topic.partition(name.partition).filter(|partition| !partition.is_withdrawn())
                 && partition.take_blocked_follower().is_some_and(|id| image.cluster.is_active(id))
             {
                 leave(partition, "uncommitted records are corrupt");
@@ -91,7 +91,7 @@ impl Replicas {
         }
         if self.dirs.online().any(|dir| dir.space.take_refusal()) {
             let image = self.published.image();
-            for partition in self.topics.all_partitions().iter().filter(|it| it.should_give_way(broker, &image)) {
+            for partition in self.topics.all_partitions().iter().filter(|it| it.should_withdraw(broker, &image)) {
                 leave(partition, "out of disk space or file descriptors");
             }
         }

@@ -16,7 +16,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp},
 };
 
-use super::{Replicas, partition::Partition};
+use super::{ReplicaManager, partition::Partition};
 use crate::{
     outbox::{Destination, Outbox, PendingResponse, Purpose},
     stall::LockTimeout,
@@ -33,11 +33,11 @@ type Followers = Vec<(Arc<Partition>, LeaderEpoch)>;
 
 /// The questions that are under way, by leader.
 #[derive(Debug, Default)]
-pub(crate) struct LeaderStarts(SortedMap<BrokerId, (PendingResponse, Followers)>);
+pub(crate) struct LeaderLogStarts(SortedMap<BrokerId, (PendingResponse, Followers)>);
 
-impl LeaderStarts {
+impl LeaderLogStarts {
     /// Takes the answers, and asks again. Call this every second.
-    pub(crate) fn step(&mut self, replicas: &Replicas, outbox: &Outbox, now: Now) {
+    pub(crate) fn step(&mut self, replicas: &ReplicaManager, outbox: &Outbox, now: Now) {
         self.0.retain(|_, (asked, followers)| {
             let Poll::Ready(answer) = asked.poll(now.mono, Waker::noop()) else { return true };
             let response = answer.as_ref().ok().and_then(|answer| answer.read::<ListOffsetsRequest<'_>>().ok());
@@ -50,7 +50,7 @@ impl LeaderStarts {
                 let Some(found) = starts.get(&(partition.topic().as_bytes(), partition.index())) else { continue };
                 replicas.lost_ends.confirm_leader(partition.key(), *epoch, found.purged_offset >= Offset::ZERO);
                 if partition.is_open() && !partition.is_stalled(LockTimeout::Long) {
-                    replicas.follow(partition, partition.take_start(found.offset, *epoch, now));
+                    replicas.apply_effects(partition, partition.take_start(found.offset, *epoch, now));
                 }
             }
             false
@@ -79,7 +79,7 @@ impl LeaderStarts {
             let request =
                 ListOffsetsRequest { replica_id: broker, isolation_level: 1, topics: topics.collect(), timeout_ms: 0 };
             let destination = Destination::Broker { id, purpose: Purpose::LogEnds };
-            self.0.insert(id, (outbox.ask(destination, request, now.mono.plus_ms(ANSWER_MS)), followers));
+            self.0.insert(id, (outbox.send(destination, request, now.mono.plus_ms(ANSWER_MS)), followers));
         }
     }
 }

@@ -9,16 +9,23 @@ use protocol::{
 };
 use replication::remote_log::PartitionKey;
 
-use super::partition::{Partition, Term};
+use super::partition::{Partition, PartitionState};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Led(Mutex<SortedMap<(BrokerId, PartitionKey), Arc<Partition>>>);
+pub(super) struct LedPartitions(Mutex<SortedMap<(BrokerId, PartitionKey), Arc<Partition>>>);
 
-impl Led {
+impl LedPartitions {
     /// Updates the index for a partition. `None` stands for a replica that this node does not hold.
-    pub(super) fn update(&self, partition: &Arc<Partition>, before: Option<&Term>, after: Option<&Term>) {
-        let followers = |term: Option<&Term>| term.filter(|term| term.is_leader).map_or_else(Vec::new, Term::followers);
+    pub(super) fn update(
+        &self,
+        partition: &Arc<Partition>,
+        before: Option<&PartitionState>,
+        after: Option<&PartitionState>,
+    ) {
+        let followers = |term: Option<&PartitionState>| {
+            term.filter(|term| term.is_leader).map_or_else(Vec::new, PartitionState::followers)
+        };
         let (before, after) = (followers(before), followers(after));
         if before != after {
             let (mut index, key) = (self.0.lock(), partition.key());

@@ -17,10 +17,10 @@ use protocol::ErrorCode;
 use storage::{Checkpoint, disk::wait_in_shortage};
 
 use crate::{
-    answer::{Promise, Ticket, promise},
+    answer::{PendingResult, Promise, promise},
     notify::Notify,
     replicas::{
-        fetcher::Fetchers,
+        fetcher::ReplicaFetcherManager,
         log_dirs::{DataDir, LogDirs},
         partition::Partition,
     },
@@ -41,15 +41,15 @@ struct Queue {
 }
 
 /// See the [module](self).
-pub struct LogStarts(Vec<Queue>);
+pub struct LogStartCheckpoints(Vec<Queue>);
 
-impl std::fmt::Debug for LogStarts {
+impl std::fmt::Debug for LogStartCheckpoints {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("LogStarts").finish_non_exhaustive()
     }
 }
 
-impl LogStarts {
+impl LogStartCheckpoints {
     pub(super) fn new(dirs: &LogDirs) -> Self {
         let queue = |dir| Queue { dir: Arc::clone(dir), waiting: Mutex::default(), notify: Notify::default() };
         Self(dirs.all().map(queue).collect())
@@ -63,7 +63,7 @@ impl LogStarts {
     /// Asks for the checkpoint of a directory. The ticket resolves once all log starts that have moved so far survive a
     /// restart.
     #[must_use]
-    pub fn save(&self, dir: &Arc<DataDir>) -> Ticket<Result<(), ErrorCode>> {
+    pub fn save(&self, dir: &Arc<DataDir>) -> PendingResult<Result<(), ErrorCode>> {
         let (promise, ticket) = promise();
         self.wait(dir, |waiting| waiting.requests.push(promise));
         ticket
@@ -83,7 +83,7 @@ impl LogStarts {
     }
 
     /// Writes the checkpoint of the directory with this index. Returns `false` if nothing waits for it.
-    pub(crate) fn step(&self, dir: usize, fetchers: &Fetchers) -> bool {
+    pub(crate) fn step(&self, dir: usize, fetchers: &ReplicaFetcherManager) -> bool {
         let Queue { dir, waiting, .. } = &self.0[dir];
         let Waiting { requests, followers } = std::mem::take(&mut *waiting.lock());
         if requests.is_empty() && followers.is_empty() {
@@ -96,7 +96,7 @@ impl LogStarts {
             tracing::error!(%error, "cannot checkpoint log start offsets");
             ErrorCode::KAFKA_STORAGE_ERROR
         });
-        requests.into_iter().for_each(|promise| promise.keep(saved));
+        requests.into_iter().for_each(|promise| promise.complete(saved));
         // Also after a failure: a follower whose disk is full must not keep operators from deleting records.
         for (partition, start) in followers.iter().zip(starts) {
             if !partition.start_is_saved(start) {

@@ -20,8 +20,8 @@ use replication::{
 };
 use storage::LostEnd;
 
-use super::{Replicas, partition::Partition};
-use crate::{published::Published, stall::LockTimeout};
+use super::{ReplicaManager, partition::Partition};
+use crate::{published::MetadataCache, stall::LockTimeout};
 
 /// See the [module](self). No other lock is taken while this one is held.
 #[derive(Debug, Default)]
@@ -73,7 +73,7 @@ impl LostEnds {
     /// that may be an earlier one.
     pub(super) fn resolution(
         &self,
-        published: &Published,
+        published: &MetadataCache,
         key: PartitionKey,
         epoch: LeaderEpoch,
     ) -> Option<Resolution> {
@@ -81,7 +81,7 @@ impl LostEnds {
         entry.withdrawal.resolution(entry.view(published, key).filter(|view| view.epoch == epoch)?)
     }
 
-    fn advance(&self, published: &Published, key: PartitionKey) -> Option<Report> {
+    fn advance(&self, published: &MetadataCache, key: PartitionKey) -> Option<Report> {
         let mut all = self.0.lock();
         let entry = all.get_mut(&key)?;
         let view = entry.view(published, key)?;
@@ -91,7 +91,7 @@ impl LostEnds {
 
 impl Entry {
     /// What the metadata says about this node's replica; `None` if it has none.
-    fn view(&self, published: &Published, (topic_id, index): PartitionKey) -> Option<ReplicaView> {
+    fn view(&self, published: &MetadataCache, (topic_id, index): PartitionKey) -> Option<ReplicaView> {
         let (image, broker) = (published.image(), published.broker_id());
         let partition = image.topics.by_id(topic_id)?.partitions.get(&index)?;
         let leadership = match partition.leader {
@@ -113,7 +113,7 @@ impl Entry {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Where the closed log of a partition really ends, once unclean recovery may know that.
     pub(crate) fn reportable_end(&self, partition: &Partition) -> Option<LogEnd> {
         let key @ (topic_id, index) = partition.key();
@@ -168,7 +168,7 @@ impl Replicas {
         let mut is_any_open = false;
         for partition in self.with_lost_ends() {
             let (key @ (topic_id, index), Some(dir)) = (partition.key(), partition.dir()) else { continue };
-            let epoch = partition.with_assigned(|term| term.epoch);
+            let epoch = partition.with_assigned_state(|term| term.epoch);
             match self.lost_ends.advance(&self.published, key) {
                 Some(Report::Lost) => self.dir_assignments.add(topic_id, index, directory::LOST),
                 Some(Report::RealDirectory) => self.placed(&dir, topic_id, index),

@@ -26,11 +26,11 @@ use protocol::{
     types::{Now, Uuid},
 };
 
-use super::{PartitionListener, Replicas, partition::Partition};
+use super::{PartitionListener, ReplicaManager, partition::Partition};
 use crate::{
     notify::Notify,
     outbox::Outbox,
-    pace::{Bucket, Step},
+    pace::{Step, TokenBucket},
 };
 
 mod fault_log;
@@ -75,19 +75,19 @@ struct Inbox {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub struct Copiers {
+pub struct MirrorFetcherManager {
     /// Whether this node has ever led a mirror partition.
     is_used: AtomicBool,
     tracked: Mutex<SortedMap<Key, Arc<Tracked>>>,
     inboxes: [Inbox; WORKERS],
     /// `max.bytes.per.second`, by mirror.
-    buckets: Mutex<SortedMap<Arc<str>, Weak<Mutex<Bucket>>>>,
+    buckets: Mutex<SortedMap<Arc<str>, Weak<Mutex<TokenBucket>>>>,
     /// The sum of the response sizes that all links would like.
     demand: Arc<AtomicUsize>,
     faults: FaultLog,
 }
 
-impl PartitionListener for Copiers {
+impl PartitionListener for MirrorFetcherManager {
     fn on_changed(&self, partition: &Arc<Partition>) {
         if partition.mirror_term().is_none() {
             return self.on_removed(partition);
@@ -110,7 +110,7 @@ impl PartitionListener for Copiers {
     }
 }
 
-impl Copiers {
+impl MirrorFetcherManager {
     fn tell(&self, key: Key) {
         let inbox = &self.inboxes[(usize::from(key.0.0[15]) + key.1 as usize) % WORKERS];
         inbox.changed.lock().insert(key);
@@ -123,7 +123,7 @@ impl Copiers {
         &self.inboxes[worker].notify
     }
 
-    fn bucket(&self, mirror: &Arc<str>) -> Arc<Mutex<Bucket>> {
+    fn bucket(&self, mirror: &Arc<str>) -> Arc<Mutex<TokenBucket>> {
         let mut buckets = self.buckets.lock();
         buckets.retain(|_, bucket| bucket.strong_count() > 0);
         let bucket = buckets.get(mirror).and_then(Weak::upgrade).unwrap_or_default();
@@ -141,29 +141,35 @@ impl Copiers {
 
 /// What a step works with.
 struct Context<'a> {
-    copiers: &'a Copiers,
-    replicas: &'a Replicas,
+    copiers: &'a MirrorFetcherManager,
+    replicas: &'a ReplicaManager,
     outbox: &'a Outbox,
     waker: &'a Waker,
     now: Now,
 }
 
 /// Copies a share of the partitions.
-pub struct Worker {
+pub struct MirrorFetcher {
     index: usize,
     /// The cluster's defaults, and the mirrors in them.
     configs: (Option<Arc<Configs>>, SortedMap<String, Arc<MirrorConfig>>),
     sources: SortedMap<String, Source>,
 }
 
-impl Worker {
+impl MirrorFetcher {
     #[must_use]
     pub fn new(index: usize) -> Self {
         Self { index, configs: Default::default(), sources: SortedMap::new() }
     }
 
     /// Handles changes and responses, and sends the next requests.
-    pub fn copy(&mut self, copiers: &Copiers, replicas: &Replicas, outbox: &Outbox, now: Now) -> Step {
+    pub fn copy(
+        &mut self,
+        copiers: &MirrorFetcherManager,
+        replicas: &ReplicaManager,
+        outbox: &Outbox,
+        now: Now,
+    ) -> Step {
         let inbox = &copiers.inboxes[self.index];
         let context = Context { copiers, replicas, outbox, waker: &Waker::from(Arc::clone(&inbox.notify)), now };
         let changed = std::mem::take(&mut *inbox.changed.lock());
@@ -176,9 +182,9 @@ impl Worker {
         }
         self.sources.retain(|_, source| !source.is_empty());
         match self.sources.values_mut().filter_map(|source| source.step(&context)).min() {
-            None => Step::Wait,
+            None => Step::Idle,
             Some(due) if due <= now.mono => Step::Again,
-            Some(due) => Step::Rest(due),
+            Some(due) => Step::SleepUntil(due),
         }
     }
 

@@ -38,9 +38,9 @@ use storage::{AppendError, CopyError, FutureLog, OpenError, ReadError, StoppedLo
 
 use crate::{
     notify::Notify,
-    pace::{Pace, Step},
+    pace::{Step, Throttler},
     replicas::{
-        Replicas,
+        ReplicaManager,
         log_dirs::DataDir,
         partition::{Partition, moving::Switched},
     },
@@ -77,7 +77,7 @@ struct Move {
     /// The number of the last step that served this move.
     served: u64,
     rests_until: Monotonic,
-    copied: Copied,
+    copied: MoveProgress,
 }
 
 impl Move {
@@ -88,7 +88,7 @@ impl Move {
 
 /// The progress of a copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Copied {
+pub struct MoveProgress {
     /// The copy has everything below this offset.
     pub end: Offset,
     /// The size of the copy in bytes.
@@ -105,16 +105,16 @@ struct State {
 
 /// The state that all workers share.
 #[derive(Debug, Default)]
-pub struct Mover {
+pub struct LogDirMover {
     state: Mutex<State>,
-    pace: Pace,
+    pace: Throttler,
     /// The limit that `pace` keeps to.
     bytes_per_second: AtomicI64,
     /// Wakes the workers.
     pub notify: Notify,
 }
 
-impl Mover {
+impl LogDirMover {
     /// Moves a partition to a directory. This ends a move to any other one, so asking for the current directory cancels
     /// a move.
     pub fn send(&self, partition: &Arc<Partition>, to: &Arc<DataDir>) {
@@ -124,7 +124,7 @@ impl Mover {
             Some(known) if Arc::ptr_eq(&known.partition, partition) && known.is_to(Some(to)) => return,
             Some(known) => {
                 (known.partition, known.to) = (Arc::clone(partition), Some(Arc::clone(to)));
-                (known.copied, known.rests_until) = (Copied::default(), Monotonic::default());
+                (known.copied, known.rests_until) = (MoveProgress::default(), Monotonic::default());
             }
             None if is_there => return,
             None => {
@@ -135,7 +135,7 @@ impl Mover {
                     is_busy: false,
                     served: 0,
                     rests_until: Monotonic::default(),
-                    copied: Copied::default(),
+                    copied: MoveProgress::default(),
                 };
                 state.moves.insert(id(partition), new);
             }
@@ -143,7 +143,7 @@ impl Mover {
         drop(state);
         if is_there {
             // Under a low limit, the last step may have left a long rest, and the cancelled copy would stay as long.
-            self.pace.begin_again();
+            self.pace.reset();
         }
         self.notify.notify_one();
     }
@@ -176,7 +176,7 @@ impl Mover {
 
     /// The partitions that are moving, each with its target directory and the progress of its copy.
     #[must_use]
-    pub fn moves(&self) -> Vec<(Arc<Partition>, Arc<DataDir>, Copied)> {
+    pub fn moves(&self) -> Vec<(Arc<Partition>, Arc<DataDir>, MoveProgress)> {
         let state = self.state.lock();
         let moves = state.moves.values().filter_map(|one| Some((&one.partition, one.to.as_ref()?, one.copied)));
         let is_away = |partition: &Partition, to: &DataDir| partition.named_dir().is_some_and(|dir| dir.id != to.id);
@@ -194,7 +194,7 @@ impl Mover {
     }
 
     /// Stops the copies cleanly, after the workers have ended. Returns each with its directory.
-    pub(crate) fn stop(&self, replicas: &Replicas, now: Now) -> Vec<(Arc<DataDir>, StoppedLog)> {
+    pub(crate) fn stop(&self, replicas: &ReplicaManager, now: Now) -> Vec<(Arc<DataDir>, StoppedLog)> {
         let mut stopped = Vec::new();
         for one in std::mem::take(&mut self.state.lock().moves).into_values() {
             let work = match one.work {
@@ -246,7 +246,7 @@ impl Mover {
                     known.rests_until = until;
                 }
                 if let Some(work) = work.as_ref().filter(|work| known.is_to(Some(&work.to))) {
-                    known.copied = Copied { end: work.future.end(), size: work.future.size() };
+                    known.copied = MoveProgress { end: work.future.end(), size: work.future.size() };
                 }
                 known.work = work;
             }
@@ -266,8 +266,8 @@ impl Mover {
 
 /// How many bytes all moves together may copy in a second. This can change while they run.
 #[must_use]
-pub fn bytes_per_second(replicas: &Replicas) -> i64 {
-    replicas.published.layers(&replicas.published.image()).long("replica.alter.log.dirs.io.max.bytes.per.second")
+pub fn bytes_per_second(replicas: &ReplicaManager) -> i64 {
+    replicas.published.config_layers(&replicas.published.image()).long("replica.alter.log.dirs.io.max.bytes.per.second")
 }
 
 /// The move that a worker has taken.
@@ -294,7 +294,7 @@ fn id(partition: &Partition) -> TopicPartition {
 /// Opens the copy of a partition: the one that an earlier run left in some directory, whether or not it is still
 /// wanted, or a new one. `None` if there is nothing to do.
 fn begin(
-    replicas: &Replicas,
+    replicas: &ReplicaManager,
     partition: &Arc<Partition>,
     to: Option<&Arc<DataDir>>,
     now: Now,
@@ -316,33 +316,33 @@ fn begin(
 }
 
 /// How many workers to run. A node with one directory has nowhere to move partitions.
-pub(crate) fn workers(replicas: &Replicas) -> usize {
+pub(crate) fn workers(replicas: &ReplicaManager) -> usize {
     let dirs = replicas.config.log_dirs.len();
     if dirs > 1 { replicas.config.logs.alter_log_dirs_threads.unwrap_or(dirs) } else { 0 }
 }
 
 /// Does the next step of a move: copies a piece of a log, or lets a copy take its log's place.
-pub(crate) fn step(replicas: &Replicas, now: Now) -> Step {
+pub(crate) fn step(replicas: &ReplicaManager, now: Now) -> Step {
     let limit = bytes_per_second(replicas);
     if replicas.mover.bytes_per_second.swap(limit, Ordering::Relaxed) != limit {
-        replicas.mover.pace.begin_again();
+        replicas.mover.pace.reset();
     }
-    if let Some(until) = replicas.mover.pace.owes(now.mono) {
-        return Step::Rest(until);
+    if let Some(until) = replicas.mover.pace.throttled_until(now.mono) {
+        return Step::SleepUntil(until);
     }
     let Taken { partition, to, work } = match replicas.mover.take(now.mono) {
         Ok(taken) => taken,
-        Err(until) => return until.map_or(Step::Wait, Step::Rest),
+        Err(until) => return until.map_or(Step::Idle, Step::SleepUntil),
     };
     let mut copied = 0;
     let next = advance(replicas, &partition, to.as_ref(), work, &mut copied, now);
     replicas.mover.put_back(&partition, to.as_ref(), next);
-    let until = replicas.mover.pace.pay(copied, limit as f64, now.mono);
-    until.map_or(Step::Again, Step::Rest)
+    let until = replicas.mover.pace.record(copied, limit as f64, now.mono);
+    until.map_or(Step::Again, Step::SleepUntil)
 }
 
 fn advance(
-    replicas: &Replicas,
+    replicas: &ReplicaManager,
     partition: &Arc<Partition>,
     to: Option<&Arc<DataDir>>,
     work: Option<Work>,
@@ -397,7 +397,7 @@ fn advance(
     }
     let Work { future, place, .. } = work;
     let (switched, follows) = partition.switch(*future, to, now);
-    replicas.follow(partition, follows);
+    replicas.apply_effects(partition, follows);
     match switched {
         Switched::Done(old) => {
             tracing::info!(?partition, to = to.name, "moved a partition to another log directory");
@@ -419,7 +419,7 @@ fn advance(
 }
 
 /// Whether the controller has the expected directory for the partition. If not, the node reports it again.
-fn has_heard(replicas: &Replicas, work: &Work) -> bool {
+fn has_heard(replicas: &ReplicaManager, work: &Work) -> bool {
     let (topic_id, index) = (work.partition.topic_id(), work.partition.index());
     let image = replicas.published.image();
     let known = image.topics.by_id(topic_id).and_then(|topic| topic.partitions.get(&index));
@@ -436,7 +436,7 @@ fn has_heard(replicas: &Replicas, work: &Work) -> bool {
 
 /// Removes a copy that is no longer wanted, once the controller has the partition's current directory. Otherwise, if
 /// that directory were gone at the next start, an empty log would be created where the copy was.
-fn retreat(replicas: &Replicas, mut work: Work, now: Now) -> Next {
+fn retreat(replicas: &ReplicaManager, mut work: Work, now: Now) -> Next {
     if let Some(here) = work.partition.dir().filter(|here| here.id != work.place.id) {
         work.place = here;
         return Next::Go(Some(work), now.mono);
@@ -453,7 +453,7 @@ fn retreat(replicas: &Replicas, mut work: Work, now: Now) -> Next {
 }
 
 /// Decides how a move continues after an error.
-fn failed(replicas: &Replicas, work: Work, error: CopyError, now: Now) -> Next {
+fn failed(replicas: &ReplicaManager, work: Work, error: CopyError, now: Now) -> Next {
     let (partition, to) = (&work.partition, &work.to.name);
     match error {
         CopyError::Target(AppendError::DiskFull) => {
@@ -489,9 +489,9 @@ fn failed(replicas: &Replicas, work: Work, error: CopyError, now: Now) -> Next {
 }
 
 /// Ends a move, and lets the partition go on where it is.
-fn stay(replicas: &Replicas, partition: &Arc<Partition>) {
+fn stay(replicas: &ReplicaManager, partition: &Arc<Partition>) {
     // Another partition may have the name by now, and an offline one does not go on.
     if replicas.topics.by_id(partition.topic_id()).is_some() && partition.is_open() {
-        replicas.follow(partition, partition.end_move());
+        replicas.apply_effects(partition, partition.end_move());
     }
 }

@@ -3,7 +3,7 @@
 //! [`ToOpen`] lists the logs to open after a start. The workers of `work/opener.rs` open them.
 //!
 //! Opening a log after a kill takes a little space. If there is none, not even in the reserve, the partition is offline
-//! until there is. The directory notes that, and [`Replicas::open_late`] tries one log after the other again: as soon
+//! until there is. The directory notes that, and [`ReplicaManager::open_late`] tries one log after the other again: as soon
 //! as more space is free than at the last try, and every 30 seconds. Requests do not try, because each would read the
 //! log up to that point again. A log that finds no descriptor waits in the same way, but only for a second.
 //!
@@ -28,18 +28,18 @@ use replication::{lost_end::Resolution, remote_log::PartitionKey};
 use storage::{Log, LogConfig, OpenError, OpenWarning};
 
 use crate::{
-    published::Published,
+    published::MetadataCache,
     replicas::{
-        Replicas,
+        ReplicaManager,
         log_dirs::DataDir,
         lost_ends::LostEnds,
-        partition::{NotOpened, Partition, PartitionConfig, Term},
+        partition::{OpenLogError, Partition, PartitionConfig, PartitionState},
     },
 };
 
 /// What it takes to open the log of a partition later.
 pub(super) struct LogOpener {
-    pub(super) published: Arc<Published>,
+    pub(super) published: Arc<MetadataCache>,
     pub(super) lost_ends: Arc<LostEnds>,
     pub(super) dir: Arc<DataDir>,
     pub(super) id: TopicPartition,
@@ -51,14 +51,14 @@ pub(super) struct LogOpener {
 
 impl LogOpener {
     /// Opens the log, and reports what it found to the operator.
-    pub(super) fn open(&self, config: &PartitionConfig, term: &Term) -> Result<Log, NotOpened> {
+    pub(super) fn open(&self, config: &PartitionConfig, term: &PartitionState) -> Result<Log, OpenLogError> {
         let Self { dir, id, .. } = self;
         let resolution = self.lost_ends.resolution(&self.published, self.key(), term.epoch);
         // A leader has to compare its log with the remote store too.
         let remote = config.remote.as_ref().filter(|_| resolution == Some(Resolution::Lead));
-        let remote_end = remote.map(|remote| remote.remote_end(self.key()).ok_or(NotOpened::LostEnd)).transpose()?;
+        let remote_end = remote.map(|remote| remote.remote_end(self.key()).ok_or(OpenLogError::LostEnd)).transpose()?;
         if resolution.is_none() && self.lost_ends.contains(self.key()) {
-            return Err(NotOpened::LostEnd);
+            return Err(OpenLogError::LostEnd);
         }
         match self.open_log(config, term, resolution, remote_end) {
             Ok((log, warnings)) => {
@@ -85,13 +85,13 @@ impl LogOpener {
                          opened without a restart"
                     );
                 }
-                Err(NotOpened::NoSpace)
+                Err(OpenLogError::NoSpace)
             }
             Err(error) if error.is_shortage() => {
                 if dir.space.lacks_descriptors() {
                     tracing::warn!(partition = %id, %error, "temporarily unable to open a log; retrying");
                 }
-                Err(NotOpened::NoSpace)
+                Err(OpenLogError::NoSpace)
             }
             Err(OpenError::LostEnd(lost)) => {
                 if self.lost_ends.insert(self.key(), lost) {
@@ -101,12 +101,16 @@ impl LogOpener {
                          becomes leader. If none does, run `milena cluster describe`"
                     );
                 }
-                Err(NotOpened::LostEnd)
+                Err(OpenLogError::LostEnd)
             }
             Err(error) => {
                 self.lost_ends.remove(self.key());
                 tracing::error!(partition = %id, %error, "cannot open a log; the partition is offline");
-                Err(if matches!(error, OpenError::Missing { .. }) { NotOpened::Missing } else { NotOpened::Failed })
+                Err(if matches!(error, OpenError::Missing { .. }) {
+                    OpenLogError::Missing
+                } else {
+                    OpenLogError::Failed
+                })
             }
         }
     }
@@ -114,7 +118,7 @@ impl LogOpener {
     fn open_log(
         &self,
         config: &PartitionConfig,
-        term: &Term,
+        term: &PartitionState,
         resolution: Option<Resolution>,
         remote_end: Option<(LeaderEpoch, Offset)>,
     ) -> Result<(Log, Vec<OpenWarning>), OpenError> {
@@ -193,7 +197,7 @@ impl Left {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     fn with_left<R>(&self, f: impl FnOnce(&mut Left) -> R) -> R {
         f(self.to_open.left.lock().get_or_insert_with(|| Left::new(self.topics.all_partitions())))
     }
@@ -258,7 +262,7 @@ impl Replicas {
         };
         drop(late);
         if let Some(follows) = partition.resume(now) {
-            self.follow(&partition, follows);
+            self.apply_effects(&partition, follows);
         }
         if partition.open_again() {
             // It may have a leader to follow.

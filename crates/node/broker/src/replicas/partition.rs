@@ -10,7 +10,7 @@
 //!
 //! A handler locks a partition and calls it directly: no thread, queue or message in between. Slow work (syncs,
 //! renames, unlinks) runs without the lock, on another thread. No thread holds the locks of two partitions. Side
-//! effects come back as a value ([`Follows`]), and the caller acts on them after the lock is released.
+//! effects come back as a value ([`PartitionEffects`]), and the caller acts on them after the lock is released.
 //!
 //! Syncs, renames and unlinks run under the lock only when a log is opened, truncated, deleted or moved to another
 //! directory, or reuses another log's directory name. Compaction takes the lock only to select and replace segments.
@@ -70,14 +70,14 @@ use role::Role;
 use waiter::Waiters;
 
 pub use config::PartitionConfig;
-pub use follows::{Follows, Produced};
-pub use leading::{Appended, Committed, Deleted, standing};
+pub use follows::{CommitPromise, PartitionEffects};
+pub use leading::{Appended, CommitStatus, DeletedRecords, broker_standing};
 pub(super) use mirror_copy::{MirrorTerm, NotReady};
 pub use mirroring::MirrorReadiness;
-pub use reading::{AtHole, Isolation, Read, ReadError, ReadRequest};
-pub use role::Term;
+pub use reading::{HolePolicy, Isolation, ReadError, ReadInfo, ReadRequest};
+pub use role::PartitionState;
 pub(crate) use tiers::{LogView, RetentionView};
-pub use transactions::{Marked, OpenTransaction, TransactionEnd};
+pub use transactions::{MarkerResult, OpenTransaction, TransactionEnd};
 pub use waiter::FetchWaiter;
 
 /// Why a batch was not appended.
@@ -97,7 +97,7 @@ impl AppendError {
     /// For a batch with a guard: whether a marker has made that worthless. The marker may be a late one of an earlier
     /// transaction, so the client should try again, and the coordinator is then asked again.
     #[must_use]
-    pub fn is_overtaken(&self) -> bool {
+    pub fn is_guard_stale(&self) -> bool {
         matches!(self, Self::Log(storage::AppendError::Sequence(SequenceError::Unverified { .. })))
     }
 
@@ -142,12 +142,12 @@ impl fmt::Display for AppendError {
 }
 
 /// Opens the log of a partition, or logs why that failed. It may be called again, except after
-/// [`NotOpened::Failed`].
-pub type Opener = Box<dyn Fn(&PartitionConfig, &Term) -> Result<Log, NotOpened> + Send>;
+/// [`OpenLogError::Failed`].
+pub type OpenLog = Box<dyn Fn(&PartitionConfig, &PartitionState) -> Result<Log, OpenLogError> + Send>;
 
 /// Why the log of a partition is not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NotOpened {
+pub enum OpenLogError {
     /// The disk is full, or the process has no descriptor to spare.
     NoSpace,
     /// The files of the only replica are gone.
@@ -160,14 +160,14 @@ pub enum NotOpened {
 
 enum State {
     /// No client has asked for the log since the node started, or it could not be opened yet.
-    Pending(Opener, Term),
+    Pending(OpenLog, PartitionState),
     Open(Box<Inner>),
     Failed,
 }
 
 struct Inner {
     log: Log,
-    term: Term,
+    term: PartitionState,
     role: Role,
     waiters: Waiters,
     /// The start of the log that a restart would find, while a follower has yet to save a higher one.
@@ -205,7 +205,7 @@ pub struct Partition {
     is_open: AtomicBool,
     /// Whether the disk had no space to open the log.
     needs_space: AtomicBool,
-    /// Whether the log is closed because of [`NotOpened::LostEnd`].
+    /// Whether the log is closed because of [`OpenLogError::LostEnd`].
     has_lost_end: AtomicBool,
     /// Whether the disk was too full for records since `should_give_way` last looked.
     has_refused: AtomicBool,
@@ -237,9 +237,9 @@ impl Partition {
         topic: Arc<str>,
         index: i32,
         topic_id: Uuid,
-        term: Term,
+        term: PartitionState,
         config: Arc<PartitionConfig>,
-        log: Option<(Arc<DataDir>, Opener)>,
+        log: Option<(Arc<DataDir>, OpenLog)>,
     ) -> Arc<Self> {
         let inbox = Mutex::new(locking::Inbox::new(term.clone()));
         let (dir, state) = match log {
@@ -287,7 +287,7 @@ impl Partition {
         {
             let config = self.config.load();
             let opened = opener(&config, term);
-            let has_lost_end = matches!(opened, Err(NotOpened::LostEnd));
+            let has_lost_end = matches!(opened, Err(OpenLogError::LostEnd));
             if has_lost_end {
                 // Before `offline`, or unclean recovery could take the replica for a failed one.
                 self.has_lost_end.store(true, Ordering::Release);
@@ -300,9 +300,9 @@ impl Partition {
                     // A task that ran meanwhile has skipped the log, because it was not open.
                     self.schedule_all();
                 }
-                Err(NotOpened::NoSpace) => self.needs_space.store(true, Ordering::Release),
-                Err(NotOpened::Missing | NotOpened::LostEnd) => self.offline.store(true, Ordering::Release),
-                Err(NotOpened::Failed) => {
+                Err(OpenLogError::NoSpace) => self.needs_space.store(true, Ordering::Release),
+                Err(OpenLogError::Missing | OpenLogError::LostEnd) => self.offline.store(true, Ordering::Release),
+                Err(OpenLogError::Failed) => {
                     *state = State::Failed;
                     self.offline.store(true, Ordering::Release);
                 }
@@ -346,7 +346,7 @@ impl Partition {
     }
 
     /// Takes the partition offline, because its directory failed. Requests that wait are answered with an error.
-    pub fn go_offline(&self) -> Follows {
+    pub fn go_offline(&self) -> PartitionEffects {
         let mark = |this: &Self| {
             this.is_open.store(false, Ordering::Release);
             this.offline.store(true, Ordering::Release);
@@ -363,7 +363,7 @@ impl Partition {
                 State::Open(inner) => return inner.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR),
                 State::Failed => {}
             }
-            Follows::default()
+            PartitionEffects::default()
         })
     }
 
@@ -404,7 +404,7 @@ impl Partition {
     }
 
     /// Starts to use an opened log, in the role that the metadata give this replica.
-    fn begin(&self, mut log: Log, term: Term, config: &PartitionConfig) -> Inner {
+    fn begin(&self, mut log: Log, term: PartitionState, config: &PartitionConfig) -> Inner {
         let id = self.name();
         let dir = self.dir.load();
         let known = dir.as_ref().and_then(|dir| dir.log_dir.checkpoint(Checkpoint::HighWatermark, &id));
@@ -490,12 +490,17 @@ impl Partition {
     ///
     /// # Arguments
     /// - `term`: a term from the same metadata image, which must take effect at the same moment.
-    pub fn set_config(&self, config: Arc<PartitionConfig>, term: Option<Term>, draw: u64) -> Follows {
+    pub fn set_config(
+        &self,
+        config: Arc<PartitionConfig>,
+        term: Option<PartitionState>,
+        draw: u64,
+    ) -> PartitionEffects {
         self.change(move |this, state| {
             this.config.store(Arc::clone(&config));
             // The cleaner reads the config without the lock, and may have cleared its flag before this store.
             this.schedule_all();
-            let follows = term.map_or_else(Follows::default, |term| state.change_term(term, this));
+            let follows = term.map_or_else(PartitionEffects::default, |term| state.apply_state(term, this));
             let State::Open(inner) = state else { return follows };
             let headroom = has_state_of_brokers(&this.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });
@@ -503,45 +508,48 @@ impl Partition {
             let term = &inner.term;
             let is_moved = inner.role.leader().map(|leader| config.set(leader, &this.topic, term));
             inner.update_mirroring(&config);
-            follows.and(Follows { sync: inner.has_mirror_work(), ..inner.after(is_moved == Some(true)) })
+            follows.merge(PartitionEffects {
+                needs_sync: inner.has_mirror_work(),
+                ..inner.collect_effects(is_moved == Some(true))
+            })
         })
     }
 
     /// The first offset that may be read.
     #[must_use]
     pub fn log_start(&self) -> Offset {
-        self.inner().log.start()
+        self.lock_log().log.start()
     }
 
     /// The offset of the next record to be written.
     #[must_use]
     pub fn log_end(&self) -> Offset {
-        self.inner().log.end()
+        self.lock_log().log.end()
     }
 
     /// The size of the log in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
-        self.inner().log.size()
+        self.lock_log().log.size()
     }
 
     /// The same without waiting long: of a stalled partition, the size at the last check for syncs.
     #[must_use]
     pub fn recent_size(&self) -> u64 {
-        self.try_inner(LockTimeout::Long)
+        self.try_lock_log(LockTimeout::Long)
             .map_or_else(|| self.last_size.load(Ordering::Relaxed), |inner| inner.log.size())
     }
 
     /// One past the last committed record.
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
-        self.inner().role.high_watermark()
+        self.lock_log().role.high_watermark()
     }
 
     /// Records the high watermark for the next checkpoint.
     pub(crate) fn note_high_watermark(&self) {
         // Keep the lock, so that a truncation cannot lower the high watermark in between.
-        let inner = self.inner();
+        let inner = self.lock_log();
         if inner.log.end() > Offset::ZERO
             && let Some(dir) = self.dir()
         {
@@ -552,7 +560,7 @@ impl Partition {
     /// The epoch of its leader, this node or another.
     #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
-        self.inner().term.epoch
+        self.lock_log().term.epoch
     }
 
     pub(crate) fn name(&self) -> TopicPartition {
@@ -580,7 +588,7 @@ impl Partition {
                 tracing::error!(%partition, %reason, "a log is offline");
             }
             for (promise, answer) in inner.role.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR) {
-                promise.keep(answer);
+                promise.complete(answer);
             }
         }
         AppendError::Log(error)
@@ -589,7 +597,7 @@ impl Partition {
     /// The producers that the log remembers. Those that have been silent for too long are forgotten first.
     #[must_use]
     pub fn producers(&self, now: Now) -> Vec<(ProducerId, Producer)> {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         inner.log.expire_producers(now.wall);
         inner.log.producers().producers().iter().map(|(&id, producer)| (id, *producer)).collect()
     }
@@ -597,13 +605,13 @@ impl Partition {
     /// Forgets silent producers, and takes out the segments that retention deletes. Also returns whether more are due,
     /// which have to wait for a sync or for space.
     #[must_use = "the files stay until they are removed"]
-    pub fn retire(&self, now: Now) -> (Option<RetiredSegments>, bool) {
+    pub fn enforce_retention(&self, now: Now) -> (Option<RetiredSegments>, bool) {
         let is_crowded = self.dir().is_some_and(|dir| dir.space.is_crowded());
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = guard.without_scheduling();
         let extent = |log: &Log| (log.local_start(), log.segment_bases().len(), log.active_segment());
         let before = extent(&inner.log);
-        self.enforce_retention(inner, now.mono);
+        self.apply_retention_policy(inner, now.mono);
         inner.log.expire_producers(now.wall);
         let high_watermark = inner.role.high_watermark();
         // Only where space is short: Kafka Streams deletes all records of some topics twice a minute.
@@ -618,7 +626,7 @@ impl Partition {
         match retired {
             Ok(retired) => {
                 if retired.is_some() {
-                    inner.waiters.note();
+                    inner.waiters.mark_changed();
                 }
                 (retired, is_more)
             }
@@ -635,9 +643,9 @@ impl Partition {
         }
     }
 
-    /// When to call [`retire`](Self::retire) again if the partition does not change.
+    /// When to call [`enforce_retention`](Self::enforce_retention) again if the partition does not change.
     pub(super) fn retention_deadline(&self) -> Option<Timestamp> {
-        let inner = self.inner();
+        let inner = self.lock_log();
         inner.log.retention_deadline().filter(|_| inner.log.is_usable())
     }
 
@@ -646,7 +654,7 @@ impl Partition {
     /// # Errors
     /// The stop is not clean, and the next start recovers.
     pub fn stop(&self) -> Result<StoppedLog, AppendError> {
-        self.inner().log.stop().map_err(AppendError::Log)
+        self.lock_log().log.stop().map_err(AppendError::Log)
     }
 
     /// Stops the log and renames its directory for deletion, because the topic or this replica was deleted. Waiting
@@ -659,7 +667,7 @@ impl Partition {
         &self,
         unique: Uuid,
         code: ErrorCode,
-    ) -> Option<(Result<Option<DeletedDir>, String>, Follows)> {
+    ) -> Option<(Result<Option<DeletedDir>, String>, PartitionEffects)> {
         let mut state = self.try_lock(LockTimeout::Short)?;
         let inner = match &mut *state {
             State::Open(inner) if self.is_open() || inner.log.is_suspended() => inner,
@@ -668,9 +676,9 @@ impl Partition {
                 self.needs_space.store(false, Ordering::Release);
                 let id = self.name();
                 let deleted = self.dir().map_or(Ok(None), |dir| dir.log_dir.delete_closed(&id, unique));
-                return Some((deleted.map_err(|error| error.to_string()), Follows::default()));
+                return Some((deleted.map_err(|error| error.to_string()), PartitionEffects::default()));
             }
-            State::Open(_) | State::Failed => return Some((Ok(None), Follows::default())),
+            State::Open(_) | State::Failed => return Some((Ok(None), PartitionEffects::default())),
         };
         if !inner.log.try_cancel_renames() || !inner.log.try_cancel_sync() {
             return None;
@@ -688,7 +696,11 @@ impl Partition {
 
 impl Inner {
     /// Ends all waiting: produces get `code`, and fetches look again and find the reason.
-    fn refuse_all(&mut self, code: ErrorCode) -> Follows {
-        Follows { answered: self.role.refuse_all(code), woken: self.waiters.take_all(), ..Follows::default() }
+    fn refuse_all(&mut self, code: ErrorCode) -> PartitionEffects {
+        PartitionEffects {
+            produces_to_complete: self.role.refuse_all(code),
+            fetches_to_wake: self.waiters.take_all(),
+            ..PartitionEffects::default()
+        }
     }
 }

@@ -46,7 +46,7 @@ use protocol::{
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadata_partition};
 use storage::{Disk, disk::OpenFileLimits};
 
-use super::{Replicas, partition::Partition};
+use super::{ReplicaManager, partition::Partition};
 use crate::notify::Notify;
 
 pub mod activity;
@@ -78,11 +78,11 @@ use index_cache::RemoteIndexCache;
 use inspector::Inspector;
 use metadata::Progress;
 use quota::Reads;
-use store::{CopyName, ExpectedContent, RemoteStore};
+use store::{ExpectedContent, RemoteStore, SegmentName};
 
 /// The remote log metadata, as far as this node has read them. Kafka has a `RemoteLogMetadataCache` for each partition.
 #[derive(Default)]
-struct MetadataCache {
+struct RemoteLogMetadataCache {
     copies: SortedMap<PartitionKey, Copies>,
     /// The names of their topics.
     names: SortedMap<Uuid, Arc<str>>,
@@ -96,7 +96,7 @@ struct MetadataCache {
     deleted: SortedMap<Uuid, Monotonic>,
 }
 
-impl MetadataCache {
+impl RemoteLogMetadataCache {
     fn is_loaded(&self, key: PartitionKey) -> bool {
         let count = i32::try_from(self.loaded.len()).unwrap_or(i32::MAX);
         count > 0 && self.loaded[metadata_partition(key, count) as usize]
@@ -111,7 +111,7 @@ impl MetadataCache {
     }
 
     /// Of the complete copies, the one that was completed last.
-    fn last_complete(&mut self) -> Option<CopyName> {
+    fn last_complete(&mut self) -> Option<SegmentName> {
         let find = |cache: &Self| {
             let (_, key, id) = cache.last?;
             let copy = cache.copies.get(&key)?.get(id).filter(|copy| copy.state == State::Copied)?;
@@ -126,8 +126,8 @@ impl MetadataCache {
     }
 
     /// Where the files of a copy are.
-    fn name(&self, key: PartitionKey, copy: &Copy) -> CopyName {
-        CopyName::of(key, &self.names[&key.0], copy)
+    fn name(&self, key: PartitionKey, copy: &Copy) -> SegmentName {
+        SegmentName::of(key, &self.names[&key.0], copy)
     }
 }
 
@@ -139,7 +139,7 @@ pub struct RemoteLogManager {
     metadata_partitions: i16,
     /// How many replicas it gets, if there are so many brokers.
     metadata_replicas: i16,
-    metadata_cache: Mutex<MetadataCache>,
+    segment_metadata: Mutex<RemoteLogMetadataCache>,
     index_cache: Mutex<RemoteIndexCache>,
     progress: Mutex<Progress>,
     tier_states: Mutex<tier_state::TierStates>,
@@ -179,7 +179,7 @@ impl RemoteLogManager {
             broker: config.node_id,
             metadata_partitions: config.remote_metadata_partitions,
             metadata_replicas: config.remote_metadata_replicas,
-            metadata_cache: Mutex::default(),
+            segment_metadata: Mutex::default(),
             index_cache: Mutex::new(RemoteIndexCache::new(OpenFileLimits::of(disk.open_files_max()).copies)),
             progress: Mutex::default(),
             tier_states: Mutex::default(),
@@ -200,30 +200,30 @@ impl RemoteLogManager {
     }
 
     /// How often to look for segments to copy and for copies to delete.
-    fn interval_ms(&self, replicas: &Replicas) -> u64 {
+    fn interval_ms(&self, replicas: &ReplicaManager) -> u64 {
         let image = replicas.published.image();
-        u64::try_from(replicas.published.layers(&image).long("remote.log.manager.task.interval.ms")).unwrap_or(1)
+        u64::try_from(replicas.published.config_layers(&image).long("remote.log.manager.task.interval.ms")).unwrap_or(1)
     }
 
     /// How many workers there are of a kind, by the config that says it. Without a store, there is nothing to do.
     #[must_use]
-    pub(crate) fn threads(&self, replicas: &Replicas, config: &str) -> usize {
+    pub(crate) fn threads(&self, replicas: &ReplicaManager, config: &str) -> usize {
         let image = replicas.published.image();
-        let threads = usize::try_from(replicas.published.layers(&image).int(config)).unwrap_or(1);
+        let threads = usize::try_from(replicas.published.config_layers(&image).int(config)).unwrap_or(1);
         if self.store.is_some() { threads } else { 0 }
     }
 
     /// How long a fetch waits for a copy.
     #[must_use]
-    pub fn wait_ms(&self, replicas: &Replicas) -> u64 {
+    pub fn wait_ms(&self, replicas: &ReplicaManager) -> u64 {
         let image = replicas.published.image();
-        u64::try_from(replicas.published.layers(&image).int("remote.fetch.max.wait.ms")).unwrap_or(0)
+        u64::try_from(replicas.published.config_layers(&image).int("remote.fetch.max.wait.ms")).unwrap_or(0)
     }
 
     /// What there should be in the store.
     fn expected_content(&self, now: Monotonic) -> ExpectedContent {
         let is_untouched = self.progress.lock().is_untouched(now);
-        match self.metadata_cache.lock().last_complete() {
+        match self.segment_metadata.lock().last_complete() {
             Some(copy) => ExpectedContent::Copy(copy),
             None if is_untouched => ExpectedContent::None,
             None => ExpectedContent::Some,
@@ -235,7 +235,7 @@ impl RemoteLogManager {
     fn expected_content_for(&self, store: &RemoteStore, key: PartitionKey, now: Monotonic) -> ExpectedContent {
         match self.expected_content(now) {
             ExpectedContent::Copy(last) if last.key != key && !store.answers_for(&last) && store.is_there() => {
-                let cache = self.metadata_cache.lock();
+                let cache = self.segment_metadata.lock();
                 let own = cache.copies.get(&key).and_then(Copies::newest);
                 own.map_or(ExpectedContent::Some, |copy| ExpectedContent::Copy(cache.name(key, copy)))
             }
@@ -246,7 +246,7 @@ impl RemoteLogManager {
     /// How many complete copies there are of a partition, and their bytes.
     #[must_use]
     pub fn size(&self, key: PartitionKey) -> (usize, u64) {
-        let cache = self.metadata_cache.lock();
+        let cache = self.segment_metadata.lock();
         let copies = cache.copies.get(&key).into_iter().flat_map(Copies::iter);
         copies
             .filter(|copy| copy.state == State::Copied)
@@ -255,7 +255,7 @@ impl RemoteLogManager {
 
     /// Applies a record of the metadata topic, which is at `offset` in one of its partitions.
     fn replay(&self, key: PartitionKey, topic: &str, record: Record, offset: Offset) -> bool {
-        let mut cache = self.metadata_cache.lock();
+        let mut cache = self.segment_metadata.lock();
         if !cache.names.contains_key(&key.0) {
             cache.names.insert(key.0, topic.into());
         }
@@ -275,7 +275,7 @@ impl RemoteLogManager {
     fn show_copied(&self, partition: &Partition) {
         let (key, view) = (partition.key(), partition.view());
         let copied = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             if !cache.is_loaded(key) {
                 return;
             }
@@ -286,8 +286,8 @@ impl RemoteLogManager {
     }
 
     /// Notes whether the store lacks a copy. Returns whether that is news.
-    fn set_missing(&self, copy: &CopyName, is_missing: bool) -> bool {
-        self.metadata_cache
+    fn set_missing(&self, copy: &SegmentName, is_missing: bool) -> bool {
+        self.segment_metadata
             .lock()
             .copies
             .get_mut(&copy.key)

@@ -10,7 +10,7 @@ use replication::{
 };
 use storage::TimestampOffset;
 
-use super::partition::{LogView, Partition, Read, ReadError, ReadRequest};
+use super::partition::{LogView, Partition, ReadError, ReadInfo, ReadRequest};
 
 /// The remote segments of a node's partitions. Partitions of topics without tiered storage never call it.
 ///
@@ -21,11 +21,11 @@ pub trait RemoteLog: fmt::Debug + Send + Sync {
     fn is_enabled(&self) -> bool;
 
     /// Completes a read that starts below the local log. If a segment has to be opened or downloaded first, the result
-    /// has no records, and the caller passes its [`Read::missing`] to [`download`](Self::download).
+    /// has no records, and the caller passes its [`ReadInfo::missing`] to [`download`](Self::download).
     ///
     /// # Errors
     /// [`ReadError::Remote`].
-    fn read(&self, partition: &Partition, request: &ReadRequest, read: Read) -> Result<Read, ReadError>;
+    fn read(&self, partition: &Partition, request: &ReadRequest, read: ReadInfo) -> Result<ReadInfo, ReadError>;
 
     /// Starts the downloads that fit into a response of `response_bytes`. Each comes with the size limit of its read.
     /// A partition's readers are woken when its download ends.

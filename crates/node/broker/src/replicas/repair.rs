@@ -18,12 +18,12 @@ use protocol::{
 use replication::remote_log::PartitionKey;
 use storage::{Damage, Flaw};
 
-use super::{Replicas, partition::Partition};
+use super::{ReplicaManager, partition::Partition};
 use crate::{
     metrics::Counter,
     notify::Notify,
     outbox::Outbox,
-    pace::{Pace, Pay, Step},
+    pace::{Step, ThrottleFn, Throttler},
 };
 
 mod relapses;
@@ -54,7 +54,7 @@ pub struct Repairs {
     faults: Mutex<SortedMap<PartitionKey, LogFault>>,
     /// What the worker has been asked to do since its last step.
     inbox: Mutex<SortedMap<PartitionKey, Work>>,
-    pace: Pace,
+    pace: Throttler,
 }
 
 #[derive(Debug, Default)]
@@ -164,11 +164,11 @@ fn coalesce(mut ranges: Vec<OffsetRange>) -> Vec<OffsetRange> {
 
 /// What a task needs for a step.
 struct Context<'a> {
-    replicas: &'a Replicas,
+    replicas: &'a ReplicaManager,
     outbox: &'a Outbox,
     relapses: &'a mut Relapses,
     waker: Waker,
-    pay: Pay<'a>,
+    pay: ThrottleFn<'a>,
     now: Now,
 }
 
@@ -183,7 +183,13 @@ pub(crate) struct Repairer {
 
 impl Repairer {
     /// Also returns whether a log that a coordinator may be waiting for has become readable.
-    pub(crate) fn step(&mut self, replicas: &Replicas, outbox: &Outbox, now: Now, pay: Pay<'_>) -> (Step, bool) {
+    pub(crate) fn step(
+        &mut self,
+        replicas: &ReplicaManager,
+        outbox: &Outbox,
+        now: Now,
+        pay: ThrottleFn<'_>,
+    ) -> (Step, bool) {
         self.take_work(replicas);
         if self.refresh_at <= now.mono {
             self.refresh_at = now.mono.plus_ms(IDLE_MS);
@@ -194,7 +200,7 @@ impl Repairer {
         let mut free = ROUNDS_MAX.saturating_sub(self.tasks.values().filter(|task| task.is_running()).count());
         let (mut due, mut is_any_readable) = (self.refresh_at, false);
         self.tasks.retain(|key, task| {
-            let is_held = replicas.held(*key).is_some_and(|held| Arc::ptr_eq(&held, &task.partition));
+            let is_held = replicas.open_partition(*key).is_some_and(|held| Arc::ptr_eq(&held, &task.partition));
             if !is_held || !task.partition.is_usable() {
                 replicas.repairs.faults.lock().remove(key);
                 return false;
@@ -216,10 +222,10 @@ impl Repairer {
             due = due.min(task.due);
             true
         });
-        (if due <= now.mono { Step::Again } else { Step::Rest(due) }, is_any_readable)
+        (if due <= now.mono { Step::Again } else { Step::SleepUntil(due) }, is_any_readable)
     }
 
-    fn take_work(&mut self, replicas: &Replicas) {
+    fn take_work(&mut self, replicas: &ReplicaManager) {
         let mut inbox = std::mem::take(&mut *replicas.repairs.inbox.lock());
         for (name, suspects) in replicas.dirs.all().flat_map(|dir| dir.log_dir.take_suspects()) {
             let topic = replicas.topics.by_name(&name.topic);
@@ -229,7 +235,7 @@ impl Repairer {
             }
         }
         for (key, work) in inbox {
-            let Some(partition) = replicas.held(key) else {
+            let Some(partition) = replicas.open_partition(key) else {
                 replicas.repairs.faults.lock().remove(&key);
                 continue;
             };
@@ -241,9 +247,9 @@ impl Repairer {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Logs the holes that have been found since the last call, and wakes the worker that repairs them.
-    pub(crate) fn tell_damage(&self) {
+    pub(crate) fn report_corruption(&self) {
         for damage in self.dirs.all().flat_map(|dir| dir.log_dir.take_damage()) {
             let Damage { partition, .. } = &damage;
             tracing::error!(%partition, %damage, "found corrupt records; all other records remain available");

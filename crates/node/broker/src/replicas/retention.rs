@@ -23,7 +23,7 @@ use protocol::{
 };
 use replication::remote_log::PartitionKey;
 
-use super::{Replicas, changes::Task, dir_work::DirWork, partition::Partition};
+use super::{ReplicaManager, changes::Task, dir_work::DirQueues, partition::Partition};
 use crate::stall::LockTimeout;
 
 mod grace;
@@ -38,7 +38,7 @@ const REST_MS: u64 = 10_000;
 const TIERED_LOOKS: u32 = 20;
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Wanted {
+struct UrgentLog {
     /// Whether its configuration has changed.
     is_changed: bool,
     /// Whether that was after the last round. A node that catches up with the metadata passes through configs that were
@@ -50,8 +50,8 @@ struct Wanted {
 
 /// The logs that do not wait for the next check.
 #[derive(Debug, Default)]
-pub(super) struct Urgent {
-    logs: Mutex<SortedMap<PartitionKey, Wanted>>,
+pub(super) struct UrgentRetention {
+    logs: Mutex<SortedMap<PartitionKey, UrgentLog>>,
     /// By topic id. Each partition's config has a copy.
     schedules: Mutex<SortedMap<Uuid, RetentionSchedule>>,
     /// When grace periods end, with the topic ids.
@@ -59,7 +59,7 @@ pub(super) struct Urgent {
     pub(super) grace_clock: Arc<GraceClock>,
 }
 
-impl Urgent {
+impl UrgentRetention {
     /// Notes that a partition gets another configuration.
     pub(super) fn note_config(&self, partition: &Partition, new: &TopicConfig) {
         let rules = |topic: &TopicConfig| {
@@ -69,14 +69,16 @@ impl Urgent {
             (retention, tiers, topic.cleanup_compact, lags, topic.min_cleanable_ratio.to_bits())
         };
         if rules(&partition.config().topic) != rules(new) {
-            self.logs.lock().insert(partition.key(), Wanted { is_changed: true, is_fresh: true, ..Wanted::default() });
+            self.logs
+                .lock()
+                .insert(partition.key(), UrgentLog { is_changed: true, is_fresh: true, ..UrgentLog::default() });
         }
     }
 
     fn note_grace_end(&self, partition: &Partition) {
         let mut logs = self.logs.lock();
         let wanted = logs.entry(partition.key()).or_default();
-        *wanted = Wanted { is_changed: true, is_fresh: wanted.is_fresh, ..Wanted::default() };
+        *wanted = UrgentLog { is_changed: true, is_fresh: wanted.is_fresh, ..UrgentLog::default() };
     }
 
     fn add(&self, partition: &Partition) {
@@ -84,7 +86,7 @@ impl Urgent {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Notes that the start of a log has moved. If the disk needs the space, it gets it soon.
     pub(crate) fn note_deleted_records(&self, partition: &Partition) {
         if partition.dir().is_some_and(|dir| dir.space.is_crowded()) {
@@ -93,10 +95,12 @@ impl Replicas {
     }
 
     /// Takes the segments that retention deletes out of the logs of a directory. Their files are removed later.
-    pub fn retire(&self, work: &DirWork, now: Now) {
+    pub fn enforce_retention(&self, work: &DirQueues, now: Now) {
         let steady = Now { wall: self.steady_now(now), ..now };
         let due = work.retention.lock().take_up_to(steady.wall);
-        due.into_iter().filter_map(|key| self.held(key)).for_each(|partition| partition.schedule(Task::Retention));
+        due.into_iter()
+            .filter_map(|key| self.open_partition(key))
+            .for_each(|partition| partition.schedule(Task::Retention));
         for partition in work.dir.take_changed(Task::Retention) {
             if partition.is_stalled(LockTimeout::Long) {
                 partition.schedule(Task::Retention);
@@ -107,13 +111,13 @@ impl Replicas {
     }
 
     /// Returns whether more segments are due, which have to wait for a sync or for space.
-    fn retire_one(&self, work: &DirWork, partition: &Partition, steady: Now) -> bool {
+    fn retire_one(&self, work: &DirQueues, partition: &Partition, steady: Now) -> bool {
         let old_start = partition.local_start().0;
         // A grace period ends on another clock, or as soon as the disk is nearly full, so a deadline cannot cover it.
         if partition.config().is_in_grace_period(steady.mono) {
             partition.schedule(Task::Retention);
         }
-        let (retired, is_more) = partition.retire(steady);
+        let (retired, is_more) = partition.enforce_retention(steady);
         let deadline = partition.retention_deadline();
         work.retention.lock().set(partition.key(), deadline);
         if let Some(retired) = retired {
@@ -135,7 +139,7 @@ impl Replicas {
     }
 
     /// Applies retention to the logs of a directory that do not wait for the next check. Call this every second.
-    pub(crate) fn retire_urgent(&self, work: &DirWork, now: Now) {
+    pub(crate) fn enforce_urgent_retention(&self, work: &DirQueues, now: Now) {
         // A broker that was cut off is fenced in the metadata that it has missed, until it has caught up.
         if !self.published.image().cluster.is_active(self.published.broker_id()) {
             return;
@@ -146,7 +150,7 @@ impl Replicas {
         self.add_crowded_logs(work, now.mono);
         let keys: Vec<_> = self.urgent.logs.lock().keys().copied().collect();
         for key in keys {
-            let partition = self.held(key);
+            let partition = self.open_partition(key);
             if partition.as_ref().is_some_and(|it| !it.is_in(&work.dir) || it.is_stalled(LockTimeout::Long)) {
                 continue;
             }
@@ -162,7 +166,7 @@ impl Replicas {
         }
     }
 
-    fn add_crowded_logs(&self, work: &DirWork, now: Monotonic) {
+    fn add_crowded_logs(&self, work: &DirQueues, now: Monotonic) {
         let (dir, mut due) = (&work.dir, work.crowded_at.lock());
         if now < *due || dir.is_offline() || !dir.space.is_crowded() {
             return;
@@ -178,7 +182,7 @@ impl Replicas {
     }
 
     /// Returns whether to look again.
-    fn look(&self, work: &DirWork, partition: &Partition, wanted: &mut Wanted, now: Now) -> bool {
+    fn look(&self, work: &DirQueues, partition: &Partition, wanted: &mut UrgentLog, now: Now) -> bool {
         let config = partition.config();
         if wanted.is_changed && wanted.looks == 0 && config.topic.cleanup_compact {
             self.cleaner.hurry();

@@ -14,8 +14,8 @@ use storage::{LogDir, ScrubCursor, files};
 
 use crate::{
     metrics::Counter,
-    pace::Pace,
-    replicas::{Replicas, partition::Partition},
+    pace::Throttler,
+    replicas::{ReplicaManager, partition::Partition},
 };
 
 mod pass;
@@ -23,8 +23,8 @@ pub(super) mod progress;
 pub(super) mod schedule;
 
 use pass::Pass;
-use progress::Progress;
-use schedule::Schedule;
+use progress::ScrubProgress;
+use schedule::ScrubSchedule;
 
 /// The most to read in one step: about what a disk reads in a few milliseconds.
 const STEP_BYTES: u64 = 1 << 20;
@@ -41,18 +41,18 @@ pub struct Scrubber {
     /// Locked during a whole step, which may wait for a disk.
     state: Mutex<State>,
     /// The progress after the last step, and how much of the running pass that is in percent.
-    reported: Mutex<(Progress, u8)>,
+    reported: Mutex<(ScrubProgress, u8)>,
     /// Bytes that were checked.
     pub bytes: Counter,
     /// Passes that were completed.
     pub passes: Counter,
-    pace: Pace,
+    pace: Throttler,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    schedule: Schedule,
-    progress: Progress,
+    schedule: ScrubSchedule,
+    progress: ScrubProgress,
     pass: Option<Pass>,
     save_at: Monotonic,
     measured_at: Monotonic,
@@ -60,7 +60,7 @@ struct State {
 
 impl State {
     /// Starts or resumes a pass, if one is due.
-    fn ensure_pass(&mut self, replicas: &Replicas, now: Now) {
+    fn ensure_pass(&mut self, replicas: &ReplicaManager, now: Now) {
         let is_resumed = self.progress.is_running;
         if self.pass.is_some() || !is_resumed && !self.schedule.is_due(self.progress.started, now.wall) {
             return;
@@ -74,7 +74,7 @@ impl State {
         tracing::info!(bytes_left, "{} a scrub of all logs", if is_resumed { "resuming" } else { "starting" });
     }
 
-    fn complete_pass(&mut self, replicas: &Replicas, now: Now) {
+    fn complete_pass(&mut self, replicas: &ReplicaManager, now: Now) {
         let seconds = self.progress.started.map(|start| now.wall.0.saturating_sub(start.0) / 1000);
         tracing::info!(bytes = self.progress.bytes_before, seconds, "completed a scrub of all logs");
         (self.progress, self.pass) = (self.progress.complete(now.wall), None);
@@ -97,7 +97,7 @@ impl State {
     }
 
     /// A failure only makes the next start repeat some work.
-    fn save(&self, replicas: &Replicas) {
+    fn save(&self, replicas: &ReplicaManager) {
         let dir = replicas.dirs.metadata();
         if !dir.is_offline()
             && let Err(error) = self.progress.save(&dir.log_dir, files::SCRUB)
@@ -110,13 +110,13 @@ impl State {
 impl Scrubber {
     /// Continues with the progress that is saved in `dir`.
     pub(super) fn new(dir: &LogDir) -> Self {
-        let progress = Progress::load(dir, files::SCRUB);
+        let progress = ScrubProgress::load(dir, files::SCRUB);
         Self {
             state: Mutex::new(State { progress, ..State::default() }),
             reported: Mutex::new((progress, 0)),
             bytes: Counter::default(),
             passes: Counter::default(),
-            pace: Pace::default(),
+            pace: Throttler::default(),
         }
     }
 
@@ -128,7 +128,7 @@ impl Scrubber {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Scrubs the next part of the logs, if it is time for it. Returns when to call again.
     ///
     /// `scrub_metadata` verifies about the given number of bytes of the metadata log. It returns how many it has read,
@@ -137,13 +137,13 @@ impl Replicas {
         let (scrubber, schedule) = (&self.scrubber, self.scrub_schedule());
         let state = &mut *scrubber.state.lock();
         if std::mem::replace(&mut state.schedule, schedule) != schedule {
-            scrubber.pace.begin_again();
+            scrubber.pace.reset();
         }
         let later = now.mono.plus_ms(IDLE_MS);
         if !schedule.is_enabled() {
             return later;
         }
-        if let Some(until) = scrubber.pace.owes(now.mono) {
+        if let Some(until) = scrubber.pace.throttled_until(now.mono) {
             return until.min(later);
         }
         state.ensure_pass(self, now);
@@ -152,7 +152,7 @@ impl Replicas {
         let bytes = self.continue_pass(state, scrub_metadata, budget, now);
         *scrubber.reported.lock() = (state.progress, state.percent());
         match bytes {
-            Some(bytes) => scrubber.pace.pay(bytes, rate as f64, now.mono).unwrap_or(now.mono).min(later),
+            Some(bytes) => scrubber.pace.record(bytes, rate as f64, now.mono).unwrap_or(now.mono).min(later),
             None => later,
         }
     }
@@ -216,11 +216,11 @@ impl Replicas {
         let Some(mut scrub) = partition.scrub(Some(from)) else { return false };
         scrub.run(u64::MAX);
         partition.scrubbed(&scrub);
-        self.tell_damage();
+        self.report_corruption();
         !scrub.is_clean()
     }
 
-    fn scrub_schedule(&self) -> Schedule {
-        Schedule::of(&self.published.layers(&self.published.image()))
+    fn scrub_schedule(&self) -> ScrubSchedule {
+        ScrubSchedule::of(&self.published.config_layers(&self.published.image()))
     }
 }

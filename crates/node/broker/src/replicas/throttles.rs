@@ -14,15 +14,15 @@
 use parking_lot::Mutex;
 use protocol::types::{BrokerId, Monotonic};
 
-use super::{Replicas, partition::Partition};
-use crate::pace::Bucket;
+use super::{ReplicaManager, partition::Partition};
+use crate::pace::TokenBucket;
 
 /// The longest pause before the next check, because a limit may have been raised.
 const REST_MS_MAX: u64 = 1000;
 
 /// A limit in bytes a second. What exceeds it is a debt that shrinks at the rate of the current limit.
 #[derive(Debug, Default)]
-struct Throttle(Mutex<Bucket>);
+struct Throttle(Mutex<TokenBucket>);
 
 impl Throttle {
     /// Notes that `bytes` were copied, and returns until when to pause.
@@ -30,7 +30,7 @@ impl Throttle {
         let bucket = &mut *self.0.lock();
         if per_second == i64::MAX {
             // There is no limit. Even the smallest debt would cause a pause of one millisecond.
-            *bucket = Bucket::default();
+            *bucket = TokenBucket::default();
             return None;
         }
         let per_second = per_second.max(1) as f64;
@@ -43,37 +43,42 @@ impl Throttle {
 
 /// What this broker has copied lately for throttled replicas.
 #[derive(Debug, Default)]
-pub struct Throttles {
+pub struct ReplicationQuotas {
     sent: Throttle,
     fetched: Throttle,
 }
 
-impl Replicas {
+impl ReplicaManager {
     fn limit(&self, name: &str) -> i64 {
-        self.published.layers(&self.published.image()).long(name)
+        self.published.config_layers(&self.published.image()).long(name)
     }
 
     /// Until when a follower has to wait for records of a throttled partition that this node leads.
     #[must_use]
-    pub fn holds_back(&self, partition: &Partition, follower: BrokerId, now: Monotonic) -> Option<Monotonic> {
-        self.sent(0, now).filter(|_| !partition.waits_for(follower))
+    pub fn follower_throttled_until(
+        &self,
+        partition: &Partition,
+        follower: BrokerId,
+        now: Monotonic,
+    ) -> Option<Monotonic> {
+        self.record_sent_bytes(0, now).filter(|_| !partition.waits_for(follower))
     }
 
     /// Whether what a follower fetches of a partition that this node leads counts towards the limit.
     #[must_use]
-    pub fn is_limited_follower(&self, partition: &Partition, follower: BrokerId) -> bool {
+    pub fn is_throttled_follower(&self, partition: &Partition, follower: BrokerId) -> bool {
         let id = self.published.broker_id().0;
         partition.config().topic.throttled_leaders.contains(partition.index(), id) || partition.is_added(follower)
     }
 
     /// Notes the bytes sent to followers of throttled partitions, and returns until when to pause.
-    pub fn sent(&self, bytes: u64, now: Monotonic) -> Option<Monotonic> {
+    pub fn record_sent_bytes(&self, bytes: u64, now: Monotonic) -> Option<Monotonic> {
         self.throttles.sent.copied(bytes, self.limit("leader.replication.throttled.rate"), now)
     }
 
     /// Notes the bytes that a follower has fetched, and returns until when it has to pause.
     #[must_use]
-    pub fn fetched(&self, partition: &Partition, bytes: u64, now: Monotonic) -> Option<Monotonic> {
+    pub fn record_fetched_bytes(&self, partition: &Partition, bytes: u64, now: Monotonic) -> Option<Monotonic> {
         let until = self.throttles.fetched.copied(bytes, self.follower_rate(partition)?, now);
         until.filter(|_| !partition.is_in_sync(self.published.broker_id()) && partition.lag() != Some(0))
     }

@@ -23,7 +23,7 @@ use protocol::{
 };
 use replication::fetch_session::TopicKey;
 
-use crate::{metrics::Traffic, replicas::partition::Partition, stall::LockTimeout};
+use crate::{metrics::TopicMetrics, replicas::partition::Partition, stall::LockTimeout};
 
 type Map<K, V> = IndexMap<K, V, foldhash::fast::FixedState>;
 
@@ -35,7 +35,7 @@ pub struct Topic {
     /// One entry for each partition of the topic; `None` if this node does not hold it.
     held: Vec<Option<Arc<Partition>>>,
     /// Belongs to the topic, not to its partitions: the numbers must not fall when a partition leaves this node.
-    pub traffic: Arc<Traffic>,
+    pub traffic: Arc<TopicMetrics>,
 }
 
 impl Topic {
@@ -97,7 +97,7 @@ impl Topics {
         partition: i32,
         lock_timeout: LockTimeout,
     ) -> Result<Arc<Partition>, ErrorCode> {
-        let partition = self.held(topic, partition)?;
+        let partition = self.find_without_opening(topic, partition)?;
         if !partition.is_stalled(lock_timeout) && partition.open() {
             Ok(partition)
         } else {
@@ -106,7 +106,7 @@ impl Topics {
     }
 
     /// Like [`find`](Self::find), but does not open the log.
-    pub(crate) fn held(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
+    pub(crate) fn find_without_opening(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         let table = self.0.read();
         let topic = match topic {
             // A name that is too long for a topic is not hashed again for each of its partitions.

@@ -1,6 +1,6 @@
 //! What the sender of a request may do.
 //!
-//! ACLs name topics, and requests often give only their ids. So [`Rights`] keep the image that they judge by, and grant
+//! ACLs name topics, and requests often give only their ids. So [`Permissions`] keep the image that they judge by, and grant
 //! nothing for an id that it lacks.
 //!
 //! Source: Kafka `AuthHelper`, `StandardAuthorizer`.
@@ -115,7 +115,7 @@ impl Names {
 
 /// What the sender of one request may do, by the metadata at that time.
 #[derive(Clone, Debug)]
-pub struct Rights {
+pub struct Permissions {
     authorizer: Arc<Authorizer>,
     image: Arc<Image>,
     names: Arc<Names>,
@@ -123,7 +123,7 @@ pub struct Rights {
     now: Monotonic,
 }
 
-impl Rights {
+impl Permissions {
     #[must_use]
     pub fn new(
         authorizer: &Arc<Authorizer>,
@@ -137,14 +137,14 @@ impl Rights {
 
     /// The rights of the same client later. A request that waits must not get what has been taken away since.
     #[must_use]
-    pub fn renewed(&self, image: Arc<Image>, now: Monotonic) -> Self {
+    pub fn refreshed(&self, image: Arc<Image>, now: Monotonic) -> Self {
         Self { image, now, ..self.clone() }
     }
 
     /// The rights of the same client by other metadata, for an action that uses those.
     #[must_use]
-    pub fn by(&self, image: Arc<Image>) -> Self {
-        self.renewed(image, self.now)
+    pub fn with_image(&self, image: Arc<Image>) -> Self {
+        self.refreshed(image, self.now)
     }
 
     /// The metadata that these rights follow from.
@@ -186,20 +186,20 @@ impl Rights {
 
     /// Whether the client may do something. Logs a denial.
     #[must_use]
-    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+    pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.log(&self.decide(operation, resource), operation, resource)
     }
 
-    /// Like [`may`](Self::may), but only an ACL whose resource name begins with `namespace` decides. `None` if there is
+    /// Like [`authorize`](Self::authorize), but only an ACL whose resource name begins with `namespace` decides. `None` if there is
     /// none, or if a broader deny ACL cancels it.
     #[must_use]
     pub fn may_within(&self, namespace: &str, operation: Operation, resource: Resource<'_>) -> Option<bool> {
         if self.authorizer.is_super_user(&self.names.principal) {
-            return Some(self.may(operation, resource));
+            return Some(self.authorize(operation, resource));
         }
         let verdict = self.image.acls.decide_within(namespace, self.asker(), operation, resource)?;
         match verdict.is_allowed {
-            true => self.may(operation, resource).then_some(true),
+            true => self.authorize(operation, resource).then_some(true),
             false => Some(self.log(&verdict, operation, resource)),
         }
     }
@@ -229,7 +229,7 @@ impl Rights {
 
     /// The same without a log line, where a no is no error.
     #[must_use]
-    pub fn sees(&self, operation: Operation, resource: Resource<'_>) -> bool {
+    pub fn is_authorized(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.decide(operation, resource).is_allowed
     }
 
@@ -243,7 +243,7 @@ impl Rights {
     /// Whether the client is another node of the cluster, as only those have this right.
     #[must_use]
     pub fn is_node(&self) -> bool {
-        self.sees(Operation::ClusterAction, Resource::CLUSTER)
+        self.is_authorized(Operation::ClusterAction, Resource::CLUSTER)
     }
 
     /// Whether the client may see any resource of this kind. A quick no saves a look at each of them.
@@ -261,7 +261,7 @@ impl Rights {
     pub fn operations(&self, resource: Resource<'_>, all: i32) -> i32 {
         let bit = |operation: &Operation| 1i32 << operation.code();
         let asked = Operation::ALL.iter().filter(|operation| all & bit(operation) != 0);
-        asked.filter(|operation| self.sees(**operation, resource)).map(bit).sum()
+        asked.filter(|operation| self.is_authorized(**operation, resource)).map(bit).sum()
     }
 
     /// The name of a topic, by which ACLs know it.
@@ -277,7 +277,7 @@ impl Rights {
     /// # Errors
     /// TOPIC_AUTHORIZATION_FAILED.
     pub fn check_topic(&self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
-        self.may(operation, Resource::topic(name)).then_some(()).ok_or(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        self.authorize(operation, Resource::topic(name)).then_some(()).ok_or(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
     }
 
     /// The same for a topic's id.

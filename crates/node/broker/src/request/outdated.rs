@@ -19,11 +19,11 @@ const CLIENT_ID_MAX: usize = 100;
 
 /// The clients that were logged, each with the API.
 #[derive(Debug, Default)]
-pub struct Outdated(Mutex<SortedSet<(String, ApiKey)>>);
+pub struct OutdatedClients(Mutex<SortedSet<(String, ApiKey)>>);
 
-impl Outdated {
+impl OutdatedClients {
     /// Logs a client, unless it was logged before for the same API.
-    pub(crate) fn name(&self, peer: &Peer, header: &RequestHeader<'_>, api: &Api, served: &RangeInclusive<i16>) {
+    pub(crate) fn report(&self, peer: &Peer, header: &RequestHeader<'_>, api: &Api, served: &RangeInclusive<i16>) {
         let id = header.client_id.as_ref().map(|id| id.to_text());
         let client: String = id.as_deref().unwrap_or_default().chars().take(CLIENT_ID_MAX).collect();
         let mut named = self.0.lock();

@@ -7,7 +7,7 @@ use protocol::types::Monotonic;
 use replication::share_partition::{Write, delivery::ARCHIVED};
 
 use super::share_partition::LeaderSharePartition;
-use crate::{logging::cut, request::LogLimit};
+use crate::{logging::truncate, request::LogLimit};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl DroppedRecords {
 
     /// Accounts for a write that the share coordinator has stored.
     pub(super) fn record(&self, share: &LeaderSharePartition, write: &Write, delivery_limit: i16, now: Monotonic) {
-        let (records, group) = (write.dropped.total(), cut(&share.key.group));
+        let (records, group) = (write.dropped.total(), truncate(&share.key.group));
         self.total.fetch_add(records.unsigned_abs(), Ordering::Relaxed);
         if !self.log_limit.allows(&group, now) {
             return;

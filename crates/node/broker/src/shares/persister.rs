@@ -22,11 +22,11 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset, Str},
 };
 
-use super::{Shares, share_partition::LeaderSharePartition};
+use super::{SharePartitionManager, share_partition::LeaderSharePartition};
 use crate::{
-    answer::{Promise, Ticket},
-    auto_topic_creation::NewTopics,
-    coordinators::host::Host,
+    answer::{PendingResult, Promise},
+    auto_topic_creation::AutoTopicCreationManager,
+    coordinators::host::CoordinatorRuntime,
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
 };
 
@@ -39,7 +39,7 @@ const ANSWER_MS: u64 = 10_000;
 const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(20, 1_000);
 
 /// Where the response goes.
-pub(super) enum To {
+pub(super) enum Recipient {
     Promise(Promise<Response>),
     /// To this share partition, which has asked for its state.
     Opening(Arc<LeaderSharePartition>),
@@ -50,7 +50,7 @@ pub(super) enum To {
 enum RequestState {
     /// Send it at this time, for the first time or again.
     Due(Monotonic),
-    Own(Ticket<Response>),
+    Own(PendingResult<Response>),
     Other(PendingResponse),
 }
 
@@ -58,15 +58,15 @@ enum RequestState {
 pub(super) struct StateRequest {
     key: SharePartitionKey,
     body: Body,
-    to: To,
+    to: Recipient,
     state: RequestState,
     backoff: ExponentialBackoff,
     give_up_at: Monotonic,
 }
 
-impl Shares {
+impl SharePartitionManager {
     /// Queues a request to a share coordinator for the worker.
-    pub(super) fn send(&self, key: SharePartitionKey, body: Body, to: To, now: Now) {
+    pub(super) fn send(&self, key: SharePartitionKey, body: Body, to: Recipient, now: Now) {
         let give_up_at = now.mono.plus_ms(RETRY_TIMEOUT_MS);
         let errand = StateRequest { key, body, to, state: RequestState::Due(now.mono), backoff: BACKOFF, give_up_at };
         self.errands.lock().push(errand);
@@ -76,20 +76,20 @@ impl Shares {
 
 /// What it takes to reach share coordinators.
 #[derive(Clone, Copy)]
-pub(crate) struct Reach<'a> {
+pub(crate) struct PersisterContext<'a> {
     /// The share coordinators on this node.
-    pub(crate) here: &'a Host<ShareCoordinator>,
+    pub(crate) here: &'a CoordinatorRuntime<ShareCoordinator>,
     pub(crate) outbox: &'a Outbox,
     /// Creates the coordinators' topic if it does not exist.
-    pub(crate) new_topics: &'a NewTopics,
+    pub(crate) new_topics: &'a AutoTopicCreationManager,
 }
 
-impl Shares {
+impl SharePartitionManager {
     /// Continues with all requests to share coordinators.
     ///
     /// # Returns
     /// When to call it again if `notify` does not wake the worker first.
-    pub(super) fn run_errands(&self, reach: Reach<'_>, now: Now, waker: &Waker) -> Option<Monotonic> {
+    pub(super) fn run_errands(&self, reach: PersisterContext<'_>, now: Now, waker: &Waker) -> Option<Monotonic> {
         let mut due = None::<Monotonic>;
         loop {
             let errands = std::mem::take(&mut *self.errands.lock());
@@ -111,14 +111,14 @@ impl Shares {
         }
     }
 
-    fn answered(&self, to: To, response: Response, now: Now) {
+    fn answered(&self, to: Recipient, response: Response, now: Now) {
         let (led, result) = match to {
-            To::Promise(promise) => return promise.keep(response),
-            To::Opening(led) => {
+            Recipient::Promise(promise) => return promise.complete(response),
+            Recipient::Opening(led) => {
                 let result = led.opened(&response, &self.settings(&led.key.group), now);
                 (led, result)
             }
-            To::Writing(led) => {
+            Recipient::Writing(led) => {
                 let settings = self.settings(&led.key.group);
                 if let Some(write) = led.dropping_write().filter(|_| response.error.is_none()) {
                     self.dropped.record(&led, &write, settings.limits.deliveries, now.mono);
@@ -146,7 +146,13 @@ impl StateRequest {
         }
     }
 
-    fn poll(&mut self, shares: &Shares, reach: Reach<'_>, now: Now, waker: &Waker) -> Poll<Response> {
+    fn poll(
+        &mut self,
+        shares: &SharePartitionManager,
+        reach: PersisterContext<'_>,
+        now: Now,
+        waker: &Waker,
+    ) -> Poll<Response> {
         if !shares.is_stored {
             return Poll::Ready(Response::error(ErrorCode::NONE, None));
         }
@@ -190,10 +196,10 @@ impl StateRequest {
     }
 
     /// Sends the request to the current coordinator. `None` if there is none.
-    fn ask(&self, shares: &Shares, reach: Reach<'_>, now: Now) -> Option<RequestState> {
+    fn ask(&self, shares: &SharePartitionManager, reach: PersisterContext<'_>, now: Now) -> Option<RequestState> {
         let image = shares.published.image();
         let Some(topic) = image.topics.by_name(SHARE_GROUP_STATE) else {
-            reach.new_topics.mention(shares.published.layers(&image), SHARE_GROUP_STATE, None);
+            reach.new_topics.request_topic(shares.published.config_layers(&image), SHARE_GROUP_STATE, None);
             return None;
         };
         let count = i32::try_from(topic.partitions.len()).ok()?;
@@ -202,7 +208,7 @@ impl StateRequest {
         if leader == shares.published.broker_id() {
             let exists = shares.exists(self.key.topic, self.key.partition);
             let request = Request::Partition { key: self.key.clone(), exists, body: self.body.clone() };
-            return Some(RequestState::Own(reach.here.ask_in(index, request, now)));
+            return Some(RequestState::Own(reach.here.submit_to(index, request, now)));
         }
         let destination = Destination::Broker { id: leader, purpose: Purpose::ShareState };
         Some(RequestState::Other(self.ask_other(reach.outbox, destination, now.mono.plus_ms(ANSWER_MS))))
@@ -215,18 +221,18 @@ impl StateRequest {
             Body::Initialize { state_epoch, start } => {
                 let partitions = vec![initialize::PartitionData { partition, state_epoch, start_offset: start }];
                 let topics = vec![initialize::InitializeStateData { topic_id, partitions }];
-                outbox.ask(destination, initialize::InitializeShareGroupStateRequest { group_id, topics }, deadline)
+                outbox.send(destination, initialize::InitializeShareGroupStateRequest { group_id, topics }, deadline)
             }
             Body::Read { leader_epoch } => {
                 let partitions = vec![read::PartitionData { partition, leader_epoch }];
                 let topics = vec![read::ReadStateData { topic_id, partitions }];
-                outbox.ask(destination, read::ReadShareGroupStateRequest { group_id, topics }, deadline)
+                outbox.send(destination, read::ReadShareGroupStateRequest { group_id, topics }, deadline)
             }
             Body::ReadSummary => {
                 let partitions = vec![summary::PartitionData { partition, leader_epoch: LeaderEpoch::NONE }];
                 let topics = vec![summary::ReadStateSummaryData { topic_id, partitions }];
                 let request = summary::ReadShareGroupStateSummaryRequest { group_id, topics, include_status: true };
-                outbox.ask(destination, request, deadline)
+                outbox.send(destination, request, deadline)
             }
             Body::Write { state_epoch, leader_epoch, start, finished, batches, dropped } => {
                 let partitions = vec![write::PartitionData {
@@ -239,12 +245,12 @@ impl StateRequest {
                     dropped_records: dropped,
                 }];
                 let topics = vec![write::WriteStateData { topic_id, partitions }];
-                outbox.ask(destination, write::WriteShareGroupStateRequest { group_id, topics }, deadline)
+                outbox.send(destination, write::WriteShareGroupStateRequest { group_id, topics }, deadline)
             }
             Body::Delete => {
                 let topics =
                     vec![delete::DeleteStateData { topic_id, partitions: vec![delete::PartitionData { partition }] }];
-                outbox.ask(destination, delete::DeleteShareGroupStateRequest { group_id, topics }, deadline)
+                outbox.send(destination, delete::DeleteShareGroupStateRequest { group_id, topics }, deadline)
             }
         }
     }

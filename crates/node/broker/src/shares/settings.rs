@@ -10,24 +10,24 @@ use protocol::types::{Now, Offset, Timestamp};
 use replication::share_partition::Limits;
 
 use crate::{
-    published::Published,
+    published::MetadataCache,
     replicas::partition::{Isolation, Partition},
 };
 
 /// The effective configs of a share group.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Settings {
+pub struct ShareGroupConfig {
     /// Limits for record locks and deliveries.
     pub limits: Limits,
     /// `share.isolation.level`
     pub isolation: Isolation,
     /// `share.auto.offset.reset`
-    pub begin: Begin,
+    pub begin: AutoOffsetReset,
 }
 
 /// Where a new group begins to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Begin {
+pub enum AutoOffsetReset {
     /// At the first record.
     Earliest,
     /// At the next record to come.
@@ -36,11 +36,11 @@ pub enum Begin {
     Since(i64),
 }
 
-impl Settings {
+impl ShareGroupConfig {
     /// Reads a group's configs. Numbers are clamped to the broker's limits, which may have changed since they were set.
-    pub(super) fn of(published: &Published, group: &str) -> Self {
+    pub(super) fn of(published: &MetadataCache, group: &str) -> Self {
         let image = published.image();
-        let layers = published.layers(&image);
+        let layers = published.config_layers(&image);
         let nothing = Overrides::new();
         let own = image.configs.get(&ConfigResource::new(ResourceType::Group, group));
         let own = own.map_or(&nothing, |own| &**own);
@@ -62,12 +62,12 @@ impl Settings {
                 "read_committed" => Isolation::Committed,
                 _ => Isolation::Uncommitted,
             },
-            begin: Begin::parse(&text("share.auto.offset.reset")),
+            begin: AutoOffsetReset::parse(&text("share.auto.offset.reset")),
         }
     }
 }
 
-impl Begin {
+impl AutoOffsetReset {
     fn parse(text: &str) -> Self {
         let text = text.to_ascii_lowercase();
         match text.strip_prefix("by_duration:p") {
@@ -119,9 +119,9 @@ mod tests {
 
     #[test]
     fn a_group_begins_where_its_config_says() {
-        assert_eq!(Begin::parse("earliest"), Begin::Earliest);
-        assert_eq!(Begin::parse("latest"), Begin::Latest);
-        assert_eq!(Begin::parse("by_duration:PT1H"), Begin::Since(3_600_000));
-        assert_eq!(Begin::parse("by_duration:P2DT3H4M5.5S"), Begin::Since(183_845_500));
+        assert_eq!(AutoOffsetReset::parse("earliest"), AutoOffsetReset::Earliest);
+        assert_eq!(AutoOffsetReset::parse("latest"), AutoOffsetReset::Latest);
+        assert_eq!(AutoOffsetReset::parse("by_duration:PT1H"), AutoOffsetReset::Since(3_600_000));
+        assert_eq!(AutoOffsetReset::parse("by_duration:P2DT3H4M5.5S"), AutoOffsetReset::Since(183_845_500));
     }
 }

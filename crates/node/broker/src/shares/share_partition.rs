@@ -18,9 +18,9 @@ use storage::{
     txn_index::AbortedTxn,
 };
 
-use super::{Stored, settings::Settings};
+use super::{AcknowledgeResult, settings::ShareGroupConfig};
 use crate::{
-    answer::{Promise, Ticket, promise},
+    answer::{PendingResult, Promise, promise},
     replicas::partition::{Isolation, Partition, ReadError, ReadRequest},
 };
 
@@ -49,7 +49,7 @@ struct Inner {
     /// Wakes fetches that wait for available records.
     waiting: Vec<Waker>,
     /// Promises of acknowledgements, each with the write that stores it.
-    promises: VecDeque<(WriteNumber, Promise<Stored>)>,
+    promises: VecDeque<(WriteNumber, Promise<AcknowledgeResult>)>,
     /// When the next alarm for expired record locks is set.
     alarm: Option<Monotonic>,
 }
@@ -69,7 +69,7 @@ impl std::fmt::Debug for LeaderSharePartition {
 
 /// The result of a fetch from one partition.
 #[derive(Debug)]
-pub enum Taken {
+pub enum AcquireResult {
     /// There are no records for the member yet. Its waker is called when that may have changed, except by new records.
     Nothing {
         /// Whether new records would help.
@@ -127,14 +127,14 @@ impl LeaderSharePartition {
         let promises = std::mem::take(&mut inner.promises);
         inner.wake();
         drop(inner);
-        promises.into_iter().for_each(|(_, promise)| promise.keep(Err((error, error.message()))));
+        promises.into_iter().for_each(|(_, promise)| promise.complete(Err((error, error.message()))));
     }
 
     /// Takes the state that the share coordinator has sent.
     ///
     /// # Errors
     /// The state could not be read, or the offset where the group begins is not known yet.
-    pub(super) fn opened(&self, state: &Response, settings: &Settings, now: Now) -> Result<(), ErrorCode> {
+    pub(super) fn opened(&self, state: &Response, settings: &ShareGroupConfig, now: Now) -> Result<(), ErrorCode> {
         if !state.error.is_none() {
             return Err(refusal(state.error));
         }
@@ -178,7 +178,7 @@ impl LeaderSharePartition {
     }
 
     /// Releases the records whose locks have expired. Called by the alarm.
-    pub(super) fn expire(&self, settings: &Settings, now: Now) {
+    pub(super) fn expire(&self, settings: &ShareGroupConfig, now: Now) {
         let mut inner = self.inner.lock();
         inner.alarm = None;
         if inner.open().is_ok_and(|window| window.expire(&settings.limits, now.mono)) {
@@ -195,7 +195,7 @@ impl LeaderSharePartition {
     ///
     /// # Errors
     /// The share partition must be closed: another leader has read the state, or the first write failed.
-    pub(super) fn written(&self, result: &Response, settings: &Settings, now: Now) -> Result<(), ErrorCode> {
+    pub(super) fn written(&self, result: &Response, settings: &ShareGroupConfig, now: Now) -> Result<(), ErrorCode> {
         let mut inner = self.inner.lock();
         let Ok(window) = inner.open() else { return Ok(()) };
         let was_beginning = window.is_beginning();
@@ -214,7 +214,7 @@ impl LeaderSharePartition {
         }
         drop(inner);
         let outcome = if is_stored { Ok(()) } else { Err((error, error.message())) };
-        kept.into_iter().for_each(|promise| promise.keep(outcome));
+        kept.into_iter().for_each(|promise| promise.complete(outcome));
         let must_end = matches!(
             error,
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -233,9 +233,9 @@ impl LeaderSharePartition {
         &self,
         member: &str,
         said: &[Acknowledgement],
-        settings: &Settings,
+        settings: &ShareGroupConfig,
         now: Now,
-    ) -> Result<Option<Ticket<Stored>>, (ErrorCode, &'static str)> {
+    ) -> Result<Option<PendingResult<AcknowledgeResult>>, (ErrorCode, &'static str)> {
         let mut inner = self.inner.lock();
         let window = inner.open().map_err(|error| (error, error.message()))?;
         window.expire(&settings.limits, now.mono);
@@ -249,7 +249,7 @@ impl LeaderSharePartition {
     }
 
     /// Releases the records that a member has acquired.
-    pub(super) fn release(&self, member: &str, settings: &Settings, now: Now) {
+    pub(super) fn release(&self, member: &str, settings: &ShareGroupConfig, now: Now) {
         if let Ok(window) = self.inner.lock().open() {
             window.release(member, &settings.limits, now.mono);
         }
@@ -257,7 +257,7 @@ impl LeaderSharePartition {
 
     /// The size of the log from the next available record on. `None` if no record can be acquired.
     #[must_use]
-    pub fn bytes_ahead(&self, settings: &Settings) -> Option<i64> {
+    pub fn bytes_ahead(&self, settings: &ShareGroupConfig) -> Option<i64> {
         let mut inner = self.inner.lock();
         let window = inner.open().ok()?;
         if window.is_beginning() || !window.can_acquire(&settings.limits) {
@@ -282,10 +282,10 @@ impl LeaderSharePartition {
         wanted: Wanted,
         max_bytes: i64,
         at_least_one: bool,
-        settings: &Settings,
+        settings: &ShareGroupConfig,
         now: Now,
         waker: &Waker,
-    ) -> Result<Taken, ErrorCode> {
+    ) -> Result<AcquireResult, ErrorCode> {
         let mut inner = self.inner.lock();
         let window = match inner.open() {
             Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) => return Ok(nothing(&mut inner, waker, false)),
@@ -300,7 +300,7 @@ impl LeaderSharePartition {
             let request = ReadRequest {
                 offset: from,
                 max_bytes,
-                at_least_one,
+                min_one_batch: at_least_one,
                 isolation: settings.isolation,
                 only_from_leader: true,
                 ..ReadRequest::default()
@@ -318,7 +318,7 @@ impl LeaderSharePartition {
                 Err(error) => return Err(error.code()),
             };
             window.log_starts_at(read.log_start);
-            if let (Some(missing), Some(remote)) = (read.missing, &self.partition.config().remote) {
+            if let (Some(missing), Some(remote)) = (read.download, &self.partition.config().remote) {
                 remote.download(vec![(missing, max_bytes)], max_bytes, now.mono);
             }
             let Some(range) = read.range else { return Ok(nothing(&mut inner, waker, true)) };
@@ -328,7 +328,7 @@ impl LeaderSharePartition {
             let acquired = window.acquire(member, wanted, from, &batches, &settings.limits, now.mono);
             if let (Some(first), Some(last)) = (acquired.first(), acquired.last()) {
                 let range = part(&range, &batches, &places, first.first, last.last);
-                return Ok(Taken::Records { range, acquired });
+                return Ok(AcquireResult::Records { range, acquired });
             }
             if window.next_fetch_offset() == from {
                 return Ok(nothing(&mut inner, waker, true));
@@ -340,11 +340,11 @@ impl LeaderSharePartition {
     }
 }
 
-fn nothing(inner: &mut Inner, waker: &Waker, is_ready: bool) -> Taken {
+fn nothing(inner: &mut Inner, waker: &Waker, is_ready: bool) -> AcquireResult {
     if !inner.waiting.iter().any(|known| known.will_wake(waker)) {
         inner.waiting.push(waker.clone());
     }
-    Taken::Nothing { is_ready }
+    AcquireResult::Nothing { is_ready }
 }
 
 /// Converts an error of the share coordinator to the one that clients get.

@@ -13,21 +13,21 @@ use coordinator::{
 use metadata::topic_name::SHARE_GROUP_STATE;
 use protocol::types::{Monotonic, Now, Offset, Str};
 
-use super::{Shares, persister::Reach};
+use super::{SharePartitionManager, persister::PersisterContext};
 use crate::{
-    answer::{Reply, Ticket, Wait},
-    coordinators::{groups::Groups, host::CoordinatorEffect, waits::Gather},
+    answer::{DelayedOperation, PendingResult, Reply},
+    coordinators::{groups::GroupCoordinatorService, host::CoordinatorEffect, waits::Gather},
 };
 
 /// A task that takes several steps.
-pub(super) type Task = Box<dyn Wait<Answer = ()> + Send>;
+pub(super) type Task = Box<dyn DelayedOperation<Output = ()> + Send>;
 
-impl Shares {
+impl SharePartitionManager {
     /// Does the work that is due.
     ///
     /// # Returns
     /// When to call it again if `notify` does not wake the worker first.
-    pub(crate) fn step(&self, reach: Reach<'_>, now: Now) -> Option<Monotonic> {
+    pub(crate) fn step(&self, reach: PersisterContext<'_>, now: Now) -> Option<Monotonic> {
         let waker = Waker::from(Arc::clone(&self.notify));
         for CoordinatorEffect { partition, effect: StateEffect::CutLog(before), .. } in reach.here.take_effects() {
             self.cut_share_state(partition, before);
@@ -68,7 +68,7 @@ impl Shares {
     }
 
     /// Carries out an effect of a group coordinator, and reports the result back to it.
-    pub(crate) fn begin_effect(self: &Arc<Self>, groups: &Arc<Groups>, effect: ShareEffect, now: Now) {
+    pub(crate) fn begin_effect(self: &Arc<Self>, groups: &Arc<GroupCoordinatorService>, effect: ShareEffect, now: Now) {
         let (group, topics, body) = match effect {
             ShareEffect::Initialize { group, state_epoch, start, topics } => {
                 (group, topics, Body::Initialize { state_epoch, start })
@@ -89,7 +89,7 @@ impl Shares {
                 (false, true) => ShareBody::Deleted(&ids),
                 (false, false) => return Reply::Now(()),
             };
-            groups.ask_share(&Str::from(&*group), result, now).map(|_: ShareResponse| ())
+            groups.submit_share(&Str::from(&*group), result, now).map(|_: ShareResponse| ())
         });
         if let Reply::Later(task) = reply {
             self.tasks.lock().push(task);
@@ -113,7 +113,13 @@ impl Shares {
     }
 
     /// Sends the same request for each of these partitions.
-    pub(crate) fn ask_about(&self, group: &Arc<str>, topics: &Topics, body: &Body, now: Now) -> Vec<Ticket<Response>> {
+    pub(crate) fn ask_about(
+        &self,
+        group: &Arc<str>,
+        topics: &Topics,
+        body: &Body,
+        now: Now,
+    ) -> Vec<PendingResult<Response>> {
         keys(group, topics).into_iter().map(|key| self.ask(key, body.clone(), now)).collect()
     }
 }
@@ -124,6 +130,6 @@ fn keys(group: &Arc<str>, topics: &Topics) -> Vec<SharePartitionKey> {
     partitions.map(key).collect()
 }
 
-fn all_succeed(tickets: Vec<Ticket<Response>>) -> Reply<bool> {
+fn all_succeed(tickets: Vec<PendingResult<Response>>) -> Reply<bool> {
     Gather::reply(tickets, |responses| responses.iter().all(|response| response.error.is_none()))
 }

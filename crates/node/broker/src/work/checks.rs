@@ -2,28 +2,28 @@
 
 use protocol::types::{Monotonic, Now};
 
-use super::{Pay, Step, Worker};
+use super::{Step, ThrottleFn, Worker};
 use crate::{
     node::Node,
-    replicas::{Replicas, checks::INTERVAL_MS},
+    replicas::{ReplicaManager, checks::INTERVAL_MS},
 };
 
 struct Periodic<C> {
     checker: C,
-    check: fn(&mut C, &Replicas, Monotonic),
+    check: fn(&mut C, &ReplicaManager, Monotonic),
     due: Monotonic,
 }
 
-pub(super) fn worker<C: Default + Send + 'static>(check: fn(&mut C, &Replicas, Monotonic)) -> Box<dyn Worker> {
+pub(super) fn worker<C: Default + Send + 'static>(check: fn(&mut C, &ReplicaManager, Monotonic)) -> Box<dyn Worker> {
     Box::new(Periodic { checker: C::default(), check, due: Monotonic::default() })
 }
 
 impl<C: Send> Worker for Periodic<C> {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         if self.due <= now.mono {
             (self.check)(&mut self.checker, &node.replicas, now.mono);
             self.due = now.mono.plus_ms(INTERVAL_MS);
         }
-        Step::Rest(self.due)
+        Step::SleepUntil(self.due)
     }
 }

@@ -7,7 +7,7 @@
 
 use protocol::types::{Monotonic, Now};
 
-use super::{Pay, Step, Worker, syncing::Stage};
+use super::{Step, ThrottleFn, Worker, syncing::Stage};
 use crate::{node::Node, outbox::Destination};
 
 impl Node {
@@ -31,7 +31,7 @@ impl Node {
 
     fn send_heartbeat(&self, now: Now) -> Option<Monotonic> {
         let (membership, mut own, waker) =
-            (&self.broker.membership, self.broker.own_heartbeats.lock(), self.quorum.waker());
+            (&self.broker.lifecycle, self.broker.loopback_heartbeats.lock(), self.quorum.waker());
         let stalled_since = self.publisher.stalled_since(self.quorum.status().high_watermark, now.mono);
         loop {
             let has_response = membership.step(self.controller_channel(&waker, now), &self.image(), stalled_since);
@@ -47,13 +47,13 @@ impl Node {
 pub(super) struct RaftDriver(Stage);
 
 impl Worker for RaftDriver {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         match std::mem::take(&mut self.0) {
             Stage::Nothing => {
                 let due = node.keep_in_touch(now);
                 match node.quorum.begin_commit() {
                     Some(job) => self.0 = Stage::Begun(job),
-                    None => return due.map_or(Step::Wait, Step::Rest),
+                    None => return due.map_or(Step::Idle, Step::SleepUntil),
                 }
             }
             Stage::Begun(job) => {
@@ -67,7 +67,9 @@ impl Worker for RaftDriver {
                     node.publisher.notify.notify_one();
                     // There may have been no space for the files next to the log. Raft timers keep running.
                     let (soonest, latest) = (now.mono.plus_ms(100), now.mono.plus_ms(1000));
-                    return Step::Rest(node.quorum.poll_timeout().map_or(latest, |due| due.clamp(soonest, latest)));
+                    return Step::SleepUntil(
+                        node.quorum.poll_timeout().map_or(latest, |due| due.clamp(soonest, latest)),
+                    );
                 }
             }
         }

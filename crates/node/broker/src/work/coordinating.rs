@@ -11,8 +11,8 @@ use crate::{node::Node, replicas::partition::Partition};
 impl Node {
     /// Starts the coordinators of the partitions that this node leads at startup.
     pub(super) fn begin_coordinating(&self) {
-        self.groups.host.begin();
-        self.transactions.host.begin();
+        self.groups.runtime.begin();
+        self.transactions.runtime.begin();
         self.share_states.begin();
     }
 
@@ -23,35 +23,37 @@ impl Node {
         self.share_states.apply(delta);
         self.share_topics_deleted(delta, now);
         // A change of the ISR or of configs may have committed more records.
-        self.groups.host.look_at_commits();
-        self.transactions.host.look_at_commits();
-        self.share_states.look_at_commits();
+        self.groups.runtime.refresh_high_watermarks();
+        self.transactions.runtime.refresh_high_watermarks();
+        self.share_states.refresh_high_watermarks();
     }
 
     /// Stops the coordinators of partitions whose logs have failed.
     pub(super) fn give_up_coordinators(&self, failed: &[Arc<Partition>]) {
         for partition in failed {
-            self.groups.host.give_up(partition);
-            self.transactions.host.give_up(partition);
+            self.groups.runtime.give_up(partition);
+            self.transactions.runtime.give_up(partition);
             self.share_states.give_up(partition);
         }
     }
 
     /// Loads one coordinator from its partition's log. Returns whether there was one to load.
     pub(super) fn load_coordinator(&self, now: Now) -> bool {
-        self.groups.host.load(now) || self.transactions.host.load(now) || self.share_states.load(now)
+        self.groups.runtime.load(now) || self.transactions.runtime.load(now) || self.share_states.load(now)
     }
 
     /// Carries out the effects of the group coordinators.
     fn do_deeds_of_groups(&self, now: Now) {
-        let effects = self.groups.host.take_effects();
+        let effects = self.groups.runtime.take_effects();
         if effects.is_empty() {
             return;
         }
         for deed in effects {
             match deed.effect {
                 Effect::CreateTopics { topics, rest_ms } => {
-                    topics.iter().for_each(|topic| self.broker.new_topics.want(topic, rest_ms, now.mono));
+                    topics.iter().for_each(|topic| {
+                        self.broker.auto_topic_creation.request_internal_topic(topic, rest_ms, now.mono)
+                    });
                 }
                 Effect::Share(effect) => self.shares.begin_effect(&self.groups, effect, now),
             }
@@ -71,20 +73,21 @@ impl Node {
         // no record, so even a deposed coordinator could do it: the member would get UNKNOWN_MEMBER_ID at once and join
         // the new coordinator under a new id, and the group there would wait for the old id until its session ends. All
         // other decisions of timers have to be committed first, which only a leader can do.
-        let in_doubt_until = self.broker.membership.in_doubt_until(now.mono).filter(|_| !self.quorum.is_alone());
+        let in_doubt_until = self.broker.lifecycle.in_doubt_until(now.mono).filter(|_| !self.quorum.is_alone());
         let behind = [
-            self.groups.host.catch_up(now.mono),
-            self.transactions.host.catch_up(now.mono),
+            self.groups.runtime.catch_up(now.mono),
+            self.transactions.runtime.catch_up(now.mono),
             self.share_states.catch_up(now.mono),
         ];
         if in_doubt_until.is_none() {
-            self.groups.host.tick(now);
+            self.groups.runtime.tick(now);
         }
-        self.transactions.host.tick(now);
+        self.transactions.runtime.tick(now);
         self.do_deeds_of_groups(now);
         self.share_states.tick(now);
-        let groups = self.groups.host.poll_timeout(now.mono).map(|due| due.max(in_doubt_until.unwrap_or_default()));
-        let hosts = [groups, self.transactions.host.poll_timeout(now.mono), self.share_states.poll_timeout(now.mono)];
+        let groups = self.groups.runtime.poll_timeout(now.mono).map(|due| due.max(in_doubt_until.unwrap_or_default()));
+        let hosts =
+            [groups, self.transactions.runtime.poll_timeout(now.mono), self.share_states.poll_timeout(now.mono)];
         hosts.into_iter().chain(behind).flatten().min()
     }
 

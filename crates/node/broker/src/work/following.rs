@@ -17,14 +17,14 @@ impl Node {
     /// Checks for followers that lag for too long.
     pub(super) fn look_at_followers(&self, now: Now) {
         for partition in self.replicas.take_changed(Task::Isr) {
-            self.follow(&partition, partition.look_at_followers(now.mono));
+            self.apply_effects(&partition, partition.maybe_shrink_isr(now.mono));
         }
     }
 
     /// Begins to sync a partition that has little to sync. Leaves one with more to the worker `sync`.
     pub(super) fn begin_small_sync(&self, partition: &Arc<Partition>) -> Option<Box<SyncJob>> {
         let (begun, follows) = partition.begin_small_sync();
-        self.follow(partition, follows);
+        self.apply_effects(partition, follows);
         match begun {
             SmallSync::Job(job) => Some(job),
             SmallSync::Large => {
@@ -38,31 +38,31 @@ impl Node {
     /// Begins to sync a partition. The caller runs the job and passes the result to [`end_sync`](Self::end_sync).
     /// `None` if everything is synced.
     pub(super) fn begin_sync(&self, partition: &Arc<Partition>, now: Now) -> Option<SyncJob> {
-        self.follow(partition, partition.do_mirror_work(now));
+        self.apply_effects(partition, partition.do_mirror_work(now));
         let (job, follows) = partition.begin_sync();
-        self.follow(partition, follows);
+        self.apply_effects(partition, follows);
         job
     }
 
     /// Takes the result of a sync, and completes what waited for it.
     pub(super) fn end_sync(&self, partition: &Arc<Partition>, job: &SyncJob, result: Result<(), DiskError>) {
-        self.follow(partition, partition.end_sync(job, result));
+        self.apply_effects(partition, partition.end_sync(job, result));
         self.replicas.fetchers.synced(partition);
     }
 
     /// The same for a sync of the journal.
     pub(super) fn end_small_sync(&self, partition: &Arc<Partition>, job: Box<SyncJob>, result: Result<(), DiskError>) {
-        self.follow(partition, partition.end_small_sync(job, result));
+        self.apply_effects(partition, partition.end_small_sync(job, result));
         self.replicas.fetchers.synced(partition);
     }
 
     /// Does what was left because partitions were [stalled](crate::stall). Returns when to do it again.
     pub(super) fn catch_up(&self, now: Now) -> Option<Monotonic> {
         for (partition, follows) in self.replicas.catch_up() {
-            follows.into_iter().for_each(|follows| self.follow(&partition, follows));
-            self.replicas.fetchers.look_anew(&partition, self.replicas.fetchers_per_leader(&self.image()));
+            follows.into_iter().for_each(|follows| self.apply_effects(&partition, follows));
+            self.replicas.fetchers.refresh(&partition, self.replicas.fetchers_per_leader(&self.image()));
             if partition.dir().is_some() {
-                self.copiers.on_changed(&partition);
+                self.mirror_fetchers.on_changed(&partition);
             }
             if let Some(dir) = partition.dir().filter(|_| partition.config().remote.is_some()) {
                 // It may just have become tiered: see `Replicas::reconfigure`.
@@ -75,7 +75,7 @@ impl Node {
         if self.replicas.fetchers.rescue(now.mono) {
             self.workers_changed.notify_one();
         }
-        self.replicas.is_behind().then(|| now.mono.plus_ms(stall::AGAIN_MS))
+        self.replicas.is_behind().then(|| now.mono.plus_ms(stall::STALLED_RETRY_MS))
     }
 
     /// Queues new replica directories for the broker's next report to the controller. Returns whether there were any.
@@ -93,7 +93,7 @@ impl Node {
     pub(super) fn cordon_dirs(&self, now: Now) {
         let image = self.image();
         let is_possible = image.metadata_version().has_cordoned_dirs();
-        let layers = self.published.layers(&image);
+        let layers = self.published.config_layers(&image);
         let wanted = if is_possible { cordoned_log_dirs(layers, &working_dir()) } else { Ok(Vec::new()) };
         match wanted {
             Ok(paths) => self.replicas.dirs.cordon(&paths),
@@ -101,12 +101,12 @@ impl Node {
             Err(error) => tracing::error!(%error, "cannot apply cordoned.log.dirs"),
         }
         let dirs = is_possible.then(|| self.replicas.dirs.cordoned_ids());
-        self.broker.membership.directories_cordoned(dirs, now.mono);
+        self.broker.lifecycle.directories_cordoned(dirs, now.mono);
     }
 
     /// Gives up partitions in log directories that have failed, and reports these directories to the controller.
     pub(super) fn follow_failures(&self, now: Now) {
-        self.give_up_coordinators(&self.replicas.give_up_failed());
+        self.give_up_coordinators(&self.replicas.handle_failed_dirs());
         let failed = self.replicas.dirs.failed_ids();
         if failed.is_empty() || self.replicas.dirs.trouble().is_some() {
             return;
@@ -114,7 +114,7 @@ impl Node {
         let image = self.image();
         let registered = image.cluster.broker(self.broker_id).map_or(&[][..], |broker| &broker.log_dirs);
         if failed.iter().any(|id| registered.contains(id)) {
-            self.broker.membership.directories_failed(failed, now.mono);
+            self.broker.lifecycle.directories_failed(failed, now.mono);
         }
     }
 }

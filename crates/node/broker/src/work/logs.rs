@@ -5,8 +5,8 @@
 
 use protocol::types::{Monotonic, Now, Uuid};
 
-use super::{Pay, Step, Worker};
-use crate::{node::Node, replicas::leader_starts::LeaderStarts};
+use super::{Step, ThrottleFn, Worker};
+use crate::{node::Node, replicas::leader_starts::LeaderLogStarts};
 
 /// How often to check whether `flush.ms` calls for a sync, and whether offline replicas can return.
 const CHECK_MS: u64 = 1000;
@@ -15,7 +15,7 @@ const CHECK_MS: u64 = 1000;
 #[derive(Debug, Default)]
 pub(super) struct Logs {
     check: Monotonic,
-    leader_starts: LeaderStarts,
+    leader_starts: LeaderLogStarts,
 }
 
 /// The worker of one log directory, with the times at which its jobs are due.
@@ -49,12 +49,12 @@ fn is_its_turn((topic, index): (Uuid, i32), since: Monotonic, now: Monotonic, in
 }
 
 impl Worker for Logs {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         let replicas = &node.replicas;
         node.follow_failures(now);
         node.quorum.wake();
-        replicas.tell_damage();
-        replicas.give_way(now);
+        replicas.report_corruption();
+        replicas.update_withdrawals(now);
         if replicas.may_open_late(now) {
             node.notifies.loading.notify_one();
         }
@@ -65,7 +65,7 @@ impl Worker for Logs {
                 node.notifies.loading.notify_one();
             }
         }
-        Step::Rest(self.check)
+        Step::SleepUntil(self.check)
     }
 }
 
@@ -76,26 +76,26 @@ impl LogDir {
 }
 
 impl Worker for LogDir {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         let (replicas, logs) = (&node.replicas, &node.config.logs);
         let work = &replicas.dir_work[self.index];
         if node.quorum.is_alone() {
             // No other node can change the metadata.
             replicas.advance_grace_clock(Monotonic(u64::MAX));
-        } else if node.broker.membership.is_in_touch(now.mono) {
+        } else if node.broker.lifecycle.is_in_touch(now.mono) {
             replicas.advance_grace_clock(now.mono);
         }
         // This can block, so it follows the grace clock, which all directories share.
-        replicas.look_at_space(work, now);
+        replicas.check_disk_space(work, now);
         let retention = is_due(&mut self.retention, logs.retention_check_interval_ms.max(0) as u64, now);
         let interval_ms = logs.flush_offset_checkpoint_interval_ms.max(0) as u64;
         let checkpoint = is_due(&mut self.checkpoint, interval_ms, now);
         let flush_check = is_due(&mut self.flush_check, CHECK_MS, now);
         if flush_check {
-            replicas.retire_urgent(work, now);
+            replicas.enforce_urgent_retention(work, now);
         }
         if retention {
-            replicas.retire(work, now);
+            replicas.enforce_retention(work, now);
         }
         if checkpoint || flush_check {
             let since = std::mem::replace(&mut self.checked, now.mono);
@@ -106,7 +106,7 @@ impl Worker for LogDir {
             work.turn_journal();
             work.dir.check_writable(&replicas.failures, now.mono);
         }
-        Step::Rest(self.retention.min(self.checkpoint).min(self.flush_check))
+        Step::SleepUntil(self.retention.min(self.checkpoint).min(self.flush_check))
     }
 }
 

@@ -9,10 +9,10 @@ use protocol::types::{LeaderEpoch, Now, Offset};
 
 use super::Step;
 use crate::{
-    controller::BeginError,
+    controller::ControllerStartError,
     node::Node,
-    published::Committed,
-    quorum::{AppendFailed, News},
+    published::CommittedMetadata,
+    quorum::{AppendFailed, QuorumEvent},
 };
 
 impl Node {
@@ -63,14 +63,14 @@ impl Node {
         let due = [
             role,
             self.registrar.retry_at(now.mono),
-            self.joiner.as_ref().and_then(|joiner| joiner.retry_at(now.mono)),
+            self.auto_join.as_ref().and_then(|joiner| joiner.retry_at(now.mono)),
             self.start.retry_at.lock().filter(|at| *at > now.mono),
             self.controller.due(),
             self.controller.failure_detector.due(),
             compare_at,
             catch_up_at,
         ];
-        due.into_iter().flatten().min().map_or(Step::Wait, Step::Rest)
+        due.into_iter().flatten().min().map_or(Step::Idle, Step::SleepUntil)
     }
 
     /// Gives up the leadership of the metadata quorum, if this node has it. The node may stand for election again.
@@ -81,11 +81,11 @@ impl Node {
 
     /// Acts on news from the quorum: commits, and leadership gained or lost.
     pub(super) fn follow_quorum(&self, now: Now) {
-        for news in self.quorum.take_news() {
+        for news in self.quorum.take_events() {
             let followed = match news {
-                News::Committed(high_watermark) => self.show_committed(high_watermark, now),
-                News::Leads(epoch) => self.activate_controller(epoch, now),
-                News::Resigned(epoch) => {
+                QuorumEvent::Committed(high_watermark) => self.show_committed(high_watermark, now),
+                QuorumEvent::Leads(epoch) => self.activate_controller(epoch, now),
+                QuorumEvent::Resigned(epoch) => {
                     self.controller.resign(epoch);
                     Ok(())
                 }
@@ -104,10 +104,10 @@ impl Node {
             // Publish what was committed while there was no controller. A high watermark of a later epoch could cover
             // records of this controller that were truncated.
             Ok(()) => self.show_committed(status.high_watermark, now),
-            Err(BeginError::Append(AppendFailed::NotLeader)) => Ok(()),
-            Err(BeginError::Load(_)) if leading().is_none() => Ok(()),
+            Err(ControllerStartError::Append(AppendFailed::NotLeader)) => Ok(()),
+            Err(ControllerStartError::Load(_)) if leading().is_none() => Ok(()),
             // `wake` lets the quorum give up the leadership.
-            Err(BeginError::Append(AppendFailed::NoRoom)) if !self.quorum.is_alone() => {
+            Err(ControllerStartError::Append(AppendFailed::NoRoom)) if !self.quorum.is_alone() => {
                 self.quorum.wake();
                 Ok(())
             }
@@ -124,7 +124,7 @@ impl Node {
                 committed => break committed.map_err(|error| AppendFailed::broken(&error))?,
             }
         };
-        for Committed { mark, image, delta } in committed {
+        for CommittedMetadata { mark, image, delta } in committed {
             let someone_leaves = delta.brokers_changed.iter().any(|id| image.cluster.is_leaving(*id));
             self.published.publish(mark, image, &delta);
             self.metrics.unclean_elections.add(delta.unclean_elections);
@@ -143,7 +143,7 @@ impl Node {
             }
             self.publisher.advance(mark.end, mark.end);
             if someone_leaves && self.is_up() {
-                self.broker.membership.confirm(now.mono);
+                self.broker.lifecycle.confirm(now.mono);
             }
         }
         self.publisher.advance(self.published.offset(), high_watermark);
@@ -156,8 +156,8 @@ impl Node {
     /// Applies a change of the metadata to everything on this node. The new image is published already.
     pub fn apply(&self, delta: &Delta, now: Now) {
         // Followers hear of it before this node turns to the files of other partitions.
-        self.replicas.change_roles(delta, now);
-        self.replicas.change_places(delta, now);
+        self.replicas.apply_role_changes(delta, now);
+        self.replicas.apply_assignment_changes(delta, now);
         self.coordinators_apply(delta, now);
         self.mirrors.apply(&self.image(), delta);
         self.note_places();

@@ -4,21 +4,21 @@ use std::{cell::Cell, sync::Arc, task::Waker};
 
 use protocol::types::Now;
 
-use super::{Pay, Step, Worker};
+use super::{Step, ThrottleFn, Worker};
 use crate::{
-    mirrors::{Context, Manager, Mirrors, OffsetCopier},
+    mirrors::{MirrorContext, MirrorManager, MirrorTasks, OffsetCopier},
     node::Node,
     notify::Notify,
     replicas::remote_log::RemoteLog,
 };
 
 pub(super) fn workers(node: &Node) -> usize {
-    usize::from(node.config.roles.broker && Mirrors::exist(&node.image()))
+    usize::from(node.config.roles.broker && MirrorTasks::exist(&node.image()))
 }
 
-fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&Context<'_>) -> Step) -> Step {
+fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&MirrorContext<'_>) -> Step) -> Step {
     let generation = node.mirrors.generation();
-    step(&Context {
+    step(&MirrorContext {
         mirrors: &node.mirrors,
         generation,
         image: &node.image(),
@@ -26,7 +26,7 @@ fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&
         channel: node.controller_channel(&Waker::from(Arc::clone(notify)), now),
         controller_waker: &node.publisher.waker(),
         groups: &node.groups,
-        new_topics: &node.broker.new_topics,
+        new_topics: &node.broker.auto_topic_creation,
         has_authorizer: node.authorizer.is_some(),
         has_remote_storage: node.remote.is_enabled(),
         now,
@@ -34,14 +34,14 @@ fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&
     })
 }
 
-impl Worker for Manager {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+impl Worker for MirrorManager {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         with_context(node, &node.mirrors.manager_notify, now, |cx| Self::step(self, cx))
     }
 }
 
 impl Worker for OffsetCopier {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         with_context(node, &node.mirrors.offsets_notify, now, |cx| Self::step(self, cx))
     }
 }

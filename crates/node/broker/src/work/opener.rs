@@ -10,7 +10,7 @@ use std::{fmt, time::Duration};
 
 use protocol::types::{Monotonic, Now};
 
-use super::{Pay, Step, Worker};
+use super::{Step, ThrottleFn, Worker};
 use crate::node::Node;
 
 /// How often progress is logged.
@@ -32,8 +32,8 @@ pub(super) fn worker(index: usize) -> Box<dyn Worker> {
 struct Opening(usize);
 
 impl Worker for Opening {
-    fn step(&mut self, node: &Node, _: Now, _: Pay<'_>) -> Step {
-        if node.replicas.open_next(self.0) { Step::Again } else { Step::Over }
+    fn step(&mut self, node: &Node, _: Now, _: ThrottleFn<'_>) -> Step {
+        if node.replicas.open_next(self.0) { Step::Again } else { Step::Done }
     }
 }
 
@@ -44,10 +44,10 @@ struct Teller {
 }
 
 impl Worker for Teller {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         let (open, all) = node.replicas.opened();
         if open >= all {
-            return Step::Over;
+            return Step::Done;
         }
         if let Some(begin) = self.begin {
             let (elapsed, logs) = (now.mono.since(begin), (open, all));
@@ -55,7 +55,7 @@ impl Worker for Teller {
             tracing::info!("opening logs: {progress}; logs that clients request are opened first");
         }
         self.begin.get_or_insert(now.mono);
-        Step::Rest(now.mono.plus_ms(TOLD_EVERY_MS))
+        Step::SleepUntil(now.mono.plus_ms(TOLD_EVERY_MS))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A node's requests to itself. [`Node::serve_own`] handles those to its controller, [`OwnRequests`] those from one
+//! A node's requests to itself. [`Node::serve_own`] handles those to its controller, [`LoopbackWorker`] those from one
 //! broker to another. They take the same path as requests between nodes, but need no connection.
 //!
 //! So a partition leader can ask a transaction coordinator without caring whether it is on the same node, and holds no
@@ -11,31 +11,32 @@ use protocol::{
     types::{Monotonic, Now},
 };
 
-use super::{Pay, Step, Worker};
+use super::{Step, ThrottleFn, Worker};
 use crate::{
     answer::Answer,
     controller_channel::ControllerChannel,
     dispatch,
     node::Node,
-    outbox::{Destination, NoResponse, OutgoingRequest, OwnRequest, RawResponse, Versions},
+    outbox::{Destination, LoopbackRequest, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse},
 };
 
 /// Handles a request of this node to itself. `None` if it is answered.
-fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now) -> Option<OwnRequest> {
+fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now) -> Option<LoopbackRequest> {
     let correlation_id = outgoing.correlation_id;
-    let answer = outgoing.frame(Versions::own()).and_then(|(frame, version)| {
-        match dispatch::dispatch_own(node, is_controller, &frame[api::FRAME_SIZE_LEN..], now) {
-            Answer::Now(response) => RawResponse::own(response, version).map(Ok),
-            Answer::Later(answer) => Ok(Err(OwnRequest { correlation_id, version, answer })),
-            Answer::None | Answer::Last(..) | Answer::Close(_) => Err(NoResponse::Disconnected),
-        }
-    });
+    let answer =
+        outgoing.frame(NodeApiVersions::own()).and_then(|(frame, version)| {
+            match dispatch::dispatch_loopback(node, is_controller, &frame[api::FRAME_SIZE_LEN..], now) {
+                Answer::Send(response) => RawResponse::own(response, version).map(Ok),
+                Answer::Delay(answer) => Ok(Err(LoopbackRequest { correlation_id, version, answer })),
+                Answer::NoResponse | Answer::SendAndClose(..) | Answer::Close(_) => Err(NoResponse::Disconnected),
+            }
+        });
     let answer = match answer {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(waiting)) => return Some(waiting),
         Err(unanswered) => Err(unanswered),
     };
-    node.outbox.answered(correlation_id, answer);
+    node.outbox.complete(correlation_id, answer);
     None
 }
 
@@ -50,7 +51,7 @@ impl Node {
             outbox: &self.outbox,
             controller: self.quorum.leader(),
             id: self.broker_id,
-            epoch: self.broker.membership.epoch(),
+            epoch: self.broker.lifecycle.epoch(),
             applied: self.publisher.applied().plus(-1),
             now: now.mono,
             waker,
@@ -59,7 +60,13 @@ impl Node {
 
     /// Handles this node's requests to its own controller. Those without a response yet stay in `pending`. Returns
     /// whether a request began or ended.
-    pub(super) fn serve_own(&self, to: Destination, pending: &mut Vec<OwnRequest>, waker: &Waker, now: Now) -> bool {
+    pub(super) fn serve_own(
+        &self,
+        to: Destination,
+        pending: &mut Vec<LoopbackRequest>,
+        waker: &Waker,
+        now: Now,
+    ) -> bool {
         let mut is_any = false;
         while let Some(outgoing) = self.outbox.take(to) {
             is_any = true;
@@ -75,17 +82,17 @@ impl Node {
     ///
     /// Takes the node's locks, so the caller must hold none of them.
     pub(super) fn talk(&self, now: Now) -> bool {
-        let (mut own, waker, mut is_any) = (self.broker.own.lock(), self.publisher.waker(), false);
+        let (mut own, waker, mut is_any) = (self.broker.loopback.lock(), self.publisher.waker(), false);
         loop {
             let speaker = self.controller_channel(&waker, now);
-            self.broker.isr.propose(self.replicas.take_proposing());
+            self.broker.alter_partition.propose(self.replicas.take_isr_proposals());
             let mut goes_on = self.talks() && self.broker.step(speaker, &self.image(), &self.replicas.failures);
             goes_on |= self.may_join() && self.config.roles.controller && self.registrar.step(speaker, &self.image());
-            if let Some(joiner) = self.joiner.as_ref().filter(|_| self.may_join()) {
-                goes_on |= joiner.step(speaker, self.quorum.wish());
+            if let Some(joiner) = self.auto_join.as_ref().filter(|_| self.may_join()) {
+                goes_on |= joiner.step(speaker, self.quorum.voter_change_to_join());
             }
-            for (partition, follows) in self.broker.isr.take_follows() {
-                self.follow(&partition, follows);
+            for (partition, follows) in self.broker.alter_partition.take_effects() {
+                self.apply_effects(&partition, follows);
             }
             goes_on |= self.serve_own(Destination::Controller(self.broker_id), &mut own, &waker, now);
             if !goes_on {
@@ -98,11 +105,11 @@ impl Node {
 
 /// Handles this node's requests to itself as a broker.
 #[derive(Debug, Default)]
-pub(crate) struct OwnRequests(Vec<OwnRequest>);
+pub(crate) struct LoopbackWorker(Vec<LoopbackRequest>);
 
-impl Worker for OwnRequests {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
-        let waker = Waker::from(Arc::clone(&node.errands));
+impl Worker for LoopbackWorker {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
+        let waker = Waker::from(Arc::clone(&node.loopback_requests));
         let mut goes_on = false;
         while let Some(outgoing) = node.outbox.take_own(&waker) {
             goes_on = true;
@@ -117,12 +124,12 @@ impl Worker for OwnRequests {
             return Step::Again;
         }
         let deadline = self.0.iter().filter_map(|request| request.answer.deadline()).min();
-        deadline.map_or(Step::Wait, |at: Monotonic| Step::Rest(at))
+        deadline.map_or(Step::Idle, |at: Monotonic| Step::SleepUntil(at))
     }
 
     fn leave(&mut self, node: &Node, _: Now) {
         for request in self.0.drain(..) {
-            node.outbox.answered(request.correlation_id, Err(NoResponse::Disconnected));
+            node.outbox.complete(request.correlation_id, Err(NoResponse::Disconnected));
         }
     }
 }

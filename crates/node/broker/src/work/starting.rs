@@ -66,7 +66,7 @@ impl Node {
                 return Err(self.quorum.why_no_room().filter(|_| is_full).map_or(error, OpenError::Register));
             }
             if !goes_on {
-                let refusal = self.broker.membership.refusal().map(|code| format!("the controller returned {code}"));
+                let refusal = self.broker.lifecycle.refusal().map(|code| format!("the controller returned {code}"));
                 let reason = self.quorum.why_no_room().or(refusal).or_else(|| self.trouble());
                 return Err(OpenError::Register(
                     reason.unwrap_or_else(|| "the controller is not responding".to_owned()),
@@ -110,7 +110,7 @@ impl Node {
             }
             let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
             let used = partitions.filter_map(|partition| partition.directory(self.broker_id)).collect();
-            let incarnation = self.broker.membership.incarnation();
+            let incarnation = self.broker.lifecycle.incarnation();
             let last = registered.map(|last| &**last);
             match self.replicas.dirs.begin(last, &used, incarnation) {
                 // No estimate comes first: a node frees nothing until it has started, so it must start if it can.
@@ -123,7 +123,7 @@ impl Node {
                 begun => begun?,
             }
             *self.start.retry_at.lock() = None;
-            self.broker.membership.set_previous_epoch(self.replicas.dirs.previous_epoch(last));
+            self.broker.lifecycle.set_previous_epoch(self.replicas.dirs.previous_epoch(last));
             self.cordon_dirs(now);
             self.note_loaded();
             self.start.has_begun.store(true, Ordering::Release);
@@ -132,8 +132,8 @@ impl Node {
         if !self.config.roles.broker {
             return self.take_up(now);
         }
-        let epoch = self.broker.membership.epoch();
-        if self.broker.membership.is_unfenced() && registered.is_some_and(|known| known.epoch == epoch && !known.fenced)
+        let epoch = self.broker.lifecycle.epoch();
+        if self.broker.lifecycle.is_unfenced() && registered.is_some_and(|known| known.epoch == epoch && !known.fenced)
         {
             self.take_up(now)?;
         }
@@ -148,7 +148,7 @@ impl Node {
                 dir.log_dir.fail(&error);
             }
         }
-        self.replicas.dir_work.iter().for_each(|work| self.replicas.look_at_space(work, now));
+        self.replicas.dir_work.iter().for_each(|work| self.replicas.check_disk_space(work, now));
         self.replicas.begin(now)?;
         self.begin_coordinating();
         self.start.is_up.store(true, Ordering::Release);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use protocol::types::Now;
 use storage::{DiskError, SyncJob};
 
-use super::{Pay, Step, Worker};
+use super::{Step, ThrottleFn, Worker};
 use crate::{
     node::Node,
-    replicas::{dir_work::DirWork, partition::Partition},
+    replicas::{dir_work::DirQueues, partition::Partition},
 };
 
 /// How many workers of a log directory sync partitions one by one. They spend most of their time asleep in the kernel,
@@ -32,7 +32,7 @@ pub(super) fn journal_workers(node: &Node) -> usize {
 }
 
 /// The directory of the `journal` worker with this index.
-pub(super) fn journal_dir(node: &Node, index: usize) -> &DirWork {
+pub(super) fn journal_dir(node: &Node, index: usize) -> &DirQueues {
     &node.replicas.dir_work[index / JOURNAL_SYNCERS]
 }
 
@@ -45,7 +45,7 @@ pub(super) fn sync_workers(node: &Node) -> usize {
 }
 
 /// The directory of the `sync` worker with this index.
-pub(super) fn sync_dir(node: &Node, index: usize) -> &DirWork {
+pub(super) fn sync_dir(node: &Node, index: usize) -> &DirQueues {
     &node.replicas.dir_work[index / syncers_per_dir(node)]
 }
 
@@ -77,7 +77,7 @@ impl JournalSyncer {
 }
 
 impl Worker for JournalSyncer {
-    fn step(&mut self, node: &Node, _: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, _: Now, _: ThrottleFn<'_>) -> Step {
         let work = journal_dir(node, self.index);
         if let Some(results) = self.results.take() {
             for ((partition, job), result) in self.begun.drain(..).zip(results) {
@@ -88,7 +88,7 @@ impl Worker for JournalSyncer {
             let count_max = SMALL_SYNCS_MAX.min(node.replicas.dirs.limits.journal_segments);
             let partitions = work.syncs.take_up_to(count_max);
             if partitions.is_empty() {
-                return Step::Wait;
+                return Step::Idle;
             }
             for partition in partitions {
                 let current = node.replicas.work_of(&partition);
@@ -130,11 +130,11 @@ impl Syncer {
 }
 
 impl Worker for Syncer {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
+    fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         if self.partition.is_none() {
             self.partition = sync_dir(node, self.index).large_syncs.take();
         }
-        let Some(partition) = &self.partition else { return Step::Wait };
+        let Some(partition) = &self.partition else { return Step::Idle };
         match std::mem::take(&mut self.stage) {
             Stage::Nothing => match node.begin_sync(partition, now) {
                 Some(job) => self.stage = Stage::Begun(job),

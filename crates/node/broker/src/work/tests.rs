@@ -28,7 +28,7 @@ use super::LIST;
 use crate::{
     answer::{Answer, Reply},
     dispatch::dispatch,
-    format::{self, Format, Voters},
+    format::{self, Formatter, InitialVoters},
     node::Node,
     random::Random,
     request::Peer,
@@ -84,8 +84,11 @@ impl Decide for Large {
 
 fn formatted() -> FaultDisk {
     let (disk, random) = (FaultDisk::new(1), Random::from_seed(1));
-    let format =
-        Format { cluster_id: "bmFtZSBvZiBhIGNsdXN0ZQ", voters: Voters::Standalone, records: format::default_records() };
+    let format = Formatter {
+        cluster_id: "bmFtZSBvZiBhIGNsdXN0ZQ",
+        voters: InitialVoters::Standalone,
+        records: format::default_records(),
+    };
     format::format(&disk, &config(), &format, true, &mut || random.uuid(), NOW.wall).expect("it can be formatted");
     disk
 }

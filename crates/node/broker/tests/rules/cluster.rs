@@ -9,7 +9,7 @@ mod source;
 use std::{path::Path, sync::Arc};
 
 use broker::{
-    format::{self, Format, Voters},
+    format::{self, Formatter, InitialVoters},
     node::Node,
     work::{LIST, Step, Worker},
 };
@@ -182,14 +182,14 @@ impl Cluster {
         for listener in config.controller_listeners.iter_mut().chain(&mut config.advertised_controller_listeners) {
             listener.port = port(id) + 1;
         }
-        let voters = if standalone { Voters::Standalone } else { Voters::Elsewhere };
+        let voters = if standalone { InitialVoters::Standalone } else { InitialVoters::Elsewhere };
         let disk = FaultDisk::new(id as u64);
         self.format(&disk, &config, voters);
         self.members.push(Member { id: BrokerId(id), disk, archive: None, ahead_ms: 0, config, running: None });
     }
 
-    fn format(&self, disk: &FaultDisk, config: &ServerConfig, voters: Voters) {
-        let format = Format { cluster_id: self.id, voters, records: self.formatted.clone() };
+    fn format(&self, disk: &FaultDisk, config: &ServerConfig, voters: InitialVoters) {
+        let format = Formatter { cluster_id: self.id, voters, records: self.formatted.clone() };
         format::format(disk, config, &format, true, &mut crate::requests::new_id, START.wall)
             .expect("it can be formatted");
     }
@@ -197,7 +197,7 @@ impl Cluster {
     /// Gives a node that does not run a new disk, which an operator has formatted.
     pub(crate) fn replace_disk(&mut self, at: usize) {
         let disk = FaultDisk::new(100 + at as u64);
-        self.format(&disk, &self.members[at].config, Voters::Elsewhere);
+        self.format(&disk, &self.members[at].config, InitialVoters::Elsewhere);
         // `start` takes its seed from the changes, and must not draw the ids of the node's first start again.
         disk.create_dir(Path::new("/lost+found")).expect("a disk");
         self.members[at].disk = disk;
@@ -218,7 +218,7 @@ impl Cluster {
     /// Changes `log.dirs` of a node that does not run. Directories that are new are formatted.
     pub(crate) fn set_log_dirs(&mut self, at: usize, dirs: &[&str]) {
         self.members[at].config.log_dirs = dirs.iter().map(|&dir| dir.to_owned()).collect();
-        self.format(&self.members[at].disk, &self.members[at].config, Voters::Elsewhere);
+        self.format(&self.members[at].disk, &self.members[at].config, InitialVoters::Elsewhere);
     }
 
     /// Adds a node with a copy of another one's disk and configuration. Requests to its id go to the original.
@@ -310,7 +310,7 @@ impl Cluster {
     /// What a person wants to know of the nodes when a test fails.
     fn tell(&self) -> String {
         let line = |(_, node): (_, &Arc<Node>)| {
-            let (status, membership) = (node.quorum.status(), &node.broker.membership);
+            let (status, membership) = (node.quorum.status(), &node.broker.lifecycle);
             format!(
                 "{}: {}, leader {:?}, registered as {} ({:?}), sees {} of {} metadata records, {status:?}\n",
                 node.broker_id,
@@ -400,8 +400,8 @@ impl Hand {
     fn is_due(&self, now: Monotonic) -> bool {
         match self.wants {
             Step::Again => true,
-            Step::Rest(until) => until <= now,
-            Step::Wait | Step::Over => false,
+            Step::SleepUntil(until) => until <= now,
+            Step::Idle | Step::Done => false,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Configs: what is described, where a value comes from, and what may be changed.
 
-use broker::answer::Room;
+use broker::answer::ResponseBudget;
 use protocol::{
     ErrorCode,
     messages::{
@@ -63,7 +63,7 @@ fn what_is_named_again_is_answered_again_until_the_answer_is_full() {
         status_sections: 0,
     };
     for version in [1, 4] {
-        node.node.settings.answer_bytes_max = 128 << 20;
+        node.node.settings.response_bytes_max = 128 << 20;
         let all = node.ask(version, &request).results;
         assert_eq!(all.len(), 100);
         assert!(
@@ -71,7 +71,7 @@ fn what_is_named_again_is_answered_again_until_the_answer_is_full() {
         );
         assert_eq!((all[99].error_code, &*all[99].resource_name.to_text()), (ErrorCode::INVALID_REQUEST, "2"));
 
-        node.node.settings.answer_bytes_max = 100_000;
+        node.node.settings.response_bytes_max = 100_000;
         let some = node.ask(version, &request).results;
         let fit = some.iter().take_while(|result| result.error_code == ErrorCode::NONE).count();
         assert!((1..50).contains(&fit), "{fit}");
@@ -98,7 +98,7 @@ fn the_configs_of_ten_thousand_topics_fit_into_one_answer() {
         status_sections: 0,
     };
     let Got::Frame(frame) = node.exchange_frame(&node.frame(4, &request)) else { panic!("no answer") };
-    assert!(frame.len() * 10_000 < Room::BYTES / 2);
+    assert!(frame.len() * 10_000 < ResponseBudget::BYTES / 2);
 }
 
 fn config(node: &TestNode, kind: i8, name: &'static str, key: &'static str) -> DescribeConfigsResourceResult<'static> {

@@ -258,7 +258,7 @@ fn a_new_replica_begins_after_a_segment_whose_snapshot_and_epochs_are_bad() {
     cluster.start(2);
     cluster.until("all three are in sync", |cluster| is_agreed(cluster) && is_in_sync(cluster));
     reassign(&mut cluster, &[3]);
-    cluster.until("the new replica leads", |cluster| replicas(cluster) == [3] && replica(cluster, 2).is_led());
+    cluster.until("the new replica leads", |cluster| replicas(cluster) == [3] && replica(cluster, 2).is_leader());
     assert_eq!(send(&mut cluster, 2, 0), (ErrorCode::NONE, 3), "it knows the producer");
     assert_eq!(tiered_clusters::read(&mut cluster, 2).len(), 6);
 }

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use broker::request::{SERVED, is_served};
+use broker::request::{SERVED_APIS, is_served};
 use protocol::{
     ErrorCode, Writer,
     api::{Api, FRAME_SIZE_LEN, RequestHeader},
@@ -210,7 +210,7 @@ fn growths(api: &'static Api, elements: Elements, group: &'static str) -> Vec<Gr
 fn check_all(elements: Elements) {
     let scenes = Scene::both();
     let mut faults = Vec::new();
-    for (key, _) in SERVED.iter().filter(|(key, _)| is_served(*key, false)) {
+    for (key, _) in SERVED_APIS.iter().filter(|(key, _)| is_served(*key, false)) {
         let api = Api::of(*key).expect("what is served is known");
         for growth in growths(api, elements, api.name) {
             let request =
@@ -285,7 +285,7 @@ const TIMES: usize = 400;
 fn too_large(apis: impl Iterator<Item = &'static Api>, room: usize) -> Vec<&'static str> {
     let is_too_large = |api: &&'static Api| {
         let mut node = knowing_much();
-        node.node.settings.answer_bytes_max = room;
+        node.node.settings.response_bytes_max = room;
         growths(api, Elements::Alike, "t").into_iter().any(|growth| {
             let frame = Growth { count: 5000, ..growth }.frame(api).expect("it has this depth");
             node.measure(&frame).held as usize > 4 * ROOM + TIMES * frame.len()
@@ -296,7 +296,7 @@ fn too_large(apis: impl Iterator<Item = &'static Api>, room: usize) -> Vec<&'sta
 
 #[test]
 fn the_answer_to_a_small_request_takes_little_memory_however_often_it_names_a_thing() {
-    let served = SERVED.iter().filter(|(key, _)| is_served(*key, false));
+    let served = SERVED_APIS.iter().filter(|(key, _)| is_served(*key, false));
     let served = served.map(|(key, _)| Api::of(*key).expect("what is served is known"));
     assert_eq!(too_large(served.clone(), ROOM), [""; 0]);
     // Without the bound, these are too large, so the test would notice. The configs of a topic are too few to be seen

@@ -5,8 +5,8 @@ use std::{path::Path, sync::Arc, time::Duration};
 use broker::{
     node::Node,
     replicas::partition::{
-        Isolation, Partition, Term,
-        following::{Answer, Continues, Fetched},
+        Isolation, Partition, PartitionState,
+        following::{FetchOutcome, LeaderResponse, NextFetch},
     },
 };
 use protocol::{
@@ -222,7 +222,7 @@ pub(crate) fn news_of_a_partition_do_not_make_its_leader_begin_again() {
     let leader = replica(&cluster, 0);
     assert_eq!(leader.last_offset(Isolation::Uncommitted), (Offset(0), true));
     let known = leader.term().expect("it is open");
-    _ = leader.change_term(Term { partition_epoch: known.partition_epoch + 1, ..known });
+    _ = leader.apply_state(PartitionState { partition_epoch: known.partition_epoch + 1, ..known });
     assert_eq!(leader.last_offset(Isolation::Uncommitted), (Offset(0), true), "consumers are still answered");
 }
 
@@ -231,13 +231,17 @@ pub(crate) fn follower() -> (Cluster, Arc<Partition>) {
     let cluster = replicated(&[]);
     let partition = replica(&cluster, 2);
     let known = partition.term().expect("it is open");
-    _ = partition.change_term(Term { epoch: LeaderEpoch(9), partition_epoch: known.partition_epoch + 1, ..known });
+    _ = partition.apply_state(PartitionState {
+        epoch: LeaderEpoch(9),
+        partition_epoch: known.partition_epoch + 1,
+        ..known
+    });
     (cluster, partition)
 }
 
 fn position(partition: &Partition) -> Position {
-    match partition.continues() {
-        Continues::At(wanted) => wanted.position,
+    match partition.next_fetch() {
+        NextFetch::At(wanted) => wanted.position,
         other => panic!("it should follow: {other:?}"),
     }
 }
@@ -250,12 +254,12 @@ pub(crate) fn first_records(partition: &Partition, epochs: &[i32], committed: i6
         patch_placement(&mut one, Offset(offset), LeaderEpoch(*epoch));
         records.append(&mut one);
     }
-    let answer = Answer { records: &records, high_watermark: Offset(committed), ..NOTHING };
-    let (fetched, _) = partition.take_fetched(position(partition), &answer, cluster.now);
-    assert!(matches!(fetched, Fetched::Appended(1..)), "{fetched:?}");
+    let answer = LeaderResponse { records: &records, high_watermark: Offset(committed), ..NOTHING };
+    let (fetched, _) = partition.handle_fetch_response(position(partition), &answer, cluster.now);
+    assert!(matches!(fetched, FetchOutcome::Appended(1..)), "{fetched:?}");
 }
 
-const NOTHING: Answer<'static> = Answer {
+const NOTHING: LeaderResponse<'static> = LeaderResponse {
     error: ErrorCode::NONE,
     diverging: None,
     high_watermark: Offset(0),
@@ -276,8 +280,8 @@ pub(crate) fn an_answer_from_before_an_election_changes_nothing() {
     let (cluster, partition) = follower();
     first_records(&partition, &[9, 9], 2, &cluster);
     let asked = Position { epoch: LeaderEpoch(8), ..position(&partition) };
-    let late = Answer { diverging: other(7, 0), ..NOTHING };
-    assert_eq!(partition.take_fetched(asked, &late, cluster.now).0, Fetched::Stale);
+    let late = LeaderResponse { diverging: other(7, 0), ..NOTHING };
+    assert_eq!(partition.handle_fetch_response(asked, &late, cluster.now).0, FetchOutcome::Stale);
     assert_eq!(partition.log_end(), Offset(2));
 }
 
@@ -286,8 +290,11 @@ pub(crate) fn a_follower_cuts_what_differs_before_it_takes_more_for_committed() 
     let (cluster, partition) = follower();
     first_records(&partition, &[1, 1, 1, 1, 3, 3, 3, 3], 2, &cluster);
     // The leader's last records of epoch 1 may be others still: the next answer says so.
-    let answer = Answer { diverging: other(2, 6), high_watermark: Offset(8), ..NOTHING };
-    assert_eq!(partition.take_fetched(position(&partition), &answer, cluster.now).0, Fetched::Truncated(0));
+    let answer = LeaderResponse { diverging: other(2, 6), high_watermark: Offset(8), ..NOTHING };
+    assert_eq!(
+        partition.handle_fetch_response(position(&partition), &answer, cluster.now).0,
+        FetchOutcome::Truncated(0)
+    );
     assert_eq!((partition.log_end(), partition.high_watermark()), (Offset(4), Offset(2)));
 }
 
@@ -309,7 +316,11 @@ pub(crate) fn a_follower_that_fails_in_one_partition_goes_on_in_the_others() {
     assert!(failing.open() && good.open());
     let known = failing.term().expect("it is open");
     // Its leader has never heard of such an epoch, and refuses it.
-    _ = failing.change_term(Term { epoch: LeaderEpoch(9), partition_epoch: known.partition_epoch + 1, ..known });
+    _ = failing.apply_state(PartitionState {
+        epoch: LeaderEpoch(9),
+        partition_epoch: known.partition_epoch + 1,
+        ..known
+    });
     assert_eq!(produce(&mut cluster, 0, 1, &["refused"]), ErrorCode::NONE);
     (0..100).for_each(|_| cluster.step());
     let request = produce_request(1, &[(TOPIC, 1, batch(&["followed"]))]);
@@ -477,23 +488,27 @@ fn a_follower_that_gets_more_during_a_sync_is_synced_again_at_once() {
     let partition = replica(&cluster, 2);
     let known = partition.term().expect("it is open");
     // A leader that nobody knows, so that nothing happens but what this test does.
-    _ = partition.change_term(Term { epoch: LeaderEpoch(9), partition_epoch: known.partition_epoch + 1, ..known });
+    _ = partition.apply_state(PartitionState {
+        epoch: LeaderEpoch(9),
+        partition_epoch: known.partition_epoch + 1,
+        ..known
+    });
     let fetched = |offset| {
         let mut records = batch(&["value"]);
         patch_placement(&mut records, Offset(offset), LeaderEpoch(9));
         let last_epoch = LeaderEpoch(if offset == 0 { -1 } else { 9 });
         let asked = Position { epoch: LeaderEpoch(9), offset: Offset(offset), last_epoch };
-        let answer = Answer { records: &records, ..NOTHING };
-        assert!(matches!(partition.take_fetched(asked, &answer, cluster.now).0, Fetched::Appended(_)));
+        let answer = LeaderResponse { records: &records, ..NOTHING };
+        assert!(matches!(partition.handle_fetch_response(asked, &answer, cluster.now).0, FetchOutcome::Appended(_)));
     };
     fetched(0);
     let job = partition.begin_sync().0.expect("there is something to sync");
     fetched(1);
-    assert_eq!(partition.continues(), Continues::AfterSync);
+    assert_eq!(partition.next_fetch(), NextFetch::AfterSync);
     // The follower asks for a sync, and there cannot be two at a time.
     assert!(partition.begin_sync().0.is_none());
     let result = job.run();
-    assert!(partition.end_sync(&job, result).sync, "nobody else asks for it soon");
+    assert!(partition.end_sync(&job, result).needs_sync, "nobody else asks for it soon");
 }
 
 #[test]
@@ -506,7 +521,7 @@ fn a_checkpoint_that_comes_during_a_sync_is_made_after_it() {
     replicas.flush(&replicas.dir_work[0], |_| true, cluster.now);
     assert!(leader.begin_sync().0.is_none());
     let result = job.run();
-    assert!(leader.end_sync(&job, result).sync);
+    assert!(leader.end_sync(&job, result).needs_sync);
 }
 
 #[test]
@@ -534,12 +549,12 @@ fn a_follower_reports_a_start_that_its_own_retention_has_moved_during_a_checkpoi
     cluster.pass(1000);
     let (follower, mut later) = (replica(&cluster, 2), cluster.now);
     later.wall.0 = i64::MAX / 2;
-    cluster.members[2].disk.before_open("log-start-offset-checkpoint", move || drop(follower.retire(later)));
+    cluster.members[2].disk.before_open("log-start-offset-checkpoint", move || drop(follower.enforce_retention(later)));
     delete_records(&mut cluster, 0, 1);
     cluster.pass(100);
     let follower = replica(&cluster, 2);
     assert!(follower.log_start() > Offset(1), "retention has come in between");
-    let Continues::At(wanted) = follower.continues() else { panic!("it follows") };
+    let NextFetch::At(wanted) = follower.next_fetch() else { panic!("it follows") };
     assert_eq!(wanted.log_start, follower.log_start());
 }
 
@@ -571,6 +586,6 @@ fn a_trim_also_waits_for_an_eligible_leader_replica_that_has_restarted_uncleanly
     let leader = replica(&cluster, 0);
     let known = leader.term().unwrap();
     let (elr, last_known_elr) = (Vec::new(), vec![BrokerId(3)]);
-    _ = leader.change_term(Term { partition_epoch: known.partition_epoch + 1, elr, last_known_elr, ..known });
+    _ = leader.apply_state(PartitionState { partition_epoch: known.partition_epoch + 1, elr, last_known_elr, ..known });
     assert_eq!(try_to_delete_records(&mut cluster, 0, 1), ErrorCode::REQUEST_TIMED_OUT);
 }

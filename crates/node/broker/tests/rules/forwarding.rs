@@ -95,7 +95,7 @@ fn open(cluster: &Cluster, at: usize, is_controller: bool, envelope: &EnvelopeRe
     let listener = if is_controller { "CONTROLLER" } else { "PLAINTEXT" };
     let peer = Peer::new(SocketAddr::from(([127, 0, 0, 1], 50_000)), listener.into(), is_controller);
     match dispatch(cluster.node(at), &peer, &frame(envelope, 0), cluster.now) {
-        Answer::Now(response) => {
+        Answer::Send(response) => {
             let bytes = response.into_bytes().expect("it can be read");
             let answer = api::decode_response::<EnvelopeRequest<'_>>(&bytes[api::FRAME_SIZE_LEN..], 0);
             let EnvelopeResponse { error_code, response_data } = answer.expect("an answer").1;

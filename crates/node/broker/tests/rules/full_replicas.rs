@@ -96,7 +96,7 @@ fn a_replica_that_has_left_its_place_deletes_what_its_leader_has_deleted_and_no_
     let away = replica(&cluster, 2);
     assert!(replica(&cluster, 0).delete_records(Offset(1)).is_ok());
     cluster.pass(15_000);
-    assert_eq!((away.gives_way(), away.log_start(), away.log_end()), (true, Offset(1), Offset(2)));
+    assert_eq!((away.is_withdrawn(), away.log_start(), away.log_end()), (true, Offset(1), Offset(2)));
     assert!(replica(&cluster, 0).delete_records(Offset(2)).is_ok());
     cluster.pass(5000);
     assert_eq!((away.size(), away.log_start()), (0, Offset(2)));
@@ -124,7 +124,7 @@ fn a_replica_that_has_left_its_place_keeps_the_segment_that_its_leader_has_lost(
     }
     let (leads, away) = (replica(&cluster, leader(&cluster).expect("a leader")), replica(&cluster, 2));
     assert_eq!((leads.log_start(), leads.damage()), (Offset(0), Vec::new()), "it was repaired");
-    assert_eq!((away.gives_way(), away.log_start()), (true, Offset(0)));
+    assert_eq!((away.is_withdrawn(), away.log_start()), (true, Offset(0)));
 }
 
 #[test]
@@ -147,6 +147,6 @@ fn a_replica_that_is_behind_gets_the_segments_that_its_leader_had_lost() {
     cluster.members[2].disk.set_capacity(u64::MAX);
     cluster.pass(30_000);
     let behind = replica(&cluster, 2);
-    assert_eq!((behind.gives_way(), behind.log_start(), behind.log_end()), (false, Offset(0), Offset(3)));
+    assert_eq!((behind.is_withdrawn(), behind.log_start(), behind.log_end()), (false, Offset(0), Offset(3)));
     cluster.until("it is in sync again", |cluster| in_sync(cluster, 0).len() == 3);
 }

@@ -2,7 +2,7 @@
 
 use broker::{
     random::Random,
-    request::{On, SERVED, is_served},
+    request::{ListenerType, SERVED_APIS, is_served},
 };
 use protocol::{
     Encode, ErrorCode,
@@ -252,9 +252,9 @@ fn a_damaged_request_is_answered_or_closes_the_connection() {
 fn a_damaged_request_of_another_node_is_answered_or_closes_the_connection() {
     let node = TestNode::new().on_controller();
     let frames = frames_of_nodes(&node);
-    for (key, on) in SERVED {
+    for (key, on) in SERVED_APIS {
         let is_there = frames.iter().any(|frame| i16::from_be_bytes([frame[4], frame[5]]) == key.0);
-        assert!(*on != On::Controller || is_there, "{key:?}");
+        assert!(*on != ListenerType::Controller || is_there, "{key:?}");
     }
     let random = Random::from_seed(8);
     for frame in &frames {

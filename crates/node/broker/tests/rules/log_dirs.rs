@@ -340,11 +340,11 @@ fn a_partition_that_somebody_moved_by_hand_is_led_from_where_it_is() {
 
 #[test]
 fn what_is_formatted_is_left_alone_and_that_of_another_cluster_refused() {
-    use broker::format::{Format, Formatted, Voters, default_records, format};
+    use broker::format::{Formatted, Formatter, InitialVoters, default_records, format};
     let disk = FaultDisk::new(1);
     let run = |dirs: &'static str, cluster_id: &str, ignore: bool| {
         let config = config(&Settings::from([("log.dirs", dirs)]));
-        let what = Format { cluster_id, voters: Voters::Standalone, records: default_records() };
+        let what = Formatter { cluster_id, voters: InitialVoters::Standalone, records: default_records() };
         let done = format(&disk, &config, &what, ignore, &mut crate::requests::new_id, START.wall)?;
         Ok::<_, FormatError>(done.into_iter().map(|(dir, formatted)| (dir.to_owned(), formatted)).collect::<Vec<_>>())
     };

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, task::Waker};
 
 use broker::{
-    answer::{Answer, Response},
+    answer::{Answer, ResponseFrame},
     authenticator::Authenticator,
     dispatch::receive,
     request::Peer,
@@ -61,12 +61,12 @@ impl Door {
         let (mut login, mut frame) = Login::begin(credentials, "nonce".to_owned(), 2);
         loop {
             let answer = match self.send(&frame) {
-                Answer::Now(response) => response.bytes,
-                Answer::Last(mut pending, _) => {
+                Answer::Send(response) => response.bytes,
+                Answer::SendAndClose(mut pending, _) => {
                     let mut poll = |node: &TestNode| pending.poll(node.now(), Waker::noop());
                     assert!(poll(&self.node).is_pending(), "the answer to a wrong password comes late");
                     self.node.pass_ms(100);
-                    let std::task::Poll::Ready(Ok(Response { bytes, .. })) = poll(&self.node) else { panic!() };
+                    let std::task::Poll::Ready(Ok(ResponseFrame { bytes, .. })) = poll(&self.node) else { panic!() };
                     bytes
                 }
                 _ => return Err("closed".to_owned()),
@@ -81,7 +81,7 @@ impl Door {
 
     fn is_served(&mut self) -> bool {
         let frame = api::request_frame(&MetadataRequest::default(), 12, 1, None).unwrap();
-        matches!(self.send(&frame), Answer::Now(_))
+        matches!(self.send(&frame), Answer::Send(_))
     }
 }
 
@@ -129,7 +129,7 @@ fn the_mechanism_must_be_enabled_and_old_clients_send_bare_messages() {
     let handshake = |mechanism: &'static str, version| {
         api::request_frame(&SaslHandshakeRequest { mechanism: mechanism.into() }, version, 1, None).unwrap()
     };
-    let Answer::Last(mut pending, _) = door.send(&handshake("SCRAM-SHA-256", 1)) else { panic!() };
+    let Answer::SendAndClose(mut pending, _) = door.send(&handshake("SCRAM-SHA-256", 1)) else { panic!() };
     door.node.pass_ms(100);
     let std::task::Poll::Ready(Ok(answer)) = pending.poll(door.node.now(), Waker::noop()) else { panic!() };
     let refusal = decode_frame::<SaslHandshakeRequest<'_>>(1, answer.bytes);
@@ -139,13 +139,13 @@ fn the_mechanism_must_be_enabled_and_old_clients_send_bare_messages() {
     );
 
     let mut door = Door::new(&[]);
-    assert!(matches!(door.send(&handshake("PLAIN", 0)), Answer::Now(_)));
+    assert!(matches!(door.send(&handshake("PLAIN", 0)), Answer::Send(_)));
     let message = [&8_i32.to_be_bytes()[..], b"\0ann\0a"].concat();
-    let Answer::Now(answer) = door.send(&message) else { panic!() };
+    let Answer::Send(answer) = door.send(&message) else { panic!() };
     assert_eq!(answer.bytes, [0; 4], "an empty message");
     assert!(door.is_served());
     let again = api::request_frame(&SaslAuthenticateRequest { auth_bytes: b"x"[..].into() }, 2, 1, None).unwrap();
-    let Answer::Now(answer) = door.send(&again) else { panic!() };
+    let Answer::Send(answer) = door.send(&again) else { panic!() };
     assert_eq!(decode_frame::<SaslAuthenticateRequest<'_>>(2, answer.bytes).error_code, ErrorCode::ILLEGAL_SASL_STATE);
 }
 

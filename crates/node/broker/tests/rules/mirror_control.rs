@@ -49,7 +49,7 @@ fn alter(node: &TestNode, request: &IncrementalAlterConfigsRequest<'static>) -> 
 
 /// Runs `action` on the controller listener, where no trial connection is made.
 fn directly<T>(node: &mut TestNode, user: &str, action: impl FnOnce(&TestNode) -> T) -> T {
-    let mut peer = Peer::new(node.peer.address, "CONTROLLER".into(), true).with(Principal::user(user));
+    let mut peer = Peer::new(node.peer.address, "CONTROLLER".into(), true).with_principal(Principal::user(user));
     node.swap_peer(&mut peer);
     let outcome = action(node);
     node.swap_peer(&mut peer);
@@ -145,7 +145,7 @@ fn a_trial_tries_each_server_and_ends_before_a_client_gives_up() {
     for host in ["a", "b"] {
         let Some((Destination::Source(id), request)) = node.node.outbox.take_any() else { panic!("no trial") };
         assert_eq!(node.node.outbox.source(id).unwrap().host, host);
-        node.node.outbox.answered(request.correlation_id, Err(NoResponse::Refused));
+        node.node.outbox.complete(request.correlation_id, Err(NoResponse::Refused));
         asked = node.look(asked);
     }
     let result = node.answer(asked).responses.remove(0);

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 
 use broker::{
     node::Node,
-    replicas::partition::{Isolation, Partition, Term},
+    replicas::partition::{Isolation, Partition, PartitionState},
 };
 use metadata::mirror::{TopicMirror, TopicState, Truncation};
 use protocol::{
@@ -32,10 +32,10 @@ fn only_partition(node: &TestNode) -> Arc<Partition> {
     Arc::clone(node.node.replicas.topics.by_name("t").unwrap().partition(0).unwrap())
 }
 
-fn apply(node: &Node, partition: &Arc<Partition>, mirror: &TopicMirror, term: Option<Term>) {
+fn apply(node: &Node, partition: &Arc<Partition>, mirror: &TopicMirror, term: Option<PartitionState>) {
     let mut config = (*partition.config()).clone();
     config.topic.mirror = Some(Arc::new(mirror.clone()));
-    node.replicas.follow(partition, partition.set_config(Arc::new(config), term, 0));
+    node.replicas.apply_effects(partition, partition.set_config(Arc::new(config), term, 0));
 }
 
 fn enter(node: &TestNode, state: TopicState) {
@@ -62,7 +62,7 @@ fn truncating(offset: i64, leader_epoch: i32) -> TopicMirror {
 /// Starts the next leader epoch under the same leader, together with a new state.
 fn next_epoch(node: &Node, partition: &Arc<Partition>, mirror: &TopicMirror) {
     let old = partition.term().unwrap();
-    let term = Term { epoch: LeaderEpoch(old.epoch.0 + 1), partition_epoch: old.partition_epoch + 1, ..old };
+    let term = PartitionState { epoch: LeaderEpoch(old.epoch.0 + 1), partition_epoch: old.partition_epoch + 1, ..old };
     apply(node, partition, mirror, Some(term));
 }
 
@@ -196,7 +196,7 @@ fn followers_discard_what_a_truncation_covers_and_preserve_anything_else() {
         cluster.until("a commit", |cluster| (0..3).all(|at| replica(cluster, at).high_watermark() == Offset(2)));
         for (at, allowed_from) in [offset, offset, offset + 1].into_iter().enumerate() {
             let partition = replica(&cluster, at);
-            let term = Term { epoch: LeaderEpoch(1), ..partition.term().unwrap() };
+            let term = PartitionState { epoch: LeaderEpoch(1), ..partition.term().unwrap() };
             apply(cluster.node(at), &partition, &truncating(allowed_from, 1), Some(term));
         }
         assert!(replica(&cluster, 0).mirror_readiness().unwrap().is_truncation_pending);

@@ -90,7 +90,7 @@ fn await_offsets(cluster: &mut Cluster) {
         let mut syncs = cluster.running().map(|(at, _)| (at, status(cluster, at, SyncTask::Offsets)));
         let Some((at, sync)) = syncs.find(|(_, sync)| !sync.as_ref().is_some_and(is_done)) else { return };
         drop(syncs);
-        assert!(elapsed_ms < 15_000, "{sync:?} {:?}", cluster.node(at).copiers.mirror_topics(cluster.now.mono));
+        assert!(elapsed_ms < 15_000, "{sync:?} {:?}", cluster.node(at).mirror_fetchers.mirror_topics(cluster.now.mono));
         cluster.step();
     }
 }

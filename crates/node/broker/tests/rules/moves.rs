@@ -94,7 +94,7 @@ fn a_partition_is_named_in_its_new_directory_once_its_folder_is_there() {
     // What the answers say while the mover waits for the disk.
     let look = || {
         let peer = Peer::new(([127, 0, 0, 1], 50_001).into(), "PLAINTEXT".into(), false);
-        let Answer::Now(response) = dispatch(inner, &peer, &frame[FRAME_SIZE_LEN..], START) else {
+        let Answer::Send(response) = dispatch(inner, &peer, &frame[FRAME_SIZE_LEN..], START) else {
             panic!("no answer")
         };
         let frame = response.into_bytes().expect("no records");

@@ -15,8 +15,8 @@ use std::{
 };
 
 use broker::{
-    answer::{Answer, Pending, Response},
-    dispatch::{count_time, dispatch},
+    answer::{Answer, DelayedResponse, ResponseFrame},
+    dispatch::{dispatch, record_handler_time},
     node::{Node, OpenError},
     request::{Peer, Principal},
     work::{LIST, Step, Worker},
@@ -83,7 +83,7 @@ pub(crate) enum Got {
 /// A request that was sent.
 pub(crate) enum Exchange {
     Done(Got),
-    Waiting(Box<dyn Pending>),
+    Waiting(Box<dyn DelayedResponse>),
 }
 
 /// A request that was sent and whose answer is not taken yet.
@@ -101,7 +101,7 @@ impl<R> Asked<R> {
 
     /// Whether the next Produce of the connection has to wait for it.
     pub(crate) fn holds_up(&self) -> bool {
-        matches!(&self.exchange, Exchange::Waiting(pending) if !pending.is_appended())
+        matches!(&self.exchange, Exchange::Waiting(pending) if !pending.has_appended_all())
     }
 }
 
@@ -207,7 +207,7 @@ impl TestNode {
 
     /// Lets `self` be asked by this user from now on.
     pub(crate) fn log_in(&mut self, user: &str) {
-        self.peer = self.new_peer().with(Principal::user(user));
+        self.peer = self.new_peer().with_principal(Principal::user(user));
     }
 
     /// Later requests arrive on a connection that has presented the node's key.
@@ -221,7 +221,7 @@ impl TestNode {
 
     /// Lets `self` be asked on a new connection.
     pub(crate) fn reconnect(&mut self) {
-        self.peer = self.new_peer().with((*self.peer.principal).clone());
+        self.peer = self.new_peer().with_principal((*self.peer.principal).clone());
     }
 
     /// Lets `self` be asked on another connection, and hands out the one before.
@@ -235,12 +235,12 @@ impl TestNode {
 
     /// Handles a frame, with its size. Also returns until when that mutes the connection.
     pub(crate) fn receive(&mut self, frame: &[u8]) -> (Answer, Monotonic) {
-        (dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get()), self.peer.take_mute())
+        (dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get()), self.peer.take_muted_until())
     }
 
     /// Says how long the last request has taken in its handler.
     pub(crate) fn count_time(&mut self, ms: u64) {
-        count_time(&self.node, &mut self.peer, || Duration::from_millis(ms), self.now.get());
+        record_handler_time(&self.node, &mut self.peer, || Duration::from_millis(ms), self.now.get());
     }
 
     /// What time it is.
@@ -278,7 +278,7 @@ impl TestNode {
                 _ => name == self.left_out.get(),
             };
             for (name, worker) in workers.iter_mut().filter(|(name, _)| !is_left_out(name)) {
-                let mut step = Step::Wait;
+                let mut step = Step::Idle;
                 let visited = visits::count(|| step = worker.step(&self.node, now, &mut |_, _, _| true));
                 if visited > 0 {
                     *self.visited.borrow_mut().entry(*name).or_default() += visited;
@@ -288,8 +288,8 @@ impl TestNode {
                         self.moves.set(self.moves.get() - usize::from(*name == "mover"));
                         continue 'again;
                     }
-                    Step::Rest(until) => self.due.set(self.due.get().into_iter().chain([until]).min()),
-                    Step::Wait | Step::Over => {}
+                    Step::SleepUntil(until) => self.due.set(self.due.get().into_iter().chain([until]).min()),
+                    Step::Idle | Step::Done => {}
                 }
             }
             return;
@@ -313,9 +313,9 @@ impl TestNode {
     pub(crate) fn send_frame(&self, frame: &[u8]) -> Exchange {
         let answer = dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get());
         match answer {
-            Answer::Now(response) => Exchange::Done(framed(response)),
-            Answer::Later(pending) | Answer::Last(pending, _) => self.poll(Exchange::Waiting(pending)),
-            Answer::None => Exchange::Done(Got::Nothing),
+            Answer::Send(response) => Exchange::Done(framed(response)),
+            Answer::Delay(pending) | Answer::SendAndClose(pending, _) => self.poll(Exchange::Waiting(pending)),
+            Answer::NoResponse => Exchange::Done(Got::Nothing),
             Answer::Close(reason) => {
                 eprintln!("closed: {reason}");
                 Exchange::Done(Got::Closed)
@@ -336,7 +336,7 @@ impl TestNode {
         });
         let mut cost = Cost { ran: clock() - before, allocated: info.bytes_total, held: info.bytes_max };
         match answer {
-            Some(Answer::Later(mut pending)) => {
+            Some(Answer::Delay(mut pending)) => {
                 self.work();
                 let before = clock();
                 let info = allocation_counter::measure(|| {
@@ -414,9 +414,11 @@ impl TestNode {
         let frame = self.frame(version, request);
         let answer = dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get());
         let exchange = match answer {
-            Answer::Now(response) => Exchange::Done(framed(response)),
-            Answer::Later(pending) => Exchange::Waiting(pending),
-            Answer::None | Answer::Last(..) | Answer::Close(_) => panic!("{} v{version} is not answered", R::NAME),
+            Answer::Send(response) => Exchange::Done(framed(response)),
+            Answer::Delay(pending) => Exchange::Waiting(pending),
+            Answer::NoResponse | Answer::SendAndClose(..) | Answer::Close(_) => {
+                panic!("{} v{version} is not answered", R::NAME)
+            }
         };
         Asked { version, exchange, request: PhantomData }
     }
@@ -563,7 +565,7 @@ impl TestNode {
     }
 }
 
-fn framed(response: Response) -> Got {
+fn framed(response: ResponseFrame) -> Got {
     Got::Frame(response.into_bytes().expect("the disk reads"))
 }
 

@@ -15,7 +15,7 @@ fn a_broker_answers_what_it_asks_of_itself_as_of_any_other() {
     let destination = Destination::Broker { id: node.node.broker_id, purpose: Purpose::Fetch(7) };
     let topics = Some(vec![MetadataRequestTopic { name: Some("here".into()), ..Default::default() }]);
     let request = MetadataRequest { topics, ..MetadataRequest::default() };
-    let mut asked = node.node.outbox.ask(destination, request, node.now().mono.plus_ms(1000));
+    let mut asked = node.node.outbox.send(destination, request, node.now().mono.plus_ms(1000));
     node.work();
     let Poll::Ready(Ok(answer)) = asked.poll(node.now().mono, Waker::noop()) else { panic!("there is no answer") };
     let answer = answer.read::<MetadataRequest<'_>>().expect("it can be read");

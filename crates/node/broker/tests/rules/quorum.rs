@@ -330,7 +330,7 @@ fn what_replicas_get_of_new_metadata_comes_from_the_file_and_takes_no_memory() {
     };
     let frame = api::request_frame(&request, 17, 0, None).expect("a request");
     let peer = Peer::new(([127, 0, 0, 1], 50_000).into(), "CONTROLLER".into(), true);
-    let Answer::Later(mut pending) = dispatch(&node.node, &peer, &frame[api::FRAME_SIZE_LEN..], node.now()) else {
+    let Answer::Delay(mut pending) = dispatch(&node.node, &peer, &frame[api::FRAME_SIZE_LEN..], node.now()) else {
         panic!("it comes from the quorum")
     };
     let Poll::Ready(Ok(response)) = pending.poll(node.now(), Waker::noop()) else { panic!("there are records") };

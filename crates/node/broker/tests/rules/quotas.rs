@@ -1,6 +1,6 @@
 //! Quotas: which one counts, how long a client waits, and that nodes never do.
 
-use broker::{answer::Answer, dispatch::held_until};
+use broker::{answer::Answer, dispatch::throttled_until};
 use protocol::{
     ErrorCode,
     messages::{
@@ -111,7 +111,7 @@ fn a_request_mutes_its_connection_before_it_is_answered_and_without_an_answer() 
         node.topic("t", 1, &[("milena.durability", "power-loss")]);
         set(&node, "user", PRODUCE, 1000.0);
         let (answer, muted_until) = node.receive(&node.frame(11, &ProduceRequest { acks, ..of_size(20_000) }));
-        assert!(!matches!(answer, Answer::Now(_)), "it is not synced yet");
+        assert!(!matches!(answer, Answer::Send(_)), "it is not synced yet");
         assert_eq!(muted_until.since(node.now().mono).as_secs(), 10, "acks={acks}");
     }
 }
@@ -124,7 +124,7 @@ fn new_connections_of_a_client_in_debt_wait_one_behind_the_other() {
     let frame = node.frame(11, &of_size(20_000));
     let held = || {
         let mut peer = node.new_peer();
-        let until = held_until(&node.node, &mut peer, &frame[4..], node.now());
+        let until = throttled_until(&node.node, &mut peer, &frame[4..], node.now());
         (until.map(|until| until.since(node.now().mono).as_secs()), peer)
     };
     let all = [held(), held(), held()];
@@ -252,7 +252,7 @@ fn every_request_of_a_client_above_its_request_quota_is_delayed_as_reported() {
     let waits = [(); 6].map(|()| {
         let (answer, muted_until) = node.receive(&node.frame(12, &MetadataRequest::default()));
         node.count_time(1);
-        let Answer::Now(response) = answer else { panic!("Metadata does not wait") };
+        let Answer::Send(response) = answer else { panic!("Metadata does not wait") };
         let reported = crate::requests::decode_frame::<MetadataRequest<'_>>(12, response.bytes).throttle_time_ms;
         let delay = muted_until.since(node.now().mono).as_millis() as u64;
         node.pass_ms(delay);
@@ -292,7 +292,7 @@ fn a_client_in_debt_cannot_create_or_delete_partitions_through_any_broker() {
         let mut cluster = Cluster::new(3, &[]);
         cluster.until("a cluster of three", is_agreed);
         assert_eq!(cluster.ask(at, 1, &quotas("client-id=tester", &[(MUTATE, 1.0)])).entries[0].error_code.0, 0);
-        cluster.until("all know the quota", |cluster| cluster.running().all(|(_, node)| node.quotas.are_set()));
+        cluster.until("all know the quota", |cluster| cluster.running().all(|(_, node)| node.quotas.has_any()));
         let checked = cluster.ask(at, 7, &CreateTopicsRequest { validate_only: true, ..create(&["a"], 99) });
         assert_eq!(checked.topics[0].error_code, ErrorCode::NONE);
 
@@ -349,7 +349,7 @@ fn a_wrong_entry_changes_nothing() {
     }
     let checked = node.ask(1, &AlterClientQuotasRequest { validate_only: true, ..quotas("user", &[(PRODUCE, 1.0)]) });
     assert_eq!(checked.entries[0].error_code, ErrorCode::NONE);
-    assert!(!node.node.quotas.are_set());
+    assert!(!node.node.quotas.has_any());
 
     let describe = |types: &[&'static str]| {
         let any = |of: &&'static str| ComponentData { entity_type: (*of).into(), match_type: 2, r#match: None };

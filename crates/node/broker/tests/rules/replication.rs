@@ -177,7 +177,7 @@ fn a_follower_that_is_silent_leaves_the_isr_and_returns_once_it_has_everything()
     let mut pair = pair.until_in_sync(&[leader]);
     pair.follow(1);
     let pair = pair.until_in_sync(&[leader, follower]);
-    assert_eq!(pair.cluster.node(leader).broker.isr.changes(), (1, 1), "the metrics count it");
+    assert_eq!(pair.cluster.node(leader).broker.alter_partition.changes(), (1, 1), "the metrics count it");
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn a_follower_that_catches_up_before_it_is_out_of_the_isr_returns_without_new_re
     // The answer comes before the metadata.
     let asked = held.proposal().expect("nobody has answered");
     let (leader_epoch, partition_epoch) = (asked.leader_epoch, asked.partition_epoch + 1);
-    _ = held.answered(
+    _ = held.handle_alter_partition_result(
         &asked,
         &Verdict::Agreed { leader_epoch, partition_epoch, isr: vec![pair.cluster.members[leader].id] },
     );
@@ -239,12 +239,12 @@ fn the_session_of_a_follower_hears_from_the_controllers_answer_that_it_left_the_
     let topic = node.replicas.topics.by_name("t").expect("it was made");
     let (partition, waiter) = (topic.partition(0).expect("its log is here"), Arc::new(FetchWaiter::default()));
     partition.register(&waiter, 7, true);
-    [now, now.plus_ms(2001)].into_iter().for_each(|now| _ = partition.look_at_followers(now));
+    [now, now.plus_ms(2001)].into_iter().for_each(|now| _ = partition.maybe_shrink_isr(now));
     let asked = partition.proposal().expect("the follower was silent");
     let (leader_epoch, partition_epoch) = (asked.leader_epoch, asked.partition_epoch + 1);
     let agreed = Verdict::Agreed { leader_epoch, partition_epoch, isr: vec![node.broker_id] };
-    _ = partition.answered(&asked, &agreed);
-    assert_eq!(waiter.take_news(), [7]);
+    _ = partition.handle_alter_partition_result(&asked, &agreed);
+    assert_eq!(waiter.take_changed(), [7]);
 }
 
 #[test]

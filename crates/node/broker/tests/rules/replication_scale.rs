@@ -71,7 +71,7 @@ fn produce(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>], ack
 }
 
 fn run_fetcher(node: &Node, now: Now) {
-    while fetcher::step(&node.replicas, &node.outbox, node.broker.membership.epoch(), now) == Step::Again {}
+    while fetcher::step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now) == Step::Again {}
 }
 
 #[derive(Default)]
@@ -173,8 +173,8 @@ fn costs_beside(idle: usize) -> Vec<(&'static str, [usize; 2])> {
     delta.brokers_changed.insert(BrokerId(3));
     delta.partitions_changed.entry(leader.image().topics.id("t").unwrap()).or_default().insert(0);
     let apply = |node: &Node| {
-        node.replicas.change_roles(&delta, cluster.now);
-        node.replicas.change_places(&delta, cluster.now);
+        node.replicas.apply_role_changes(&delta, cluster.now);
+        node.replicas.apply_assignment_changes(&delta, cluster.now);
         run_fetcher(node, cluster.now);
     };
     costs.push(("apply a change", cost(|| [&leader, &follower].into_iter().for_each(|node| apply(node)))));

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use broker::{
-    format::{self, Format, Voters},
+    format::{self, Formatter, InitialVoters},
     random::Random,
 };
 use metadata::config::{ServerConfig, properties::Properties};
@@ -75,7 +75,7 @@ pub(crate) fn format_dirs(disk: &dyn storage::Disk, config: &ServerConfig) {
 
 /// The same in a cluster with another ID.
 pub(crate) fn format_dirs_of(cluster_id: &'static str, disk: &dyn storage::Disk, config: &ServerConfig) {
-    let format = Format { cluster_id, voters: Voters::Standalone, records: format::default_records() };
+    let format = Formatter { cluster_id, voters: InitialVoters::Standalone, records: format::default_records() };
     format::format(disk, config, &format, true, &mut new_id, START.wall).expect("empty directories can be formatted");
 }
 

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use broker::{
-    format::{self, Format, Voters},
-    replicas::remote::store::restore::{Aborted, InTurn, Restorable},
+    format::{self, Formatter, InitialVoters},
+    replicas::remote::store::restore::{AbortedTransaction, Restorable, SequentialReader},
 };
 use metadata::config::server::RemoteLayout;
 use protocol::{
@@ -161,7 +161,8 @@ pub(crate) fn node_with(steps: &[Step]) -> TestNode {
 }
 
 fn find(disk: &FaultDisk) -> Restorable {
-    Restorable::find(disk, Path::new("/archive"), RemoteLayout::Local, None, &InTurn).expect("there are copies")
+    Restorable::find(disk, Path::new("/archive"), RemoteLayout::Local, None, &SequentialReader)
+        .expect("there are copies")
 }
 
 /// Ends a node, and formats `dir` with what it has copied.
@@ -171,7 +172,7 @@ fn format_restored(node: TestNode, dir: &'static str) -> (FaultDisk, Settings, N
     let (found, brokers) = (find(&disk), [BrokerId(1)]);
     found.write(&disk, Path::new(dir), brokers[0], &brokers, now.wall).expect("a good disk");
     let records = [format::default_records(), found.records(&brokers, now.wall)].concat();
-    let format = Format { cluster_id: &found.cluster_id, voters: Voters::Standalone, records };
+    let format = Formatter { cluster_id: &found.cluster_id, voters: InitialVoters::Standalone, records };
     format::format(&disk, &config(&settings), &format, false, &mut new_id, now.wall).expect("a new directory");
     (disk, settings, now)
 }
@@ -206,7 +207,7 @@ fn snapshot(node: &TestNode, base: i64) -> PathBuf {
 #[test]
 pub(crate) fn a_restore_aborts_the_transactions_whose_end_was_not_copied() {
     let node = node_with(&CUT);
-    let aborted = Aborted { partition: 0, producer_id: ProducerId(1), start: Offset(3) };
+    let aborted = AbortedTransaction { partition: 0, producer_id: ProducerId(1), start: Offset(3) };
     assert_eq!(find(&node.disk).topics()[0].aborted, [aborted]);
     let mut node = restore(node, "/second");
     assert_eq!(node.committed(), ["committed", "plain"]);
@@ -345,7 +346,7 @@ fn with_a_new_disk() -> Cluster {
     create(&mut cluster, 1, &TIERED);
     reassign(&mut cluster, &[3]);
     cluster.until("one replica", |cluster| replicas(cluster) == [3] && leader(cluster) == Some(2));
-    cluster.until("it leads", |cluster| replica(cluster, 2).is_led());
+    cluster.until("it leads", |cluster| replica(cluster, 2).is_leader());
     cluster.write(&CUT);
     cluster.until("it has the copies", |cluster| replica(cluster, 2).copied() == Offset(7));
     cluster.kill(2);
@@ -366,7 +367,7 @@ pub(crate) fn the_next_commit_of_a_producer_does_not_count_for_what_was_open_on_
     // A new replica learns of the transaction from the last copy, and of its end from the leader.
     reassign(&mut cluster, &[1]);
     cluster.until("another replica", |cluster| replicas(cluster) == [1] && leader(cluster) == Some(0));
-    cluster.until("it leads", |cluster| replica(cluster, 0).is_led());
+    cluster.until("it leads", |cluster| replica(cluster, 0).is_leader());
     assert_eq!(cluster.committed(), ["committed", "plain", "new"]);
 }
 

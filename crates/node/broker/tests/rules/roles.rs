@@ -1,7 +1,7 @@
 //! Who leads a partition may change while the node runs, and so may which partitions it has. The metadata say so here
 //! as a controller elsewhere would have decided it.
 
-use broker::replicas::partition::Term;
+use broker::replicas::partition::PartitionState;
 use metadata::{Delta, Image, MetadataRecord};
 use protocol::{
     ErrorCode,
@@ -177,13 +177,17 @@ fn in_a_later_epoch_of_the_same_leader_only_those_are_refused_who_name_the_old_o
 
     let topic = node.node.replicas.topics.by_name("t").expect("a topic");
     let partition = topic.partition(0).expect("it is here");
-    let late = partition.change_term(Term { epoch: before, ..Term::default() });
-    assert_eq!((late.woken.len(), partition.term().map(|term| term.is_leader)), (0, Some(true)), "it came too late");
+    let late = partition.apply_state(PartitionState { epoch: before, ..PartitionState::default() });
+    assert_eq!(
+        (late.fetches_to_wake.len(), partition.term().map(|term| term.is_leader)),
+        (0, Some(true)),
+        "it came too late"
+    );
 
     // A coordinator that looks late must not take what another leader has committed for its own records.
     let current = epoch(&node, 0);
     assert_eq!([before, current].map(|epoch| partition.committed_in(epoch)), [None, Some(Offset(2))]);
-    _ = partition.change_term(Term { epoch: LeaderEpoch(current.0 + 1), ..Term::default() });
+    _ = partition.apply_state(PartitionState { epoch: LeaderEpoch(current.0 + 1), ..PartitionState::default() });
     assert_eq!([current, LeaderEpoch(current.0 + 1)].map(|epoch| partition.committed_in(epoch)), [None; 2]);
 }
 

@@ -4,7 +4,7 @@
 //! groups, ACLs and transactional IDs. Both play the scenarios of `scale/scenarios.txt`. In each, the request handler
 //! and every worker are measured separately, and none may do more than twice the work on the larger node.
 
-use broker::{request::SERVED, work::LIST};
+use broker::{request::SERVED_APIS, work::LIST};
 use protocol::{
     api::{Api, request_frame},
     sorted::{SortedMap, SortedSet},
@@ -134,7 +134,7 @@ fn every_served_api_has_a_scenario() {
     let scenarios = scenarios();
     let requests = scenarios.iter().flat_map(|scenario| &scenario.requests);
     let covered: SortedSet<_> = requests.filter_map(|request| request.split(' ').next()).collect();
-    let served = SERVED.iter().map(|(key, _)| Api::of(*key).expect("a known API").name);
+    let served = SERVED_APIS.iter().map(|(key, _)| Api::of(*key).expect("a known API").name);
     assert_eq!(served.filter(|name| !covered.contains(name)).collect::<Vec<_>>(), [""; 0]);
 }
 

@@ -218,7 +218,8 @@ fn a_copy_counts_only_once_all_replicas_have_its_record_on_their_disks() {
         let metadata = cluster.node(at).replicas.topics.by_name("__remote_log_metadata")?;
         metadata.partitions().find(|partition| partition.open() && partition.log_end() > Offset::ZERO).cloned()
     };
-    let leader = (0..3).find(|at| written(&cluster, *at).is_some_and(|metadata| metadata.is_led())).expect("a leader");
+    let leader =
+        (0..3).find(|at| written(&cluster, *at).is_some_and(|metadata| metadata.is_leader())).expect("a leader");
     let follower = (leader + 1) % 3;
     cluster.kill(follower);
     cluster.members[follower].disk.crash_by(&mut |_| 0);

@@ -3,7 +3,7 @@
 
 use std::{path::Path, task::Waker};
 
-use broker::outbox::{OutgoingRequest, RawResponse, Versions};
+use broker::outbox::{NodeApiVersions, OutgoingRequest, RawResponse};
 use protocol::{
     ErrorCode, Writer,
     api::{self, RequestHeader},
@@ -54,7 +54,7 @@ pub(crate) fn coordinated(settings: &[(&'static str, &'static str)]) -> TestNode
 pub(crate) fn question(node: &TestNode) -> Option<Question> {
     node.work();
     let outgoing = node.node.outbox.take_own(Waker::noop())?;
-    let (frame, version) = outgoing.frame(Versions::own()).expect("it can be written");
+    let (frame, version) = outgoing.frame(NodeApiVersions::own()).expect("it can be written");
     let frame: &'static [u8] = frame.leak();
     let mut reader = Reader::new(&frame[api::FRAME_SIZE_LEN..]);
     let mut header = RequestHeader::decode_start(&mut reader).expect("a header");
@@ -85,7 +85,7 @@ pub(crate) fn answer(node: &TestNode, question: &Question, code: ErrorCode) {
     let (id, version) = (question.outgoing.correlation_id, question.version);
     let mut writer = Writer::new();
     api::write_response(&mut writer, question.outgoing.api, version, id, &response).expect("it fits");
-    node.node.outbox.answered(id, Ok(RawResponse::new(writer.into_bytes(), api::FRAME_SIZE_LEN, version)));
+    node.node.outbox.complete(id, Ok(RawResponse::new(writer.into_bytes(), api::FRAME_SIZE_LEN, version)));
     node.work();
 }
 

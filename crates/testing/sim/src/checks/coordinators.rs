@@ -9,7 +9,7 @@
 use std::{fmt::Debug, sync::Arc};
 
 use broker::{
-    coordinators::host::{Host, Kind},
+    coordinators::host::{CoordinatorKind, CoordinatorRuntime},
     node::Node,
 };
 use coordinator::{group::GroupCoordinator, share_state::ShareCoordinator, transaction::TransactionCoordinator};
@@ -41,8 +41,8 @@ impl<C> Default for Shadows<C> {
     }
 }
 
-impl<C: Kind + Debug> Shadows<C> {
-    fn check(&mut self, host: usize, coordinators: &Host<C>, a_disk_failed: bool) -> Result<(), String> {
+impl<C: CoordinatorKind + Debug> Shadows<C> {
+    fn check(&mut self, host: usize, coordinators: &CoordinatorRuntime<C>, a_disk_failed: bool) -> Result<(), String> {
         let (mut problem, mut seen) = (None, Vec::new());
         coordinators.each(|partition, core, end| {
             // What has failed will be given up.
@@ -67,7 +67,7 @@ impl<C: Kind + Debug> Shadows<C> {
         &mut self,
         key: (usize, i32),
         known: Option<Shadow<C>>,
-        coordinators: &Host<C>,
+        coordinators: &CoordinatorRuntime<C>,
         partition: &broker::replicas::partition::Partition,
         core: &C,
         end: Offset,
@@ -107,11 +107,11 @@ pub(super) struct Coordinators {
 
 impl Coordinators {
     pub(super) fn check(&mut self, host: usize, node: &Node, a_disk_failed: bool) -> Result<(), String> {
-        self.groups.check(host, &node.groups.host, a_disk_failed)?;
-        self.transactions.check(host, &node.transactions.host, a_disk_failed)?;
+        self.groups.check(host, &node.groups.runtime, a_disk_failed)?;
+        self.transactions.check(host, &node.transactions.runtime, a_disk_failed)?;
         self.shares.check(host, &node.share_states, a_disk_failed)?;
         let (mut problem, mut epochs) = (None, SortedMap::new());
-        node.groups.host.each(|partition, core, _| {
+        node.groups.runtime.each(|partition, core, _| {
             let key = (host, partition.index());
             let now = core.epochs().map(|(id, epoch)| (Arc::clone(id), epoch)).collect::<SortedMap<_, _>>();
             let before = self.epochs.get(&key);
@@ -143,7 +143,7 @@ impl World {
     pub(crate) fn unsettled(&self) -> Option<String> {
         let mut found = None;
         for node in self.hosts.iter().filter_map(|host| host.node.as_ref()) {
-            node.groups.host.each(|_, core, _| {
+            node.groups.runtime.each(|_, core, _| {
                 if let Some(id) = core.unsettled() {
                     found = Some(format!("group {id} is not settled"));
                 }

@@ -31,7 +31,7 @@ impl HealthChecks {
         let mut names = Vec::new();
         for (work, worker, due) in self.0.iter_mut().filter(|(work, _, due)| *due <= now.mono && work.workers(node) > 0)
         {
-            if let Step::Rest(until) = worker.step(node, now, &mut |_, _, _| true) {
+            if let Step::SleepUntil(until) = worker.step(node, now, &mut |_, _, _| true) {
                 *due = until;
             }
             names.push(work.name);

@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use broker::format::{Format, Voters, default_records, format};
+use broker::format::{Formatter, InitialVoters, default_records, format};
 use protocol::types::{BrokerId, Timestamp, Uuid};
 use storage::disk::FaultDisk;
 
@@ -114,8 +114,8 @@ impl World {
             }
             None => {
                 let disk = FaultDisk::new(self.faults.u64(..));
-                let (cluster_id, voters) = (&*self.cluster_id, Voters::Elsewhere);
-                let what = Format { cluster_id, voters, records: default_records() };
+                let (cluster_id, voters) = (&*self.cluster_id, InitialVoters::Elsewhere);
+                let what = Formatter { cluster_id, voters, records: default_records() };
                 let (now, mut new_id) = (true_time(self.time_ns).wall, || uuid(&mut self.faults));
                 format(&disk, &self.hosts[host].config, &what, false, &mut new_id, now).expect("an empty disk");
                 disk

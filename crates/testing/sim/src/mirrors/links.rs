@@ -5,7 +5,7 @@
 
 use std::{collections::VecDeque, sync::Arc, task::Waker};
 
-use broker::outbox::{NoResponse, OutgoingRequest, RawResponse, SourceEndpoint, SourceId, Versions};
+use broker::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId};
 use protocol::{
     api::FRAME_SIZE_LEN,
     sorted::SortedMap,
@@ -157,7 +157,7 @@ impl Regions {
             source.note(format_args!("the mirror on host {} is connected to host {}, #{connection}", id.host, link.to));
         }
         for request in link.unsent.drain(..) {
-            let (frame, version) = request.frame(Versions::own()).expect("both clusters run the same release");
+            let (frame, version) = request.frame(NodeApiVersions::own()).expect("both clusters run the same release");
             link.in_flight.push_back((request.correlation_id, version));
             source.send_request(connection, frame);
         }
@@ -189,7 +189,7 @@ impl Regions {
     fn respond(&mut self, id: LinkId, correlation_id: i32, response: Result<RawResponse, NoResponse>) {
         let host = &mut self.clusters[id.side].world.hosts[id.host];
         if let Some(node) = host.node.as_ref().filter(|_| host.life == id.life) {
-            node.outbox.answered(correlation_id, response);
+            node.outbox.complete(correlation_id, response);
             host.acts();
             self.wake(id.side);
         }

@@ -1,7 +1,7 @@
 //! The beginning of a run and its end, when nothing goes wrong: the node is formatted, topics and clients are made; and
 //! when everybody has been answered, everything is asked for once more, over a kill and a power cut.
 
-use broker::format::{Format, Voters, default_records, format};
+use broker::format::{Formatter, InitialVoters, default_records, format};
 use fastrand::Rng;
 use protocol::{
     Decode, Encode, ErrorCode,
@@ -42,8 +42,8 @@ impl World {
             self.store = Some(store);
         }
         for (i, host) in self.hosts.iter_mut().enumerate() {
-            let voters = if i == 0 && is_first_alone { Voters::Standalone } else { Voters::Elsewhere };
-            let what = Format { cluster_id: &self.cluster_id, voters, records: default_records() };
+            let voters = if i == 0 && is_first_alone { InitialVoters::Standalone } else { InitialVoters::Elsewhere };
+            let what = Formatter { cluster_id: &self.cluster_id, voters, records: default_records() };
             let (now, mut new_id) = (true_time(self.time_ns).wall, || uuid(&mut self.people));
             format(&host.disk, &host.config, &what, false, &mut new_id, now).map_err(|error| error.to_string())?;
             host.start(self.time_ns)?;

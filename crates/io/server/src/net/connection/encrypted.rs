@@ -18,13 +18,13 @@ impl Connection {
         loop {
             let Some(allowance) = ready!(self.poll_allowance(cx, now))? else { return Poll::Ready(Ok(())) };
             let (buffers, was_unauthenticated, was_handshaking) =
-                (self.buffers(), self.is_unauthenticated(), self.is_handshaking());
+                (self.buffer_pool(), self.is_unauthenticated(), self.is_handshaking());
             let Some(tls) = self.tls.as_deref_mut() else { return Poll::Ready(Ok(())) };
             let received = tls.received();
             // A record may be left from the last time.
             let most = if was_unauthenticated { HANDSHAKE_SIZE } else { allowance.bytes.max(READ_MIN) };
             buffers.grow(received, most.min(READ_SIZE / 2));
-            let room = received.room();
+            let room = received.spare_mut();
             let most = room.len().min(most);
             match self.socket.read(&mut room[..most])? {
                 Some(0) => {
@@ -37,10 +37,10 @@ impl Connection {
                 }
                 None => continue,
             }
-            self.active = now;
+            self.last_received = now;
             // As without TLS, memory grows with what has arrived, whatever size was announced.
             let arrived = received.len();
-            if !self.buffer.make_room(arrived) {
+            if !self.buffer.ensure_spare(arrived) {
                 let growth = if self.buffer.is_empty() { arrived } else { allowance.growth.max(arrived) };
                 buffers.grow(&mut self.buffer, growth);
             }
@@ -50,7 +50,7 @@ impl Connection {
             if was_handshaking && !self.is_handshaking() {
                 self.identify()?;
             }
-            self.admit();
+            self.promote_if_authenticated();
             if has_answer || self.input_closed {
                 return Poll::Ready(Ok(()));
             }
@@ -76,13 +76,13 @@ impl Connection {
 
     /// Tells a client with TLS that the connection ends. Returns whether it was told why its handshake has failed.
     pub(super) fn close_encrypted(&mut self, end: &End) -> bool {
-        let buffers = self.buffers();
+        let buffers = self.buffer_pool();
         let Some(tls) = self.tls.as_deref_mut() else { return false };
         if !matches!(end, End::Tls(_)) {
             tls.close(&buffers);
         }
         let is_told = tls.send(&self.socket, &buffers).is_ok() && matches!(end, End::Tls(_));
-        self.held().for_each(|buffer| buffers.give_back(buffer));
+        self.buffers_mut().for_each(|buffer| buffers.release(buffer));
         is_told
     }
 }

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, ready};
 
-use broker::dispatch::{expects_no_answer, partial_held_until};
+use broker::dispatch::{expects_no_response, partial_throttled_until};
 use protocol::{
     api::{ApiKey, FRAME_SIZE_LEN, NextFrame, next_frame},
     types::Monotonic,
@@ -33,7 +33,7 @@ impl Connection {
             matches!(next_frame(self.buffer.bytes(), self.frame_max()), NextFrame::Incomplete { .. })
                 && (self.counts_as_unauthenticated || self.reservation.is_held() || self.may_reserve())
         };
-        !self.input_closed && self.pipeline.closing().is_none() && (self.read_ahead() > 0 || may_complete())
+        !self.input_closed && self.pipeline.close_reason().is_none() && (self.read_ahead() > 0 || may_complete())
     }
 
     /// Whether the next request could start once it is complete. Otherwise it would hold memory while it waits.
@@ -105,8 +105,8 @@ impl Connection {
     fn mute_for_debt(&mut self, size: usize) -> bool {
         let (now, start) = (self.shared.clock.now(), self.buffer.bytes().get(FRAME_SIZE_LEN..).unwrap_or_default());
         let size = size.saturating_sub(FRAME_SIZE_LEN);
-        self.held_until = partial_held_until(&self.shared.node, &mut self.peer, start, size, now);
-        let Some(until) = self.held_until else { return false };
+        self.throttled_until = partial_throttled_until(&self.shared.node, &mut self.peer, start, size, now);
+        let Some(until) = self.throttled_until else { return false };
         // The quota may be raised meanwhile.
         self.pipeline.mute(until.min(now.mono.plus_ms(LONG_MUTE_MS)));
         self.reservation.stop_waiting();
@@ -133,8 +133,8 @@ impl Connection {
             && has_key(self.header(), ApiKey::PRODUCE)
             && self.shared.node.replicas.dirs.is_any_stalled()
             // The overflow lane rejects batches for stalled disks, and a producer with acks=0 would never retry them.
-            && !self.is_without_acks
-            && !expects_no_answer(self.header())
+            && !self.uses_acks_zero
+            && !expects_no_response(self.header())
     }
 
     /// When to check the reservation again. A complete request cannot stall.
@@ -159,7 +159,7 @@ impl Connection {
             return Poll::Pending;
         }
         self.shared.buffers.set_reserved(&mut self.buffer, size);
-        self.active = now;
+        self.last_received = now;
         Poll::Ready(())
     }
 
@@ -176,10 +176,10 @@ impl Connection {
 
     /// Shrinks the buffers before the task waits.
     fn settle(&mut self) {
-        let buffers = self.buffers();
-        for buffer in self.held() {
+        let buffers = self.buffer_pool();
+        for buffer in self.buffers_mut() {
             buffers.settle(buffer);
         }
-        self.count_login();
+        self.track_authentication_memory();
     }
 }

@@ -15,7 +15,7 @@ use std::{
 
 use broker::{
     node::Node,
-    outbox::{Destination, NoResponse, OutgoingRequest, RawResponse, SourceEndpoint, SourceId, Versions},
+    outbox::{Destination, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId},
 };
 use protocol::{
     api::{self, ApiKey, FRAME_SIZE_LEN, NextFrame},
@@ -65,7 +65,7 @@ pub(super) struct SourceLink {
 /// An established connection.
 struct Session {
     stream: Stream,
-    versions: Versions,
+    versions: NodeApiVersions,
     credentials: Option<Arc<Credentials>>,
     reauthenticate_at: Option<Monotonic>,
 }
@@ -81,7 +81,7 @@ impl Drop for Taken<'_> {
     fn drop(&mut self) {
         let (outbox, unsent) = (&self.link.node.outbox, self.unsent.iter().map(|request| request.correlation_id));
         for id in self.in_flight.iter().map(|(id, ..)| *id).chain(unsent) {
-            outbox.answered(id, Err(NoResponse::Disconnected));
+            outbox.complete(id, Err(NoResponse::Disconnected));
         }
         outbox.close_source(self.link.id);
     }
@@ -198,7 +198,7 @@ impl SourceLink {
         let (frame, version) = match request.frame_as(Some(client_id), &session.versions) {
             Ok(encoded) => encoded,
             Err(unsupported) => {
-                self.node.outbox.answered(request.correlation_id, Err(unsupported));
+                self.node.outbox.complete(request.correlation_id, Err(unsupported));
                 return Ok(());
             }
         };
@@ -231,19 +231,21 @@ impl SourceLink {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "the response does not match the request"));
             };
             *largest = frame.len().max(*largest);
-            self.node.outbox.answered(id, Ok(RawResponse::new(frame, FRAME_SIZE_LEN, version)));
+            self.node.outbox.complete(id, Ok(RawResponse::new(frame, FRAME_SIZE_LEN, version)));
         }
     }
 }
 
-async fn negotiate(stream: &mut Stream, client_id: &str) -> io::Result<Versions> {
+async fn negotiate(stream: &mut Stream, client_id: &str) -> io::Result<NodeApiVersions> {
     let invalid = || io::Error::new(io::ErrorKind::InvalidData, "the server did not report Kafka API versions");
     let frame = api::request_frame(&ApiVersionsRequest::default(), API_VERSIONS_VERSION, 0, Some(client_id.into()));
     stream.write_all(&frame.map_err(|_| invalid())?).await?;
     let frame = read_frame(stream).await?;
     let decoded = api::decode_response::<ApiVersionsRequest<'_>>(&frame[FRAME_SIZE_LEN..], API_VERSIONS_VERSION);
     let (_, response) = decoded.ok().filter(|(_, response)| response.error_code.is_none()).ok_or_else(invalid)?;
-    Ok(Versions::listed(response.api_keys.iter().map(|api| (ApiKey(api.api_key), api.min_version, api.max_version))))
+    Ok(NodeApiVersions::listed(
+        response.api_keys.iter().map(|api| (ApiKey(api.api_key), api.min_version, api.max_version)),
+    ))
 }
 
 fn fault(kind: MirrorFaultKind, detail: &str) -> MirrorFault {

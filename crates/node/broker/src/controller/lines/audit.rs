@@ -10,24 +10,24 @@ use protocol::{api::ApiKey, types::Uuid};
 use security::{sasl::scram::Hash, secret};
 
 use super::{Changed, Decided, target};
-use crate::logging::{Change, cut, ids, listed};
+use crate::logging::{Change, ids, join_bounded, truncate};
 
 impl Decided {
     pub(super) fn changes(&self, api: ApiKey, partitions: &[Changed<'_>]) -> Vec<Change> {
         let touched = &self.touched;
         let mut changes = touched.topics.iter().filter_map(|id| self.topic(*id)).collect::<Vec<_>>();
         changes.extend(touched.configs.iter().filter_map(|(resource, name)| self.config(resource, name)));
-        changes.extend(touched.acls_added.iter().map(|acl| of_acl("added an ACL", acl).is(rule(acl))));
+        changes.extend(touched.acls_added.iter().map(|acl| of_acl("added an ACL", acl).new_value(rule(acl))));
         let removed = touched.acls_removed.iter().filter_map(|id| self.before.acls.get(*id));
-        changes.extend(removed.map(|acl| of_acl("removed an ACL", acl).was(rule(acl))));
+        changes.extend(removed.map(|acl| of_acl("removed an ACL", acl).old_value(rule(acl))));
         changes.extend(touched.users.iter().filter_map(|(name, mechanism)| self.user(name, *mechanism)));
         changes.extend(touched.tokens.iter().map(|id| self.token(id)));
         changes.extend(touched.quotas.iter().map(|(entity, key)| {
             let shown = |of: &Image| of.quotas.get(entity, key).map_or("(not set)".to_owned(), |it| it.to_string());
             Change::of("changed a quota", "quota of", entity)
                 .config(key)
-                .was(shown(&self.before))
-                .is(shown(&self.after))
+                .old_value(shown(&self.before))
+                .new_value(shown(&self.after))
         }));
         changes.extend(touched.features.iter().filter_map(|name| self.feature(name)));
         let unregistered = touched.brokers.iter().filter(|id| self.after.cluster.broker(**id).is_none());
@@ -58,9 +58,11 @@ impl Decided {
             format!("{count} partition{plural}, replication factor {factor}, id {id}")
         };
         Some(match (old, new) {
-            (None, _) => change("created a topic").is(whole()),
-            (_, None) => change("deleted a topic").was(whole()),
-            (Some(old), _) => change("added partitions").was(old.partitions.len().to_string()).is(count.to_string()),
+            (None, _) => change("created a topic").new_value(whole()),
+            (_, None) => change("deleted a topic").old_value(whole()),
+            (Some(old), _) => {
+                change("added partitions").old_value(old.partitions.len().to_string()).new_value(count.to_string())
+            }
         })
     }
 
@@ -81,12 +83,17 @@ impl Decided {
         let shown = |value: Option<&str>| match value {
             None => "(not set)".to_owned(),
             Some(value) if is_secret || secret::may_be_in(value) => "(hidden)".to_owned(),
-            Some(value) => cut(value),
+            Some(value) => truncate(value),
         };
         let name = if def.is_some() || secret::is_like_a_name(name) { name } else { "(hidden)" };
         let is_default = resource.kind == ResourceType::Broker && resource.name.is_empty();
         let of = if is_default { "default" } else { &resource.name };
-        Some(Change::of("changed a config", resource.kind.word(), of).config(name).was(shown(old)).is(shown(new)))
+        Some(
+            Change::of("changed a config", resource.kind.word(), of)
+                .config(name)
+                .old_value(shown(old))
+                .new_value(shown(new)),
+        )
     }
 
     fn user(&self, name: &str, mechanism: i8) -> Option<Change> {
@@ -100,13 +107,17 @@ impl Decided {
             (_, None) => "removed a SCRAM password",
             _ => "changed a SCRAM password",
         };
-        Some(Change::of(what, "user", name).was(old).is(new))
+        Some(Change::of(what, "user", name).old_value(old).new_value(new))
     }
 
     fn token(&self, id: &str) -> Change {
         let described = |image: &Image| {
             let token = image.tokens.get(id)?;
-            Some(format!("of {}, until {} ms since 1970", cut(&token.owner.to_text()), token.expiration_timestamp.0))
+            Some(format!(
+                "of {}, until {} ms since 1970",
+                truncate(&token.owner.to_text()),
+                token.expiration_timestamp.0
+            ))
         };
         let (old, new) = (described(&self.before), described(&self.after));
         let what = match (&old, &new) {
@@ -114,12 +125,14 @@ impl Decided {
             (_, None) => "removed a delegation token",
             _ => "changed the expiry of a delegation token",
         };
-        Change::of(what, "token", id).was(old).is(new)
+        Change::of(what, "token", id).old_value(old).new_value(new)
     }
 
     fn feature(&self, name: &str) -> Option<Change> {
         let (old, new) = (self.before.features.level(name), self.after.features.level(name));
-        (old != new).then(|| Change::of("changed a feature", "feature", name).was(old.to_string()).is(new.to_string()))
+        (old != new).then(|| {
+            Change::of("changed a feature", "feature", name).old_value(old.to_string()).new_value(new.to_string())
+        })
     }
 }
 
@@ -136,16 +149,16 @@ fn of_acl(what: &'static str, acl: &Acl) -> Change {
 fn rule(acl: &Acl) -> String {
     let permission = Permission::from_code(acl.permission_type).map_or("unknown", Permission::word);
     let operation = Operation::from_code(acl.operation).map_or("unknown", Operation::word);
-    format!("{permission} {} {operation} from {}", cut(&acl.principal.to_text()), cut(&acl.host.to_text()))
+    format!("{permission} {} {operation} from {}", truncate(&acl.principal.to_text()), truncate(&acl.host.to_text()))
 }
 
 /// One change for each topic, which lists the partitions whose `value` is another now.
 fn by_topic(what: &'static str, partitions: &[Changed<'_>], value: fn(&PartitionImage) -> String) -> Vec<Change> {
     let changed = partitions.iter().filter(|one| value(one.old) != value(one.new)).collect::<Vec<_>>();
     let of_topic = |all: &[&Changed<'_>]| {
-        let old = listed(all.iter().map(|one| format!("{}: {}", one.index, value(one.old))));
-        let new = listed(all.iter().map(|one| format!("{}: {}", one.index, value(one.new))));
-        Change::of(what, "topic", all[0].topic).was(old).is(new)
+        let old = join_bounded(all.iter().map(|one| format!("{}: {}", one.index, value(one.old))));
+        let new = join_bounded(all.iter().map(|one| format!("{}: {}", one.index, value(one.new))));
+        Change::of(what, "topic", all[0].topic).old_value(old).new_value(new)
     };
     changed.chunk_by(|a, b| a.topic == b.topic).map(of_topic).collect()
 }

@@ -7,8 +7,8 @@ use protocol::{
     types::BrokerId,
 };
 
-use super::{Changed, Decided, Reason, target};
-use crate::logging::{ENTRIES_MAX, STATE, cut, ids, listed, some};
+use super::{Changed, Decided, DecisionReason, target};
+use crate::logging::{ENTRIES_MAX, STATE, ids, join_bounded, join_first, truncate};
 
 /// How many partitions a line about an ordinary change names.
 const EXAMPLES: usize = 10;
@@ -19,9 +19,11 @@ const WARNINGS_MAX: usize = 20;
 impl Decided {
     pub(super) fn log_states(&self, partitions: &[Changed<'_>]) {
         let reason = match &self.reason {
-            Reason::Asked(asker) => format!("a client sent {}", Api::of(asker.api).map_or("a request", |api| api.name)),
-            Reason::Registers { .. } => "registered a broker".to_owned(),
-            Reason::Other(text) => text.to_string(),
+            DecisionReason::Asked(asker) => {
+                format!("a client sent {}", Api::of(asker.api).map_or("a request", |api| api.name))
+            }
+            DecisionReason::Registers { .. } => "registered a broker".to_owned(),
+            DecisionReason::Other(text) => text.to_string(),
         };
         let of_brokers = self.touched.brokers.iter().filter_map(|id| self.log_broker(*id, &reason)).collect::<Vec<_>>();
         let reason = of_brokers.into_iter().next().unwrap_or(reason);
@@ -60,11 +62,12 @@ impl Decided {
 
     fn log_registration(&self, old_epoch: Option<i64>, new: &BrokerRegistration) {
         let last_stop = match (old_epoch, &self.reason) {
-            (Some(old), Reason::Registers { previous_epoch }) if old == *previous_epoch => Some("clean"),
-            (Some(_), Reason::Registers { .. }) => Some("unclean"),
+            (Some(old), DecisionReason::Registers { previous_epoch }) if old == *previous_epoch => Some("clean"),
+            (Some(_), DecisionReason::Registers { .. }) => Some("unclean"),
             _ => None,
         };
-        let listeners = listed(new.listeners.iter().map(|at| cut(&format!("{}://{}:{}", at.name, at.host, at.port))));
+        let listeners =
+            join_bounded(new.listeners.iter().map(|at| truncate(&format!("{}://{}:{}", at.name, at.host, at.port))));
         let (broker, epoch) = (new.id.0, new.epoch);
         tracing::info!(target: STATE, broker, epoch, last_stop, listeners, "registered a broker");
     }
@@ -86,7 +89,7 @@ impl Decided {
         warn(what, &returned, entry, reason);
         warn("unclean leader election: the new leaders may be missing records", &unclean, entry, reason);
         // The line about the request has said the same.
-        if !matches!(&self.reason, Reason::Asked(asker) if asker.api == ApiKey::ELECT_LEADERS) {
+        if !matches!(&self.reason, DecisionReason::Asked(asker) if asker.api == ApiKey::ELECT_LEADERS) {
             summarize("partitions have a new leader", &clean, entry, reason);
         }
     }
@@ -132,7 +135,7 @@ fn entry(one: &Changed<'_>, old: String, new: String) -> String {
 
 fn summarize(what: &str, all: &[Changed<'_>], entry: impl Fn(&Changed<'_>) -> String, reason: &str) {
     if !all.is_empty() {
-        let partitions = some(all.iter().map(entry), EXAMPLES);
+        let partitions = join_first(all.iter().map(entry), EXAMPLES);
         tracing::info!(target: STATE, count = all.len(), reason, partitions, "{what}");
     }
 }
@@ -144,7 +147,7 @@ fn warn(what: &str, mut all: &[Changed<'_>], entry: impl Fn(&Changed<'_>) -> Str
             return;
         }
         let count = if line == WARNINGS_MAX { all.len() } else { all.len().min(ENTRIES_MAX) };
-        let partitions = listed(all[..count].iter().map(&entry));
+        let partitions = join_bounded(all[..count].iter().map(&entry));
         tracing::warn!(target: STATE, count, reason, partitions, "{what}");
         all = &all[count..];
     }

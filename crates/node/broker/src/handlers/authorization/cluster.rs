@@ -45,8 +45,8 @@ use protocol::{
     },
 };
 
-use super::{Checked, Checks, Guarded, open, whole};
-use crate::answer::Listed;
+use super::{Authorization, AuthorizationContext, Authorize, open, whole};
+use crate::answer::EncodedList;
 
 const REFUSED: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 
@@ -64,7 +64,7 @@ open! {
     // These answer for each topic or resource, or for all that the client may see.
     MetadataRequest<'_> => MetadataResponse<'static>;
     DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'static>;
-    DescribeConfigsRequest<'_> => Listed;
+    DescribeConfigsRequest<'_> => EncodedList;
 }
 
 whole! {
@@ -76,11 +76,11 @@ whole! {
         |_, by| by.may_cluster(DescribeConfigs);
 }
 
-impl Guarded<DescribeClientQuotasResponse<'static>> for DescribeClientQuotasRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, DescribeClientQuotasResponse<'static>> {
+impl Authorize<DescribeClientQuotasResponse<'static>> for DescribeClientQuotasRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, DescribeClientQuotasResponse<'static>> {
         match by.may_cluster(DescribeConfigs) {
-            true => Checked::Whole(self),
-            false => Checked::Refused(DescribeClientQuotasResponse {
+            true => Authorization::Allowed(self),
+            false => Authorization::Denied(DescribeClientQuotasResponse {
                 error_code: REFUSED,
                 error_message: Some(REFUSED.message().into()),
                 entries: None,
@@ -93,11 +93,11 @@ impl Guarded<DescribeClientQuotasResponse<'static>> for DescribeClientQuotasRequ
 /// Requests to the active controller that change or show the whole cluster.
 macro_rules! forwarded {
     ($($request:ty => $response:ty: $operation:ident;)*) => {$(
-        impl Guarded<$response> for $request {
-            fn check(self, by: &Checks<'_>) -> Checked<Self, $response> {
+        impl Authorize<$response> for $request {
+            fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, $response> {
                 match by.may_cluster($operation) {
-                    true => Checked::Whole(self),
-                    false => Checked::Refused(self.refuse(REFUSED, REFUSED.message())),
+                    true => Authorization::Allowed(self),
+                    false => Authorization::Denied(self.refuse(REFUSED, REFUSED.message())),
                 }
             }
         }
@@ -116,32 +116,32 @@ forwarded! {
     UpdateFeaturesRequest<'_> => UpdateFeaturesResponse<'static>: Alter;
 }
 
-impl Guarded<ElectLeadersResponse<'static>> for ElectLeadersRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, ElectLeadersResponse<'static>> {
+impl Authorize<ElectLeadersResponse<'static>> for ElectLeadersRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, ElectLeadersResponse<'static>> {
         if by.may_cluster(Alter) {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
         let mut response = self.refuse(REFUSED, REFUSED.message());
         // Version 0 has no error for the whole response.
         if by.version == 0 {
             response.error_code = ErrorCode::NONE;
         }
-        Checked::Refused(response)
+        Authorization::Denied(response)
     }
 }
 
-impl Guarded<DescribeClusterResponse<'static>> for DescribeClusterRequest {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, DescribeClusterResponse<'static>> {
+impl Authorize<DescribeClusterResponse<'static>> for DescribeClusterRequest {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, DescribeClusterResponse<'static>> {
         if by.is_controller && !by.may_cluster(Alter) {
             let error_message = Some(REFUSED.message().into());
-            return Checked::Refused(DescribeClusterResponse {
+            return Authorization::Denied(DescribeClusterResponse {
                 error_code: REFUSED,
                 error_message,
                 ..Default::default()
             });
         }
         if !self.include_cluster_authorized_operations {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
         let (rights, may_describe) = (by.rights.clone(), by.may_cluster(Describe));
         let add = move |mut response: DescribeClusterResponse<'static>| {
@@ -149,25 +149,25 @@ impl Guarded<DescribeClusterResponse<'static>> for DescribeClusterRequest {
             response.cluster_authorized_operations = rights.operations(Resource::CLUSTER, all);
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }
 
-impl Guarded<DescribeLogDirsResponse<'static>> for DescribeLogDirsRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, DescribeLogDirsResponse<'static>> {
+impl Authorize<DescribeLogDirsResponse<'static>> for DescribeLogDirsRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, DescribeLogDirsResponse<'static>> {
         if by.may_cluster(Describe) {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
         // Before version 3, an empty answer has to say it.
         let error_code = if by.version >= 3 { REFUSED } else { ErrorCode::NONE };
-        Checked::Refused(DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() })
+        Authorization::Denied(DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() })
     }
 }
 
-impl Guarded<AlterReplicaLogDirsResponse<'static>> for AlterReplicaLogDirsRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, AlterReplicaLogDirsResponse<'static>> {
+impl Authorize<AlterReplicaLogDirsResponse<'static>> for AlterReplicaLogDirsRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, AlterReplicaLogDirsResponse<'static>> {
         if by.may_cluster(Alter) {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
         let topics = self.dirs.iter().flat_map(|dir| &dir.topics);
         let results = topics.map(|topic| AlterReplicaLogDirTopicResult {
@@ -178,6 +178,6 @@ impl Guarded<AlterReplicaLogDirsResponse<'static>> for AlterReplicaLogDirsReques
                 .map(|&partition_index| AlterReplicaLogDirPartitionResult { partition_index, error_code: REFUSED })
                 .collect(),
         });
-        Checked::Refused(AlterReplicaLogDirsResponse { results: results.collect(), throttle_time_ms: 0 })
+        Authorization::Denied(AlterReplicaLogDirsResponse { results: results.collect(), throttle_time_ms: 0 })
     }
 }

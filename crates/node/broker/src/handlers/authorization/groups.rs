@@ -37,8 +37,8 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Offset, Str, Uuid},
 };
 
-use super::{Checked, Checks, Guarded, part, take_failed, take_refused, whole};
-use crate::request::Rights;
+use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused, whole};
+use crate::request::Permissions;
 
 const REFUSED: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
 const TOPIC_REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
@@ -57,18 +57,18 @@ whole! {
 /// A heartbeat fails as a whole, even if only one topic is refused.
 macro_rules! heartbeats {
     ($($request:ident => $response:ident, $topics:expr;)*) => {$(
-        impl Guarded<$response<'static>> for $request<'_> {
-            fn check(self, by: &Checks<'_>) -> Checked<Self, $response<'static>> {
+        impl Authorize<$response<'static>> for $request<'_> {
+            fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, $response<'static>> {
                 let refused = |error_code: ErrorCode, message: String| {
                     let error_message = Some(message.into());
-                    Checked::Refused($response { error_code, error_message, ..Default::default() })
+                    Authorization::Denied($response { error_code, error_message, ..Default::default() })
                 };
                 if !by.may_group(Read, &self.group_id) {
                     return refused(REFUSED, REFUSED.message().to_owned());
                 }
-                let topics: for<'a> fn(&'a $request<'a>, &Checks<'_>) -> Result<(), String> = $topics;
+                let topics: for<'a> fn(&'a $request<'a>, &AuthorizationContext<'_>) -> Result<(), String> = $topics;
                 match topics(&self, by) {
-                    Ok(()) => Checked::Whole(self),
+                    Ok(()) => Authorization::Allowed(self),
                     Err(message) => refused(TOPIC_REFUSED, message),
                 }
             }
@@ -76,7 +76,10 @@ macro_rules! heartbeats {
     )*};
 }
 
-fn may_describe<'a>(by: &Checks<'_>, mut topics: impl Iterator<Item = &'a Str<'a>>) -> Result<(), String> {
+fn may_describe<'a>(
+    by: &AuthorizationContext<'_>,
+    mut topics: impl Iterator<Item = &'a Str<'a>>,
+) -> Result<(), String> {
     match topics.all(|topic| by.may_topic(Describe, topic)) {
         true => Ok(()),
         false => Err(TOPIC_REFUSED.message().to_owned()),
@@ -96,22 +99,22 @@ heartbeats! {
     };
 }
 
-impl Guarded<ListGroupsResponse<'static>> for ListGroupsRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, ListGroupsResponse<'static>> {
-        if by.sees(Describe, Resource::CLUSTER) {
-            return Checked::Whole(self);
+impl Authorize<ListGroupsResponse<'static>> for ListGroupsRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, ListGroupsResponse<'static>> {
+        if by.is_authorized(Describe, Resource::CLUSTER) {
+            return Authorization::Allowed(self);
         }
         let rights = by.rights.clone();
         let add = move |mut response: ListGroupsResponse<'static>| {
-            response.groups.retain(|group| rights.sees(Describe, Resource::group(&group.group_id.to_text())));
+            response.groups.retain(|group| rights.is_authorized(Describe, Resource::group(&group.group_id.to_text())));
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }
 
-impl Guarded<DeleteGroupsResponse<'static>> for DeleteGroupsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, DeleteGroupsResponse<'static>> {
+impl Authorize<DeleteGroupsResponse<'static>> for DeleteGroupsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, DeleteGroupsResponse<'static>> {
         let refused = take_refused(&mut self.groups_names, |id| by.may_group(Delete, id));
         let refused = refused.into_iter().map(|id| DeletableGroupResult {
             group_id: id.into_owned(),
@@ -124,7 +127,7 @@ impl Guarded<DeleteGroupsResponse<'static>> for DeleteGroupsRequest<'_> {
 }
 
 /// What the client may do with a group, if it has asked for that.
-fn operations(rights: &Rights, group: &Str<'_>, all: i32) -> i32 {
+fn operations(rights: &Permissions, group: &Str<'_>, all: i32) -> i32 {
     if all == i32::MIN { all } else { rights.operations(Resource::group(&group.to_text()), all) }
 }
 
@@ -132,8 +135,8 @@ fn operations(rights: &Rights, group: &Str<'_>, all: i32) -> i32 {
 /// of the first version with a message beside the error.
 macro_rules! descriptions {
     ($($module:ident: $request:ident => $response:ident, $ids:ident, $explained_since:literal, $hidden:expr;)*) => {$(
-        impl Guarded<$module::$response<'static>> for $module::$request<'_> {
-            fn check(mut self, by: &Checks<'_>) -> Checked<Self, $module::$response<'static>> {
+        impl Authorize<$module::$response<'static>> for $module::$request<'_> {
+            fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, $module::$response<'static>> {
                 let refused = take_refused(&mut self.$ids, |id| by.may_group(Describe, id));
                 let is_explained = by.version >= $explained_since;
                 let refused = refused.into_iter().map(|id| $module::DescribedGroup {
@@ -147,7 +150,7 @@ macro_rules! descriptions {
                 let add = move |mut response: $module::$response<'static>| {
                     for group in &mut response.groups {
                         group.authorized_operations = operations(&rights, &group.group_id, group.authorized_operations);
-                        let hidden: fn(&$module::DescribedGroup<'_>, &Rights) -> Option<&'static str> = $hidden;
+                        let hidden: fn(&$module::DescribedGroup<'_>, &Permissions) -> Option<&'static str> = $hidden;
                         if let Some(message) = hidden(group, &rights) {
                             *group = $module::DescribedGroup {
                                 error_code: TOPIC_REFUSED,
@@ -161,7 +164,7 @@ macro_rules! descriptions {
                     response.groups.extend(refused);
                     response
                 };
-                Checked::Part(self, Box::new(add))
+                Authorization::Partial(self, Box::new(add))
             }
         }
     )*};
@@ -170,8 +173,8 @@ macro_rules! descriptions {
 const HIDDEN: &str = "The group has described topic(s) that the client is not authorized to describe.";
 const HIDDEN_OF_STREAMS: &str = "The described group uses topics that the client is not authorized to describe.";
 
-fn hides<'a>(rights: &Rights, mut topics: impl Iterator<Item = &'a Str<'a>>) -> bool {
-    topics.any(|topic| !rights.may(Describe, Resource::topic(&topic.to_text())))
+fn hides<'a>(rights: &Permissions, mut topics: impl Iterator<Item = &'a Str<'a>>) -> bool {
+    topics.any(|topic| !rights.authorize(Describe, Resource::topic(&topic.to_text())))
 }
 
 descriptions! {
@@ -192,8 +195,8 @@ descriptions! {
     };
 }
 
-impl Guarded<FindCoordinatorResponse<'static>> for FindCoordinatorRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, FindCoordinatorResponse<'static>> {
+impl Authorize<FindCoordinatorResponse<'static>> for FindCoordinatorRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, FindCoordinatorResponse<'static>> {
         const TRANSACTION: i8 = 1;
         const SHARE: i8 = 2;
         let (kind, version) = (self.key_type, by.version);
@@ -218,8 +221,8 @@ impl Guarded<FindCoordinatorResponse<'static>> for FindCoordinatorRequest<'_> {
         };
         if version < 4 {
             return match may(&self.key) {
-                true => Checked::Whole(self),
-                false => Checked::Refused(FindCoordinatorResponse {
+                true => Authorization::Allowed(self),
+                false => Authorization::Denied(FindCoordinatorResponse {
                     error_code: code,
                     error_message: Some(code.message().into()),
                     node_id: BrokerId(-1),
@@ -236,8 +239,8 @@ impl Guarded<FindCoordinatorResponse<'static>> for FindCoordinatorRequest<'_> {
 /// From this version on, offsets are committed and fetched by the ids of topics.
 const OFFSETS_BY_ID: i16 = 10;
 
-impl Guarded<OffsetCommitResponse<'static>> for OffsetCommitRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, OffsetCommitResponse<'static>> {
+impl Authorize<OffsetCommitResponse<'static>> for OffsetCommitRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, OffsetCommitResponse<'static>> {
         let may_group = by.may_group(Read, &self.group_id);
         let check = |topic: &OffsetCommitRequestTopic<'_>| match may_group {
             true => by.check_named(Read, &topic.name, topic.topic_id, OFFSETS_BY_ID),
@@ -255,16 +258,16 @@ impl Guarded<OffsetCommitResponse<'static>> for OffsetCommitRequest<'_> {
         });
         let refused: Vec<_> = refused.collect();
         if !may_group {
-            return Checked::Refused(OffsetCommitResponse { topics: refused, ..Default::default() });
+            return Authorization::Denied(OffsetCommitResponse { topics: refused, ..Default::default() });
         }
         part(self, refused, |response| &mut response.topics)
     }
 }
 
-impl Guarded<OffsetDeleteResponse<'static>> for OffsetDeleteRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, OffsetDeleteResponse<'static>> {
+impl Authorize<OffsetDeleteResponse<'static>> for OffsetDeleteRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, OffsetDeleteResponse<'static>> {
         if !by.may_group(Delete, &self.group_id) {
-            return Checked::Refused(OffsetDeleteResponse { error_code: REFUSED, ..Default::default() });
+            return Authorization::Denied(OffsetDeleteResponse { error_code: REFUSED, ..Default::default() });
         }
         let refused = take_refused(&mut self.topics, |topic| by.may_topic(Read, &topic.name));
         let refused = refused.into_iter().map(|topic| OffsetDeleteResponseTopic {
@@ -305,8 +308,8 @@ fn in_earlier_form(topic: OffsetFetchResponseTopics<'static>) -> OffsetFetchResp
     OffsetFetchResponseTopic { name: topic.name, partitions: partitions.collect() }
 }
 
-impl Guarded<OffsetFetchResponse<'static>> for OffsetFetchRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, OffsetFetchResponse<'static>> {
+impl Authorize<OffsetFetchResponse<'static>> for OffsetFetchRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, OffsetFetchResponse<'static>> {
         if by.version < 8 {
             return self.check_one(by);
         }
@@ -323,7 +326,9 @@ impl Guarded<OffsetFetchResponse<'static>> for OffsetFetchRequest<'_> {
             for (group, refused) in response.groups.iter_mut().zip(of_groups) {
                 match refused {
                     // The coordinator names each topic, also for versions that send only its id.
-                    None => group.topics.retain(|topic| rights.may(Describe, Resource::topic(&topic.name.to_text()))),
+                    None => {
+                        group.topics.retain(|topic| rights.authorize(Describe, Resource::topic(&topic.name.to_text())))
+                    }
                     Some(refused) if group.error_code.is_none() => group.topics.extend(refused),
                     Some(_) => {}
                 }
@@ -331,14 +336,14 @@ impl Guarded<OffsetFetchResponse<'static>> for OffsetFetchRequest<'_> {
             response.groups.extend(refused);
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }
 
 /// Takes out the topics that are refused. `None` if the request asks for all.
 fn refused_topics(
     group: &mut OffsetFetchRequestGroup<'_>,
-    by: &Checks<'_>,
+    by: &AuthorizationContext<'_>,
 ) -> Option<Vec<OffsetFetchResponseTopics<'static>>> {
     let topics = group.topics.as_mut()?;
     let refused = take_failed(topics, |topic| by.check_named(Describe, &topic.name, topic.topic_id, OFFSETS_BY_ID));
@@ -352,23 +357,23 @@ fn refused_topics(
 
 trait OneGroup: Sized {
     /// The form that names one group.
-    fn check_one(self, by: &Checks<'_>) -> Checked<Self, OffsetFetchResponse<'static>>;
+    fn check_one(self, by: &AuthorizationContext<'_>) -> Authorization<Self, OffsetFetchResponse<'static>>;
 }
 
 impl OneGroup for OffsetFetchRequest<'_> {
-    fn check_one(mut self, by: &Checks<'_>) -> Checked<Self, OffsetFetchResponse<'static>> {
+    fn check_one(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, OffsetFetchResponse<'static>> {
         let may_group = by.may_group(Describe, &self.group_id);
         // The first version has errors only on partitions.
         if !may_group && by.version >= 2 {
-            return Checked::Refused(OffsetFetchResponse { error_code: REFUSED, ..Default::default() });
+            return Authorization::Denied(OffsetFetchResponse { error_code: REFUSED, ..Default::default() });
         }
         let Some(topics) = &mut self.topics else {
             let rights = by.rights.clone();
             let add = move |mut response: OffsetFetchResponse<'static>| {
-                response.topics.retain(|topic| rights.may(Describe, Resource::topic(&topic.name.to_text())));
+                response.topics.retain(|topic| rights.authorize(Describe, Resource::topic(&topic.name.to_text())));
                 response
             };
-            return Checked::Part(self, Box::new(add));
+            return Authorization::Partial(self, Box::new(add));
         };
         let refused = take_refused(topics, |topic| may_group && by.may_topic(Describe, &topic.name));
         let code = if may_group { TOPIC_REFUSED } else { REFUSED };
@@ -382,7 +387,7 @@ impl OneGroup for OffsetFetchRequest<'_> {
         });
         let refused: Vec<_> = refused.collect();
         if !may_group {
-            return Checked::Refused(OffsetFetchResponse { topics: refused, ..Default::default() });
+            return Authorization::Denied(OffsetFetchResponse { topics: refused, ..Default::default() });
         }
         part(self, refused, |response| &mut response.topics)
     }

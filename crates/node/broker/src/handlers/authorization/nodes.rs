@@ -27,7 +27,7 @@ use protocol::{
     },
 };
 
-use super::{Checked, Checks, Guarded, whole};
+use super::{Authorization, AuthorizationContext, Authorize, whole};
 
 const REFUSED: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 
@@ -58,11 +58,11 @@ whole! {
 /// A controller that joins the quorum by itself asks for that in its own name.
 macro_rules! voters {
     ($($request:ident => $response:ident;)*) => {$(
-        impl Guarded<$response<'static>> for $request<'_> {
-            fn check(self, by: &Checks<'_>) -> Checked<Self, $response<'static>> {
+        impl Authorize<$response<'static>> for $request<'_> {
+            fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, $response<'static>> {
                 match by.is_controller && by.is_node() || by.may_cluster(Alter) {
-                    true => Checked::Whole(self),
-                    false => Checked::Refused(self.refuse(REFUSED, REFUSED.message())),
+                    true => Authorization::Allowed(self),
+                    false => Authorization::Denied(self.refuse(REFUSED, REFUSED.message())),
                 }
             }
         }
@@ -78,10 +78,10 @@ macro_rules! share_states {
     ($($module:ident: $request:ident => $response:ident, $result:ident;)*) => {$(
         // Results to reading have more fields than those to writing.
         #[allow(clippy::needless_update)]
-        impl Guarded<$module::$response<'static>> for $module::$request<'_> {
-            fn check(self, by: &Checks<'_>) -> Checked<Self, $module::$response<'static>> {
+        impl Authorize<$module::$response<'static>> for $module::$request<'_> {
+            fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, $module::$response<'static>> {
                 if by.may_cluster(ClusterAction) {
-                    return Checked::Whole(self);
+                    return Authorization::Allowed(self);
                 }
                 let results = self.topics.iter().map(|topic| $module::$result {
                     topic_id: topic.topic_id,
@@ -96,7 +96,7 @@ macro_rules! share_states {
                         })
                         .collect(),
                 });
-                Checked::Refused($module::$response { results: results.collect() })
+                Authorization::Denied($module::$response { results: results.collect() })
             }
         }
     )*};

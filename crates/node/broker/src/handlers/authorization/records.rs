@@ -24,8 +24,8 @@ use protocol::{
     types::{BrokerId, Offset},
 };
 
-use super::{Checked, Checks, Guarded, part, take_failed, take_refused};
-use crate::answer::{Throttled, WithRanges};
+use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused};
+use crate::answer::{Throttled, WithFileRanges};
 
 const REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
@@ -36,8 +36,8 @@ fn is_transactional(batch: &[u8]) -> bool {
     batch.get(MAGIC) == Some(&2) && batch.get(ATTRIBUTES_LOW).is_some_and(|attributes| attributes & 0x10 != 0)
 }
 
-impl Guarded<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, Throttled<ProduceResponse<'static>>> {
+impl Authorize<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, Throttled<ProduceResponse<'static>>> {
         let mut batches = self.topic_data.iter().flat_map(|topic| &topic.partition_data);
         let in_transaction = batches.any(|data| data.records.as_ref().is_some_and(|r| is_transactional(r.as_bytes())));
         let may_transact =
@@ -52,7 +52,7 @@ impl Guarded<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
         };
         let refused = take_failed(&mut self.topic_data, check);
         if self.acks == 0 && self.topic_data.is_empty() && !refused.is_empty() {
-            return Checked::Closed("a Produce request with acks=0 was denied");
+            return Authorization::Close("a Produce request with acks=0 was denied");
         }
         let refused = refused.into_iter().map(|(topic, code)| TopicProduceResponse {
             name: topic.name.into_owned(),
@@ -74,12 +74,12 @@ impl Guarded<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
 }
 
 /// The topics of consumers are checked where they are read: a session remembers them, and rights can end.
-impl Guarded<WithRanges<FetchResponse<'static>>> for FetchRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, WithRanges<FetchResponse<'static>>> {
+impl Authorize<WithFileRanges<FetchResponse<'static>>> for FetchRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, WithFileRanges<FetchResponse<'static>>> {
         let replica = if by.version >= 15 { self.replica_state.replica_id } else { self.replica_id };
         let is_for_nodes = by.is_controller || replica >= BrokerId(0) || self.is_repair;
         if !is_for_nodes || by.may_cluster(ClusterAction) {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
         let code = if by.is_controller { ErrorCode::CLUSTER_AUTHORIZATION_FAILED } else { REFUSED };
         let topics = self.topics.iter().map(|topic| FetchableTopicResponse {
@@ -104,12 +104,12 @@ impl Guarded<WithRanges<FetchResponse<'static>>> for FetchRequest<'_> {
             responses: if has_topics { topics.collect() } else { Vec::new() },
             ..FetchResponse::default()
         };
-        Checked::Refused(WithRanges { message, ranges: Vec::new() })
+        Authorization::Denied(WithFileRanges { message, ranges: Vec::new() })
     }
 }
 
-impl Guarded<ListOffsetsResponse<'static>> for ListOffsetsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, ListOffsetsResponse<'static>> {
+impl Authorize<ListOffsetsResponse<'static>> for ListOffsetsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, ListOffsetsResponse<'static>> {
         let is_node = by.is_node();
         let refused = take_refused(&mut self.topics, |topic| is_node || by.may_topic(Describe, &topic.name));
         let refused = refused.into_iter().map(|topic| ListOffsetsTopicResponse {
@@ -129,8 +129,8 @@ impl Guarded<ListOffsetsResponse<'static>> for ListOffsetsRequest<'_> {
     }
 }
 
-impl Guarded<OffsetForLeaderEpochResponse<'static>> for OffsetForLeaderEpochRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, OffsetForLeaderEpochResponse<'static>> {
+impl Authorize<OffsetForLeaderEpochResponse<'static>> for OffsetForLeaderEpochRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, OffsetForLeaderEpochResponse<'static>> {
         let is_node = by.is_node();
         let refused = take_refused(&mut self.topics, |topic| is_node || by.may_topic(Describe, &topic.topic));
         let refused = refused.into_iter().map(|topic| OffsetForLeaderTopicResult {
@@ -150,8 +150,8 @@ impl Guarded<OffsetForLeaderEpochResponse<'static>> for OffsetForLeaderEpochRequ
     }
 }
 
-impl Guarded<DeleteRecordsResponse<'static>> for DeleteRecordsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, DeleteRecordsResponse<'static>> {
+impl Authorize<DeleteRecordsResponse<'static>> for DeleteRecordsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, DeleteRecordsResponse<'static>> {
         let refused = take_refused(&mut self.topics, |topic| by.may_topic(Delete, &topic.name));
         let refused = refused.into_iter().map(|topic| DeleteRecordsTopicResult {
             name: topic.name.into_owned(),
@@ -170,8 +170,8 @@ impl Guarded<DeleteRecordsResponse<'static>> for DeleteRecordsRequest<'_> {
     }
 }
 
-impl Guarded<DescribeProducersResponse<'static>> for DescribeProducersRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, DescribeProducersResponse<'static>> {
+impl Authorize<DescribeProducersResponse<'static>> for DescribeProducersRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, DescribeProducersResponse<'static>> {
         let is_node = by.is_node();
         let refused = take_refused(&mut self.topics, |topic| {
             let is_illegal = topic_name::check(&topic.name.to_text()).is_err();

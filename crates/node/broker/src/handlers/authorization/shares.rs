@@ -29,8 +29,8 @@ use protocol::{
     types::{LeaderEpoch, Offset, Uuid},
 };
 
-use super::{Checked, Checks, Guarded, part, take_failed, take_refused};
-use crate::answer::WithRanges;
+use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused};
+use crate::answer::WithFileRanges;
 
 const REFUSED: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
 const TOPIC_REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
@@ -66,14 +66,17 @@ fn add_refused(response: &mut ShareFetchResponse<'static>, refused: SortedMap<Uu
 }
 
 /// Only acknowledgements are checked here. Sessions remember partitions, so those are checked where they are read.
-impl Guarded<WithRanges<ShareFetchResponse<'static>>> for ShareFetchRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, WithRanges<ShareFetchResponse<'static>>> {
+impl Authorize<WithFileRanges<ShareFetchResponse<'static>>> for ShareFetchRequest<'_> {
+    fn check(
+        mut self,
+        by: &AuthorizationContext<'_>,
+    ) -> Authorization<Self, WithFileRanges<ShareFetchResponse<'static>>> {
         if let Some(group) = &self.group_id
             && !by.may_group(Read, group)
         {
             let error_message = Some(REFUSED.message().into());
             let message = ShareFetchResponse { error_code: REFUSED, error_message, ..ShareFetchResponse::default() };
-            return Checked::Refused(WithRanges { message, ranges: Vec::new() });
+            return Authorization::Denied(WithFileRanges { message, ranges: Vec::new() });
         }
         let mut refused = SortedMap::<_, SortedMap<_, _>>::new();
         for topic in &mut self.topics {
@@ -88,24 +91,24 @@ impl Guarded<WithRanges<ShareFetchResponse<'static>>> for ShareFetchRequest<'_> 
             }
         }
         if refused.is_empty() {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
-        let add = move |mut response: WithRanges<ShareFetchResponse<'static>>| {
+        let add = move |mut response: WithFileRanges<ShareFetchResponse<'static>>| {
             add_refused(&mut response.message, refused);
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }
 
-impl Guarded<ShareAcknowledgeResponse<'static>> for ShareAcknowledgeRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, ShareAcknowledgeResponse<'static>> {
+impl Authorize<ShareAcknowledgeResponse<'static>> for ShareAcknowledgeRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, ShareAcknowledgeResponse<'static>> {
         if let Some(group) = &self.group_id
             && !by.may_group(Read, group)
         {
             let error_message = Some(REFUSED.message().into());
             let response = ShareAcknowledgeResponse { error_code: REFUSED, error_message, ..Default::default() };
-            return Checked::Refused(response);
+            return Authorization::Denied(response);
         }
         let refused = take_failed(&mut self.topics, |topic| by.check_topic_id(Read, topic.topic_id));
         let refused = refused.into_iter().map(|(topic, error_code)| ShareAcknowledgeTopicResponse {
@@ -126,12 +129,12 @@ impl Guarded<ShareAcknowledgeResponse<'static>> for ShareAcknowledgeRequest<'_> 
     }
 }
 
-impl Guarded<AlterShareGroupOffsetsResponse<'static>> for AlterShareGroupOffsetsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, AlterShareGroupOffsetsResponse<'static>> {
+impl Authorize<AlterShareGroupOffsetsResponse<'static>> for AlterShareGroupOffsetsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, AlterShareGroupOffsetsResponse<'static>> {
         if !by.may_group(Read, &self.group_id) {
             let error_message = Some(REFUSED.message().into());
             let response = AlterShareGroupOffsetsResponse { error_code: REFUSED, error_message, ..Default::default() };
-            return Checked::Refused(response);
+            return Authorization::Denied(response);
         }
         let refused = take_refused(&mut self.topics, |topic| by.may_topic(Read, &topic.topic_name));
         // Apache Kafka adds the topic's id, which shows that it exists.
@@ -153,12 +156,12 @@ impl Guarded<AlterShareGroupOffsetsResponse<'static>> for AlterShareGroupOffsets
     }
 }
 
-impl Guarded<DeleteShareGroupOffsetsResponse<'static>> for DeleteShareGroupOffsetsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, DeleteShareGroupOffsetsResponse<'static>> {
+impl Authorize<DeleteShareGroupOffsetsResponse<'static>> for DeleteShareGroupOffsetsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, DeleteShareGroupOffsetsResponse<'static>> {
         if !by.may_group(Delete, &self.group_id) {
             let error_message = Some(REFUSED.message().into());
             let response = DeleteShareGroupOffsetsResponse { error_code: REFUSED, error_message, ..Default::default() };
-            return Checked::Refused(response);
+            return Authorization::Denied(response);
         }
         let refused = take_refused(&mut self.topics, |topic| by.may_topic(Read, &topic.topic_name));
         let refused = refused.into_iter().map(|topic| DeleteShareGroupOffsetsResponseTopic {
@@ -172,8 +175,11 @@ impl Guarded<DeleteShareGroupOffsetsResponse<'static>> for DeleteShareGroupOffse
     }
 }
 
-impl Guarded<DescribeShareGroupOffsetsResponse<'static>> for DescribeShareGroupOffsetsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, DescribeShareGroupOffsetsResponse<'static>> {
+impl Authorize<DescribeShareGroupOffsetsResponse<'static>> for DescribeShareGroupOffsetsRequest<'_> {
+    fn check(
+        mut self,
+        by: &AuthorizationContext<'_>,
+    ) -> Authorization<Self, DescribeShareGroupOffsetsResponse<'static>> {
         let refused = take_refused(&mut self.groups, |group| by.may_group(Describe, &group.group_id));
         let refused = refused.into_iter().map(|group| DescribeShareGroupOffsetsResponseGroup {
             group_id: group.group_id.into_owned(),
@@ -207,9 +213,9 @@ impl Guarded<DescribeShareGroupOffsetsResponse<'static>> for DescribeShareGroupO
         let add = move |mut response: DescribeShareGroupOffsetsResponse<'static>| {
             for (group, refused) in response.groups.iter_mut().zip(of_groups) {
                 match refused {
-                    None => {
-                        group.topics.retain(|topic| rights.may(Describe, Resource::topic(&topic.topic_name.to_text())))
-                    }
+                    None => group
+                        .topics
+                        .retain(|topic| rights.authorize(Describe, Resource::topic(&topic.topic_name.to_text()))),
                     Some(refused) if group.error_code.is_none() => group.topics.extend(refused),
                     Some(_) => {}
                 }
@@ -217,6 +223,6 @@ impl Guarded<DescribeShareGroupOffsetsResponse<'static>> for DescribeShareGroupO
             response.groups.extend(refused);
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }

@@ -23,18 +23,18 @@ use protocol::{
     types::{Str, Uuid},
 };
 
-use super::{Checked, Checks, Guarded, part, take_refused};
+use super::{Authorization, AuthorizationContext, Authorize, part, take_refused};
 use crate::handlers::{delete_topics::DISABLED_SINCE, mirror_configs::DENIED};
 
 const REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
-impl Guarded<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, CreateTopicsResponse<'static>> {
+impl Authorize<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, CreateTopicsResponse<'static>> {
         // A node creates internal topics in its own name.
         if by.is_controller && by.is_node() {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
-        let may_create_any = by.sees(Create, Resource::CLUSTER);
+        let may_create_any = by.is_authorized(Create, Resource::CLUSTER);
         let (mut seen, mut twice) = (SortedSet::new(), SortedSet::new());
         for topic in &self.topics {
             let name = topic.name.clone().into_owned();
@@ -66,7 +66,7 @@ impl Guarded<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
         }));
         let add = move |mut response: CreateTopicsResponse<'static>| {
             for topic in response.topics.iter_mut().filter(|topic| topic.error_code.is_none()) {
-                if !rights.sees(DescribeConfigs, Resource::topic(&topic.name.to_text())) {
+                if !rights.is_authorized(DescribeConfigs, Resource::topic(&topic.name.to_text())) {
                     topic.topic_config_error_code = REFUSED;
                     (topic.configs, topic.num_partitions, topic.replication_factor) = (Some(Vec::new()), -1, -1);
                 }
@@ -74,12 +74,15 @@ impl Guarded<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
             response.topics.extend(refused);
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }
 
 /// The answer for a topic that is not deleted.
-fn refuse_deletion(by: &Checks<'_>, topic: &DeleteTopicState<'_>) -> Option<DeletableTopicResult<'static>> {
+fn refuse_deletion(
+    by: &AuthorizationContext<'_>,
+    topic: &DeleteTopicState<'_>,
+) -> Option<DeletableTopicResult<'static>> {
     let answer = |name: Option<&Str<'_>>, error_code, message: String| DeletableTopicResult {
         name: name.map(|name| name.clone().into_owned()),
         topic_id: topic.topic_id,
@@ -110,10 +113,10 @@ fn refuse_deletion(by: &Checks<'_>, topic: &DeleteTopicState<'_>) -> Option<Dele
     }
 }
 
-impl Guarded<DeleteTopicsResponse<'static>> for DeleteTopicsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, DeleteTopicsResponse<'static>> {
-        if by.sees(Delete, Resource::CLUSTER) {
-            return Checked::Whole(self);
+impl Authorize<DeleteTopicsResponse<'static>> for DeleteTopicsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, DeleteTopicsResponse<'static>> {
+        if by.is_authorized(Delete, Resource::CLUSTER) {
+            return Authorization::Allowed(self);
         }
         let mut refused = Vec::new();
         let mut may = |topic: &DeleteTopicState<'_>| refuse_deletion(by, topic).map(|no| refused.push(no)).is_none();
@@ -123,8 +126,8 @@ impl Guarded<DeleteTopicsResponse<'static>> for DeleteTopicsRequest<'_> {
     }
 }
 
-impl Guarded<CreatePartitionsResponse<'static>> for CreatePartitionsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, CreatePartitionsResponse<'static>> {
+impl Authorize<CreatePartitionsResponse<'static>> for CreatePartitionsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, CreatePartitionsResponse<'static>> {
         let refused = take_refused(&mut self.topics, |topic| by.may_topic(Alter, &topic.name));
         let refused = refused.into_iter().map(|topic| CreatePartitionsTopicResult {
             name: topic.name.into_owned(),
@@ -138,7 +141,7 @@ impl Guarded<CreatePartitionsResponse<'static>> for CreatePartitionsRequest<'_> 
 
 /// Why the configs of a resource may not be changed.
 fn refuse_configs(
-    by: &Checks<'_>,
+    by: &AuthorizationContext<'_>,
     kind: i8,
     name: &Str<'_>,
     changes_mirror: bool,
@@ -156,8 +159,8 @@ fn refuse_configs(
 
 macro_rules! configs {
     ($($module:ident: $request:ident => $response:ident, $can_change_mirrors:literal;)*) => {$(
-        impl Guarded<$module::$response<'static>> for $module::$request<'_> {
-            fn check(mut self, by: &Checks<'_>) -> Checked<Self, $module::$response<'static>> {
+        impl Authorize<$module::$response<'static>> for $module::$request<'_> {
+            fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, $module::$response<'static>> {
                 let mut refused = Vec::new();
                 let changes_mirror = |of: &$module::AlterConfigsResource<'_>| {
                     let kind = ResourceType::from_code(of.resource_type).filter(|_| $can_change_mirrors);

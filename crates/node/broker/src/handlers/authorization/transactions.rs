@@ -30,44 +30,44 @@ use protocol::{
     },
 };
 
-use super::{Checked, Checks, Guarded, part, take_refused, whole};
+use super::{Authorization, AuthorizationContext, Authorize, part, take_refused, whole};
 use crate::handlers::init_producer_id;
 
 const REFUSED: ErrorCode = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 
-impl Guarded<InitProducerIdResponse> for InitProducerIdRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, InitProducerIdResponse> {
-        let refused = |error_code| Checked::Refused(init_producer_id::refused(error_code));
+impl Authorize<InitProducerIdResponse> for InitProducerIdRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, InitProducerIdResponse> {
+        let refused = |error_code| Authorization::Denied(init_producer_id::refused(error_code));
         match &self.transactional_id {
             Some(id) if !by.may_transact(Write, id) => refused(REFUSED),
             Some(id) if self.enable2_pc && !by.may_transact(TwoPhaseCommit, id) => refused(REFUSED),
             // Apache Kafka does not log this denial. We do, so that operators can find it.
-            None if !by.sees(IdempotentWrite, Resource::CLUSTER)
+            None if !by.is_authorized(IdempotentWrite, Resource::CLUSTER)
                 && !by.may_write_anywhere()
-                && !by.may(Write, Resource::topic("*")) =>
+                && !by.authorize(Write, Resource::topic("*")) =>
             {
                 refused(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
             }
-            _ => Checked::Whole(self),
+            _ => Authorization::Allowed(self),
         }
     }
 }
 
-impl Guarded<AddPartitionsToTxnResponse<'static>> for AddPartitionsToTxnRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, AddPartitionsToTxnResponse<'static>> {
+impl Authorize<AddPartitionsToTxnResponse<'static>> for AddPartitionsToTxnRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, AddPartitionsToTxnResponse<'static>> {
         if by.version >= 4 {
             if by.may_cluster(ClusterAction) {
-                return Checked::Whole(self);
+                return Authorization::Allowed(self);
             }
             let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
-            return Checked::Refused(AddPartitionsToTxnResponse { error_code, ..Default::default() });
+            return Authorization::Denied(AddPartitionsToTxnResponse { error_code, ..Default::default() });
         }
         let may_transact = by.may_transact(Write, &self.v3_and_below_transactional_id);
         let may = |name| !topic_name::is_internal(&protocol::types::Str::to_text(name)) && by.may_topic(Write, name);
         let topics = &self.v3_and_below_topics;
         let allowed: Vec<bool> = topics.iter().map(|topic| may_transact && may(&topic.name)).collect();
         if allowed.iter().all(|allowed| *allowed) {
-            return Checked::Whole(self);
+            return Authorization::Allowed(self);
         }
         // If one topic is refused, none is added.
         let results = topics.iter().zip(allowed).map(|(topic, is_allowed)| {
@@ -84,18 +84,18 @@ impl Guarded<AddPartitionsToTxnResponse<'static>> for AddPartitionsToTxnRequest<
             }
         });
         let results_by_topic_v3_and_below = results.collect();
-        Checked::Refused(AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() })
+        Authorization::Denied(AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() })
     }
 }
 
-impl Guarded<AddOffsetsToTxnResponse> for AddOffsetsToTxnRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, AddOffsetsToTxnResponse> {
-        let refused = |error_code| Checked::Refused(AddOffsetsToTxnResponse { error_code, throttle_time_ms: 0 });
+impl Authorize<AddOffsetsToTxnResponse> for AddOffsetsToTxnRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, AddOffsetsToTxnResponse> {
+        let refused = |error_code| Authorization::Denied(AddOffsetsToTxnResponse { error_code, throttle_time_ms: 0 });
         if !by.may_transact(Write, &self.transactional_id) {
             return refused(REFUSED);
         }
         match by.may_group(Read, &self.group_id) {
-            true => Checked::Whole(self),
+            true => Authorization::Allowed(self),
             false => refused(ErrorCode::GROUP_AUTHORIZATION_FAILED),
         }
     }
@@ -106,10 +106,10 @@ whole! {
         |request, by| by.may_transact(Write, &request.transactional_id);
 }
 
-impl Guarded<WriteTxnMarkersResponse<'static>> for WriteTxnMarkersRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, WriteTxnMarkersResponse<'static>> {
-        if by.sees(Alter, Resource::CLUSTER) || by.may_cluster(ClusterAction) {
-            return Checked::Whole(self);
+impl Authorize<WriteTxnMarkersResponse<'static>> for WriteTxnMarkersRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, WriteTxnMarkersResponse<'static>> {
+        if by.is_authorized(Alter, Resource::CLUSTER) || by.may_cluster(ClusterAction) {
+            return Authorization::Allowed(self);
         }
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
         let markers = self.markers.iter().map(|marker| WritableTxnMarkerResult {
@@ -127,12 +127,12 @@ impl Guarded<WriteTxnMarkersResponse<'static>> for WriteTxnMarkersRequest<'_> {
                 })
                 .collect(),
         });
-        Checked::Refused(WriteTxnMarkersResponse { markers: markers.collect() })
+        Authorization::Denied(WriteTxnMarkersResponse { markers: markers.collect() })
     }
 }
 
-impl Guarded<TxnOffsetCommitResponse<'static>> for TxnOffsetCommitRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, TxnOffsetCommitResponse<'static>> {
+impl Authorize<TxnOffsetCommitResponse<'static>> for TxnOffsetCommitRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, TxnOffsetCommitResponse<'static>> {
         let code = if !by.may_transact(Write, &self.transactional_id) {
             Some(REFUSED)
         } else if !by.may_group(Read, &self.group_id) {
@@ -156,14 +156,14 @@ impl Guarded<TxnOffsetCommitResponse<'static>> for TxnOffsetCommitRequest<'_> {
         });
         let refused: Vec<_> = refused.collect();
         if code.is_some() {
-            return Checked::Refused(TxnOffsetCommitResponse { topics: refused, ..Default::default() });
+            return Authorization::Denied(TxnOffsetCommitResponse { topics: refused, ..Default::default() });
         }
         part(self, refused, |response| &mut response.topics)
     }
 }
 
-impl Guarded<DescribeTransactionsResponse<'static>> for DescribeTransactionsRequest<'_> {
-    fn check(mut self, by: &Checks<'_>) -> Checked<Self, DescribeTransactionsResponse<'static>> {
+impl Authorize<DescribeTransactionsResponse<'static>> for DescribeTransactionsRequest<'_> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, DescribeTransactionsResponse<'static>> {
         let refused = take_refused(&mut self.transactional_ids, |id| by.may_transact(Describe, id));
         let refused = refused.into_iter().map(|id| TransactionState {
             error_code: REFUSED,
@@ -173,24 +173,24 @@ impl Guarded<DescribeTransactionsResponse<'static>> for DescribeTransactionsRequ
         let (refused, rights) = (refused.collect::<Vec<_>>(), by.rights.clone());
         let add = move |mut response: DescribeTransactionsResponse<'static>| {
             for state in &mut response.transaction_states {
-                state.topics.retain(|topic| rights.may(Describe, Resource::topic(&topic.topic.to_text())));
+                state.topics.retain(|topic| rights.authorize(Describe, Resource::topic(&topic.topic.to_text())));
             }
             response.transaction_states.extend(refused);
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }
 
-impl Guarded<ListTransactionsResponse<'static>> for ListTransactionsRequest<'_> {
-    fn check(self, by: &Checks<'_>) -> Checked<Self, ListTransactionsResponse<'static>> {
+impl Authorize<ListTransactionsResponse<'static>> for ListTransactionsRequest<'_> {
+    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, ListTransactionsResponse<'static>> {
         let rights = by.rights.clone();
         let add = move |mut response: ListTransactionsResponse<'static>| {
-            response
-                .transaction_states
-                .retain(|state| rights.may(Describe, Resource::transactional_id(&state.transactional_id.to_text())));
+            response.transaction_states.retain(|state| {
+                rights.authorize(Describe, Resource::transactional_id(&state.transactional_id.to_text()))
+            });
             response
         };
-        Checked::Part(self, Box::new(add))
+        Authorization::Partial(self, Box::new(add))
     }
 }

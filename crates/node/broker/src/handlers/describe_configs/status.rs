@@ -131,7 +131,7 @@ fn unreadable(node: &Node) -> Vec<UnreadableRecords> {
 }
 
 fn mirrors(node: &Node, now: Monotonic) -> Vec<MirrorStatus> {
-    let mut topics = node.copiers.mirror_topics(now);
+    let mut topics = node.mirror_fetchers.mirror_topics(now);
     let mirrors = node.mirrors.statuses(&node.image(), now).into_iter();
     mirrors
         .map(|(name, syncs)| MirrorStatus { topics: topics.remove(&name).unwrap_or_default(), name, syncs })

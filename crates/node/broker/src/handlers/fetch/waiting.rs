@@ -22,22 +22,22 @@ use replication::fetch_session::{FetchPartition, Session, Slot, Told, TopicKey};
 use storage::{disk::FileRange, txn_index::AbortedTxn};
 
 use crate::{
-    answer::{Broken, Wait, WithRanges},
-    handlers::{find, leaders::Leaders},
+    answer::{BrokenPromise, DelayedOperation, WithFileRanges},
+    handlers::{find_partition, leaders::CurrentLeaders},
     metrics::Metrics,
-    node::SessionCache,
+    node::FetchSessionCache,
     replicas::{
-        Replicas,
-        partition::{AtHole, FetchWaiter, Isolation, Partition, Read, ReadError, ReadRequest},
+        ReplicaManager,
+        partition::{FetchWaiter, HolePolicy, Isolation, Partition, ReadError, ReadInfo, ReadRequest},
         topics::Topic,
     },
-    request::Rights,
+    request::Permissions,
     stall::{self, LockTimeout},
 };
 
-pub(super) type Answer = WithRanges<FetchResponse<'static>>;
+pub(super) type Response = WithFileRanges<FetchResponse<'static>>;
 
-fn listed(aborted: &AbortedTxn) -> AbortedTransaction {
+fn to_aborted_transaction(aborted: &AbortedTxn) -> AbortedTransaction {
     AbortedTransaction {
         producer_id: aborted.producer_id,
         first_offset: aborted.first_offset,
@@ -46,7 +46,7 @@ fn listed(aborted: &AbortedTxn) -> AbortedTransaction {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Kind {
+pub(super) enum SessionKind {
     Sessionless,
     /// Opens a session if the cache has a slot.
     Full,
@@ -55,9 +55,9 @@ pub(super) enum Kind {
 }
 
 /// A fetch that may have to wait.
-pub(super) struct Waiting {
+pub(super) struct FetchOperation {
     pub version: i16,
-    pub kind: Kind,
+    pub kind: SessionKind,
     pub by_id: bool,
     pub follower: Option<BrokerId>,
     /// Whether another replica wants the records for a repair.
@@ -67,17 +67,17 @@ pub(super) struct Waiting {
     /// The listener that the request came to.
     pub listener: Arc<str>,
     /// What a consumer may read. A session remembers its partitions, and rights can end.
-    pub rights: Option<Rights>,
+    pub rights: Option<Permissions>,
     /// The partitions to look at, each with the number under which `waiter` gets its news.
     pub partitions: Vec<(Slot, FetchPartition)>,
     /// Whether the session has other partitions, which have no news yet.
-    pub has_others: bool,
+    pub has_unchanged_partitions: bool,
     pub isolation: Isolation,
     pub max_bytes: i32,
     /// Whether its quota has lowered `max_bytes`.
-    pub is_metered: bool,
+    pub is_limited_by_quota: bool,
     /// Whether the consumer is above its quota, and does not even get a first batch.
-    pub is_in_debt: bool,
+    pub is_over_quota: bool,
     pub min_bytes: i64,
     pub deadline: Monotonic,
     /// Woken when something happens in the partitions. The waiter of a session stays registered between requests.
@@ -86,37 +86,37 @@ pub(super) struct Waiting {
 }
 
 /// The result of one look at all partitions.
-pub(super) struct Attempt {
-    outcomes: Vec<Outcome>,
+pub(super) struct ReadResults {
+    results: Vec<PartitionResult>,
     /// How many bytes were read. If those are too few, how many are there, including those that limits left out.
     bytes: i64,
     /// Whether a partition has an answer that must not wait, such as an offset out of range.
-    urgent: bool,
-    /// The partitions that may still get records, each with its index in `Waiting::partitions`.
-    hopeful: Vec<(Arc<Partition>, usize)>,
+    must_respond: bool,
+    /// The partitions that may still get records, each with its index in `FetchOperation::partitions`.
+    readable: Vec<(Arc<Partition>, usize)>,
     /// When to answer at the latest, if the replication throttle holds this follower back, or a partition is stalled.
-    pub held_until: Option<Monotonic>,
+    pub respond_by: Option<Monotonic>,
     /// Whether a copy in the remote store is being opened for this fetch.
-    pub opens_copy: bool,
+    pub awaits_remote: bool,
 }
 
-impl Attempt {
-    pub(super) fn is_enough(&self, wait: &Waiting) -> bool {
-        let is_hopeless = self.hopeful.is_empty() && !wait.has_others && !self.is_any_stalled();
-        self.urgent || self.bytes >= wait.min_bytes || is_hopeless
+impl ReadResults {
+    pub(super) fn can_complete(&self, wait: &FetchOperation) -> bool {
+        let is_hopeless = self.readable.is_empty() && !wait.has_unchanged_partitions && !self.is_any_stalled();
+        self.must_respond || self.bytes >= wait.min_bytes || is_hopeless
     }
 
-    pub(super) fn missing_bytes(&self, wait: &Waiting) -> i64 {
+    pub(super) fn missing_bytes(&self, wait: &FetchOperation) -> i64 {
         wait.min_bytes - self.bytes
     }
 
     fn is_any_stalled(&self) -> bool {
-        self.outcomes.iter().any(|outcome| outcome.is_stalled)
+        self.results.iter().any(|outcome| outcome.is_stalled)
     }
 }
 
 /// The result for one partition.
-struct Outcome {
+struct PartitionResult {
     error: ErrorCode,
     high_watermark: Offset,
     last_stable: Offset,
@@ -140,14 +140,14 @@ struct Outcome {
     /// Whether the records are only in the remote store.
     is_remote: bool,
     /// Whether the session's next request looks at this partition again, even if nothing happens there.
-    again: bool,
+    recheck: bool,
     /// Whether the bytes count towards the leader's replication throttle.
-    is_limited: bool,
+    is_throttled: bool,
     /// Whether the partition is left for the next request. An incremental response does not name it then.
     is_stalled: bool,
 }
 
-impl Outcome {
+impl PartitionResult {
     fn failed(error: ErrorCode, has_aborted_list: bool) -> Self {
         Self {
             error,
@@ -165,55 +165,55 @@ impl Outcome {
             aborted: has_aborted_list.then(Vec::new),
             range: None,
             is_remote: false,
-            again: false,
-            is_limited: false,
+            recheck: false,
+            is_throttled: false,
             is_stalled: false,
         }
     }
 
-    fn told(&self) -> Told {
+    fn session_update(&self) -> Told {
         Told {
             error: self.error,
             high_watermark: self.high_watermark,
             log_start: self.log_start,
             has_records: self.range.is_some() || self.diverging.epoch >= 0 || self.preferred >= BrokerId(0),
-            again: self.again,
+            again: self.recheck,
         }
     }
 }
 
 /// Checks that a consumer may read a topic.
-fn check_read(rights: &Rights, topic: &TopicKey) -> Result<(), ErrorCode> {
+fn check_read(rights: &Permissions, topic: &TopicKey) -> Result<(), ErrorCode> {
     match topic {
         TopicKey::Name(name) => rights.check_topic(Operation::Read, name),
         TopicKey::Id(id) => rights.check_topic_id(Operation::Read, *id),
     }
 }
 
-impl Waiting {
+impl FetchOperation {
     /// How long a follower waits for one partition. Producers of all others wait for its fetch.
     fn lock_timeout(&self) -> Option<LockTimeout> {
         // Only an incremental response can leave a partition out. In others it gets an error.
         let lock_timeout =
-            if matches!(self.kind, Kind::Incremental(_)) { LockTimeout::Short } else { LockTimeout::Long };
+            if matches!(self.kind, SessionKind::Incremental(_)) { LockTimeout::Short } else { LockTimeout::Long };
         self.follower.map(|_| lock_timeout)
     }
 
     /// The partition that the fetch names; `None` if it is left for the next request.
-    fn find(
+    fn find_partition(
         &self,
-        replicas: &Replicas,
-        rights: Option<&Rights>,
+        replicas: &ReplicaManager,
+        rights: Option<&Permissions>,
         FetchPartition { topic, partition, .. }: &FetchPartition,
     ) -> Option<Result<Arc<Partition>, ErrorCode>> {
         let Some(lock_timeout) = self.lock_timeout() else {
             let allowed = rights.map_or(Ok(()), |rights| check_read(rights, topic));
-            return Some(allowed.and_then(|()| find(replicas, rights, topic, *partition)));
+            return Some(allowed.and_then(|()| find_partition(replicas, rights, topic, *partition)));
         };
         let found = replicas.topics.find_within(topic, *partition, lock_timeout);
         let may_be_used = |held: Arc<Partition>| !held.is_offline() && !held.needs_space();
         let is_stalled = matches!(found, Err(ErrorCode::KAFKA_STORAGE_ERROR))
-            && replicas.topics.held(topic, *partition).is_ok_and(may_be_used);
+            && replicas.topics.find_without_opening(topic, *partition).is_ok_and(may_be_used);
         (!is_stalled).then_some(found)
     }
 
@@ -222,57 +222,57 @@ impl Waiting {
     /// # Arguments
     /// - `listens`: whether to register for news of the partitions.
     /// - `read`: reads from one partition.
-    pub(super) fn attempt(
+    pub(super) fn read_partitions(
         &self,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         listens: bool,
         now: Monotonic,
-        read: impl Fn(&Arc<Partition>, &FetchPartition, &ReadRequest) -> Result<Read, ReadError>,
-    ) -> Attempt {
-        let mut attempt = Attempt {
-            outcomes: Vec::with_capacity(self.partitions.len()),
+        read: impl Fn(&Arc<Partition>, &FetchPartition, &ReadRequest) -> Result<ReadInfo, ReadError>,
+    ) -> ReadResults {
+        let mut attempt = ReadResults {
+            results: Vec::with_capacity(self.partitions.len()),
             bytes: 0,
-            urgent: false,
-            hopeful: Vec::new(),
-            held_until: None,
-            opens_copy: false,
+            must_respond: false,
+            readable: Vec::new(),
+            respond_by: None,
+            awaits_remote: false,
         };
         protocol::visits::add(self.partitions.len());
         let mut left = i64::from(self.max_bytes);
         let (mut missing, mut room) = (Vec::new(), left);
-        let rights = self.rights.as_ref().map(|rights| rights.renewed(replicas.published.image(), now));
+        let rights = self.rights.as_ref().map(|rights| rights.refreshed(replicas.published.image(), now));
         for (at, (slot, wanted)) in self.partitions.iter().enumerate() {
-            let Some(found) = self.find(replicas, rights.as_ref(), wanted) else {
-                attempt.outcomes.push(self.outcome(Err(ReadError::Stalled)));
+            let Some(found) = self.find_partition(replicas, rights.as_ref(), wanted) else {
+                attempt.results.push(self.partition_result(Err(ReadError::Stalled)));
                 continue;
             };
             let outcome = match found {
                 Err(code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
-                    attempt.urgent = true;
-                    Outcome::failed(code, true)
+                    attempt.must_respond = true;
+                    PartitionResult::failed(code, true)
                 }
                 // The partition exists, but its leader is elsewhere or it is out of use: waiting would not help.
                 Err(code @ (ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR)) => {
-                    attempt.urgent = true;
-                    Outcome::failed(code, false)
+                    attempt.must_respond = true;
+                    PartitionResult::failed(code, false)
                 }
-                Err(code) => Outcome::failed(code, true),
+                Err(code) => PartitionResult::failed(code, true),
                 // Apache Kafka answers a negative limit with the same error.
                 Ok(_) if wanted.max_bytes.min(self.max_bytes) < 0 => {
-                    attempt.urgent = true;
-                    Outcome::failed(ErrorCode::UNKNOWN_SERVER_ERROR, false)
+                    attempt.must_respond = true;
+                    PartitionResult::failed(ErrorCode::UNKNOWN_SERVER_ERROR, false)
                 }
                 Ok(partition) => {
-                    if let Some(preferred) = self.preferred(replicas, &partition, wanted) {
-                        attempt.urgent = true;
-                        attempt.outcomes.push(preferred);
+                    if let Some(preferred) = self.preferred_read_replica(replicas, &partition, wanted) {
+                        attempt.must_respond = true;
+                        attempt.results.push(preferred);
                         continue;
                     }
                     let request = ReadRequest {
                         offset: wanted.offset,
                         max_bytes: i64::from(wanted.max_bytes).min(left),
-                        at_least_one: attempt.bytes == 0 && !self.is_in_debt,
-                        is_metered: self.is_metered && left < wanted.max_bytes.into(),
+                        min_one_batch: attempt.bytes == 0 && !self.is_over_quota,
+                        is_limited_by_quota: self.is_limited_by_quota && left < wanted.max_bytes.into(),
                         isolation: self.isolation,
                         follower: self.follower,
                         // Older consumers cannot read from followers.
@@ -282,20 +282,20 @@ impl Waiting {
                         cleaned_offset: wanted.cleaned_offset,
                         lock_timeout: self.lock_timeout(),
                         at_hole: match self.follower {
-                            _ if self.is_repair => AtHole::Report,
+                            _ if self.is_repair => HolePolicy::Report,
                             // An empty response would tell a follower that it has caught up.
-                            Some(_) => AtHole::Error,
-                            None => AtHole::Wait,
+                            Some(_) => HolePolicy::Error,
+                            None => HolePolicy::Wait,
                         },
                     };
                     let registered =
-                        if listens { partition.register_for(&request, &self.waiter, *slot) } else { Ok(()) };
+                        if listens { partition.register_reader(&request, &self.waiter, *slot) } else { Ok(()) };
                     let mut read = registered.and_then(|()| read(&partition, wanted, &request));
                     if matches!(read, Err(ReadError::Stalled)) {
-                        attempt.outcomes.push(self.outcome(read));
+                        attempt.results.push(self.partition_result(read));
                         continue;
                     }
-                    if let Some(wanted) = read.as_mut().ok().and_then(|read| read.missing.take()) {
+                    if let Some(wanted) = read.as_mut().ok().and_then(|read| read.download.take()) {
                         missing.push((wanted, request.max_bytes));
                     }
                     let is_repairing = read.as_ref().is_ok_and(|read| read.is_repairing);
@@ -305,48 +305,53 @@ impl Waiting {
                         replicas.repairs.notify.notify_one();
                     }
                     // Limits may have left out records, and some followers have to fetch again to return to the ISR.
-                    let again =
-                        read.as_ref().is_ok_and(|read| is_repairing || read.is_awaited || wanted.offset < read.end);
-                    let follower = self.follower.filter(|id| replicas.is_limited_follower(&partition, *id));
+                    let again = read
+                        .as_ref()
+                        .is_ok_and(|read| is_repairing || read.needs_another_fetch || wanted.offset < read.end);
+                    let follower = self.follower.filter(|id| replicas.is_throttled_follower(&partition, *id));
                     if let (Some(follower), Ok(read)) = (follower, &mut read)
                         && read.range.is_some()
-                        && let Some(until) = replicas.holds_back(&partition, follower, now)
+                        && let Some(until) = replicas.follower_throttled_until(&partition, follower, now)
                     {
                         // Treat the follower as if it were at the end, so that it waits.
                         (read.range, read.end) = (None, wanted.offset);
-                        attempt.held_until = Some(until);
+                        attempt.respond_by = Some(until);
                     }
-                    let outcome = Outcome { again, is_limited: follower.is_some(), ..self.outcome(read) };
+                    let outcome = PartitionResult {
+                        recheck: again,
+                        is_throttled: follower.is_some(),
+                        ..self.partition_result(read)
+                    };
                     let bytes = outcome.range.as_ref().map_or(0, |range| range.len as i64);
                     attempt.bytes += bytes;
                     left = (left - bytes).max(0);
                     room -= if outcome.is_remote { bytes } else { 0 };
                     // An error of the store waits like a copy, or clients would ask again in a loop.
-                    attempt.urgent |=
+                    attempt.must_respond |=
                         outcome.error != ErrorCode::NONE && !outcome.is_remote || outcome.diverging.epoch >= 0;
                     // A copy never grows.
-                    attempt.urgent |= outcome.is_remote && outcome.range.is_some();
-                    attempt.opens_copy |= outcome.is_remote && outcome.range.is_none();
-                    attempt.hopeful.push((partition, at));
+                    attempt.must_respond |= outcome.is_remote && outcome.range.is_some();
+                    attempt.awaits_remote |= outcome.is_remote && outcome.range.is_none();
+                    attempt.readable.push((partition, at));
                     outcome
                 }
             };
-            attempt.outcomes.push(outcome);
+            attempt.results.push(outcome);
         }
         if attempt.is_any_stalled() {
-            attempt.held_until = Some(now.plus_ms(stall::AGAIN_MS));
+            attempt.respond_by = Some(now.plus_ms(stall::STALLED_RETRY_MS));
         }
         replicas.download_remote(missing, room, now);
-        if !attempt.is_enough(self) {
-            self.look_ahead(&mut attempt);
+        if !attempt.can_complete(self) {
+            self.count_available_bytes(&mut attempt);
         }
         attempt
     }
 
     /// Adds the session's partitions that have news.
-    fn look_at_news(&mut self, sessions: &SessionCache) {
-        let mut news = self.waiter.take_news();
-        if let Kind::Incremental(id) = self.kind
+    fn add_changed_partitions(&mut self, sessions: &FetchSessionCache) {
+        let mut news = self.waiter.take_changed();
+        if let SessionKind::Incremental(id) = self.kind
             && !news.is_empty()
         {
             let known = self.partitions.iter().map(|(slot, _)| *slot).collect::<SortedSet<_>>();
@@ -358,7 +363,12 @@ impl Waiting {
     }
 
     /// The answer that sends a consumer to a follower in its rack, if there is one.
-    fn preferred(&self, replicas: &Replicas, partition: &Partition, wanted: &FetchPartition) -> Option<Outcome> {
+    fn preferred_read_replica(
+        &self,
+        replicas: &ReplicaManager,
+        partition: &Partition,
+        wanted: &FetchPartition,
+    ) -> Option<PartitionResult> {
         let rack = self.rack.as_deref()?;
         let image = replicas.published.image();
         let is_near = |id| {
@@ -366,22 +376,22 @@ impl Waiting {
             broker.is_some_and(|broker| !broker.fenced && broker.listener(&self.listener).is_some())
         };
         let (replica, read) = partition.preferred_replica(wanted.offset, wanted.current_leader_epoch, is_near)?;
-        Some(Outcome { preferred: replica, ..self.outcome(Ok(read)) })
+        Some(PartitionResult { preferred: replica, ..self.partition_result(Ok(read)) })
     }
 
     /// Counts the available bytes, including those that limits left out.
     ///
     /// Source: Kafka `DelayedFetch.tryComplete`.
-    fn look_ahead(&self, attempt: &mut Attempt) {
+    fn count_available_bytes(&self, attempt: &mut ReadResults) {
         let mut bytes = 0;
-        for (partition, at) in &attempt.hopeful {
-            let ((_, wanted), outcome) = (&self.partitions[*at], &attempt.outcomes[*at]);
+        for (partition, at) in &attempt.readable {
+            let ((_, wanted), outcome) = (&self.partitions[*at], &attempt.results[*at]);
             // Most waiting readers are at the end. Others wait until a copy in the remote store is open.
             if wanted.offset >= outcome.end || outcome.is_remote {
                 continue;
             }
             let Some(ahead) = partition.bytes_ahead(wanted.offset, self.isolation, self.lock_timeout()) else {
-                attempt.urgent = true;
+                attempt.must_respond = true;
                 return;
             };
             bytes += ahead.min(i64::from(wanted.max_bytes));
@@ -389,10 +399,10 @@ impl Waiting {
         attempt.bytes = attempt.bytes.max(bytes);
     }
 
-    fn outcome(&self, read: Result<Read, ReadError>) -> Outcome {
+    fn partition_result(&self, read: Result<ReadInfo, ReadError>) -> PartitionResult {
         let committed = self.isolation == Isolation::Committed;
         match read {
-            Ok(read) => Outcome {
+            Ok(read) => PartitionResult {
                 error: ErrorCode::NONE,
                 high_watermark: read.high_watermark,
                 last_stable: read.last_stable,
@@ -405,49 +415,59 @@ impl Waiting {
                 is_trimmed: false,
                 diverging: EpochEndOffset::default(),
                 preferred: BrokerId(-1),
-                aborted: committed.then(|| read.aborted.iter().map(listed).collect()),
+                aborted: committed.then(|| read.aborted.iter().map(to_aborted_transaction).collect()),
                 range: read.range,
                 is_remote: read.is_remote,
-                again: false,
-                is_limited: false,
+                recheck: false,
+                is_throttled: false,
                 is_stalled: false,
             },
-            Err(error @ ReadError::Stalled) => Outcome { is_stalled: true, ..Outcome::failed(error.code(), false) },
-            Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => {
-                Outcome { diverging: EpochEndOffset { epoch, end_offset }, ..Outcome::failed(ErrorCode::NONE, false) }
+            Err(error @ ReadError::Stalled) => {
+                PartitionResult { is_stalled: true, ..PartitionResult::failed(error.code(), false) }
             }
+            Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => PartitionResult {
+                diverging: EpochEndOffset { epoch, end_offset },
+                ..PartitionResult::failed(ErrorCode::NONE, false)
+            },
             Err(ref error @ ReadError::Lacks { until, ref aborted, .. }) => {
-                let with_marker =
-                    |entry: &AbortedTxn| AbortedTransaction { marker_offset: entry.last_offset, ..listed(entry) };
+                let with_marker = |entry: &AbortedTxn| AbortedTransaction {
+                    marker_offset: entry.last_offset,
+                    ..to_aborted_transaction(entry)
+                };
                 let aborted = aborted.as_ref().map(|aborted| aborted.iter().map(with_marker).collect());
-                Outcome { hole_end: until, aborted, ..Outcome::failed(error.code(), false) }
+                PartitionResult { hole_end: until, aborted, ..PartitionResult::failed(error.code(), false) }
             }
-            Err(error @ ReadError::Trimmed { log_start }) => {
-                Outcome { hole_end: log_start, is_trimmed: true, ..Outcome::failed(error.code(), false) }
-            }
+            Err(error @ ReadError::Trimmed { log_start }) => PartitionResult {
+                hole_end: log_start,
+                is_trimmed: true,
+                ..PartitionResult::failed(error.code(), false)
+            },
             Err(error @ ReadError::Moved { log_start }) => {
-                Outcome { log_start, ..Outcome::failed(error.code(), false) }
+                PartitionResult { log_start, ..PartitionResult::failed(error.code(), false) }
             }
-            Err(error) => Outcome { is_remote: error == ReadError::Remote, ..Outcome::failed(error.code(), false) },
+            Err(error) => PartitionResult {
+                is_remote: error == ReadError::Remote,
+                ..PartitionResult::failed(error.code(), false)
+            },
         }
     }
 
     /// Makes the answer, and notes in the session what it says.
-    pub(super) fn answer(
+    pub(super) fn build_response(
         &self,
-        replicas: &Replicas,
-        sessions: &SessionCache,
+        replicas: &ReplicaManager,
+        sessions: &FetchSessionCache,
         metrics: &Metrics,
-        attempt: Attempt,
+        attempt: ReadResults,
         now: Now,
-    ) -> Answer {
-        let outcomes = attempt.outcomes;
+    ) -> Response {
+        let outcomes = attempt.results;
         let mut topic = None::<Arc<Topic>>;
-        for (partition, at) in &attempt.hopeful {
+        for (partition, at) in &attempt.readable {
             if topic.as_ref().is_none_or(|topic| topic.id != partition.topic_id()) {
                 topic = replicas.topics.by_id(partition.topic_id());
             }
-            let Outcome { error, range, .. } = &outcomes[*at];
+            let PartitionResult { error, range, .. } = &outcomes[*at];
             metrics.count(topic.as_ref().map(|topic| &*topic.traffic), |traffic| {
                 traffic.fetch_requests.add(1);
                 traffic.fetch_failures.add(u64::from(error.is_error()));
@@ -457,22 +477,23 @@ impl Waiting {
             });
         }
         let (session_id, included) = match self.kind {
-            Kind::Sessionless => (0, None),
-            Kind::Full => {
-                let told = outcomes.iter().map(Outcome::told);
+            SessionKind::Sessionless => (0, None),
+            SessionKind::Full => {
+                let told = outcomes.iter().map(PartitionResult::session_update);
                 let answered = self.partitions.iter().map(|(_, wanted)| wanted.clone()).zip(told);
                 let is_follower = self.follower.is_some();
                 let create = || Session::new(Arc::clone(&self.waiter), self.by_id, is_follower, answered, now.mono);
                 (sessions.open(is_follower, now.mono, create), None)
             }
-            Kind::Incremental(id) => {
-                let told = self.partitions.iter().zip(&outcomes).map(|((slot, _), outcome)| (*slot, outcome.told()));
+            SessionKind::Incremental(id) => {
+                let told =
+                    self.partitions.iter().zip(&outcomes).map(|((slot, _), outcome)| (*slot, outcome.session_update()));
                 // A stalled partition counts as one with an error, so that the next request looks at it again.
                 (id, Some(sessions.with_shard(id, |shard| shard.update(id, told))))
             }
         };
         let (mut responses, mut ranges) = (Vec::<FetchableTopicResponse<'static>>::new(), Vec::new());
-        let (mut last_topic, mut leaders) = (None, None::<Leaders<'_>>);
+        let (mut last_topic, mut leaders) = (None, None::<CurrentLeaders<'_>>);
         for (i, ((_, wanted), outcome)) in self.partitions.iter().zip(outcomes).enumerate() {
             if included.as_ref().is_some_and(|included| !included[i] || outcome.is_stalled) {
                 continue;
@@ -492,8 +513,10 @@ impl Waiting {
             if self.version >= 16
                 && matches!(outcome.error, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH)
             {
-                let leaders = leaders.get_or_insert_with(|| Leaders::new(replicas.published.image(), &self.listener));
-                (current_leader.leader_id, current_leader.leader_epoch) = leaders.of(&wanted.topic, wanted.partition);
+                let leaders =
+                    leaders.get_or_insert_with(|| CurrentLeaders::new(replicas.published.image(), &self.listener));
+                (current_leader.leader_id, current_leader.leader_epoch) =
+                    leaders.leader_of(&wanted.topic, wanted.partition);
             }
             let partition = PartitionData {
                 partition_index: wanted.partition,
@@ -520,8 +543,8 @@ impl Waiting {
                 if self.follower.is_some() {
                     metrics.replicated_out.add(range.len);
                 }
-                if outcome.is_limited {
-                    _ = replicas.sent(range.len, now.mono);
+                if outcome.is_throttled {
+                    _ = replicas.record_sent_bytes(range.len, now.mono);
                 }
                 if outcome.is_remote {
                     let (copy, offset) = (range.file.path().display(), wanted.offset);
@@ -540,26 +563,26 @@ impl Waiting {
             })
         });
         let message = FetchResponse { session_id, responses, node_endpoints, ..FetchResponse::default() };
-        WithRanges { message, ranges }
+        WithFileRanges { message, ranges }
     }
 }
 
 /// A fetch that waits, with all that its answer is made from.
-pub(super) struct Parked {
-    pub wait: Waiting,
+pub(super) struct DelayedFetch {
+    pub fetch: FetchOperation,
     /// What the first attempt lacked, if it registered with the partitions. The wait can then start without a read.
     pub missing_bytes: Option<i64>,
-    pub replicas: Arc<Replicas>,
-    pub sessions: Arc<SessionCache>,
+    pub replicas: Arc<ReplicaManager>,
+    pub sessions: Arc<FetchSessionCache>,
     pub metrics: Arc<Metrics>,
 }
 
-impl Wait for Parked {
-    type Answer = Answer;
+impl DelayedOperation for DelayedFetch {
+    type Output = Response;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Answer, Broken>> {
-        let Self { wait, missing_bytes, replicas, sessions, metrics } = self;
-        let due = now.mono >= wait.deadline || wait.waiter.has_ended();
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, BrokenPromise>> {
+        let Self { fetch: wait, missing_bytes, replicas, sessions, metrics } = self;
+        let due = now.mono >= wait.deadline || wait.waiter.take_ended();
         if !due && wait.is_waiting && wait.waiter.is_waiting(waker) {
             return Poll::Pending;
         }
@@ -568,15 +591,15 @@ impl Wait for Parked {
             return Poll::Pending;
         }
         loop {
-            wait.look_at_news(sessions);
+            wait.add_changed_partitions(sessions);
             // A session stays registered after this request is answered.
-            let listens = !due || matches!(wait.kind, Kind::Incremental(_));
-            let seen = wait.attempt(replicas, listens, now.mono, |partition, _, read| partition.read(read));
-            if due || seen.is_enough(wait) {
-                return Poll::Ready(Ok(wait.answer(replicas, sessions, metrics, seen, now)));
+            let listens = !due || matches!(wait.kind, SessionKind::Incremental(_));
+            let seen = wait.read_partitions(replicas, listens, now.mono, |partition, _, read| partition.read(read));
+            if due || seen.can_complete(wait) {
+                return Poll::Ready(Ok(wait.build_response(replicas, sessions, metrics, seen, now)));
             }
             if seen.is_any_stalled() {
-                wait.deadline = seen.held_until.map_or(wait.deadline, |until| until.min(wait.deadline));
+                wait.deadline = seen.respond_by.map_or(wait.deadline, |until| until.min(wait.deadline));
             }
             // If something has happened since that look, there is no wait, but another look.
             wait.is_waiting = wait.waiter.wait_for(seen.missing_bytes(wait), waker);
@@ -587,7 +610,7 @@ impl Wait for Parked {
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        Some(self.wait.deadline)
+        Some(self.fetch.deadline)
     }
 
     fn may_grow(&self) -> bool {

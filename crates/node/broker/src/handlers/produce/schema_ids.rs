@@ -15,53 +15,55 @@ use protocol::{
     types::{Monotonic, Now},
 };
 
-use super::{Answering, Place, Refusal, Written};
+use super::{AppendInfo, ProduceError, ResponseBuilder, ResponseIndex};
 use crate::{
-    answer::{Room, Ticket, promise},
-    coordinators::verify::Parked,
+    answer::{PendingResult, ResponseBudget, promise},
+    coordinators::verify::MemoryReservation,
     node::{Node, Schemas},
     replicas::partition::{Partition, PartitionConfig},
 };
 
 /// The reader gives up earlier. This matters only if it is stuck.
-const READ_MS: u64 = 10_000;
+const REFRESH_TIMEOUT_MS: u64 = 10_000;
 
 /// The ids of a batch that are not known to be its topic's.
-pub(super) struct Doubts {
+pub(super) struct UnknownSchemaIds {
     ids: Found,
     strategies: [Option<SubjectNameStrategy>; 2],
     schemas: Arc<dyn Schemas>,
 }
 
-impl Doubts {
+impl UnknownSchemaIds {
     /// # Errors
     /// A record has no id.
-    pub(super) fn of(
+    pub(super) fn find(
         node: &Node,
         partition: &Partition,
         config: &PartitionConfig,
         batch: &Validated<'_>,
         now: Now,
-    ) -> Result<Option<Self>, Refusal> {
+    ) -> Result<Option<Self>, ProduceError> {
         let strategies = config.topic.schema_validation;
         if strategies == [None; 2] {
             return Ok(None);
         }
         let ids =
             schema_ids::find(&batch.bytes, strategies.map(|it| it.is_some()), config.rules.decompressed_bytes_max);
-        let ids = ids.map_err(|error| Refusal::Invalid { error, log_start: partition.log_start() })?;
+        let ids = ids.map_err(|error| ProduceError::Invalid { error, log_start: partition.log_start() })?;
         let schemas = Arc::clone(
-            node.schemas.get().ok_or_else(|| unread(partition, batch, "this node has no schema reader", now))?,
+            node.schemas
+                .get()
+                .ok_or_else(|| schemas_unavailable(partition, batch, "this node has no schema reader", now))?,
         );
         let mut doubts = Self { ids, strategies, schemas };
-        doubts.look(partition);
+        doubts.remove_known(partition);
         Ok((!doubts.ids.is_empty()).then_some(doubts))
     }
 
-    fn look(&mut self, partition: &Partition) {
+    fn remove_known(&mut self, partition: &Partition) {
         self.ids.retain(|&(is_key, id), _| {
             let strategy = self.strategies[usize::from(!is_key)];
-            !strategy.is_some_and(|strategy| self.schemas.admits(partition.topic(), is_key, strategy, id))
+            !strategy.is_some_and(|strategy| self.schemas.accepts(partition.topic(), is_key, strategy, id))
         });
     }
 
@@ -69,59 +71,61 @@ impl Doubts {
     ///
     /// # Errors
     /// An id is not the topic's, or that is still not known.
-    pub(super) fn settle(
+    pub(super) fn check_after_refresh(
         &mut self,
         partition: &Partition,
         batch: &Validated<'_>,
         read: &Result<(), String>,
         now: Now,
-    ) -> Result<(), Refusal> {
-        self.look(partition);
+    ) -> Result<(), ProduceError> {
+        self.remove_known(partition);
         match read {
             _ if self.ids.is_empty() => Ok(()),
-            Ok(()) => Err(Refusal::Invalid { error: schema_ids::refusal(&self.ids), log_start: partition.log_start() }),
-            Err(why) => Err(unread(partition, batch, why, now)),
+            Ok(()) => {
+                Err(ProduceError::Invalid { error: schema_ids::refusal(&self.ids), log_start: partition.log_start() })
+            }
+            Err(why) => Err(schemas_unavailable(partition, batch, why, now)),
         }
     }
 }
 
 /// Clients retry this error after a while.
-pub(super) fn unread(partition: &Partition, batch: &Validated<'_>, why: &str, now: Now) -> Refusal {
-    partition.put_off(&batch.bytes, now.wall);
+pub(super) fn schemas_unavailable(partition: &Partition, batch: &Validated<'_>, why: &str, now: Now) -> ProduceError {
+    partition.record_retriable_rejection(&batch.bytes, now.wall);
     let reason = format!("the topic validates schema IDs, but _schemas cannot be read: {why}").into();
-    Refusal::Unverified { code: ErrorCode::NOT_ENOUGH_REPLICAS, reason }
+    ProduceError::Unverified { code: ErrorCode::NOT_ENOUGH_REPLICAS, reason }
 }
 
 /// A batch that waits only for `_schemas`. It owns its bytes.
-pub(super) struct Held {
+pub(super) struct BatchAwaitingSchemas {
     pub(super) partition: Arc<Partition>,
     pub(super) batch: Validated<'static>,
     pub(super) guard: Option<storage::VerificationGuard>,
-    pub(super) doubts: Doubts,
-    pub(super) _memory: Parked,
+    pub(super) doubts: UnknownSchemaIds,
+    pub(super) _memory: MemoryReservation,
 }
 
 /// The read of `_schemas` that a request waits for.
-pub(super) struct Reading {
-    held: Vec<(Place, Box<Held>)>,
-    ticket: Ticket<Result<(), String>>,
+pub(super) struct SchemaRefresh {
+    held: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>,
+    ticket: PendingResult<Result<(), String>>,
     pub(super) deadline: Monotonic,
 }
 
-impl Reading {
-    pub(super) fn begin(node: &Node, held: Vec<(Place, Box<Held>)>, now: Now) -> Self {
+impl SchemaRefresh {
+    pub(super) fn begin(node: &Node, held: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>, now: Now) -> Self {
         let (done, ticket) = promise();
         if let Some(schemas) = node.schemas.get() {
             schemas.refresh(done);
         }
-        Self { held, ticket, deadline: now.mono.plus_ms(READ_MS) }
+        Self { held, ticket, deadline: now.mono.plus_ms(REFRESH_TIMEOUT_MS) }
     }
 
     /// Passes the batches whose ids are known by now to `write`, and returns how the read has ended.
     pub(super) fn poll(
         &mut self,
-        answering: &mut Answering,
-        write: impl Fn(&Held, i16) -> Result<Written, Refusal>,
+        answering: &mut ResponseBuilder,
+        write: impl Fn(&BatchAwaitingSchemas, i16) -> Result<AppendInfo, ProduceError>,
         now: Now,
         waker: &Waker,
     ) -> Poll<Result<(), String>> {
@@ -133,9 +137,9 @@ impl Reading {
         for (place, mut held) in self.held.drain(..) {
             let written = held
                 .doubts
-                .settle(&held.partition, &held.batch, &read, now)
+                .check_after_refresh(&held.partition, &held.batch, &read, now)
                 .and_then(|()| write(&held, answering.acks));
-            answering.take(place, written, &Room::new(RECORD_ERRORS_BYTES));
+            answering.set_result(place, written, &ResponseBudget::new(RECORD_ERRORS_BYTES));
         }
         Poll::Ready(read)
     }

@@ -23,7 +23,7 @@ use protocol::{
 };
 
 use crate::{
-    mirrors::{Context, fault, fault_of, rounds::Scope},
+    mirrors::{MirrorContext, fault, fault_of, rounds::Scope},
     outbox::RawResponse,
     sources::{self, SourceClient, SourceRequest, Target},
 };
@@ -64,7 +64,7 @@ type Fetched<'a> = (i32, ErrorCode, Offset, Option<Str<'a>>);
 impl SourceOffsets {
     fn add<'a>(
         &mut self,
-        cx: &Context<'_>,
+        cx: &MirrorContext<'_>,
         scope: &mut Scope,
         group: &Arc<str>,
         topic: &Str<'_>,
@@ -104,7 +104,7 @@ pub(in crate::mirrors) struct BrokerReader {
 }
 
 impl BrokerReader {
-    pub(super) fn new(cx: &Context<'_>, client: &mut SourceClient, id: BrokerId) -> Self {
+    pub(super) fn new(cx: &MirrorContext<'_>, client: &mut SourceClient, id: BrokerId) -> Self {
         let target = Target::Broker(id);
         Self {
             target,
@@ -118,7 +118,7 @@ impl BrokerReader {
 
     pub(super) fn poll(
         &mut self,
-        cx: &Context<'_>,
+        cx: &MirrorContext<'_>,
         scope: &mut Scope,
         offsets: &mut SourceOffsets,
     ) -> Poll<Result<(), MirrorFault>> {
@@ -152,7 +152,11 @@ impl BrokerReader {
 }
 
 /// The listed groups that the mirror selects and this broker coordinates.
-fn own_groups(cx: &Context<'_>, scope: &mut Scope, listed: &[ListedGroup<'_>]) -> Result<Vec<Arc<str>>, MirrorFault> {
+fn own_groups(
+    cx: &MirrorContext<'_>,
+    scope: &mut Scope,
+    listed: &[ListedGroup<'_>],
+) -> Result<Vec<Arc<str>>, MirrorFault> {
     let mut own = Vec::new();
     for group in listed.iter().filter(|group| group.protocol_type != "share") {
         let id = group.group_id.to_text();
@@ -160,7 +164,7 @@ fn own_groups(cx: &Context<'_>, scope: &mut Scope, listed: &[ListedGroup<'_>]) -
             continue;
         }
         let Some(topic) = cx.image.topics.by_name(CONSUMER_OFFSETS) else {
-            cx.new_topics.mention(cx.published.layers(cx.image), CONSUMER_OFFSETS, None);
+            cx.new_topics.request_topic(cx.published.config_layers(cx.image), CONSUMER_OFFSETS, None);
             return Err(fault(MirrorFaultKind::Destination, format!("{CONSUMER_OFFSETS} does not exist here yet")));
         };
         let partition = partition_for(&group.group_id, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
@@ -185,7 +189,7 @@ fn request(groups: &[Arc<str>], version: i16) -> OffsetFetchRequest<'static> {
 }
 
 fn read(
-    cx: &Context<'_>,
+    cx: &MirrorContext<'_>,
     scope: &mut Scope,
     groups: &[Arc<str>],
     response: &RawResponse,

@@ -6,15 +6,15 @@ const SHARDS: usize = 8;
 const START: Monotonic = Monotonic(0);
 const IDLE_MS: u64 = 120_000;
 
-fn cache(slots: usize) -> SessionCache {
-    SessionCache::new(slots, SHARDS, Arc::new(Random::from_seed(1)))
+fn cache(slots: usize) -> FetchSessionCache {
+    FetchSessionCache::new(slots, SHARDS, Arc::new(Random::from_seed(1)))
 }
 
-fn open(cache: &SessionCache, is_follower: bool, now: Monotonic) -> i32 {
+fn open(cache: &FetchSessionCache, is_follower: bool, now: Monotonic) -> i32 {
     cache.open(is_follower, now, || Session::new(Arc::default(), true, is_follower, [], now))
 }
 
-fn fetch(cache: &SessionCache, id: i32, epoch: i32, now: Monotonic) -> Result<(), SessionError> {
+fn fetch(cache: &FetchSessionCache, id: i32, epoch: i32, now: Monotonic) -> Result<(), SessionError> {
     cache.resolve(SessionRequest { id, epoch, by_id: true }, None, Vec::new(), [], now).map(drop)
 }
 

@@ -15,7 +15,7 @@ use raft::{
     message::{Answer, Request, Response, Vote},
 };
 
-use super::{Here, Via, leader_id, only, refused};
+use super::{LocalReplica, RequestOrigin, leader_id, only, refused};
 
 /// The partition in a request or response, if it is the metadata log's, and the only one.
 macro_rules! metadata_partition {
@@ -30,7 +30,7 @@ macro_rules! metadata_partition {
 /// The responses of the three APIs differ only in the vote. From version 1 on, they contain the leader's address.
 macro_rules! responses {
     ($module:ident: $response:ident, $write:ident, $read:ident, $($answer:tt)*) => {
-        impl Via {
+        impl RequestOrigin {
             /// Converts the response.
             #[must_use]
             pub fn $write(&self, response: &Response) -> $module::$response<'static> {
@@ -54,7 +54,7 @@ macro_rules! responses {
             }
         }
 
-        impl Here {
+        impl LocalReplica {
             /// Reads a response. `None` if it is about something else.
             pub(super) fn $read(&self, response: &$module::$response<'_>) -> Option<Response> {
                 if response.error_code != ErrorCode::NONE {
@@ -90,7 +90,7 @@ pub(super) fn read_endpoint(name: &Str<'_>, host: &Str<'_>, port: u16) -> Endpoi
     Endpoint { name: name.to_text().into_owned(), host: host.to_text().into_owned(), port }
 }
 
-impl Here {
+impl LocalReplica {
     /// The node that a request is meant for.
     fn receiver(&self, id: BrokerId, directory_id: Uuid) -> ReplicaKey {
         if id.0 < 0 { ReplicaKey { id: self.node_id, directory_id: None } } else { ReplicaKey::new(id, directory_id) }

@@ -15,14 +15,14 @@ use raft::{
     message::{Answer, Fetch, FetchSnapshot, Request, Response},
 };
 
-use super::{Here, Via, leader_id, only, refused};
+use super::{LocalReplica, RequestOrigin, leader_id, only, refused};
 use crate::quorum::Quorum;
 
 /// The maximum size of one response: Kafka's default of `controller.quorum.fetch.max.bytes` and
 /// `controller.quorum.fetch.snapshot.max.bytes`.
 const BYTES_MAX: i32 = 1 << 20;
 
-impl Here {
+impl LocalReplica {
     pub(super) fn fetch(&self, fetch: &Fetch) -> FetchRequest<'static> {
         let partition = fetch::FetchPartition {
             partition: 0,
@@ -173,7 +173,7 @@ impl Here {
     }
 }
 
-impl Via {
+impl RequestOrigin {
     /// Converts the response to a Fetch.
     #[must_use]
     pub fn fetch(&self, response: Response) -> FetchResponse<'static> {

@@ -12,13 +12,13 @@ use raft::{
 };
 
 use super::*;
-use crate::outbox::Versions;
+use crate::outbox::NodeApiVersions;
 
 const LEADER: BrokerId = BrokerId(1);
 const EPOCH: LeaderEpoch = LeaderEpoch(7);
 
-fn here(cluster_id: &str, node_id: i32) -> Here {
-    Here { cluster_id: cluster_id.into(), node_id: BrokerId(node_id), listener: "CONTROLLER".into() }
+fn here(cluster_id: &str, node_id: i32) -> LocalReplica {
+    LocalReplica { cluster_id: cluster_id.into(), node_id: BrokerId(node_id), listener: "CONTROLLER".into() }
 }
 
 fn replica(id: i32) -> ReplicaKey {
@@ -106,7 +106,7 @@ fn over_there(frame: &[u8], response: Response) -> (Request, Vec<u8>) {
     let (version, id) = (header.api_version, header.correlation_id);
     let api = Api::of(header.api_key).expect("a known API");
     header.decode_rest(&mut reader, api.request_header_version(version)).expect("a header");
-    let via = Via { version, listener: "CONTROLLER".into() };
+    let via = RequestOrigin { version, listener: "CONTROLLER".into() };
     match header.api_key {
         ApiKey::VOTE => {
             let request = there.read_vote(&body(&mut reader, version)).expect("no refusal");
@@ -147,10 +147,10 @@ fn what_replicas_say_arrives_as_it_was_said() {
             let response = Response { error, epoch: EPOCH, leader, endpoints, answer };
             let mut asked = from.ask(&outbox, destination, &request, Monotonic(1));
             let outgoing = outbox.take(destination).expect("a letter");
-            let (frame, version) = outgoing.frame(Versions::own()).expect("it can be asked");
+            let (frame, version) = outgoing.frame(NodeApiVersions::own()).expect("it can be asked");
             let (read, answer) = over_there(&frame[api::FRAME_SIZE_LEN..], response.clone());
             assert_eq!(read, request);
-            outbox.answered(outgoing.correlation_id, Ok(RawResponse::new(answer, 0, version)));
+            outbox.complete(outgoing.correlation_id, Ok(RawResponse::new(answer, 0, version)));
             let Poll::Ready(Ok(answered)) = asked.poll(Monotonic(0), Waker::noop()) else {
                 panic!("there is an answer")
             };
@@ -163,7 +163,7 @@ fn what_replicas_say_arrives_as_it_was_said() {
 fn other_clusters_and_other_partitions_are_refused_as_apache_kafka_does() {
     let (there, foreign) = (here("theirs", 2), here("mine", 1));
     for request in requests() {
-        let refusals = |from: &Here, partition: i32| match &request {
+        let refusals = |from: &LocalReplica, partition: i32| match &request {
             Request::Vote(vote) => {
                 let mut message = from.vote(vote);
                 message.topics[0].partitions[0].partition_index = partition;
@@ -220,7 +220,7 @@ fn older_versions_have_no_address_and_name_no_receiver() {
         endpoints: vec![endpoint()],
         answer: Answer::Heard,
     };
-    let via = |version| Via { version, listener: "CONTROLLER".into() };
+    let via = |version| RequestOrigin { version, listener: "CONTROLLER".into() };
     frame(&via(0).vote(&response), 0, 1);
     frame(&via(0).begin_quorum_epoch(&response), 0, 1);
     frame(&via(0).end_quorum_epoch(&response), 0, 1);

@@ -11,9 +11,9 @@ use raft::{
     message::{Answer, Request, Response},
 };
 
-use super::{Here, Via, elections::read_endpoint, leader_id};
+use super::{LocalReplica, RequestOrigin, elections::read_endpoint, leader_id};
 
-impl Here {
+impl LocalReplica {
     pub(super) fn update_voter(&self, epoch: LeaderEpoch, voter: &Voter) -> UpdateRaftVoterRequest<'static> {
         let listeners = voter.endpoints.iter().map(|endpoint| Listener {
             name: endpoint.name.clone().into(),
@@ -75,7 +75,7 @@ impl Here {
     }
 }
 
-impl Via {
+impl RequestOrigin {
     /// Converts the response.
     #[must_use]
     pub fn update_voter(&self, response: &Response) -> UpdateRaftVoterResponse<'static> {

@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::{meta_properties::MetaState, permissions};
-use crate::replicas::Replicas;
+use crate::replicas::ReplicaManager;
 
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryChecker {
@@ -19,7 +19,7 @@ pub(crate) struct DirectoryChecker {
 
 impl DirectoryChecker {
     /// Checks the directories that are online; the controller already knows about the others. Blocks on the disk.
-    pub(crate) fn check(&mut self, replicas: &Replicas, now: Monotonic) {
+    pub(crate) fn check(&mut self, replicas: &ReplicaManager, now: Monotonic) {
         let (previous, mut faults) = (replicas.checks.directories(now).faults, Vec::new());
         for dir in replicas.dirs.all().filter(|dir| !dir.is_offline()) {
             let Some(disk) = dir.log_dir.disk().inspector() else { return };

@@ -22,7 +22,7 @@ use protocol::{
 use replication::{isr::FetchState, remote_log::PartitionKey};
 
 use super::{INTERVAL_MS, millis};
-use crate::replicas::{Replicas, changes::Task, partition::Partition};
+use crate::replicas::{ReplicaManager, changes::Task, partition::Partition};
 
 /// How late a fetch may be, on top of the follower's maximum wait and one backoff. By default, the sum is 3 seconds.
 const GRACE_MS: u64 = 1500;
@@ -60,12 +60,12 @@ pub(crate) struct FollowerChecker {
 }
 
 impl FollowerChecker {
-    pub(crate) fn check(&mut self, replicas: &Replicas, now: Monotonic) {
+    pub(crate) fn check(&mut self, replicas: &ReplicaManager, now: Monotonic) {
         if std::mem::replace(&mut self.last_check, now).plus_ms(2 * INTERVAL_MS) < now {
             self.responsive_since = now;
         }
         let image = replicas.published.image();
-        let layers = replicas.published.layers(&image);
+        let layers = replicas.published.config_layers(&image);
         let grace_ms = GRACE_MS + config_ms(layers, "replica.fetch.backoff.ms");
         let default_wait_ms = config_ms(layers, "replica.fetch.wait.max.ms");
         let fetches = {
@@ -107,7 +107,7 @@ impl FollowerChecker {
     /// The partitions to check, in a stable order.
     fn partitions(
         &mut self,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         fetches: &SortedMap<BrokerId, LastFetch>,
         now: Monotonic,
     ) -> Vec<Arc<Partition>> {

@@ -17,7 +17,7 @@ use storage::DiskError;
 
 use super::permissions;
 use crate::{
-    replicas::{Replicas, partition::Partition},
+    replicas::{ReplicaManager, partition::Partition},
     stall::LockTimeout,
 };
 
@@ -69,7 +69,7 @@ pub(crate) struct LogChecker {
 
 impl LogChecker {
     /// Checks the next logs, or all of them if they have just been opened. Blocks on the disk.
-    pub(crate) fn check(&mut self, replicas: &Replicas, _: Monotonic) {
+    pub(crate) fn check(&mut self, replicas: &ReplicaManager, _: Monotonic) {
         self.spent.refill();
         self.recheck_inaccessible(replicas);
         self.confirm_suspected(replicas);
@@ -86,7 +86,7 @@ impl LogChecker {
         *replicas.checks.logs.lock() = self.checked.clone();
     }
 
-    fn continue_pass(&mut self, replicas: &Replicas) {
+    fn continue_pass(&mut self, replicas: &ReplicaManager) {
         while !self.spent.is_exhausted() {
             let (position, index) = self.next;
             let Some(topic) = replicas.topics.at(position) else {
@@ -102,7 +102,7 @@ impl LogChecker {
     }
 
     /// Returns the number of file system calls.
-    fn check_log(&mut self, replicas: &Replicas, partition: &Partition) -> usize {
+    fn check_log(&mut self, replicas: &ReplicaManager, partition: &Partition) -> usize {
         if !is_checkable(partition) {
             self.skipped.insert(partition.name());
             return 0;
@@ -114,7 +114,7 @@ impl LogChecker {
         calls
     }
 
-    fn check_skipped(&mut self, replicas: &Replicas) {
+    fn check_skipped(&mut self, replicas: &ReplicaManager) {
         for name in std::mem::take(&mut self.skipped) {
             let topic = replicas.topics.by_name(&name.topic);
             if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(name.partition)) {
@@ -123,7 +123,7 @@ impl LogChecker {
         }
     }
 
-    fn confirm_suspected(&mut self, replicas: &Replicas) {
+    fn confirm_suspected(&mut self, replicas: &ReplicaManager) {
         for name in std::mem::take(&mut self.suspected) {
             if let Some(DiskError { path, source: error, .. }) = check_again(replicas, &name, &mut self.spent) {
                 // `cluster describe` tells operators to search for parts of this message, also in earlier releases.
@@ -133,7 +133,7 @@ impl LogChecker {
         }
     }
 
-    fn recheck_inaccessible(&mut self, replicas: &Replicas) {
+    fn recheck_inaccessible(&mut self, replicas: &ReplicaManager) {
         self.spent_on_rechecks.refill();
         while !self.spent_on_rechecks.is_exhausted() {
             let after = self.last_rechecked.take().map_or(Bound::Unbounded, Bound::Excluded);
@@ -151,7 +151,7 @@ fn is_checkable(log: &Partition) -> bool {
     if log.is_open() { !log.is_stalled(LockTimeout::Long) } else { !log.needs_space() }
 }
 
-fn check_again(replicas: &Replicas, name: &TopicPartition, spent: &mut Spent) -> Option<DiskError> {
+fn check_again(replicas: &ReplicaManager, name: &TopicPartition, spent: &mut Spent) -> Option<DiskError> {
     let topic = replicas.topics.by_name(&name.topic)?;
     let partition = topic.partition(name.partition).filter(|partition| is_checkable(partition))?;
     let mut calls = 0;
@@ -161,7 +161,7 @@ fn check_again(replicas: &Replicas, name: &TopicPartition, spent: &mut Spent) ->
 }
 
 /// Returns the first file of a log that cannot be opened. Adds the number of file system calls to `calls`.
-fn check_files(replicas: &Replicas, partition: &Partition, calls: &mut usize) -> Option<DiskError> {
+fn check_files(replicas: &ReplicaManager, partition: &Partition, calls: &mut usize) -> Option<DiskError> {
     let dir = partition.dir().filter(|dir| partition.is_open() && !dir.is_offline())?;
     // Ask the log before listing its files, because it may roll a new segment in between.
     let (expected, active) = (partition.segments().unwrap_or_default(), partition.active_segment());
@@ -183,7 +183,7 @@ fn check_files(replicas: &Replicas, partition: &Partition, calls: &mut usize) ->
     files?.error
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Whether all logs have been opened after the start, or have failed to open.
     fn has_opened_logs(&self) -> bool {
         let (open, all) = self.opened();

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use protocol::types::{Now, Timestamp};
 use storage::{Cleanable, SpaceLevel};
 
-use super::{Cleaner, Key, TooLarge, usable_bytes};
+use super::{Key, LogCleaner, TooLarge, usable_bytes};
 use crate::{
-    replicas::{Replicas, changes::Task, partition::Partition, ranking::Ranking},
+    replicas::{ReplicaManager, changes::Task, partition::Partition, ranking::Ranking},
     stall::LockTimeout,
 };
 
@@ -39,7 +39,7 @@ impl Candidates {
     }
 }
 
-impl Cleaner {
+impl LogCleaner {
     /// Frees what is known about a deleted replica.
     pub(in crate::replicas) fn forget(&self, key: Key) {
         let mut state = self.state.lock();
@@ -58,11 +58,13 @@ impl Cleaner {
 }
 
 /// The dirtiest of the logs that are due. It counts as running afterwards.
-pub(super) fn claim_dirtiest(replicas: &Replicas, now: Now) -> Option<Arc<Partition>> {
+pub(super) fn claim_dirtiest(replicas: &ReplicaManager, now: Now) -> Option<Arc<Partition>> {
     let cleaner = &replicas.cleaner;
     let _selecting = cleaner.selecting.lock();
     let due = cleaner.state.lock().candidates.deadlines.take_up_to(now.wall);
-    due.into_iter().filter_map(|key| replicas.held(key)).for_each(|partition| partition.schedule(Task::Compaction));
+    due.into_iter()
+        .filter_map(|key| replicas.open_partition(key))
+        .for_each(|partition| partition.schedule(Task::Compaction));
     // Also without a cleaner, so that the queues do not keep deleted partitions.
     let changed = replicas.take_changed(Task::Compaction);
     if !replicas.config.logs.cleaner_enable {
@@ -76,7 +78,7 @@ pub(super) fn claim_dirtiest(replicas: &Replicas, now: Now) -> Option<Arc<Partit
     forget_offline(replicas);
     loop {
         let (_, key) = cleaner.state.lock().candidates.due.highest()?;
-        let partition = replicas.held(key);
+        let partition = replicas.open_partition(key);
         // The disk may have filled up since the last assessment.
         let assessed = partition.as_ref().and_then(|partition| assess(replicas, partition, now));
         let mut state = cleaner.state.lock();
@@ -93,15 +95,15 @@ pub(super) fn claim_dirtiest(replicas: &Replicas, now: Now) -> Option<Arc<Partit
 }
 
 /// Keeps a log whose directory has failed out of the reported dirty ratio.
-fn forget_offline(replicas: &Replicas) {
+fn forget_offline(replicas: &ReplicaManager) {
     let candidates = &mut replicas.cleaner.state.lock().candidates;
-    while let Some((_, key)) = candidates.ratios.highest().filter(|(_, key)| replicas.held(*key).is_none()) {
+    while let Some((_, key)) = candidates.ratios.highest().filter(|(_, key)| replicas.open_partition(*key).is_none()) {
         candidates.set(key, None);
     }
 }
 
 /// See [`Partition::cleanable`]. Schedules the partition again if the result can change without notice.
-fn assess(replicas: &Replicas, partition: &Partition, now: Now) -> Option<(Cleanable, Option<Timestamp>)> {
+fn assess(replicas: &ReplicaManager, partition: &Partition, now: Now) -> Option<(Cleanable, Option<Timestamp>)> {
     let (key, config, state) = (partition.key(), partition.config(), &replicas.cleaner.state);
     if !config.topic.cleanup_compact || partition.is_offline() || state.lock().uncleanable.contains_key(&key) {
         return None;

@@ -30,7 +30,7 @@ use replication::follower::{Position, fetch_size::Response, session::FetchSessio
 use storage::AppendError;
 
 use super::{
-    Key, Settings,
+    FetcherConfig, Key,
     messages::{self, Offsets},
     pauses::Pauses,
     rescue::Progress,
@@ -41,10 +41,10 @@ use crate::{
     failures::{Cause, Operation},
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
     replicas::{
-        Replicas,
+        ReplicaManager,
         partition::{
             Partition,
-            following::{Continues, Fetched, Why},
+            following::{FetchOutcome, NextFetch, PauseReason},
         },
         remote_log::TierState,
     },
@@ -52,7 +52,7 @@ use crate::{
 };
 
 /// Partitions that have changed: `Some` if they use this link from now on, `None` if they no longer do.
-pub(super) type News = SortedMap<Key, Option<Arc<Partition>>>;
+pub(super) type PartitionChanges = SortedMap<Key, Option<Arc<Partition>>>;
 
 /// The first version of Fetch that names topics by id.
 const BY_ID: i16 = 13;
@@ -64,11 +64,11 @@ const SYNC_AGAIN_MS: u64 = 1000;
 const SYNC_OVERDUE_MS: u64 = 500;
 
 /// What a link needs to do its work.
-pub(super) struct Around<'a> {
-    pub(super) replicas: &'a Replicas,
+pub(super) struct LinkContext<'a> {
+    pub(super) replicas: &'a ReplicaManager,
     pub(super) outbox: &'a Outbox,
     pub(super) broker_epoch: i64,
-    pub(super) settings: Settings,
+    pub(super) settings: FetcherConfig,
     /// Wakes the link.
     pub(super) waker: &'a Waker,
     pub(super) now: Now,
@@ -177,7 +177,7 @@ impl Link {
     ///
     /// # Returns
     /// When to call this again, unless the link is woken earlier.
-    pub(super) fn step(&mut self, news: News, around: &Around<'_>) -> Option<Monotonic> {
+    pub(super) fn step(&mut self, news: PartitionChanges, around: &LinkContext<'_>) -> Option<Monotonic> {
         for (key, partition) in news {
             self.clear_failure(key, around);
             match partition {
@@ -213,7 +213,7 @@ impl Link {
 
     /// Sends the next request. If it cannot, returns when to try again: some partitions may not be ready, or there are
     /// none.
-    fn ask_next(&mut self, around: &Around<'_>) -> Result<(), Option<Monotonic>> {
+    fn ask_next(&mut self, around: &LinkContext<'_>) -> Result<(), Option<Monotonic>> {
         let now = around.now.mono;
         if bugs::on("one-failure-stops-the-fetcher") && self.resting.next_end().is_some() {
             return Err(None);
@@ -265,7 +265,7 @@ impl Link {
             let replica = around.replicas.published.broker_id();
             let size = self.sizing.as_ref().map_or(around.settings.fetch_size, Sizing::size);
             let request = messages::fetch(self.session.request(), replica, around.broker_epoch, size, &around.settings);
-            let asked = around.outbox.ask(self.destination, request, around.settings.deadline(now));
+            let asked = around.outbox.send(self.destination, request, around.settings.deadline(now));
             self.slot.send(asked, Request::Fetch(now));
             self.fetches += 1;
         } else {
@@ -275,7 +275,7 @@ impl Link {
     }
 
     /// Asks a partition where it continues.
-    fn look_at(&mut self, key: Key, around: &Around<'_>) {
+    fn look_at(&mut self, key: Key, around: &LinkContext<'_>) {
         let (is_syncing, is_overdue) = (self.syncing.remove(&key), self.overdue.remove(&key));
         let Some(partition) = self.partitions.get(&key).filter(|_| !self.resting.contains(key)) else {
             self.lost.remove(&key);
@@ -283,26 +283,26 @@ impl Link {
             return self.session.leave(key);
         };
         let Some(_entered) = self.progress.enter(key) else { return };
-        match partition.continues() {
-            Continues::At(wanted) => match around.replicas.fetched(partition, 0, around.now.mono) {
+        match partition.next_fetch() {
+            NextFetch::At(wanted) => match around.replicas.record_fetched_bytes(partition, 0, around.now.mono) {
                 Some(until) => {
                     self.resting.insert(key, until);
                     self.session.leave(key);
                 }
                 None => self.session.want(key, wanted),
             },
-            Continues::AfterSync if is_overdue => {
-                around.replicas.ask_for_sync(partition);
+            NextFetch::AfterSync if is_overdue => {
+                around.replicas.request_sync(partition);
                 self.overdue.insert(key);
                 self.rest_until_synced(key, around.now.mono);
             }
-            Continues::AfterSync => {
+            NextFetch::AfterSync => {
                 self.syncing.insert(key);
                 if !is_syncing {
-                    around.replicas.ask_for_sync(partition);
+                    around.replicas.request_sync(partition);
                 }
             }
-            Continues::Nowhere => self.session.leave(key),
+            NextFetch::Nowhere => self.session.leave(key),
         }
     }
 
@@ -312,7 +312,7 @@ impl Link {
         self.session.leave(key);
     }
 
-    fn take(&mut self, request: Request, answer: Result<RawResponse, NoResponse>, around: &Around<'_>) {
+    fn take(&mut self, request: Request, answer: Result<RawResponse, NoResponse>, around: &LinkContext<'_>) {
         let taken = match (request, &answer) {
             (Request::Fetch(sent), Ok(answer)) => self.take_fetched(answer, sent, around),
             (Request::Ends(asked), Ok(answer)) => self.take_ends(asked, answer, around),
@@ -335,7 +335,12 @@ impl Link {
         }
     }
 
-    fn take_fetched(&mut self, answer: &RawResponse, sent: Monotonic, around: &Around<'_>) -> Result<(), NoResponse> {
+    fn take_fetched(
+        &mut self,
+        answer: &RawResponse,
+        sent: Monotonic,
+        around: &LinkContext<'_>,
+    ) -> Result<(), NoResponse> {
         if answer.version() < BY_ID {
             return Err(NoResponse::Unsupported);
         }
@@ -362,12 +367,12 @@ impl Link {
             }
             let Some(asked) = self.session.asked(key).map(|wanted| wanted.position) else { continue };
             let Some(entered) = self.progress.enter(key) else { break };
-            let (fetched, follows) = partition.take_fetched(asked, &messages::answer(data), around.now);
+            let (fetched, follows) = partition.handle_fetch_response(asked, &messages::answer(data), around.now);
             drop(entered);
-            around.replicas.follow(partition, follows);
+            around.replicas.apply_effects(partition, follows);
             self.note(key, asked, fetched, around);
         }
-        let Around { replicas, settings, .. } = around;
+        let LinkContext { replicas, settings, .. } = around;
         let sizing =
             self.sizing.get_or_insert_with(|| Sizing::new(settings.fetch_size, &replicas.fetchers.extra_bytes));
         sizing.adapt(&received, replicas.config.machine.extra_fetch_bytes());
@@ -380,18 +385,18 @@ impl Link {
     }
 
     /// Handles the result of a response for one partition.
-    fn note(&mut self, key: Key, asked: Position, fetched: Fetched, around: &Around<'_>) {
+    fn note(&mut self, key: Key, asked: Position, fetched: FetchOutcome, around: &LinkContext<'_>) {
         self.changed.insert(key);
         let why = match fetched {
-            Fetched::Appended(bytes) => {
+            FetchOutcome::Appended(bytes) => {
                 around.replicas.fetchers.bytes.add(bytes as u64);
                 if let Some(partition) = self.partitions.get(&key) {
                     // Before the next request, `look_at` checks whether the partition has to pause.
-                    _ = around.replicas.fetched(partition, bytes as u64, around.now.mono);
+                    _ = around.replicas.record_fetched_bytes(partition, bytes as u64, around.now.mono);
                     let (traffic, was_busy) = (self.traffic.entry(key).or_default(), partition.is_busy());
                     if traffic.is_busy(bytes, was_busy, &around.settings, around.now.mono) != was_busy {
                         partition.set_busy(!was_busy);
-                        around.replicas.fetchers.look_anew(partition, around.settings.per_leader);
+                        around.replicas.fetchers.refresh(partition, around.settings.per_leader);
                     }
                 }
                 self.disagreed.remove(&key);
@@ -400,24 +405,24 @@ impl Link {
                 }
                 return;
             }
-            Fetched::Truncated(committed) => {
+            FetchOutcome::Truncated(committed) => {
                 around.replicas.fetchers.revoked.add(committed);
                 return;
             }
-            Fetched::Stale => return,
-            Fetched::AskForOffsets => {
+            FetchOutcome::Stale => return,
+            FetchOutcome::AskForOffsets => {
                 self.lost.insert(key, asked);
                 return;
             }
-            Fetched::Moved(log_start) => {
+            FetchOutcome::Moved(log_start) => {
                 self.moved.insert(key, Moved { asked, log_start });
                 return;
             }
-            Fetched::BackOff(why) => why,
+            FetchOutcome::BackOff(why) => why,
         };
         let partition = self.name(key);
         let until = match why {
-            Why::Leader(
+            PauseReason::Leader(
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
                 | ErrorCode::FENCED_LEADER_EPOCH
                 | ErrorCode::UNKNOWN_LEADER_EPOCH
@@ -442,15 +447,15 @@ impl Link {
         self.resting.insert(key, until);
     }
 
-    fn record_failure(&self, key: Key, why: &Why, around: &Around<'_>) {
+    fn record_failure(&self, key: Key, why: &PauseReason, around: &LinkContext<'_>) {
         let error = match why {
             // Full or failed disks, corrupt logs and remote storage have diagnoses of their own.
-            Why::Leader(ErrorCode::KAFKA_STORAGE_ERROR | ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE)
-            | Why::Log(AppendError::DiskFull | AppendError::Offline(_)) => return,
-            Why::Leader(ErrorCode::NONE) => ErrorCode::UNKNOWN_SERVER_ERROR,
-            Why::Leader(error) => *error,
-            Why::Damaged(_) => ErrorCode::CORRUPT_MESSAGE,
-            Why::Log(_) => ErrorCode::KAFKA_STORAGE_ERROR,
+            PauseReason::Leader(ErrorCode::KAFKA_STORAGE_ERROR | ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE)
+            | PauseReason::Log(AppendError::DiskFull | AppendError::Offline(_)) => return,
+            PauseReason::Leader(ErrorCode::NONE) => ErrorCode::UNKNOWN_SERVER_ERROR,
+            PauseReason::Leader(error) => *error,
+            PauseReason::Damaged(_) => ErrorCode::CORRUPT_MESSAGE,
+            PauseReason::Log(_) => ErrorCode::KAFKA_STORAGE_ERROR,
         };
         if let Some(partition) = self.partitions.get(&key) {
             let operation = Operation::ReplicatePartition(partition.name());
@@ -459,7 +464,7 @@ impl Link {
     }
 
     /// Returns whether the partition was failing.
-    fn clear_failure(&mut self, key: Key, around: &Around<'_>) -> bool {
+    fn clear_failure(&mut self, key: Key, around: &LinkContext<'_>) -> bool {
         let was_failing = self.stuck.remove(&key).is_some();
         if was_failing && let Some(partition) = self.partitions.get(&key) {
             around.replicas.failures.clear(&Operation::ReplicatePartition(partition.name()));
@@ -472,7 +477,7 @@ impl Link {
         &self,
         positions: impl Iterator<Item = (&'a Key, &'a Position)>,
         timestamp: protocol::types::Timestamp,
-        around: &Around<'_>,
+        around: &LinkContext<'_>,
     ) -> PendingResponse {
         let named = positions.filter_map(|(key, position)| {
             let partition = self.partitions.get(key)?;
@@ -480,21 +485,21 @@ impl Link {
         });
         let replica = around.replicas.published.broker_id();
         let request = messages::list_offsets(named, replica, timestamp, &around.settings);
-        around.outbox.ask(self.destination, request, around.settings.deadline(around.now.mono))
+        around.outbox.send(self.destination, request, around.settings.deadline(around.now.mono))
     }
 
     fn take_ends(
         &mut self,
         asked: SortedMap<Key, Position>,
         answer: &RawResponse,
-        around: &Around<'_>,
+        around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
         let response = answer.read::<ListOffsetsRequest<'_>>()?;
         let (offsets, mut ends) = (Offsets::new(&response), SortedMap::new());
         for (key, position) in asked {
             match self.partitions.get(&key).map(|partition| offsets.of(partition.topic(), partition.index())) {
                 Some(Ok(end)) => _ = ends.insert(key, (position, end)),
-                Some(Err(code)) => self.note(key, position, Fetched::BackOff(Why::Leader(code)), around),
+                Some(Err(code)) => self.note(key, position, FetchOutcome::BackOff(PauseReason::Leader(code)), around),
                 None => {}
             }
         }
@@ -510,7 +515,7 @@ impl Link {
         &mut self,
         asked: SortedMap<Key, (Position, Offset)>,
         answer: &RawResponse,
-        around: &Around<'_>,
+        around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
         let response = answer.read::<ListOffsetsRequest<'_>>()?;
         let offsets = Offsets::new(&response);
@@ -519,11 +524,11 @@ impl Link {
             let fetched = match offsets.of(partition.topic(), partition.index()) {
                 Ok(start) => {
                     let Some(_entered) = self.progress.enter(key) else { break };
-                    let (fetched, follows) = partition.out_of_range(position, start, end, around.now);
-                    around.replicas.follow(partition, follows);
+                    let (fetched, follows) = partition.handle_out_of_range(position, start, end, around.now);
+                    around.replicas.apply_effects(partition, follows);
                     fetched
                 }
-                Err(code) => Fetched::BackOff(Why::Leader(code)),
+                Err(code) => FetchOutcome::BackOff(PauseReason::Leader(code)),
             };
             self.note(key, position, fetched, around);
         }
@@ -534,7 +539,7 @@ impl Link {
         &mut self,
         asked: SortedMap<Key, Moved>,
         answer: &RawResponse,
-        around: &Around<'_>,
+        around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
         let response = answer.read::<ListOffsetsRequest<'_>>()?;
         let (offsets, mut starts) = (Offsets::new(&response), SortedMap::new());
@@ -542,7 +547,7 @@ impl Link {
             let Some(partition) = self.partitions.get(&key) else { continue };
             match offsets.with_epoch(partition.topic(), partition.index()) {
                 Ok((from, epoch)) => _ = starts.insert(key, (moved, from, epoch)),
-                Err(code) => self.note(key, moved.asked, Fetched::BackOff(Why::Leader(code)), around),
+                Err(code) => self.note(key, moved.asked, FetchOutcome::BackOff(PauseReason::Leader(code)), around),
             }
         }
         if !starts.is_empty() {
@@ -552,7 +557,7 @@ impl Link {
             });
             let request = messages::ends_of_epochs(named, around.replicas.published.broker_id());
             let deadline = around.settings.deadline(around.now.mono);
-            let request = around.outbox.ask(self.destination, request, deadline);
+            let request = around.outbox.send(self.destination, request, deadline);
             self.slot.send(request, Request::EpochsBefore(starts));
         }
         Ok(())
@@ -562,7 +567,7 @@ impl Link {
         &mut self,
         asked: SortedMap<Key, (Moved, Offset, LeaderEpoch)>,
         answer: &RawResponse,
-        around: &Around<'_>,
+        around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
         let response = answer.read::<OffsetForLeaderEpochRequest<'_>>()?;
         let of_topic = |topic: &OffsetForLeaderTopicResult<'_>| {
@@ -574,7 +579,7 @@ impl Link {
             let Some(partition) = self.partitions.get(&key) else { continue };
             let Some(before) = ends.get(&(partition.topic().to_owned(), key.1)) else { continue };
             if before.error_code != ErrorCode::NONE {
-                self.note(key, asked, Fetched::BackOff(Why::Leader(before.error_code)), around);
+                self.note(key, asked, FetchOutcome::BackOff(PauseReason::Leader(before.error_code)), around);
                 continue;
             }
             // The epoch before ends where this one begins. If that is further back, the record before is of this epoch,

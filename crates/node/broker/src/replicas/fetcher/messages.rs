@@ -22,8 +22,8 @@ use replication::follower::{
     session::{FetchData, Wanted},
 };
 
-use super::{Key, Settings};
-use crate::replicas::partition::following::Answer;
+use super::{FetcherConfig, Key};
+use crate::replicas::partition::following::LeaderResponse;
 
 /// The timestamps that ask ListOffsets for the end and the start of a log, the first offset on the disk, and the first
 /// one that is in no copy.
@@ -38,7 +38,7 @@ pub(super) fn fetch(
     replica: BrokerId,
     replica_epoch: i64,
     size: FetchSize,
-    settings: &Settings,
+    settings: &FetcherConfig,
 ) -> FetchRequest<'static> {
     let limit = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
     let convert = |index: i32, wanted: &Wanted| FetchPartition {
@@ -79,11 +79,11 @@ pub(super) fn fetch(
 }
 
 /// What the leader answered for a partition.
-pub(super) fn answer<'a>(data: &'a PartitionData<'_>) -> Answer<'a> {
+pub(super) fn answer<'a>(data: &'a PartitionData<'_>) -> LeaderResponse<'a> {
     let diverging = &data.diverging_epoch;
     let diverging =
         (diverging.epoch >= 0).then_some(EpochEnd { epoch: LeaderEpoch(diverging.epoch), end: diverging.end_offset });
-    Answer {
+    LeaderResponse {
         error: data.error_code,
         diverging,
         high_watermark: data.high_watermark,
@@ -100,7 +100,7 @@ pub(super) fn list_offsets(
     partitions: impl Iterator<Item = (String, i32, LeaderEpoch)>,
     replica: BrokerId,
     timestamp: Timestamp,
-    settings: &Settings,
+    settings: &FetcherConfig,
 ) -> ListOffsetsRequest<'static> {
     let mut topics = Vec::<ListOffsetsTopic<'_>>::new();
     for (name, partition_index, current_leader_epoch) in partitions {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
 
-use super::{Fetchers, Key, Link, Links};
+use super::{Key, Link, Links, ReplicaFetcherManager};
 
 /// A worker counts as stuck after this long in one partition.
 const STUCK_MS: u64 = 500;
@@ -82,7 +82,7 @@ impl Links {
     }
 }
 
-impl Fetchers {
+impl ReplicaFetcherManager {
     /// Replaces the links whose workers are stuck. Call it at least once a second.
     ///
     /// # Returns

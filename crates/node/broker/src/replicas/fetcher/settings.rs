@@ -3,7 +3,7 @@
 use protocol::{backoff::ExponentialBackoff, types::Monotonic};
 use replication::follower::fetch_size::{FetchSize, Limit};
 
-use crate::replicas::Replicas;
+use crate::replicas::ReplicaManager;
 
 /// The first pause after a disagreement about who leads. Each further pause is twice as long, up to
 /// `replica.fetch.backoff.ms`.
@@ -11,7 +11,7 @@ const FIRST_PAUSE_MS: u64 = 10;
 
 /// The broker's settings for fetching from leaders.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct FetcherConfig {
     /// How many links of each kind there may be to a leader: `num.replica.fetchers`.
     pub per_leader: usize,
     /// How many responses for reassignments may be written at once, and about as many for busy replicas.
@@ -30,12 +30,12 @@ pub struct Settings {
     timeout_ms: u64,
 }
 
-impl Settings {
+impl FetcherConfig {
     /// The current settings.
     #[must_use]
-    pub fn of(replicas: &Replicas) -> Self {
+    pub fn of(replicas: &ReplicaManager) -> Self {
         let image = replicas.published.image();
-        let layers = replicas.published.layers(&image);
+        let layers = replicas.published.config_layers(&image);
         let ms = |name: &str| u64::try_from(layers.int(name)).unwrap_or(0);
         let limit =
             |name: &str| Limit { bytes: usize::try_from(layers.int(name)).unwrap_or(0), is_fixed: layers.is_set(name) };

@@ -4,7 +4,7 @@
 
 use protocol::types::Monotonic;
 
-use super::Settings;
+use super::FetcherConfig;
 
 /// A partition is busy once it gets this much within [`WINDOW_MS`], or two full responses if those are smaller.
 const BUSY_BYTES: usize = 2 << 20;
@@ -23,7 +23,7 @@ pub(super) struct Traffic {
 
 impl Traffic {
     /// Counts what was appended, and returns whether the partition is busy now.
-    pub(super) fn is_busy(&mut self, bytes: usize, was_busy: bool, settings: &Settings, now: Monotonic) -> bool {
+    pub(super) fn is_busy(&mut self, bytes: usize, was_busy: bool, settings: &FetcherConfig, now: Monotonic) -> bool {
         let enough = BUSY_BYTES.min(2 * settings.fetch_size.partition_bytes());
         let until = self.since.get_or_insert(now).plus_ms(if was_busy { CALM_MS } else { WINDOW_MS });
         self.bytes += bytes;

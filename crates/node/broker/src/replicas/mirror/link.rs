@@ -38,7 +38,7 @@ use super::{
 };
 use crate::{
     outbox::{RawResponse, SourceId},
-    pace::Bucket,
+    pace::TokenBucket,
     sources::{SourceClient, SourceRequest, Target, decode, rejected},
 };
 
@@ -64,7 +64,7 @@ pub(super) struct Shared<'a> {
     pub(super) client: &'a mut SourceClient,
     pub(super) slots: &'a mut Slots,
     /// With `max.bytes.per.second`.
-    pub(super) rate: Option<(&'a Mutex<Bucket>, u64)>,
+    pub(super) rate: Option<(&'a Mutex<TokenBucket>, u64)>,
     pub(super) context: &'a Context<'a>,
 }
 

@@ -118,7 +118,7 @@ impl Slot {
         }
         let (Tracked { partition, traffic, .. }, now) = (&*self.tracked, context.now.mono);
         let (result, follows) = partition.append_mirrored(&self.term, append, context.now);
-        context.replicas.follow(partition, follows);
+        context.replicas.apply_effects(partition, follows);
         let local = match result {
             Ok(local) => local,
             Err(NotReady::Changing) => return self.copier.postpone(None, now.plus_ms(RETRY_MS)),

@@ -18,7 +18,7 @@ use super::{
     slot::{Slot, Slots},
 };
 use crate::{
-    pace::Bucket,
+    pace::TokenBucket,
     replicas::partition::MirrorTerm,
     sources::{SourceClient, Target},
 };
@@ -26,7 +26,7 @@ use crate::{
 pub(super) struct Source {
     config: Arc<MirrorConfig>,
     client: SourceClient,
-    bucket: Arc<Mutex<Bucket>>,
+    bucket: Arc<Mutex<TokenBucket>>,
     slots: Slots,
     routes: Routes,
     roles: Roles,

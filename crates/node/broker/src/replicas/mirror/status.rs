@@ -13,7 +13,7 @@ use protocol::{
 };
 use replication::mirror::Progress;
 
-use super::{Copiers, Tracked};
+use super::{MirrorFetcherManager, Tracked};
 use crate::{
     metrics::Counter,
     replicas::partition::{MirrorReadiness, MirrorTerm},
@@ -121,7 +121,7 @@ impl Tracked {
     }
 }
 
-impl Copiers {
+impl MirrorFetcherManager {
     fn tracked_mirror_partitions(&self) -> Vec<Arc<Tracked>> {
         self.tracked.lock().values().cloned().collect()
     }

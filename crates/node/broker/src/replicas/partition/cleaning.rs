@@ -17,7 +17,7 @@ use storage::{
     CleanJob, CleanLimits, Cleanable, Cleaned, DiskError, Installed, RetiredSegments, compaction::CleanedGroup,
 };
 
-use super::{AppendError, Inner, Partition, Term};
+use super::{AppendError, Inner, Partition, PartitionState};
 
 /// How far the replicas have compacted their logs, as far as this one has heard in the current leader epoch.
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl Inner {
     }
 
     fn cleaned_by_others(&self) -> Offset {
-        let Term { is_leader, leader, replicas, .. } = &self.term;
+        let PartitionState { is_leader, leader, replicas, .. } = &self.term;
         let reported = |id: &BrokerId| match self.cleaned.reported.get(id) {
             None => Offset::ZERO,
             Some(offset) if *offset < Offset::ZERO => Offset(i64::MAX),
@@ -62,7 +62,7 @@ impl Inner {
     /// Holds back the tombstones and markers that another replica may still need.
     fn restrain(&self, job: &mut CleanJob, is_in_doubt: bool) {
         // Only the replicas in sync are known to have everything below the high watermark.
-        let Term { replicas, isr, .. } = &self.term;
+        let PartitionState { replicas, isr, .. } = &self.term;
         let all_have_them = !is_in_doubt && replicas.iter().all(|id| isr.contains(id));
         // A commit marker goes two cleanings after later records have replaced those of its transaction. The others
         // must have come to these later records, too.
@@ -77,9 +77,9 @@ impl Partition {
     /// compacted, or the log cannot be compacted now.
     #[must_use]
     pub fn cleanable(&self, now: Now) -> Option<(Cleanable, Option<Timestamp>)> {
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = guard.without_scheduling();
-        if !self.enforce_retention(inner, now.mono).compacts() {
+        if !self.apply_retention_policy(inner, now.mono).compacts() {
             return None;
         }
         let high_watermark = inner.role.high_watermark();
@@ -94,7 +94,7 @@ impl Partition {
 
     /// Whether the log has any segment, even an empty one.
     pub(in crate::replicas) fn has_segments(&self) -> bool {
-        self.inner().log.active_segment().is_some()
+        self.lock_log().log.active_segment().is_some()
     }
 
     /// Begins to compact the log. `None` if there is nothing to do.
@@ -103,8 +103,8 @@ impl Partition {
     /// - `is_in_doubt`: replicas may have left the ISR without this node's knowledge.
     #[must_use]
     pub fn clean_job(&self, now: Now, limits: CleanLimits, is_in_doubt: bool) -> Option<CleanJob> {
-        let mut inner = self.inner();
-        if !self.enforce_retention(&mut inner, now.mono).compacts() {
+        let mut inner = self.lock_log();
+        if !self.apply_retention_policy(&mut inner, now.mono).compacts() {
             return None;
         }
         let high_watermark = inner.role.high_watermark();
@@ -126,7 +126,7 @@ impl Partition {
     /// The segments to remove, and whether the compaction can go on. It cannot if the log has changed meanwhile, or
     /// failed.
     pub fn install(&self, group: CleanedGroup) -> (Option<RetiredSegments>, bool) {
-        let installed = self.inner().log.install(group);
+        let installed = self.lock_log().log.install(group);
         self.swap(installed)
     }
 
@@ -141,7 +141,7 @@ impl Partition {
         };
         let mut retired = None;
         let result = swap.run().map(|found| retired = found);
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         let swapped = inner.log.swapped(&swap, result).map_err(|error| self.failed(&mut inner, error));
         drop(inner);
         (retired, swapped.is_ok())
@@ -149,7 +149,7 @@ impl Partition {
 
     /// Ends a compaction that is complete.
     pub fn clean_done(&self, job: CleanJob) -> Cleaned {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         let cleaned = inner.log.clean_done(job);
         inner.cleaned.last_from = Some(cleaned.from);
         cleaned
@@ -157,7 +157,7 @@ impl Partition {
 
     /// Ends a compaction that a disk error interrupted.
     pub fn clean_failed(&self, error: DiskError) -> AppendError {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         let error = inner.log.clean_failed(&error);
         self.failed(&mut inner, error)
     }

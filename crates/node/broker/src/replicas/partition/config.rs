@@ -23,7 +23,7 @@ use replication::{
 };
 use storage::{LocalRetention, Log, LogConfig};
 
-use super::{Inner, Partition, Term};
+use super::{Inner, Partition, PartitionState};
 use crate::replicas::{remote_log::RemoteLog, retention::GraceClock};
 
 /// The limit on the decompressed size of a batch, where the broker has to look inside.
@@ -140,7 +140,7 @@ impl PartitionConfig {
     }
 
     /// A new leader of `log`, which knows that everything below `high_watermark` is committed.
-    pub(super) fn leader<W>(&self, topic: &str, term: &Term, log: &Log, high_watermark: Offset) -> Leader<W> {
+    pub(super) fn leader<W>(&self, topic: &str, term: &PartitionState, log: &Log, high_watermark: Offset) -> Leader<W> {
         let isr = Isr::new(&term.followers(), &term.isr, term.partition_epoch);
         let mut leader = Leader::of(isr, term.epoch, log.end(), log.durable(), high_watermark);
         self.set(&mut leader, topic, term);
@@ -148,7 +148,7 @@ impl PartitionConfig {
     }
 
     /// Applies these settings to the leader of a partition. Returns whether the high watermark has moved.
-    pub(super) fn set<W>(&self, leader: &mut Leader<W>, topic: &str, term: &Term) -> bool {
+    pub(super) fn set<W>(&self, leader: &mut Leader<W>, topic: &str, term: &PartitionState) -> bool {
         let durability = match self.topic.durability {
             _ if has_state_of_brokers(topic) => Durability::PowerLoss,
             topic::Durability::PowerLoss => Durability::PowerLoss,
@@ -166,7 +166,7 @@ impl PartitionConfig {
     }
 
     /// What `milena.min.insync.racks` requires of the ISR in `term`, if anything.
-    pub(super) fn rack_rule(&self, term: &Term) -> Option<Box<dyn IsrRule>> {
+    pub(super) fn rack_rule(&self, term: &PartitionState) -> Option<Box<dyn IsrRule>> {
         let min_racks = self.topic.min_insync_racks as usize;
         let leader = term.leader.filter(|_| min_racks > 1)?;
         Some(Box::new(RackRule { min_racks, racks: term.racks.clone(), leader }))
@@ -202,7 +202,7 @@ impl Partition {
     /// Gives the log the limits of that policy. Call this before deleting or compacting, under the same lock.
     ///
     /// The log's `compact` flag stays as configured, because a leader whose grace period ends first sends offset gaps.
-    pub(super) fn enforce_retention(&self, inner: &mut Inner, now: Monotonic) -> RetentionPolicy {
+    pub(super) fn apply_retention_policy(&self, inner: &mut Inner, now: Monotonic) -> RetentionPolicy {
         let (policy, config) = (self.retention_policy(now), self.config.load());
         let (retention_ms, retention_bytes) = (policy.ms.unwrap_or(-1), policy.bytes.unwrap_or(-1));
         // Local retention deletes no records, so it also applies to mirror topics.

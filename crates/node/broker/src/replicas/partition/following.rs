@@ -25,11 +25,11 @@ use replication::{
 };
 use storage::CopyEnd;
 
-use super::{Follows, Inner, Partition, PartitionConfig, State, Term, role::Role};
+use super::{Inner, Partition, PartitionConfig, PartitionEffects, PartitionState, State, role::Role};
 
 /// What the leader answered for one partition.
 #[derive(Clone, Copy, Debug)]
-pub struct Answer<'a> {
+pub struct LeaderResponse<'a> {
     /// The error, or none.
     pub error: ErrorCode,
     /// Where the follower's last epoch ends in the leader's log, if the logs differ.
@@ -50,7 +50,7 @@ pub struct Answer<'a> {
 
 /// Where a partition continues to fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Continues {
+pub enum NextFetch {
     /// At this position.
     At(Wanted),
     /// At the end of its log, after a sync: see [`Replicas::ask_for_sync`](crate::replicas::Replicas::ask_for_sync).
@@ -61,7 +61,7 @@ pub enum Continues {
 
 /// The result of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fetched {
+pub enum FetchOutcome {
     /// This many bytes were appended. The partition can fetch again.
     Appended(usize),
     /// The log was truncated, and lost this many committed offsets. The partition can fetch again.
@@ -69,18 +69,18 @@ pub enum Fetched {
     /// The partition has changed since it sent the request. The response does not count.
     Stale,
     /// The fetch was out of range. Ask the leader where its log begins and ends, and pass that to
-    /// [`Partition::out_of_range`].
+    /// [`Partition::handle_out_of_range`].
     AskForOffsets,
     /// The leader has what comes next only in the remote store, and its log begins at this offset. Find out where its
     /// disk begins, and pass that to [`RemoteLog::request_tier_state`](crate::replicas::remote_log::RemoteLog).
     Moved(Offset),
     /// The partition has to wait before it fetches again.
-    BackOff(Why),
+    BackOff(PauseReason),
 }
 
 /// Why a partition has to wait before it fetches again.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Why {
+pub enum PauseReason {
     /// The leader returned this code. `NONE` means that its response contradicts itself.
     Leader(ErrorCode),
     /// The first batch is damaged or does not belong here.
@@ -89,7 +89,7 @@ pub enum Why {
     Log(storage::AppendError),
 }
 
-impl std::fmt::Display for Why {
+impl std::fmt::Display for PauseReason {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Leader(ErrorCode::NONE) => f.write_str("the leader's response is inconsistent"),
@@ -102,7 +102,7 @@ impl std::fmt::Display for Why {
 
 /// Where a replica gets its records, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Source {
+pub struct FetchSource {
     pub leader: BrokerId,
     /// Whether the replica syncs records before it fetches more.
     pub syncs: bool,
@@ -124,7 +124,7 @@ pub(super) struct Absence {
     was_long: bool,
 }
 
-impl Term {
+impl PartitionState {
     /// The leader to follow, if there is one and it is another broker.
     fn followed(&self) -> Option<BrokerId> {
         self.leader.filter(|_| !self.is_leader)
@@ -159,7 +159,7 @@ impl Inner {
     }
 
     /// Whether the records of a response must not be appended to this log: see [`follower::is_outdated`].
-    fn is_outdated(&mut self, answer: &Answer<'_>, now: Now) -> bool {
+    fn is_outdated(&mut self, answer: &LeaderResponse<'_>, now: Now) -> bool {
         let (end, log) = (self.log.end(), &mut self.log);
         if !log.config().compact {
             return false;
@@ -184,14 +184,14 @@ impl Inner {
     }
 
     /// Advances the log start toward the leader's, as far as the log is committed. `None` if it has not moved.
-    fn follow_start(&mut self, leader_start: Offset) -> Option<Follows> {
+    fn follow_start(&mut self, leader_start: Offset) -> Option<PartitionEffects> {
         let (start, new_start) = (self.log.start(), leader_start.min(self.role.high_watermark()));
         if new_start <= start || self.log.advance_start(new_start).is_err() {
             return None;
         }
         self.saved_start.get_or_insert(start);
-        self.waiters.note();
-        Some(Follows { saves_start: true, ..Follows::default() })
+        self.waiters.mark_changed();
+        Some(PartitionEffects { log_start_moved: true, ..PartitionEffects::default() })
     }
 
     pub(super) fn must_sync(&self, config: &PartitionConfig, topic: &str) -> bool {
@@ -227,18 +227,18 @@ impl Partition {
     /// follow.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
-        self.follows().map(|_| self.lag.load(Ordering::Relaxed))
+        self.fetch_source().map(|_| self.lag.load(Ordering::Relaxed))
     }
 
     /// The leader to follow; `None` if there is none.
     #[must_use]
-    pub fn follows(&self) -> Option<Source> {
-        let (leader, is_copied) = self.with_assigned(|term| (term.followed(), term.is_added));
+    pub fn fetch_source(&self) -> Option<FetchSource> {
+        let (leader, is_copied) = self.with_assigned_state(|term| (term.followed(), term.is_added));
         let (syncs, is_busy) = (self.config.load().unsynced_max(&self.topic).is_some(), self.is_busy());
-        Some(Source { leader: leader.filter(|_| !self.is_offline())?, syncs, is_copied, is_busy })
+        Some(FetchSource { leader: leader.filter(|_| !self.is_offline())?, syncs, is_copied, is_busy })
     }
 
-    /// See [`Source::is_busy`].
+    /// See [`FetchSource::is_busy`].
     pub(in crate::replicas) fn is_busy(&self) -> bool {
         self.is_busy.load(Ordering::Relaxed)
     }
@@ -249,38 +249,43 @@ impl Partition {
 
     /// Where to continue to fetch.
     #[must_use]
-    pub fn continues(&self) -> Continues {
+    pub fn next_fetch(&self) -> NextFetch {
         self.open();
         let config = self.config.load();
         let state = self.lock();
-        let State::Open(inner) = &*state else { return Continues::Nowhere };
+        let State::Open(inner) = &*state else { return NextFetch::Nowhere };
         match inner.position() {
-            _ if self.is_offline() || self.gives_way() => Continues::Nowhere,
-            None => Continues::Nowhere,
-            Some(_) if inner.must_sync(&config, &self.topic) => Continues::AfterSync,
+            _ if self.is_offline() || self.is_withdrawn() => NextFetch::Nowhere,
+            None => NextFetch::Nowhere,
+            Some(_) if inner.must_sync(&config, &self.topic) => NextFetch::AfterSync,
             Some(position) => {
                 // The leader answers DeleteRecords by it.
                 let log_start = inner.saved_start.into_iter().fold(inner.log.start(), Offset::min);
-                Continues::At(Wanted { position, log_start, cleaned_offset: inner.cleaned_offset() })
+                NextFetch::At(Wanted { position, log_start, cleaned_offset: inner.cleaned_offset() })
             }
         }
     }
 
     /// Notes that a checkpoint has this start of the log. Returns `false` if the start has moved on meanwhile.
     pub(in crate::replicas) fn start_is_saved(&self, start: Offset) -> bool {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         inner.saved_start = inner.saved_start.map(|_| start).filter(|start| *start < inner.log.start());
         inner.saved_start.is_none()
     }
 
     /// Takes the leader's answer to a fetch at `asked`.
-    pub fn take_fetched(&self, asked: Position, answer: &Answer<'_>, now: Now) -> (Fetched, Follows) {
+    pub fn handle_fetch_response(
+        &self,
+        asked: Position,
+        answer: &LeaderResponse<'_>,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
         // Check the batches before taking the lock, because it takes time.
         let (size, flaw) = intact(answer.records, asked.epoch);
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = &mut *guard;
         if !inner.is_at(asked) {
-            return (Fetched::Stale, Follows::default());
+            return (FetchOutcome::Stale, PartitionEffects::default());
         }
         if bugs::on("commits-before-it-truncates") {
             _ = self.take_watermarks(inner, answer);
@@ -303,19 +308,25 @@ impl Partition {
         };
         match next {
             Next::Append if size == 0 && flaw.is_some() => {
-                (Fetched::BackOff(Why::Damaged(flaw.unwrap_or_default())), Follows::default())
+                (FetchOutcome::BackOff(PauseReason::Damaged(flaw.unwrap_or_default())), PartitionEffects::default())
             }
             Next::Append => self.append_fetched(inner, &answer.records[..size], answer, now),
-            Next::BeginBehindCopies => (Fetched::Moved(answer.log_start), Follows::default()),
+            Next::BeginBehindCopies => (FetchOutcome::Moved(answer.log_start), PartitionEffects::default()),
             next => self.truncate_fetched(inner, next, answer.error, now),
         }
     }
 
     /// Takes the start and end of the leader's log, after a fetch at `asked` that was out of range.
-    pub fn out_of_range(&self, asked: Position, start: Offset, end: Offset, now: Now) -> (Fetched, Follows) {
-        let mut inner = self.inner();
+    pub fn handle_out_of_range(
+        &self,
+        asked: Position,
+        start: Offset,
+        end: Offset,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
+        let mut inner = self.lock_log();
         if !inner.is_at(asked) {
-            return (Fetched::Stale, Follows::default());
+            return (FetchOutcome::Stale, PartitionEffects::default());
         }
         let next = match follower::out_of_range(asked, start, end) {
             cut @ Next::Truncate(_) => follower::begin_again(asked, inner.log.start(), start).unwrap_or(cut),
@@ -332,18 +343,18 @@ impl Partition {
     ///
     /// # Errors
     /// Why it cannot, for the log.
-    pub(in crate::replicas) fn begin_behind(
+    pub(in crate::replicas) fn apply_tier_state(
         &self,
         asked: Option<Position>,
         start: Offset,
         copy: CopyEnd,
         now: Now,
-    ) -> Result<Follows, String> {
+    ) -> Result<PartitionEffects, String> {
         let config = self.config.load();
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = &mut *guard;
         if !asked.map_or_else(|| inner.lacks_records(), |asked| inner.is_at(asked)) {
-            return Ok(Follows::default());
+            return Ok(PartitionEffects::default());
         }
         if let Err(error) = inner.log.begin_behind(start, copy, now.wall) {
             self.failed(inner, error.clone());
@@ -373,10 +384,20 @@ impl Partition {
                 answered
             }
         };
-        Ok(Follows { woken: inner.waiters.take_all(), answered, ..Follows::default() })
+        Ok(PartitionEffects {
+            fetches_to_wake: inner.waiters.take_all(),
+            produces_to_complete: answered,
+            ..PartitionEffects::default()
+        })
     }
 
-    fn append_fetched(&self, inner: &mut Inner, records: &[u8], answer: &Answer<'_>, now: Now) -> (Fetched, Follows) {
+    fn append_fetched(
+        &self,
+        inner: &mut Inner,
+        records: &[u8],
+        answer: &LeaderResponse<'_>,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
         if let Some(leader) = inner.term.leader {
             inner.note_cleaned(leader, answer.cleaned_by_all);
         }
@@ -406,24 +427,25 @@ impl Partition {
             inner.log.remove_outdated();
         }
         // Also after an error: some batches may have been written.
-        let follows = Follows { sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
+        let follows =
+            PartitionEffects { needs_sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
         match appended {
-            Ok(_) => (Fetched::Appended(records.len()), follows),
+            Ok(_) => (FetchOutcome::Appended(records.len()), follows),
             Err(error @ (storage::AppendError::OutOfPlace { .. } | storage::AppendError::Malformed(_))) => {
-                (Fetched::BackOff(Why::Damaged(error.to_string())), follows)
+                (FetchOutcome::BackOff(PauseReason::Damaged(error.to_string())), follows)
             }
             Err(error) => {
                 self.failed(inner, error.clone());
-                (Fetched::BackOff(Why::Log(error)), follows)
+                (FetchOutcome::BackOff(PauseReason::Log(error)), follows)
             }
         }
     }
 
     /// Takes over the leader's high watermark and log start, as far as the log has the records.
-    fn take_watermarks(&self, inner: &mut Inner, answer: &Answer<'_>) -> Follows {
+    fn take_watermarks(&self, inner: &mut Inner, answer: &LeaderResponse<'_>) -> PartitionEffects {
         let end = inner.log.end();
         self.lag.store((answer.high_watermark.0 - end.0).max(0), Ordering::Relaxed);
-        let Role::Follower { high_watermark, .. } = &mut inner.role else { return Follows::default() };
+        let Role::Follower { high_watermark, .. } = &mut inner.role else { return PartitionEffects::default() };
         let before = *high_watermark;
         *high_watermark = follower::high_watermark(before, answer.high_watermark, end);
         let high_watermark = *high_watermark;
@@ -433,17 +455,22 @@ impl Partition {
         if new_start > start {
             _ = inner.log.advance_start(new_start);
             inner.saved_start.get_or_insert(start);
-            inner.waiters.note();
+            inner.waiters.mark_changed();
         }
-        Follows { saves_start: new_start > start, ..inner.after(high_watermark != before) }
+        PartitionEffects { log_start_moved: new_start > start, ..inner.collect_effects(high_watermark != before) }
     }
 
-    /// Takes over the start of the leader's log, for a replica that [does not fetch](Self::gives_way).
-    pub(in crate::replicas) fn take_start(&self, leader_start: Offset, epoch: LeaderEpoch, now: Now) -> Follows {
-        let mut guard = self.inner();
+    /// Takes over the start of the leader's log, for a replica that [does not fetch](Self::is_withdrawn).
+    pub(in crate::replicas) fn take_start(
+        &self,
+        leader_start: Offset,
+        epoch: LeaderEpoch,
+        now: Now,
+    ) -> PartitionEffects {
+        let mut guard = self.lock_log();
         let inner = &mut *guard;
-        if !matches!(inner.role, Role::Follower { .. }) || inner.term.epoch != epoch || !self.gives_way() {
-            return Follows::default();
+        if !matches!(inner.role, Role::Follower { .. }) || inner.term.epoch != epoch || !self.is_withdrawn() {
+            return PartitionEffects::default();
         }
         // Its high watermark is usually behind its last records, which would keep the last segment for good.
         if leader_start >= inner.log.end() && inner.log.size() > 0 {
@@ -454,20 +481,28 @@ impl Partition {
 
     /// Takes over the log start that an in-sync replica has reported to a repair. A leader can lag too, if it was
     /// elected before it heard of a trim. `None` if the start has not moved.
-    pub(in crate::replicas) fn accept_trim(&self, log_start: Offset) -> Option<Follows> {
-        self.inner().follow_start(log_start)
+    pub(in crate::replicas) fn accept_trim(&self, log_start: Offset) -> Option<PartitionEffects> {
+        self.lock_log().follow_start(log_start)
     }
 
     /// Truncates the log to where it agrees with the leader's, or begins it again at the leader's start. Waits for the
     /// disk.
-    fn truncate_fetched(&self, inner: &mut Inner, next: Next, error: ErrorCode, now: Now) -> (Fetched, Follows) {
+    fn truncate_fetched(
+        &self,
+        inner: &mut Inner,
+        next: Next,
+        error: ErrorCode,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
         let (end, committed) = (inner.log.end(), inner.role.high_watermark());
         let mut lost = 0;
         let truncated = match next {
-            Next::Append => return (Fetched::Appended(0), Follows::default()),
-            Next::AskForOffsets => return (Fetched::AskForOffsets, Follows::default()),
-            Next::BeginBehindCopies => return (Fetched::BackOff(Why::Leader(error)), Follows::default()),
-            Next::BackOff => return (Fetched::BackOff(Why::Leader(error)), Follows::default()),
+            Next::Append => return (FetchOutcome::Appended(0), PartitionEffects::default()),
+            Next::AskForOffsets => return (FetchOutcome::AskForOffsets, PartitionEffects::default()),
+            Next::BeginBehindCopies => {
+                return (FetchOutcome::BackOff(PauseReason::Leader(error)), PartitionEffects::default());
+            }
+            Next::BackOff => return (FetchOutcome::BackOff(PauseReason::Leader(error)), PartitionEffects::default()),
             Next::Truncate(to) if inner.may_truncate_committed(to) => {
                 tracing::info!(partition = ?self, from = %to, to = %end, "truncating a mirror topic like its leader");
                 inner.log.truncate_committed(to)
@@ -522,11 +557,14 @@ impl Partition {
             };
         }
         match truncated {
-            Ok(()) => (Fetched::Truncated(lost), Follows { woken: inner.waiters.take_all(), ..Follows::default() }),
+            Ok(()) => (
+                FetchOutcome::Truncated(lost),
+                PartitionEffects { fetches_to_wake: inner.waiters.take_all(), ..PartitionEffects::default() },
+            ),
             Err(error) => {
                 let error = storage::AppendError::from(error);
                 self.failed(inner, error.clone());
-                (Fetched::BackOff(Why::Log(error)), Follows::default())
+                (FetchOutcome::BackOff(PauseReason::Log(error)), PartitionEffects::default())
             }
         }
     }

@@ -11,57 +11,64 @@ use super::FetchWaiter;
 use crate::answer::Promise;
 
 /// The promise to a Produce request that waits until its records are committed.
-pub type Produced = Promise<Result<(), ErrorCode>>;
+pub type CommitPromise = Promise<Result<(), ErrorCode>>;
 
 /// See the [module](self).
 #[derive(Default)]
 #[must_use = "somebody waits for it"]
-pub struct Follows {
+pub struct PartitionEffects {
     /// The log needs a sync.
-    pub sync: bool,
+    pub needs_sync: bool,
     /// The new high watermark, if it moved.
     pub high_watermark: Option<Offset>,
     /// Fetches that must look again.
-    pub woken: Vec<Arc<FetchWaiter>>,
+    pub fetches_to_wake: Vec<Arc<FetchWaiter>>,
     /// Produce requests with their answers.
-    pub answered: Vec<(Produced, Result<(), ErrorCode>)>,
+    pub produces_to_complete: Vec<(CommitPromise, Result<(), ErrorCode>)>,
     /// The partition wants to propose another ISR to the controller.
-    pub proposes: bool,
+    pub proposes_isr: bool,
     /// A follower has moved the start of its log, which has to be saved.
-    pub saves_start: bool,
+    pub log_start_moved: bool,
     /// The partition was stalled. The change and its side effects come later.
-    pub is_late: bool,
+    pub is_deferred: bool,
 }
 
-impl Follows {
+impl PartitionEffects {
     pub(super) fn sync() -> Self {
-        Self { sync: true, ..Self::default() }
+        Self { needs_sync: true, ..Self::default() }
     }
 
     /// These side effects, and then those of a later change.
-    pub(super) fn and(mut self, later: Self) -> Self {
-        self.woken.extend(later.woken);
-        self.answered.extend(later.answered);
+    pub(super) fn merge(mut self, later: Self) -> Self {
+        self.fetches_to_wake.extend(later.fetches_to_wake);
+        self.produces_to_complete.extend(later.produces_to_complete);
         Self {
-            sync: self.sync || later.sync,
+            needs_sync: self.needs_sync || later.needs_sync,
             high_watermark: later.high_watermark.or(self.high_watermark),
-            proposes: self.proposes || later.proposes,
-            saves_start: self.saves_start || later.saves_start,
-            is_late: self.is_late || later.is_late,
+            proposes_isr: self.proposes_isr || later.proposes_isr,
+            log_start_moved: self.log_start_moved || later.log_start_moved,
+            is_deferred: self.is_deferred || later.is_deferred,
             ..self
         }
     }
 
     /// Answers the waiting requests.
-    pub(crate) fn tell(self) {
-        self.answered.into_iter().for_each(|(promise, answer)| promise.keep(answer));
-        self.woken.iter().for_each(|waiter| waiter.wake());
+    pub(crate) fn complete_requests(self) {
+        self.produces_to_complete.into_iter().for_each(|(promise, answer)| promise.complete(answer));
+        self.fetches_to_wake.iter().for_each(|waiter| waiter.wake());
     }
 }
 
-impl std::fmt::Debug for Follows {
+impl std::fmt::Debug for PartitionEffects {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { sync, high_watermark, woken, answered, proposes, .. } = self;
+        let Self {
+            needs_sync: sync,
+            high_watermark,
+            fetches_to_wake: woken,
+            produces_to_complete: answered,
+            proposes_isr: proposes,
+            ..
+        } = self;
         let (woken, answered) = (woken.len(), answered.len());
         write!(f, "Follows(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, proposes: {proposes})")
     }

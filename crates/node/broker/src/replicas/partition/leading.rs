@@ -17,19 +17,19 @@ use replication::{
 };
 use storage::{AppendOrigin, VerificationGuard};
 
-use super::{AppendError, Follows, Partition, Produced, Read, ReadError, ReadRequest, Role, State};
+use super::{AppendError, CommitPromise, Partition, PartitionEffects, ReadError, ReadInfo, ReadRequest, Role, State};
 use crate::{
-    answer::{Ticket, promise},
+    answer::{PendingResult, promise},
     replicas::{changes::Task, log_dirs::DataDir},
     stall::LockTimeout,
 };
 
 /// Whether a batch is committed.
-pub enum Committed {
+pub enum CommitStatus {
     /// It is, or the producer does not wait for that.
-    Now,
+    Done,
     /// The ticket resolves once it is, or with an error.
-    Later(Ticket<Result<(), ErrorCode>>),
+    Pending(PendingResult<Result<(), ErrorCode>>),
 }
 
 /// A batch that is in the log.
@@ -42,23 +42,23 @@ pub struct Appended {
     /// The start of the log.
     pub log_start: Offset,
     /// Whether the batch is committed.
-    pub committed: Committed,
-    pub follows: Follows,
+    pub committed: CommitStatus,
+    pub follows: PartitionEffects,
 }
 
 /// The result of [`Partition::delete_records`].
-pub struct Deleted {
+pub struct DeletedRecords {
     /// The new start of the log.
     pub start: Offset,
     /// The directory whose checkpoint must record the new start.
     pub dir: Option<Arc<DataDir>>,
     /// Whether the followers have deleted the records, too.
-    pub by_followers: Committed,
+    pub by_followers: CommitStatus,
 }
 
 /// What the metadata say of a broker; `None` if it is not registered.
 #[must_use]
-pub fn standing(image: &Image, broker: BrokerId) -> Option<Standing> {
+pub fn broker_standing(image: &Image, broker: BrokerId) -> Option<Standing> {
     let broker = image.cluster.broker(broker)?;
     Some(Standing { broker_epoch: broker.epoch, is_active: broker.is_active() })
 }
@@ -68,11 +68,11 @@ impl Partition {
     ///
     /// # Errors
     /// [`AppendError::NotLeader`], [`AppendError::ReadOnly`]; with acks=-1 also [`AppendError::NotEnoughReplicas`].
-    pub fn begin_produce(&self, acks: i16, records: &[u8], now: Timestamp) -> Result<Offset, AppendError> {
-        let mut inner = self.inner();
+    pub fn check_produce(&self, acks: i16, records: &[u8], now: Timestamp) -> Result<Offset, AppendError> {
+        let mut inner = self.lock_log();
         inner.check_writable()?;
         let start = inner.log.start();
-        let is_beginning = inner.is_beginning();
+        let is_beginning = inner.is_restoring_tier_state();
         let refusal = match inner.role.leader() {
             None => return Err(AppendError::NotLeader),
             Some(_) if is_beginning => AppendError::NotLeader,
@@ -82,15 +82,15 @@ impl Partition {
         };
         // The producer's next batch may be on its way already, and must not overtake this one.
         if let Some(batch) = RecordBatch::new(records).filter(RecordBatch::crc_is_valid) {
-            inner.log.refuse(&batch, now);
+            inner.log.record_retriable_rejection(&batch, now);
         }
         Err(refusal)
     }
 
     /// Notes that a valid batch is refused for now, so that its producer's next one does not overtake it.
-    pub fn put_off(&self, records: &[u8], now: Timestamp) {
+    pub fn record_retriable_rejection(&self, records: &[u8], now: Timestamp) {
         if let Some(batch) = RecordBatch::new(records) {
-            self.inner().log.refuse(&batch, now);
+            self.lock_log().log.record_retriable_rejection(&batch, now);
         }
     }
 
@@ -99,7 +99,7 @@ impl Partition {
     ///
     /// # Errors
     /// The log is as it was before, unless it is offline.
-    pub fn append(
+    pub fn append_as_leader(
         &self,
         batch: &Validated<'_>,
         acks: i16,
@@ -107,13 +107,13 @@ impl Partition {
         now: Now,
     ) -> Result<Appended, AppendError> {
         let view = RecordBatch::new(&batch.bytes).expect("it was validated");
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = &mut *guard;
         inner.check_writable()?;
         let Role::Leader(leader) = &mut inner.role else { return Err(AppendError::NotLeader) };
         // Once the missing batches are known to be lost, a retry cannot duplicate them.
         if view.has_producer_id() && inner.log.has_stale_producers() && !inner.repair.is_lost {
-            inner.log.refuse(&view, now.wall);
+            inner.log.record_retriable_rejection(&view, now.wall);
             let reason = "the producer state is incomplete until the log is repaired";
             return Err(AppendError::Log(storage::AppendError::Shortage(reason.into())));
         }
@@ -130,19 +130,19 @@ impl Partition {
             let (promise, ticket) = promise();
             // A retry also waits for later records in the log: the leader keeps its waiters in the order of offsets.
             leader.wait_for(end, promise);
-            Committed::Later(ticket)
+            CommitStatus::Pending(ticket)
         } else if acks == 1 && leader.must_flush() {
             let (promise, ticket) = promise();
             leader.wait_for_flush(promise);
-            Committed::Later(ticket)
+            CommitStatus::Pending(ticket)
         } else {
-            Committed::Now
+            CommitStatus::Done
         };
-        let follows = Follows {
-            sync: leader.wants_sync() || inner.log.sync_due(now.wall),
+        let follows = PartitionEffects {
+            needs_sync: leader.wants_sync() || inner.log.sync_due(now.wall),
             high_watermark: moved.then_some(high_watermark),
-            woken: inner.waiters.appended(batch.bytes.len() as i64, moved),
-            ..Follows::default()
+            fetches_to_wake: inner.waiters.on_append(batch.bytes.len() as i64, moved),
+            ..PartitionEffects::default()
         };
         drop(guard);
         let log_append_time = match appended.repeated {
@@ -158,15 +158,15 @@ impl Partition {
     ///
     /// # Errors
     /// The log is as it was before, unless it is offline.
-    pub fn append_own(
+    pub fn append_internal(
         &self,
         batch: &[u8],
         begun: Option<&VerificationGuard>,
         epoch: LeaderEpoch,
         now: Now,
-    ) -> Result<(OffsetRange, Follows), AppendError> {
+    ) -> Result<(OffsetRange, PartitionEffects), AppendError> {
         let view = RecordBatch::new(batch).expect("it was built here");
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = &mut *guard;
         let Some(leader) = inner.role.leader().filter(|leader| leader.epoch() == epoch) else {
             return Err(AppendError::NotLeader);
@@ -178,8 +178,8 @@ impl Partition {
         match outcome.expect("an outcome for the batch") {
             Ok(appended) => {
                 leader.appended(inner.log.end(), now.mono);
-                let woken = inner.waiters.appended(batch.len() as i64, false);
-                Ok((appended.offsets, Follows { woken, ..Follows::sync() }))
+                let woken = inner.waiters.on_append(batch.len() as i64, false);
+                Ok((appended.offsets, PartitionEffects { fetches_to_wake: woken, ..PartitionEffects::sync() }))
             }
             Err(error) => Err(self.failed(inner, error)),
         }
@@ -195,9 +195,9 @@ impl Partition {
         request: &ReadRequest,
         fetched: &Fetched,
         standing: Option<Standing>,
-    ) -> Result<(Read, Follows), ReadError> {
+    ) -> Result<(ReadInfo, PartitionEffects), ReadError> {
         let lag_max = self.config.load().lag_max;
-        let mut inner = self.warm(request)?;
+        let mut inner = self.lock_with_warm_index(request)?;
         let log = inner.log.start()..inner.log.end();
         if let Some(leader) = inner.role.leader().filter(|_| bugs::on("other-records-count")) {
             _ = leader.fetched(fetched, log.clone(), standing, lag_max);
@@ -209,13 +209,18 @@ impl Partition {
         let (is_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
         inner.note_cleaned(fetched.replica, request.cleaned_offset);
-        let follows = Follows { proposes, ..inner.after(is_moved) };
+        let follows = PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
-        let (is_awaited, cleaned_by_all) = (inner.awaits(request), inner.cleaned_by_all());
-        let read = Read { high_watermark: inner.role.high_watermark(), is_awaited, cleaned_by_all, ..read };
+        let (is_awaited, cleaned_by_all) = (inner.needs_another_fetch(request), inner.cleaned_by_all());
+        let read = ReadInfo {
+            high_watermark: inner.role.high_watermark(),
+            needs_another_fetch: is_awaited,
+            cleaned_by_all,
+            ..read
+        };
         drop(inner);
         // The follower's next fetch ends before the new hole.
-        Ok((if self.verify(verification) { read } else { Read { range: None, ..read } }, follows))
+        Ok((if self.verify(verification) { read } else { ReadInfo { range: None, ..read } }, follows))
     }
 
     /// The follower that a consumer at `offset` should read from, if this node leads in `epoch`, and the other fields
@@ -225,8 +230,8 @@ impl Partition {
         offset: Offset,
         epoch: LeaderEpoch,
         is_near: impl Fn(BrokerId) -> bool,
-    ) -> Option<(BrokerId, Read)> {
-        let mut inner = self.inner();
+    ) -> Option<(BrokerId, ReadInfo)> {
+        let mut inner = self.lock_log();
         inner.check_leader(epoch).ok()?;
         let preferred = inner.role.leader()?.isr().preferred(offset, is_near)?;
         let high_watermark = inner.role.high_watermark();
@@ -234,7 +239,7 @@ impl Partition {
         let log_start = inner.log.start();
         Some((
             preferred,
-            Read {
+            ReadInfo {
                 high_watermark,
                 last_stable,
                 log_start,
@@ -245,9 +250,9 @@ impl Partition {
                 is_repairing: false,
                 range: None,
                 aborted: Vec::new(),
-                is_awaited: false,
+                needs_another_fetch: false,
                 is_remote: false,
-                missing: None,
+                download: None,
             },
         ))
     }
@@ -258,8 +263,8 @@ impl Partition {
     /// # Errors
     /// [`ReadError::Log`] with `OutOfRange` for an offset that is not committed, or below -1; [`ReadError::NotLeader`];
     /// [`ReadError::ReadOnly`].
-    pub fn delete_records(&self, before: Offset) -> Result<Deleted, ReadError> {
-        let mut inner = self.inner();
+    pub fn delete_records(&self, before: Offset) -> Result<DeletedRecords, ReadError> {
+        let mut inner = self.lock_log();
         inner.check_leader(LeaderEpoch::NONE)?;
         if inner.read_only_mirror().is_some() {
             return Err(ReadError::ReadOnly);
@@ -277,52 +282,52 @@ impl Partition {
             storage::TruncateError::NotNow(error) => storage::ReadError::Shortage(error.to_string().into()),
             storage::TruncateError::Offline(reason) => storage::ReadError::Offline(reason),
         })?;
-        inner.waiters.note();
+        inner.waiters.mark_changed();
         let start = inner.log.start();
         let leader = inner.role.leader().ok_or(ReadError::NotLeader)?;
         let by_followers = if leader.is_deleted(to) {
-            Committed::Now
+            CommitStatus::Done
         } else {
             let (promise, ticket) = promise();
-            leader.forget_deletions(Produced::is_abandoned);
+            leader.forget_deletions(CommitPromise::is_abandoned);
             leader.wait_for_deletion(to, promise);
-            Committed::Later(ticket)
+            CommitStatus::Pending(ticket)
         };
         // Load the directory under the lock: a log that moves to another directory has its start written there first.
-        Ok(Deleted { start, dir: self.dir(), by_followers })
+        Ok(DeletedRecords { start, dir: self.dir(), by_followers })
     }
 
     /// The high watermark, if this node still leads in `epoch`. That of a follower may cover other records than those
     /// that this node has written at these offsets.
     #[must_use]
     pub fn committed_in(&self, epoch: LeaderEpoch) -> Option<Offset> {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         inner.role.leader().filter(|leader| leader.epoch() == epoch).map(|leader| leader.high_watermark())
     }
 
     /// Checks for followers that have lagged for too long. Call this regularly while the partition is scheduled for
     /// [`Task::Isr`].
-    pub fn look_at_followers(&self, now: Monotonic) -> Follows {
+    pub fn maybe_shrink_isr(&self, now: Monotonic) -> PartitionEffects {
         let lag_max = self.config.load().lag_max;
         let Some(mut state) = self.try_lock(LockTimeout::Long) else {
             self.schedule(Task::Isr);
-            return Follows::default();
+            return PartitionEffects::default();
         };
-        let State::Open(inner) = state.without_scheduling() else { return Follows::default() };
+        let State::Open(inner) = state.without_scheduling() else { return PartitionEffects::default() };
         let end = inner.log.end();
-        let Some(leader) = inner.role.leader() else { return Follows::default() };
+        let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
         let (is_moved, proposes) = leader.look_at_followers(now, lag_max);
         if is_moved || proposes {
             self.schedule_all();
         } else if leader.isr().has_lagging_follower(end) {
             self.schedule(Task::Isr);
         }
-        Follows { proposes, ..inner.after(is_moved) }
+        PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) }
     }
 
     /// The state of each in-sync follower. Empty unless this node is the leader; `None` while the partition is stalled.
     pub(crate) fn follower_fetch_states(&self) -> Option<Vec<(BrokerId, FetchState)>> {
-        if self.is_offline() || !self.with_assigned(|term| term.is_leader && term.isr.len() > 1) {
+        if self.is_offline() || !self.with_assigned_state(|term| term.is_leader && term.isr.len() > 1) {
             return Some(Vec::new());
         }
         let state = self.try_lock(LockTimeout::Long)?;
@@ -332,10 +337,10 @@ impl Partition {
     }
 
     /// Updates the leader after the metadata of some brokers changed.
-    pub fn brokers_changed(&self, image: &Arc<Image>) -> Follows {
+    pub fn brokers_changed(&self, image: &Arc<Image>) -> PartitionEffects {
         let image = Arc::clone(image);
         self.change(move |_, state| {
-            state.tell_leader(|leader| (leader.brokers_changed(&|id| standing(&image, id)), false))
+            state.tell_leader(|leader| (leader.brokers_changed(&|id| broker_standing(&image, id)), false))
         })
     }
 
@@ -354,8 +359,8 @@ impl Partition {
     ///
     /// # Returns
     /// The side effects, and whether to send the same proposal again. A stalled partition treats the answer as lost.
-    pub fn answered(&self, asked: &Proposal, verdict: &Verdict) -> (Follows, bool) {
-        let Some(mut state) = self.try_lock(LockTimeout::Short) else { return (Follows::default(), true) };
+    pub fn handle_alter_partition_result(&self, asked: &Proposal, verdict: &Verdict) -> (PartitionEffects, bool) {
+        let Some(mut state) = self.try_lock(LockTimeout::Short) else { return (PartitionEffects::default(), true) };
         let State::Open(inner) = &mut *state else { return Default::default() };
         let Some(leader) = inner.role.leader() else { return Default::default() };
         let (is_moved, settled) = leader.answered(asked, verdict);
@@ -363,7 +368,7 @@ impl Partition {
             if *isr != inner.term.isr {
                 // As in `change_term`: a follower that has just left the ISR may be caught up, and rejoins by fetching
                 // this partition.
-                inner.waiters.note();
+                inner.waiters.mark_changed();
             }
             // The response lacks the ELR, so assume the largest one until the metadata arrives.
             if !leader.has_enough_replicas() {
@@ -372,9 +377,9 @@ impl Partition {
             }
             (inner.term.partition_epoch, inner.term.isr) = (*partition_epoch, isr.clone());
         }
-        let follows = inner.after(is_moved);
+        let follows = inner.collect_effects(is_moved);
         // A leader that is now alone in the ISR may have to sync records that other replicas vouched for before.
-        (Follows { sync: inner.role.wants_sync(), ..follows }, settled == Settled::Again)
+        (PartitionEffects { needs_sync: inner.role.wants_sync(), ..follows }, settled == Settled::Again)
     }
 }
 
@@ -383,11 +388,11 @@ impl State {
     ///
     /// # Arguments
     /// - `tell`: returns whether the high watermark has moved, and whether there is an ISR to propose.
-    fn tell_leader(&mut self, tell: impl FnOnce(&mut Leader<Produced>) -> (bool, bool)) -> Follows {
-        let Self::Open(inner) = self else { return Follows::default() };
-        let Some(leader) = inner.role.leader() else { return Follows::default() };
+    fn tell_leader(&mut self, tell: impl FnOnce(&mut Leader<CommitPromise>) -> (bool, bool)) -> PartitionEffects {
+        let Self::Open(inner) = self else { return PartitionEffects::default() };
+        let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
         let (is_moved, proposes) = tell(leader);
-        Follows { proposes, ..inner.after(is_moved) }
+        PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) }
     }
 
     fn proposal(&mut self) -> Option<(Proposal, usize)> {

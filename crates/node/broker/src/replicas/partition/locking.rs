@@ -14,25 +14,25 @@ use std::{
 
 use parking_lot::{MappedMutexGuard, MutexGuard};
 
-use super::{Follows, Inner, Partition, State, Term};
+use super::{Inner, Partition, PartitionEffects, PartitionState, State};
 use crate::{replicas::log_dirs::Stall, stall::LockTimeout};
 
-type Change = Box<dyn FnOnce(&Partition, &mut State) -> Follows + Send>;
+type Change = Box<dyn FnOnce(&Partition, &mut State) -> PartitionEffects + Send>;
 
 /// What can be read and changed without the lock of the partition.
 #[derive(Default)]
 pub(super) struct Inbox {
     /// The newest term that the metadata have brought.
-    pub(super) term: Term,
+    pub(super) term: PartitionState,
     changes: Vec<Change>,
     /// Set from the report of a stall until its end.
     stalled_in: Option<Stall>,
     /// The side effects of changes that were made late.
-    follows: Vec<Follows>,
+    follows: Vec<PartitionEffects>,
 }
 
 impl Inbox {
-    pub(super) fn new(term: Term) -> Self {
+    pub(super) fn new(term: PartitionState) -> Self {
         Self { term, ..Self::default() }
     }
 }
@@ -106,12 +106,12 @@ impl Partition {
     /// # Panics
     /// If the log is not open. [`Topics`](crate::replicas::topics::Topics) opens logs before it returns their
     /// partitions.
-    pub(super) fn inner(&self) -> Locked<'_, Inner> {
+    pub(super) fn lock_log(&self) -> Locked<'_, Inner> {
         self.lock().into_inner()
     }
 
     /// The same; `None` if the partition is stalled.
-    pub(super) fn try_inner(&self, lock_timeout: LockTimeout) -> Option<Locked<'_, Inner>> {
+    pub(super) fn try_lock_log(&self, lock_timeout: LockTimeout) -> Option<Locked<'_, Inner>> {
         self.try_lock(lock_timeout).map(Locked::into_inner)
     }
 
@@ -134,18 +134,21 @@ impl Partition {
     }
 
     /// Makes a change now or, if the partition is stalled, before the next access to it.
-    pub(super) fn change(&self, change: impl FnOnce(&Self, &mut State) -> Follows + Send + 'static) -> Follows {
+    pub(super) fn change(
+        &self,
+        change: impl FnOnce(&Self, &mut State) -> PartitionEffects + Send + 'static,
+    ) -> PartitionEffects {
         if let Some(mut state) = self.try_lock(LockTimeout::Short) {
             return change(self, &mut state);
         }
         let mut inbox = self.inbox.lock();
         inbox.changes.push(Box::new(change));
         self.has_changes.store(true, Ordering::Release);
-        Follows { is_late: true, ..Follows::default() }
+        PartitionEffects { is_deferred: true, ..PartitionEffects::default() }
     }
 
     /// The side effects of the changes that were late; `None` while the partition is still stalled.
-    pub(in crate::replicas) fn take_late(&self) -> Option<Vec<Follows>> {
+    pub(in crate::replicas) fn take_late(&self) -> Option<Vec<PartitionEffects>> {
         drop(self.try_lock(LockTimeout::Short)?);
         Some(std::mem::take(&mut self.inbox.lock().follows))
     }

@@ -13,7 +13,7 @@ use protocol::{
 };
 use replication::mirror::{Append, Local};
 
-use super::{Follows, Inner, Isolation, MirrorReadiness, Partition, ReadRequest, Role};
+use super::{Inner, Isolation, MirrorReadiness, Partition, PartitionEffects, ReadRequest, Role};
 use crate::stall::LockTimeout;
 
 /// The state and the leader epoch in which this node leads a mirror partition.
@@ -56,7 +56,7 @@ impl Inner {
         });
         match () {
             () if !self.log.is_usable() => Err(NotReady::Offline),
-            () if !is_ready || self.is_beginning() => Err(NotReady::Changing),
+            () if !is_ready || self.is_restoring_tier_state() => Err(NotReady::Changing),
             () => Ok(()),
         }
     }
@@ -93,12 +93,12 @@ impl Partition {
     /// `None` unless the metadata say that this node leads the partition of a mirror topic. Waits for no disk.
     pub(in crate::replicas) fn mirror_term(&self) -> Option<MirrorTerm> {
         let mirror = self.config.load().topic.mirror.clone()?;
-        self.with_assigned(|term| term.is_leader.then_some(MirrorTerm { mirror, epoch: term.epoch }))
+        self.with_assigned_state(|term| term.is_leader.then_some(MirrorTerm { mirror, epoch: term.epoch }))
     }
 
     /// The readiness with the high watermark. `None` also while the partition is stalled.
     pub(in crate::replicas) fn mirror_position(&self) -> Option<(MirrorReadiness, Offset)> {
-        let inner = self.is_open().then(|| self.try_inner(LockTimeout::Long))??;
+        let inner = self.is_open().then(|| self.try_lock_log(LockTimeout::Long))??;
         Some((inner.mirror_readiness()?, inner.role.high_watermark()))
     }
 
@@ -115,7 +115,7 @@ impl Partition {
         if !self.open() {
             return Err(NotReady::Offline);
         }
-        let inner = self.try_inner(LockTimeout::Long).ok_or(NotReady::Stalled)?;
+        let inner = self.try_lock_log(LockTimeout::Long).ok_or(NotReady::Stalled)?;
         inner.check_copies(term)?;
         if needs_replicas {
             inner.check_replicas()?;
@@ -133,7 +133,7 @@ impl Partition {
         let request = ReadRequest {
             offset,
             max_bytes: 1,
-            at_least_one: true,
+            min_one_batch: true,
             isolation: Isolation::Everything,
             lock_timeout: Some(LockTimeout::Long),
             ..ReadRequest::default()
@@ -142,7 +142,7 @@ impl Partition {
         if let Some(range) = read.range {
             return range.read().map(Some).map_err(|error| failed(&error));
         }
-        if let (Some(remote), Some(wanted)) = (&self.config.load().remote, read.missing) {
+        if let (Some(remote), Some(wanted)) = (&self.config.load().remote, read.download) {
             remote.download(vec![(wanted, 1)], 1, now);
         }
         if read.is_remote { Err(failed(&"waiting for remote storage")) } else { Ok(None) }
@@ -154,9 +154,9 @@ impl Partition {
         term: &MirrorTerm,
         append: &Append<'_>,
         now: Now,
-    ) -> (Result<Local, NotReady>, Follows) {
-        let Some(mut guard) = self.try_inner(LockTimeout::Long) else {
-            return (Err(NotReady::Stalled), Follows::default());
+    ) -> (Result<Local, NotReady>, PartitionEffects) {
+        let Some(mut guard) = self.try_lock_log(LockTimeout::Long) else {
+            return (Err(NotReady::Stalled), PartitionEffects::default());
         };
         assert_eq!(term.mirror.state, TopicState::Mirroring, "only a mirroring partition copies");
         let writes = append.restart_at.is_some() || !append.records.is_empty();
@@ -166,9 +166,9 @@ impl Partition {
             () => Ok(()),
         });
         if let Err(reason) = checked {
-            return (Err(reason), Follows::default());
+            return (Err(reason), PartitionEffects::default());
         }
-        let (mut follows, mut written) = (Follows::default(), Ok(()));
+        let (mut follows, mut written) = (PartitionEffects::default(), Ok(()));
         if writes {
             written = guard.write_mirrored(append, now);
             // Also after an error, because some batches may have been written.
@@ -178,14 +178,14 @@ impl Partition {
         let limit = if append.restart_at.is_some() { guard.log.end() } else { guard.role.high_watermark() };
         let start = append.source_start.min(limit);
         if written.is_ok() && start > guard.log.start() && guard.log.advance_start(start).is_ok() {
-            guard.waiters.note();
-            follows.saves_start = true;
+            guard.waiters.mark_changed();
+            follows.log_start_moved = true;
         }
         let result = written.map_err(|error| NotReady::Log(self.failed(&mut guard, error).to_string()));
         (result.map(|()| guard.local(now)), follows)
     }
 
-    fn after_mirrored(&self, inner: &mut Inner, append: &Append<'_>, now: Now) -> Follows {
+    fn after_mirrored(&self, inner: &mut Inner, append: &Append<'_>, now: Now) -> PartitionEffects {
         let end = inner.log.end();
         if end < append.expected_end {
             // The log went back to the base of a batch that straddles its start, and the batch was not written.
@@ -194,14 +194,15 @@ impl Partition {
             inner.role = Role::Leader(Box::new(leader));
             return follows;
         }
-        let Some(leader) = inner.role.leader() else { return Follows::default() };
+        let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
         let is_moved =
             leader.appended(end, now.mono) | (append.restart_at.is_some() && leader.synced(inner.log.durable()));
         let sync = leader.wants_sync() || inner.log.sync_due(now.wall);
         let woken = match append.restart_at {
             Some(_) => inner.waiters.take_all(),
-            None => inner.waiters.appended(append.records.len() as i64, false),
+            None => inner.waiters.on_append(append.records.len() as i64, false),
         };
-        Follows { sync, woken, ..Follows::default() }.and(inner.after(is_moved))
+        PartitionEffects { needs_sync: sync, fetches_to_wake: woken, ..PartitionEffects::default() }
+            .merge(inner.collect_effects(is_moved))
     }
 }

@@ -19,7 +19,7 @@ use protocol::{
 };
 use replication::isr::FetchState;
 
-use super::{AppendError, Follows, Inner, Partition, PartitionConfig, Role};
+use super::{AppendError, Inner, Partition, PartitionConfig, PartitionEffects, Role};
 
 /// How far the leader of a mirror partition has obeyed its topic's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,17 +174,17 @@ impl Partition {
     /// `None` unless this node leads the partition, and it belongs to a mirror topic.
     #[must_use]
     pub fn mirror_readiness(&self) -> Option<MirrorReadiness> {
-        self.is_open().then(|| self.inner().mirror_readiness())?
+        self.is_open().then(|| self.lock_log().mirror_readiness())?
     }
 
     /// Truncates the log or stops its mirror, if that is due. A sync must follow. After a failure, the partition asks
     /// for another sync at its next [`tick`](Self::tick).
-    pub(crate) fn do_mirror_work(&self, now: Now) -> Follows {
-        let mut follows = Follows::default();
+    pub(crate) fn do_mirror_work(&self, now: Now) -> PartitionEffects {
+        let mut follows = PartitionEffects::default();
         if self.config.load().topic.mirror.is_none() {
             return follows;
         }
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         if !guard.has_mirror_work() {
             return follows;
         }
@@ -192,9 +192,9 @@ impl Partition {
         if let Some(to) = inner.mirroring.as_ref().and_then(|it| it.cut) {
             follows = self.truncate_as_leader(inner, to);
         }
-        if inner.must_stop() && !inner.is_beginning() {
+        if inner.must_stop() && !inner.is_restoring_tier_state() {
             let stopped = self.reset_producers(inner, now);
-            follows = follows.and(inner.after_own_batches(now));
+            follows = follows.merge(inner.after_own_batches(now));
             if let Err(error) = stopped {
                 self.failed(inner, error);
             }
@@ -202,11 +202,11 @@ impl Partition {
         follows
     }
 
-    fn truncate_as_leader(&self, inner: &mut Inner, to: Offset) -> Follows {
+    fn truncate_as_leader(&self, inner: &mut Inner, to: Offset) -> PartitionEffects {
         let end = inner.log.end();
         if let Err(error) = inner.log.truncate_committed(to) {
             self.failed(inner, error.into());
-            return Follows::default();
+            return PartitionEffects::default();
         }
         tracing::warn!(partition = ?self, from = %inner.log.end(), to = %end, "truncated a mirror topic on request");
         if let Some(mirroring) = &mut inner.mirroring {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use protocol::types::Now;
 use storage::{AppendError, CopyError, CopyStep, DeletedDir, FutureLog, LogConfig, ReadError};
 
-use super::{Follows, Partition};
+use super::{Partition, PartitionEffects};
 use crate::replicas::log_dirs::DataDir;
 
 /// The result of an attempt to replace a log by its copy.
@@ -28,15 +28,15 @@ pub enum Switched {
 impl Partition {
     /// Begins a move, and returns the log's settings. The log is not compacted until the move ends.
     pub fn begin_move(&self) -> LogConfig {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         inner.log.begin_move();
         *inner.log.config()
     }
 
     /// Ends a move that was given up, and asks for a sync.
-    pub fn end_move(&self) -> Follows {
-        self.inner().log.end_move();
-        Follows::sync()
+    pub fn end_move(&self) -> PartitionEffects {
+        self.lock_log().log.end_move();
+        PartitionEffects::sync()
     }
 
     /// The next piece that a copy needs.
@@ -44,22 +44,22 @@ impl Partition {
     /// # Errors
     /// The log cannot be read.
     pub fn copy_step(&self, future: &mut FutureLog, bytes_max: u32) -> Result<CopyStep, ReadError> {
-        self.inner().log.copy_step(future, bytes_max)
+        self.lock_log().log.copy_step(future, bytes_max)
     }
 
     /// Replaces the log by a copy that has everything. Waits for the disk. Always asks for a sync.
-    pub fn switch(&self, mut future: FutureLog, to: &Arc<DataDir>, now: Now) -> (Switched, Follows) {
-        let prepared = self.inner().log.prepare_switch(&mut future, now.wall);
+    pub fn switch(&self, mut future: FutureLog, to: &Arc<DataDir>, now: Now) -> (Switched, PartitionEffects) {
+        let prepared = self.lock_log().log.prepare_switch(&mut future, now.wall);
         let settled =
             prepared.and_then(|is_ready| if is_ready { Ok(future.settle().map(|()| true)?) } else { Ok(false) });
         if !matches!(settled, Ok(true)) {
-            self.inner().log.let_sync();
-            return (Switched::NotYet(Box::new(future), settled.err()), Follows::sync());
+            self.lock_log().log.let_sync();
+            return (Switched::NotYet(Box::new(future), settled.err()), PartitionEffects::sync());
         }
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         let switch = match inner.log.switch(future, now.wall) {
             Ok(switch) => switch,
-            Err(refused) => return (Switched::NotYet(refused.future, refused.error), Follows::sync()),
+            Err(refused) => return (Switched::NotYet(refused.future, refused.error), PartitionEffects::sync()),
         };
         self.left_dir.store(self.dir());
         let from = self.dir.swap(Some(Arc::clone(to)));
@@ -68,7 +68,7 @@ impl Partition {
         from.inspect(|from| from.remove_partition());
         to.add_partition();
         switch.run();
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         let is_switched = inner.log.switched();
         self.left_dir.store(None);
         if let Err(error) = &is_switched {
@@ -79,10 +79,10 @@ impl Partition {
         let switched = match is_switched.and_then(|()| switch.finish()) {
             Ok(old) => Switched::Done(old),
             Err(error) => {
-                self.failed(&mut self.inner(), error.clone());
+                self.failed(&mut self.lock_log(), error.clone());
                 Switched::Failed(error)
             }
         };
-        (switched, Follows::sync())
+        (switched, PartitionEffects::sync())
     }
 }

@@ -43,9 +43,9 @@ pub struct ReadRequest {
     /// The maximum size in bytes. Zero or less returns no records.
     pub max_bytes: i64,
     /// Returns the first batch whole, even if it exceeds `max_bytes`.
-    pub at_least_one: bool,
+    pub min_one_batch: bool,
     /// Whether `max_bytes` is what the reader's quota has left.
-    pub is_metered: bool,
+    pub is_limited_by_quota: bool,
     /// Which records the reader may see.
     pub isolation: Isolation,
     /// The follower that reads; `None` for other readers.
@@ -61,12 +61,12 @@ pub struct ReadRequest {
     /// How long it waits for a stalled partition; `None` for as long as it takes.
     pub lock_timeout: Option<LockTimeout>,
     /// What happens at a hole.
-    pub at_hole: AtHole,
+    pub at_hole: HolePolicy,
 }
 
 /// What a reader gets at a hole.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum AtHole {
+pub enum HolePolicy {
     #[default]
     Error,
     /// No records while a repair is making progress, and an error otherwise.
@@ -79,7 +79,7 @@ impl ReadRequest {
     /// A range that `max_bytes` cuts ends within a batch. That part is useless, but a quota counts it. If it may be a
     /// large share, this keeps only the first batch: to find the end of the others, we would have to read the disk.
     pub(crate) fn trim(&self, range: FileRange, first_len: u64) -> FileRange {
-        let is_wasteful = self.is_metered && range.len as i64 >= self.max_bytes && range.len < 16 * first_len;
+        let is_wasteful = self.is_limited_by_quota && range.len as i64 >= self.max_bytes && range.len < 16 * first_len;
         if is_wasteful { FileRange { len: range.len.min(first_len), ..range } } else { range }
     }
 }
@@ -89,8 +89,8 @@ impl Default for ReadRequest {
         Self {
             offset: Offset::ZERO,
             max_bytes: 0,
-            at_least_one: false,
-            is_metered: false,
+            min_one_batch: false,
+            is_limited_by_quota: false,
             isolation: Isolation::default(),
             follower: None,
             only_from_leader: false,
@@ -98,14 +98,14 @@ impl Default for ReadRequest {
             last_fetched_epoch: LeaderEpoch::NONE,
             cleaned_offset: Offset::NONE,
             lock_timeout: None,
-            at_hole: AtHole::default(),
+            at_hole: HolePolicy::default(),
         }
     }
 }
 
 /// What a reader gets.
 #[derive(Clone, Debug)]
-pub struct Read {
+pub struct ReadInfo {
     /// One past the last committed record.
     pub high_watermark: Offset,
     /// One past the last record that no open transaction precedes.
@@ -128,12 +128,12 @@ pub struct Read {
     pub aborted: Vec<AbortedTxn>,
     /// Whether the leader needs another fetch of this partition, even if no records arrive: the reader is a
     /// follower that may rejoin the ISR with one of its next fetches, or whose position the leader does not know yet.
-    pub is_awaited: bool,
+    pub needs_another_fetch: bool,
     /// Whether the records are only in the remote store. Without `range`, a worker wakes the readers once it has
     /// them.
     pub is_remote: bool,
     /// What has to come from the remote store first. The reader has to ask for it.
-    pub missing: Option<Download>,
+    pub download: Option<Download>,
 }
 
 /// Why a reader gets nothing.
@@ -246,28 +246,35 @@ impl Partition {
     /// Notifies `waiter` of everything that happens from now on, under the number `slot`. Call this before you read the
     /// partition, or the waiter may miss something.
     pub fn register(&self, waiter: &Arc<FetchWaiter>, slot: Slot, is_follower: bool) {
-        self.inner().waiters.add(waiter, slot, is_follower);
+        self.lock_log().waiters.add(waiter, slot, is_follower);
     }
 
     /// The same for the reader of `request`.
     ///
     /// # Errors
     /// [`ReadError::Stalled`].
-    pub fn register_for(&self, request: &ReadRequest, waiter: &Arc<FetchWaiter>, slot: Slot) -> Result<(), ReadError> {
+    pub fn register_reader(
+        &self,
+        request: &ReadRequest,
+        waiter: &Arc<FetchWaiter>,
+        slot: Slot,
+    ) -> Result<(), ReadError> {
         self.inner_within(request.lock_timeout)?.waiters.add(waiter, slot, request.follower.is_some());
         Ok(())
     }
 
     fn inner_within(&self, lock_timeout: Option<LockTimeout>) -> Result<Locked<'_, Inner>, ReadError> {
-        lock_timeout
-            .map_or_else(|| Ok(self.inner()), |lock_timeout| self.try_inner(lock_timeout).ok_or(ReadError::Stalled))
+        lock_timeout.map_or_else(
+            || Ok(self.lock_log()),
+            |lock_timeout| self.try_lock_log(lock_timeout).ok_or(ReadError::Stalled),
+        )
     }
 
     /// Finds the records that a reader asks for.
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub fn read(&self, request: &ReadRequest) -> Result<Read, ReadError> {
+    pub fn read(&self, request: &ReadRequest) -> Result<ReadInfo, ReadError> {
         let read = self.read_verified(request)?;
         match &self.config.load().remote {
             Some(remote) if read.is_remote && request.max_bytes > 0 => remote.read(self, request, read),
@@ -275,16 +282,16 @@ impl Partition {
         }
     }
 
-    fn read_verified(&self, request: &ReadRequest) -> Result<Read, ReadError> {
+    fn read_verified(&self, request: &ReadRequest) -> Result<ReadInfo, ReadError> {
         // After a failed verification, the log knows the hole, and the next read ends before it.
         for _ in 0..VERIFICATIONS_MAX {
-            let (read, verification) = self.warm(request)?.read(request)?;
+            let (read, verification) = self.lock_with_warm_index(request)?.read(request)?;
             if self.verify(verification) {
                 return Ok(read);
             }
         }
         let error = storage::ReadError::Unreadable("the records keep failing verification".into());
-        self.inner().at_hole(request, error).map(|(read, _)| read)
+        self.lock_log().handle_hole(request, error).map(|(read, _)| read)
     }
 
     /// Returns whether the bytes of a read are intact. Call this without the lock.
@@ -299,7 +306,7 @@ impl Partition {
     }
 
     /// Loads the index that a read needs, without the lock. Then locks the partition.
-    pub(super) fn warm(&self, request: &ReadRequest) -> Result<Locked<'_, Inner>, ReadError> {
+    pub(super) fn lock_with_warm_index(&self, request: &ReadRequest) -> Result<Locked<'_, Inner>, ReadError> {
         let inner = self.inner_within(request.lock_timeout)?;
         let wanted = u64::try_from(request.max_bytes).unwrap_or(0);
         let Some(lookup) = inner.log.cold_lookup(request.offset, wanted) else { return Ok(inner) };
@@ -327,7 +334,7 @@ impl Partition {
     /// The first offset on the disk, and its leader epoch.
     #[must_use]
     pub fn local_start(&self) -> (Offset, LeaderEpoch) {
-        let start = self.inner().log.local_start();
+        let start = self.lock_log().log.local_start();
         self.with_epoch(start)
     }
 
@@ -348,7 +355,7 @@ impl Partition {
     }
 
     fn with_epoch(&self, offset: Offset) -> (Offset, LeaderEpoch) {
-        (offset, self.inner().log.epochs().epoch_of(offset).unwrap_or(LeaderEpoch::NONE))
+        (offset, self.lock_log().log.epochs().epoch_of(offset).unwrap_or(LeaderEpoch::NONE))
     }
 
     /// Calls `each` with every batch of the log, committed or not, for use by this node itself. No lock is held during
@@ -378,7 +385,7 @@ impl Partition {
             let request = ReadRequest {
                 offset,
                 max_bytes: max_bytes.into(),
-                at_least_one: true,
+                min_one_batch: true,
                 isolation: Isolation::Everything,
                 ..ReadRequest::default()
             };
@@ -396,7 +403,7 @@ impl Partition {
     /// The end of the log, committed or not, as unclean recovery compares it.
     #[must_use]
     pub fn reported_end(&self) -> LogEnd {
-        let inner = self.inner();
+        let inner = self.lock_log();
         let (epochs, end) = (inner.log.epochs(), inner.log.end());
         let uncommitted = epochs.within(inner.role.high_watermark()..end).rev().take(UNCOMMITTED_EPOCHS_MAX);
         LogEnd {
@@ -410,7 +417,7 @@ impl Partition {
     /// its source's log start returns less than its own start, until its followers have skipped too.
     #[must_use]
     pub fn last_offset(&self, isolation: Isolation) -> (Offset, bool) {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         let is_certain = isolation == Isolation::Everything
             || matches!(&inner.role, Role::Leader(leader) if leader.knows_committed())
                 && inner.role.high_watermark() >= inner.log.start();
@@ -423,7 +430,7 @@ impl Partition {
     /// See [`ReadError`]. After [`ReadError::Opening`], try again once the partition's readers are woken.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
         let Some(remote) = &self.config.load().remote else {
-            return Ok(self.inner().log.offset_for_timestamp(timestamp)?);
+            return Ok(self.lock_log().log.offset_for_timestamp(timestamp)?);
         };
         loop {
             let view = self.view();
@@ -432,7 +439,7 @@ impl Partition {
                 TimestampLookup::Pending => return Err(ReadError::Opening),
                 TimestampLookup::NotFound => {}
             }
-            let log = &self.inner().log;
+            let log = &self.lock_log().log;
             // Otherwise retention has just taken a segment that neither search would see.
             if log.local_start() == view.on_disk.start {
                 return Ok(log.offset_for_timestamp(timestamp)?);
@@ -447,7 +454,7 @@ impl Partition {
     pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampOffset>, ReadError> {
         loop {
             let (local_start, on_disk) = {
-                let log = &self.inner().log;
+                let log = &self.lock_log().log;
                 (log.local_start(), log.max_timestamp()?)
             };
             let Some(remote) = &self.config.load().remote else { return Ok(on_disk) };
@@ -467,8 +474,8 @@ impl Partition {
     /// The header of the first committed batch from `offset` on. Never reads remote storage, because monitoring calls
     /// this for every group.
     fn header_at(&self, offset: Offset) -> Option<BatchHeader> {
-        let request = ReadRequest { offset, max_bytes: 1, at_least_one: true, ..ReadRequest::default() };
-        let range = self.warm(&request).ok()?.read(&request).ok()?.0.range?;
+        let request = ReadRequest { offset, max_bytes: 1, min_one_batch: true, ..ReadRequest::default() };
+        let range = self.lock_with_warm_index(&request).ok()?.read(&request).ok()?.0.range?;
         let mut header = [0; HEADER_SIZE];
         read_exact(&*range.file, range.position, &mut header).ok()?;
         BatchHeader::read(&header).ok()
@@ -510,7 +517,7 @@ impl Partition {
     /// The largest epoch that is not above `epoch`, with its end offset. `None` if `epoch` has not begun.
     #[must_use]
     pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        let inner = self.inner();
+        let inner = self.lock_log();
         if epoch == inner.term.epoch {
             return Some((epoch, inner.log.end()));
         }
@@ -529,8 +536,8 @@ impl Inner {
     }
 
     /// Also returns what has to be verified, without the lock, before the records are used.
-    pub(super) fn read(&mut self, request: &ReadRequest) -> Result<(Read, Option<Scrub>), ReadError> {
-        if request.at_hole == AtHole::Report && self.log.is_usable() && !self.is_beginning() {
+    pub(super) fn read(&mut self, request: &ReadRequest) -> Result<(ReadInfo, Option<Scrub>), ReadError> {
+        if request.at_hole == HolePolicy::Report && self.log.is_usable() && !self.is_restoring_tier_state() {
             if let Some(log_start) = self.log.verified_start().filter(|start| request.offset < *start) {
                 return Err(ReadError::Trimmed { log_start });
             }
@@ -545,23 +552,23 @@ impl Inner {
                 });
             }
         }
-        match self.find(request) {
+        match self.locate_records(request) {
             Err(ReadError::Log(error @ (storage::ReadError::Damaged(_) | storage::ReadError::Unreadable(_)))) => {
-                self.at_hole(request, error)
+                self.handle_hole(request, error)
             }
             // The rest of the log is a gap.
-            Ok((Read { range: None, .. }, _)) if request.at_hole == AtHole::Report && request.max_bytes > 0 => {
+            Ok((ReadInfo { range: None, .. }, _)) if request.at_hole == HolePolicy::Report && request.max_bytes > 0 => {
                 Err(ReadError::Lacks { until: Offset(i64::MAX), aborted: None, has_unverified: false })
             }
             found => found,
         }
     }
 
-    fn at_hole(
+    fn handle_hole(
         &mut self,
         request: &ReadRequest,
         error: storage::ReadError,
-    ) -> Result<(Read, Option<Scrub>), ReadError> {
+    ) -> Result<(ReadInfo, Option<Scrub>), ReadError> {
         self.repair.failed_reads += 1;
         self.repair.is_awaited = true;
         if let Some(follower) = request.follower.filter(|id| self.repair.is_stuck && self.term.may_elect(*id))
@@ -570,27 +577,27 @@ impl Inner {
             self.repair.blocked_follower = Some((follower, request.offset));
         }
         match (request.at_hole, error) {
-            (AtHole::Report, storage::ReadError::Damaged(hole)) => {
+            (HolePolicy::Report, storage::ReadError::Damaged(hole)) => {
                 let (until, has_unverified) = (hole.offsets.end, hole.flaw == storage::Flaw::Replaced);
                 let aborted = self.log.aborted_in_hole(&(request.offset..until));
                 Err(ReadError::Lacks { until, aborted, has_unverified })
             }
-            (AtHole::Wait, _) if !self.repair.is_stuck => {
-                Ok((Read { end: request.offset, is_repairing: true, ..self.read_nothing(request) }, None))
+            (HolePolicy::Wait, _) if !self.repair.is_stuck => {
+                Ok((ReadInfo { end: request.offset, is_repairing: true, ..self.empty_read(request) }, None))
             }
             (_, error) => Err(error.into()),
         }
     }
 
     /// The response to `request`, without records.
-    fn read_nothing(&mut self, request: &ReadRequest) -> Read {
+    fn empty_read(&mut self, request: &ReadRequest) -> ReadInfo {
         let high_watermark = self.role.high_watermark();
         let (cleaned_by_all, purged) = match request.follower {
-            _ if request.at_hole == AtHole::Report => (self.compaction().cleaned, self.log.purged()),
+            _ if request.at_hole == HolePolicy::Report => (self.compaction().cleaned, self.log.purged()),
             Some(_) if self.log.config().compact => (self.cleaned_by_all(), self.log.purged()),
             _ => (Offset::NONE, Offset::NONE),
         };
-        Read {
+        ReadInfo {
             high_watermark,
             last_stable: self.log.last_stable_offset(high_watermark),
             log_start: self.log.start(),
@@ -601,15 +608,15 @@ impl Inner {
             is_repairing: false,
             range: None,
             aborted: Vec::new(),
-            is_awaited: self.awaits(request),
+            needs_another_fetch: self.needs_another_fetch(request),
             is_remote: false,
-            missing: None,
+            download: None,
         }
     }
 
-    fn find(&mut self, request: &ReadRequest) -> Result<(Read, Option<Scrub>), ReadError> {
+    fn locate_records(&mut self, request: &ReadRequest) -> Result<(ReadInfo, Option<Scrub>), ReadError> {
         self.check_epoch(request.current_leader_epoch)?;
-        if request.only_from_leader && !self.term.is_leader || self.is_beginning() {
+        if request.only_from_leader && !self.term.is_leader || self.is_restoring_tier_state() {
             return Err(ReadError::NotLeader);
         }
         if let (Some(follower), Role::Leader(leader)) = (request.follower, &self.role)
@@ -646,7 +653,7 @@ impl Inner {
         {
             return Err(storage::ReadError::Damaged(Box::new(hole)).into());
         }
-        let nothing = self.read_nothing(request);
+        let nothing = self.empty_read(request);
         let (log_start, until) = (nothing.log_start, nothing.end);
         if request.offset < log_start {
             return Err(storage::ReadError::OutOfRange { start: log_start, end }.into());
@@ -656,25 +663,25 @@ impl Inner {
         }
         if request.offset < self.log.local_start() {
             // The last stable offset is in a copy until the marker behind it is committed.
-            return Ok((Read { is_remote: request.offset < until, ..nothing }, None));
+            return Ok((ReadInfo { is_remote: request.offset < until, ..nothing }, None));
         }
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");
         let read = if request.follower.is_some() { storage::Log::read_for_follower } else { storage::Log::read };
         let found = match request.isolation {
-            Isolation::Committed => self.log.read_committed(request.offset, max_bytes, until, request.at_least_one)?,
-            _ => read(&self.log, request.offset, max_bytes, until, request.at_least_one)?.map(|it| (it, Vec::new())),
+            Isolation::Committed => self.log.read_committed(request.offset, max_bytes, until, request.min_one_batch)?,
+            _ => read(&self.log, request.offset, max_bytes, until, request.min_one_batch)?.map(|it| (it, Vec::new())),
         };
         // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
-        let found = found.filter(|(found, _)| request.at_least_one || found.range.len >= found.first_len);
+        let found = found.filter(|(found, _)| request.min_one_batch || found.range.len >= found.first_len);
         let Some((mut found, aborted)) = found else { return Ok((nothing, None)) };
         found.range = request.trim(found.range, found.first_len);
         let verification = self.log.verification(&found)?;
-        Ok((Read { range: Some(found.range), aborted, ..nothing }, verification))
+        Ok((ReadInfo { range: Some(found.range), aborted, ..nothing }, verification))
     }
 
-    /// See [`Read::is_awaited`]. The leader notes a follower's position when a request arrives. If the partition
+    /// See [`ReadInfo::needs_another_fetch`]. The leader notes a follower's position when a request arrives. If the partition
     /// appears later, while the request waits, the leader does not know that position yet.
-    pub(super) fn awaits(&self, request: &ReadRequest) -> bool {
+    pub(super) fn needs_another_fetch(&self, request: &ReadRequest) -> bool {
         match (request.follower, &self.role) {
             (Some(follower), Role::Leader(leader)) => {
                 let isr = leader.isr();

@@ -7,7 +7,7 @@ use protocol::{
 use replication::repair::Compaction;
 use storage::{CleanError, Damage, Log, Repair, RetiredSegments, Scrub, ScrubCursor, compaction::CleanedGroup};
 
-use super::{Follows, Inner, Partition};
+use super::{Inner, Partition, PartitionEffects};
 
 /// How readers are affected by holes.
 #[derive(Debug, Default)]
@@ -34,24 +34,24 @@ impl Partition {
     /// The holes of the log.
     #[must_use]
     pub fn damage(&self) -> Vec<Damage> {
-        self.inner().log.damage()
+        self.lock_log().log.damage()
     }
 
     /// The offsets of each segment with records that may be read, oldest first. `None` while their files change names.
     #[must_use]
     pub fn segments(&self) -> Option<Vec<OffsetRange>> {
-        self.inner().log.segment_offsets()
+        self.lock_log().log.segment_offsets()
     }
 
     /// The base offset and size of the active segment.
     pub(in crate::replicas) fn active_segment(&self) -> Option<(Offset, u64)> {
-        self.inner().log.active_segment()
+        self.lock_log().log.active_segment()
     }
 
     /// The next part of the log to scrub, or `None` at the end.
     #[must_use]
     pub fn scrub(&self, after: Option<ScrubCursor>) -> Option<Scrub> {
-        let scrub = self.inner().log.scrub(after);
+        let scrub = self.lock_log().log.scrub(after);
         scrub.unwrap_or_else(|error| {
             tracing::error!(partition = ?self, %error, "cannot scrub a log");
             None
@@ -61,30 +61,31 @@ impl Partition {
     /// Where a scrub of the segment with `offset` begins.
     #[must_use]
     pub fn scrub_cursor(&self, offset: Offset) -> Option<ScrubCursor> {
-        self.inner().log.scrub_cursor(offset)
+        self.lock_log().log.scrub_cursor(offset)
     }
 
     /// Takes the result of a scrub.
     pub fn scrubbed(&self, scrub: &Scrub) {
-        _ = self.inner().log.scrubbed(scrub);
+        _ = self.lock_log().log.scrubbed(scrub);
     }
 
     /// How many reads have failed for a reason that a repair may fix.
     #[must_use]
     pub fn failed_reads(&self) -> u64 {
-        self.inner().repair.failed_reads
+        self.lock_log().repair.failed_reads
     }
 
     /// Whether such a read would probably fail again.
     #[must_use]
     pub fn awaits_repair(&self) -> bool {
-        self.is_open() && self.try_inner(crate::stall::LockTimeout::Long).is_some_and(|inner| inner.repair.is_awaited)
+        self.is_open()
+            && self.try_lock_log(crate::stall::LockTimeout::Long).is_some_and(|inner| inner.repair.is_awaited)
     }
 
     /// The follower that should take over from this leader, if one has run into an irreparable hole since the last
     /// call. A follower in the ISR or ELR has all committed records, so the hole has none.
     pub(in crate::replicas) fn take_blocked_follower(&self) -> Option<BrokerId> {
-        let mut inner = self.is_open().then(|| self.try_inner(crate::stall::LockTimeout::Short))??;
+        let mut inner = self.is_open().then(|| self.try_lock_log(crate::stall::LockTimeout::Short))??;
         let (follower, offset) = inner.repair.blocked_follower.take()?;
         (inner.term.is_leader && inner.term.may_elect(follower) && offset >= inner.role.high_watermark())
             .then_some(follower)
@@ -92,31 +93,34 @@ impl Partition {
 
     /// Returns whether a read had failed, and the log has no holes now.
     pub(in crate::replicas) fn end_waiting_for_repair(&self) -> bool {
-        let inner = &mut *self.inner();
+        let inner = &mut *self.lock_log();
         inner.log.damage().is_empty() && std::mem::take(&mut inner.repair.is_awaited)
     }
 
     /// Takes the result of a round, which is `None` without holes. Also wakes the readers that wait at a hole.
-    pub(in crate::replicas) fn set_repair_state(&self, state: Option<&RepairState>) -> Follows {
-        let inner = &mut *self.inner();
+    pub(in crate::replicas) fn set_repair_state(&self, state: Option<&RepairState>) -> PartitionEffects {
+        let inner = &mut *self.lock_log();
         let is_stuck = state.is_some_and(|state| *state != RepairState::Repairing);
         inner.repair.is_lost = state == Some(&RepairState::Lost);
         let was_stuck = std::mem::replace(&mut inner.repair.is_stuck, is_stuck);
         inner.repair.blocked_follower.take_if(|_| !is_stuck);
         let has_news = inner.repair.is_awaited && !(was_stuck && is_stuck);
-        Follows { woken: if has_news { inner.waiters.take_all() } else { Vec::new() }, ..Follows::default() }
+        PartitionEffects {
+            fetches_to_wake: if has_news { inner.waiters.take_all() } else { Vec::new() },
+            ..PartitionEffects::default()
+        }
     }
 
     pub(in crate::replicas) fn is_usable(&self) -> bool {
-        self.is_open() && !self.is_offline() && self.inner().log.is_usable()
+        self.is_open() && !self.is_offline() && self.lock_log().log.is_usable()
     }
 
     pub(in crate::replicas) fn is_compacting(&self) -> bool {
-        self.inner().log.is_cleaning()
+        self.lock_log().log.is_cleaning()
     }
 
     pub(crate) fn compaction(&self) -> Compaction {
-        self.inner().compaction()
+        self.lock_log().compaction()
     }
 
     /// Runs a step of a repair under the lock.
@@ -124,7 +128,7 @@ impl Partition {
         &self,
         step: impl FnOnce(&mut Log) -> Result<T, storage::AppendError>,
     ) -> Result<T, storage::AppendError> {
-        let inner = &mut *self.inner();
+        let inner = &mut *self.lock_log();
         // A full disk only delays a repair. It is no reason to leave the ISR.
         step(&mut inner.log).inspect_err(|error| {
             if !error.may_pass() {
@@ -134,7 +138,7 @@ impl Partition {
     }
 
     pub(in crate::replicas) fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
-        self.inner().log.give_up(repair, offsets)
+        self.lock_log().log.give_up(repair, offsets)
     }
 
     /// Replaces segments by repaired ones, and returns the segments to remove. `None` if the log has changed or failed.
@@ -142,9 +146,14 @@ impl Partition {
         &self,
         repair: &Repair,
         group: CleanedGroup,
-    ) -> Option<(Option<RetiredSegments>, Follows)> {
-        let installed = self.inner().log.install_repair(repair, group);
+    ) -> Option<(Option<RetiredSegments>, PartitionEffects)> {
+        let installed = self.lock_log().log.install_repair(repair, group);
         let (retired, is_installed) = self.swap(installed);
-        is_installed.then(|| (retired, Follows { woken: self.inner().waiters.take_all(), ..Follows::default() }))
+        is_installed.then(|| {
+            (
+                retired,
+                PartitionEffects { fetches_to_wake: self.lock_log().waiters.take_all(), ..PartitionEffects::default() },
+            )
+        })
     }
 }

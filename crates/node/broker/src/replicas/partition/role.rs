@@ -16,11 +16,11 @@ use protocol::{
 };
 use replication::leader::Leader;
 
-use super::{CleanedOffsets, Follows, Inner, Partition, PartitionConfig, Produced, ReadError, State};
+use super::{CleanedOffsets, CommitPromise, Inner, Partition, PartitionConfig, PartitionEffects, ReadError, State};
 
 /// The state of a partition in the metadata, as this broker sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Term {
+pub struct PartitionState {
     /// The leader epoch: it rises with each election.
     pub epoch: LeaderEpoch,
     /// The partition epoch: it rises with each change. Of two terms, the one with the higher epochs is valid.
@@ -48,7 +48,7 @@ pub struct Term {
     pub racks: ReplicaRacks,
 }
 
-impl Term {
+impl PartitionState {
     /// The term of a partition in the metadata, as `broker` sees it.
     #[must_use]
     pub fn of(image: &Image, partition: &PartitionImage, broker: BrokerId) -> Self {
@@ -96,7 +96,7 @@ impl Term {
 
 /// The role, with the state that it needs.
 pub(super) enum Role {
-    Leader(Box<Leader<Produced>>),
+    Leader(Box<Leader<CommitPromise>>),
     Follower {
         /// As far as this follower knows it.
         high_watermark: Offset,
@@ -111,7 +111,7 @@ impl Role {
         }
     }
 
-    pub(super) fn leader(&mut self) -> Option<&mut Leader<Produced>> {
+    pub(super) fn leader(&mut self) -> Option<&mut Leader<CommitPromise>> {
         match self {
             Self::Leader(leader) => Some(leader),
             Self::Follower { .. } => None,
@@ -123,7 +123,7 @@ impl Role {
     }
 
     /// Answers everyone who waits for a commit with `code`.
-    pub(super) fn refuse_all(&mut self, code: ErrorCode) -> Vec<(Produced, Result<(), ErrorCode>)> {
+    pub(super) fn refuse_all(&mut self, code: ErrorCode) -> Vec<(CommitPromise, Result<(), ErrorCode>)> {
         let waiting = self.leader().into_iter().flat_map(Leader::drain);
         waiting.map(|promise| (promise, Err(code))).collect()
     }
@@ -142,35 +142,40 @@ impl Inner {
     /// Checks that this node leads, and that a client's leader epoch is the current one or negative.
     pub(super) fn check_leader(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
         self.check_epoch(epoch)?;
-        if self.term.is_leader && !self.is_beginning() { Ok(()) } else { Err(ReadError::NotLeader) }
+        if self.term.is_leader && !self.is_restoring_tier_state() { Ok(()) } else { Err(ReadError::NotLeader) }
     }
 
     /// Collects the side effects of a change to the role: requests whose records are now committed, and the high
     /// watermark if it `is_moved`.
-    pub(super) fn after(&mut self, is_moved: bool) -> Follows {
+    pub(super) fn collect_effects(&mut self, is_moved: bool) -> PartitionEffects {
         let answered = match &mut self.role {
             Role::Leader(leader) => std::iter::from_fn(|| leader.pop_done()).map(|promise| (promise, Ok(()))).collect(),
             Role::Follower { .. } => Vec::new(),
         };
         let high_watermark = is_moved.then(|| self.role.high_watermark());
-        let woken = if is_moved { self.waiters.committed() } else { Vec::new() };
-        Follows { high_watermark, woken, answered, ..Follows::default() }
+        let woken = if is_moved { self.waiters.on_commit() } else { Vec::new() };
+        PartitionEffects {
+            high_watermark,
+            fetches_to_wake: woken,
+            produces_to_complete: answered,
+            ..PartitionEffects::default()
+        }
     }
 
     /// The same after the leader has appended batches on its own initiative, or failed halfway.
-    pub(super) fn after_own_batches(&mut self, now: Now) -> Follows {
+    pub(super) fn after_own_batches(&mut self, now: Now) -> PartitionEffects {
         let is_moved = self.role.leader().is_some_and(|leader| leader.appended(self.log.end(), now.mono));
-        let mut follows = self.after(is_moved);
-        follows.woken.extend(self.waiters.take_all());
+        let mut follows = self.collect_effects(is_moved);
+        follows.fetches_to_wake.extend(self.waiters.take_all());
         follows
     }
 
-    fn change_term(&mut self, term: Term, config: &PartitionConfig, topic: &str) -> Follows {
+    fn apply_state(&mut self, term: PartitionState, config: &PartitionConfig, topic: &str) -> PartitionEffects {
         let is_new_epoch = term.epoch > self.term.epoch;
         if term.isr != self.term.isr {
             // A follower rejoins the ISR by fetching, but its session may not have looked at this partition since the
             // follower was in sync.
-            self.waiters.note();
+            self.waiters.mark_changed();
         }
         self.was_always_in_sync &= term.is_in_sync && !term.is_recovering;
         if is_new_epoch {
@@ -180,12 +185,16 @@ impl Inner {
         self.term = term;
         if !self.term.is_leader {
             if !is_new_epoch {
-                return Follows::default();
+                return PartitionEffects::default();
             }
             let high_watermark = self.role.high_watermark();
             let answered = self.role.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             self.role = Role::Follower { high_watermark };
-            return Follows { answered, woken: self.waiters.take_all(), ..Follows::default() };
+            return PartitionEffects {
+                produces_to_complete: answered,
+                fetches_to_wake: self.waiters.take_all(),
+                ..PartitionEffects::default()
+            };
         }
         if is_new_epoch && !bugs::on("epoch-begins-with-first-record") {
             self.log.begin_epoch(self.term.epoch);
@@ -207,54 +216,54 @@ impl Inner {
                 true
             }
         };
-        let mut follows = Follows { sync: self.role.wants_sync(), ..self.after(is_moved) };
+        let mut follows = PartitionEffects { needs_sync: self.role.wants_sync(), ..self.collect_effects(is_moved) };
         if is_new_epoch {
             // Waiting fetches look again and find the new epoch.
-            follows.woken.extend(self.waiters.take_all());
+            follows.fetches_to_wake.extend(self.waiters.take_all());
         }
         follows
     }
 }
 
 impl State {
-    pub(super) fn change_term(&mut self, term: Term, partition: &Partition) -> Follows {
+    pub(super) fn apply_state(&mut self, term: PartitionState, partition: &Partition) -> PartitionEffects {
         match self {
             Self::Pending(_, known) => {
                 if term.replaces(known) {
                     *known = term;
                 }
-                Follows::default()
+                PartitionEffects::default()
             }
             Self::Open(inner) if term.replaces(&inner.term) => {
                 let config = partition.config.load();
-                let follows = inner.change_term(term, &config, &partition.topic);
+                let follows = inner.apply_state(term, &config, &partition.topic);
                 inner.update_mirroring(&config);
-                Follows { sync: follows.sync || inner.has_mirror_work(), ..follows }
+                PartitionEffects { needs_sync: follows.needs_sync || inner.has_mirror_work(), ..follows }
             }
-            Self::Open(_) | Self::Failed => Follows::default(),
+            Self::Open(_) | Self::Failed => PartitionEffects::default(),
         }
     }
 }
 
 impl Partition {
     /// Takes the role that the metadata assign. An older term changes nothing.
-    pub fn change_term(&self, term: Term) -> Follows {
+    pub fn apply_state(&self, term: PartitionState) -> PartitionEffects {
         let mut inbox = self.inbox.lock();
         if term.replaces(&inbox.term) {
             inbox.term.clone_from(&term);
         }
         drop(inbox);
-        self.change(|this, state| state.change_term(term, this))
+        self.change(|this, state| state.apply_state(term, this))
     }
 
     /// Looks at the newest term that the metadata have brought, without waiting for a disk.
-    pub fn with_assigned<R>(&self, look: impl FnOnce(&Term) -> R) -> R {
+    pub fn with_assigned_state<R>(&self, look: impl FnOnce(&PartitionState) -> R) -> R {
         look(&self.inbox.lock().term)
     }
 
     /// The current term. `None` if the log could not be opened.
     #[must_use]
-    pub fn term(&self) -> Option<Term> {
+    pub fn term(&self) -> Option<PartitionState> {
         match &*self.lock() {
             State::Pending(_, term) => Some(term.clone()),
             State::Open(inner) => Some(inner.term.clone()),
@@ -280,7 +289,7 @@ impl Partition {
     /// Whether a reassignment adds a replica.
     #[must_use]
     pub fn is_added(&self, replica: BrokerId) -> bool {
-        self.with_assigned(|term| term.adding.contains(&replica))
+        self.with_assigned_state(|term| term.adding.contains(&replica))
     }
 
     /// Checks that this node leads, and that a client's leader epoch is the current one or negative.
@@ -288,7 +297,7 @@ impl Partition {
     /// # Errors
     /// [`ReadError::FencedEpoch`], [`ReadError::UnknownEpoch`], [`ReadError::NotLeader`].
     pub fn check_leader(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
-        self.inner().check_leader(epoch)
+        self.lock_log().check_leader(epoch)
     }
 
     /// Checks only the epoch.
@@ -296,6 +305,6 @@ impl Partition {
     /// # Errors
     /// [`ReadError::FencedEpoch`], [`ReadError::UnknownEpoch`].
     pub fn check_epoch(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
-        self.inner().check_epoch(epoch)
+        self.lock_log().check_epoch(epoch)
     }
 }

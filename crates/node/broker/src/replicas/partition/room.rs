@@ -20,8 +20,8 @@ impl Partition {
     /// Whether this node's replica should leave its place: since the last call it had no space for records, or it has
     /// none to open its log. The other replicas in sync have everything that it has, and are enough for
     /// `min.insync.replicas` and `milena.min.insync.racks`.
-    pub(in crate::replicas) fn should_give_way(&self, broker: BrokerId, image: &Image) -> bool {
-        if !self.has_refused.swap(false, Ordering::AcqRel) && !self.needs_space() || self.gives_way() {
+    pub(in crate::replicas) fn should_withdraw(&self, broker: BrokerId, image: &Image) -> bool {
+        if !self.has_refused.swap(false, Ordering::AcqRel) && !self.needs_space() || self.is_withdrawn() {
             return false;
         }
         let mut state = self.lock();
@@ -49,12 +49,12 @@ impl Partition {
     /// Whether the replica has left its place. It then does not fetch from its leader either, or it would count as in
     /// sync as long as no records arrive.
     #[must_use]
-    pub fn gives_way(&self) -> bool {
+    pub fn is_withdrawn(&self) -> bool {
         self.gives_way.load(Ordering::Acquire)
     }
 
     /// Lets the replica leave its place, or return.
-    pub(in crate::replicas) fn set_gives_way(&self, gives_way: bool) {
+    pub(in crate::replicas) fn set_withdrawn(&self, gives_way: bool) {
         self.gives_way.store(gives_way, Ordering::Release);
     }
 }

@@ -51,7 +51,7 @@ impl Partition {
 
     /// The tasks that have work here although their flags are clear.
     pub(in crate::replicas) fn unscheduled_work(&self, now: Now) -> Vec<Task> {
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = guard.without_scheduling();
         if self.is_offline() || !inner.log.is_usable() {
             return Vec::new();

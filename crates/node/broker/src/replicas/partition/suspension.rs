@@ -7,7 +7,7 @@ use std::{io, sync::atomic::Ordering};
 use protocol::{ErrorCode, types::Now};
 use storage::DiskError;
 
-use super::{Follows, Inner, Partition, Role, State};
+use super::{Inner, Partition, PartitionEffects, Role, State};
 
 impl Partition {
     pub(super) fn suspend(&self, inner: &mut Inner) {
@@ -22,12 +22,12 @@ impl Partition {
              freed, and then recovers without a restart"
         );
         for (promise, answer) in inner.role.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR) {
-            promise.keep(answer);
+            promise.complete(answer);
         }
     }
 
     /// Tries to recover a suspended log. Returns `None` if it is not suspended, or stays so.
-    pub(in crate::replicas) fn resume(&self, now: Now) -> Option<Follows> {
+    pub(in crate::replicas) fn resume(&self, now: Now) -> Option<PartitionEffects> {
         let mut state = self.lock();
         let State::Open(inner) = &mut *state else { return None };
         let dir = self.dir().filter(|_| inner.log.may_reopen())?;
@@ -58,6 +58,6 @@ impl Partition {
         self.is_open.store(true, Ordering::Release);
         self.needs_space.store(false, Ordering::Release);
         self.schedule_all();
-        Some(Follows { woken: inner.waiters.take_all(), ..Follows::sync() })
+        Some(PartitionEffects { fetches_to_wake: inner.waiters.take_all(), ..PartitionEffects::sync() })
     }
 }

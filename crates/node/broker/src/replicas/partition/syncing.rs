@@ -11,21 +11,21 @@ use std::sync::atomic::Ordering;
 use protocol::types::{Now, Offset};
 use storage::{AppendError, DiskError, SmallSync, SyncJob, SyncScope};
 
-use super::{Follows, Inner, Partition};
+use super::{Inner, Partition, PartitionEffects};
 use crate::{replicas::changes::Task, stall::LockTimeout};
 
 impl Partition {
     /// Whether records need a sync before they count.
     #[must_use]
     pub fn wants_sync(&self) -> bool {
-        self.inner().role.wants_sync()
+        self.lock_log().role.wants_sync()
     }
 
     /// Call this every second while the partition is scheduled for [`Task::Flush`]. Returns whether a sync is due: for
     /// a checkpoint, by `flush.ms`, or because records need it to count.
     #[must_use]
     pub(in crate::replicas) fn tick(&self, is_checkpoint_due: bool, now: Now) -> bool {
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = guard.without_scheduling();
         inner.log.age_tail();
         self.last_size.store(inner.log.size(), Ordering::Relaxed);
@@ -57,14 +57,16 @@ impl Partition {
 
     /// Begins a sync of what was appended since the last one, if that is little. After [`SmallSync::Large`], the
     /// partition still counts as queued, and the caller must put it into the queue of large syncs.
-    pub fn begin_small_sync(&self) -> (SmallSync, Follows) {
+    pub fn begin_small_sync(&self) -> (SmallSync, PartitionEffects) {
         if self.checkpoint_wanted.load(Ordering::Acquire) {
-            return (SmallSync::Large, Follows::default());
+            return (SmallSync::Large, PartitionEffects::default());
         }
         // A worker for large syncs has the time to wait for it.
-        let Some(mut inner) = self.try_inner(LockTimeout::Short) else { return (SmallSync::Large, Follows::default()) };
+        let Some(mut inner) = self.try_lock_log(LockTimeout::Short) else {
+            return (SmallSync::Large, PartitionEffects::default());
+        };
         if inner.has_mirror_work() {
-            return (SmallSync::Large, Follows::default());
+            return (SmallSync::Large, PartitionEffects::default());
         }
         let begun = inner.log.small_sync_job();
         if !matches!(begun, Ok(SmallSync::Large)) {
@@ -76,24 +78,24 @@ impl Partition {
                 let durable = inner.log.durable();
                 (SmallSync::Nothing, inner.advance(durable))
             }
-            Ok(begun) => (begun, Follows::default()),
+            Ok(begun) => (begun, PartitionEffects::default()),
             Err(error) => {
                 self.failed(&mut inner, error);
-                (SmallSync::Nothing, Follows::default())
+                (SmallSync::Nothing, PartitionEffects::default())
             }
         }
     }
 
     /// The sync to run now, if any. Pass its result to [`end_sync`](Self::end_sync). If everything is durable already,
     /// waiting requests may get their answers.
-    pub fn begin_sync(&self) -> (Option<SyncJob>, Follows) {
+    pub fn begin_sync(&self) -> (Option<SyncJob>, PartitionEffects) {
         // Clear this first: later appends queue the partition again.
         self.sync_queued.store(false, Ordering::Release);
         let is_checkpoint = self.checkpoint_wanted.swap(false, Ordering::AcqRel);
         let scope = if is_checkpoint { SyncScope::Checkpoint } else { SyncScope::Records };
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         match inner.log.sync_job(scope) {
-            Ok(Some(job)) => (Some(job), Follows::default()),
+            Ok(Some(job)) => (Some(job), PartitionEffects::default()),
             Ok(None) => {
                 if is_checkpoint && inner.log.is_syncing() {
                     // The end of the sync in progress asks for this one.
@@ -104,7 +106,7 @@ impl Partition {
             }
             Err(error) => {
                 self.failed(&mut inner, error);
-                (None, Follows::default())
+                (None, PartitionEffects::default())
             }
         }
     }
@@ -118,14 +120,14 @@ impl Partition {
     }
 
     /// Takes the result of a sync.
-    pub fn end_sync(&self, job: &SyncJob, result: Result<(), DiskError>) -> Follows {
-        let mut inner = self.inner();
+    pub fn end_sync(&self, job: &SyncJob, result: Result<(), DiskError>) -> PartitionEffects {
+        let mut inner = self.lock_log();
         let durable = inner.log.sync_done(job, result);
         self.synced(&mut inner, durable)
     }
 
     /// The same for a sync that the partition has shared with others, which must not wait for it.
-    pub fn end_small_sync(&self, job: Box<SyncJob>, result: Result<(), DiskError>) -> Follows {
+    pub fn end_small_sync(&self, job: Box<SyncJob>, result: Result<(), DiskError>) -> PartitionEffects {
         self.change(move |this, state| {
             let inner = this.opened(state);
             let durable = inner.log.sync_done(&job, result);
@@ -134,25 +136,25 @@ impl Partition {
     }
 
     /// Notes up to where the log is durable, and asks for another sync if one is needed.
-    pub(super) fn synced(&self, inner: &mut Inner, durable: Result<Offset, AppendError>) -> Follows {
+    pub(super) fn synced(&self, inner: &mut Inner, durable: Result<Offset, AppendError>) -> PartitionEffects {
         match durable {
             Ok(durable) => {
                 let mut follows = inner.advance(durable);
-                follows.sync = !self.is_offline() && self.must_sync_again(inner);
+                follows.needs_sync = !self.is_offline() && self.must_sync_again(inner);
                 follows
             }
             Err(error) => {
                 let again = !error.may_pass() && inner.role.wants_sync();
                 self.failed(inner, error);
-                Follows { sync: again && !self.is_offline(), ..Follows::default() }
+                PartitionEffects { needs_sync: again && !self.is_offline(), ..PartitionEffects::default() }
             }
         }
     }
 }
 
 impl Inner {
-    fn advance(&mut self, durable: Offset) -> Follows {
+    fn advance(&mut self, durable: Offset) -> PartitionEffects {
         let is_moved = self.role.leader().is_some_and(|leader| leader.synced(durable));
-        self.after(is_moved)
+        self.collect_effects(is_moved)
     }
 }

@@ -11,7 +11,7 @@ use protocol::{
 use replication::remote_log::{PartitionKey, Retention, Segment};
 use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
-use super::{AppendError, Follows, Inner, Partition, PartitionConfig, ReadError, Role};
+use super::{AppendError, Inner, Partition, PartitionConfig, PartitionEffects, ReadError, Role};
 use crate::{replicas::log_dirs::DataDir, stall::LockTimeout};
 
 /// What retention of a tiered log depends on.
@@ -60,7 +60,7 @@ impl Inner {
     /// aborted what is open there, the next commit of the same producer would count for those records, too.
     ///
     /// The leader of a mirror topic likewise serves nobody until it has carried out a truncation.
-    pub(super) fn is_beginning(&self) -> bool {
+    pub(super) fn is_restoring_tier_state(&self) -> bool {
         if self.must_truncate() {
             return true;
         }
@@ -95,24 +95,25 @@ impl Partition {
 
     /// Whether this node leads it.
     #[must_use]
-    pub fn is_led(&self) -> bool {
-        matches!(self.inner().role, Role::Leader(_))
+    pub fn is_leader(&self) -> bool {
+        matches!(self.lock_log().role, Role::Leader(_))
     }
 
     /// Whether this node leads it, but serves nobody until it has begun behind its copies. Tools then see a log that is
     /// not open yet, because the metadata do not show that.
-    pub(crate) fn is_beginning(&self) -> bool {
-        self.config.load().remote.is_some() && self.try_inner(LockTimeout::Long).is_some_and(|it| it.is_beginning())
+    pub(crate) fn is_restoring_tier_state(&self) -> bool {
+        self.config.load().remote.is_some()
+            && self.try_lock_log(LockTimeout::Long).is_some_and(|it| it.is_restoring_tier_state())
     }
 
     /// Whether this node leads it, and its log has no segment, although other leaders may have had records.
     pub(crate) fn lacks_records(&self) -> bool {
-        self.inner().lacks_records()
+        self.lock_log().lacks_records()
     }
 
     /// Whether this node leads it, and transactions are [open in its copies](Log::open_in_copies).
     pub(crate) fn lacks_markers(&self) -> bool {
-        self.inner().lacks_markers()
+        self.lock_log().lacks_markers()
     }
 
     /// Aborts the transactions whose markers this leader [lacks](Self::lacks_markers). It does not wait for enough
@@ -120,11 +121,11 @@ impl Partition {
     ///
     /// # Returns
     /// What follows, and why some transactions are still open, if they are.
-    pub(crate) fn abort_open_in_copies(&self, now: Now) -> (Follows, Result<(), AppendError>) {
-        let mut guard = self.inner();
+    pub(crate) fn abort_open_in_copies(&self, now: Now) -> (PartitionEffects, Result<(), AppendError>) {
+        let mut guard = self.lock_log();
         let inner = &mut *guard;
         if !inner.lacks_markers() {
-            return (Follows::default(), Ok(()));
+            return (PartitionEffects::default(), Ok(()));
         }
         let open = inner.log.open_in_copies().map(|(start, producer_id, _)| (start, producer_id));
         let aborted = open.collect::<Vec<_>>().into_iter().try_for_each(|(start, producer)| {
@@ -135,13 +136,13 @@ impl Partition {
                 );
             })
         });
-        let follows = Follows { sync: true, ..inner.after_own_batches(now) };
+        let follows = PartitionEffects { needs_sync: true, ..inner.after_own_batches(now) };
         (follows, aborted.map_err(|error| self.failed(inner, error)))
     }
 
     /// See [`LogView`].
     pub(crate) fn view(&self) -> LogView {
-        let log = &self.inner().log;
+        let log = &self.lock_log().log;
         let on_disk = log.local_start()..log.end();
         let (copied, found) = (log.copied().max(on_disk.start), log.found().max(on_disk.start));
         LogView { epochs: epochs(log), start: log.start(), on_disk, copied, found, rewritten: log.rewritten() }
@@ -149,7 +150,7 @@ impl Partition {
 
     /// Notes how far the copies reach, unless the log was truncated since `view`.
     pub(crate) fn set_copied(&self, view: &LogView, to: Offset) {
-        let log = &mut self.inner().log;
+        let log = &mut self.lock_log().log;
         if log.rewritten() == view.rewritten {
             log.set_copied(to);
         }
@@ -157,7 +158,7 @@ impl Partition {
 
     /// Notes how far this node has seen them in the store, on the same condition. Returns whether it counts.
     pub(crate) fn set_found(&self, view: &LogView, to: Offset) -> bool {
-        let log = &mut self.inner().log;
+        let log = &mut self.lock_log().log;
         if log.rewritten() == view.rewritten {
             log.set_found(to);
         }
@@ -166,26 +167,26 @@ impl Partition {
 
     /// See [`Log::due_to_leave`]. Nothing leaves a log that cannot be read.
     pub(crate) fn due_to_leave(&self, now: Timestamp) -> Offset {
-        let inner = self.inner();
+        let inner = self.lock_log();
         inner.log.due_to_leave(now, inner.role.high_watermark()).unwrap_or(Offset::ZERO)
     }
 
     /// See [`Log::obstacle`].
     pub(crate) fn obstacle(&self) -> Option<(Obstacle, OffsetRange)> {
-        self.inner().log.obstacle()
+        self.lock_log().log.obstacle()
     }
 
     /// The first offset on the disk that is in no complete copy.
     #[must_use]
     pub fn copied(&self) -> Offset {
-        let inner = self.inner();
+        let inner = self.lock_log();
         inner.log.copied().max(inner.log.local_start())
     }
 
     /// How many complete segments are in no copy yet, and their bytes.
     #[must_use]
     pub fn copy_lag(&self) -> (usize, u64) {
-        let inner = self.inner();
+        let inner = self.lock_log();
         let from = inner.log.copied().max(inner.log.local_start());
         let segments = inner.log.segments_from(from).unwrap_or_default();
         let complete = segments.split_last().map_or(&[][..], |(_, complete)| complete);
@@ -194,13 +195,13 @@ impl Partition {
 
     /// The bytes that must stay on the disk, because this node has seen no copy of them.
     pub(crate) fn kept_bytes(&self) -> u64 {
-        let log = &self.inner().log;
+        let log = &self.lock_log().log;
         log.size_from(log.found())
     }
 
     /// The next segment to copy. `None` if there is none, or if the log cannot be read.
     pub(crate) fn next_to_copy(&self, now: Timestamp) -> Option<SealedSegment> {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         let high_watermark = inner.role.high_watermark();
         let until = inner.log.last_stable_offset(high_watermark);
         inner.log.next_to_copy(until, now).ok().flatten()
@@ -208,7 +209,7 @@ impl Partition {
 
     /// See [`RetentionView`].
     pub(crate) fn retention(&self, now: Now) -> RetentionView {
-        let inner = self.inner();
+        let inner = self.lock_log();
         let policy = self.retention_policy(now.mono);
         let retention = Retention { ms: policy.ms.unwrap_or(-1), bytes: policy.bytes.unwrap_or(-1) };
         let segments = inner.log.segments_from(Offset::ZERO).unwrap_or_default().into_iter();
@@ -224,10 +225,10 @@ impl Partition {
     /// Moves the start of the log to `to`, unless it is further. Returns the start, and the directory that has to save
     /// it; `None` if the log is offline.
     pub(crate) fn expire(&self, to: Offset) -> Option<(Offset, Arc<DataDir>)> {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         if to > inner.log.start() {
             inner.log.advance_start(to).ok()?;
-            inner.waiters.note();
+            inner.waiters.mark_changed();
         }
         Some((inner.log.start(), self.dir()?))
     }
@@ -239,7 +240,7 @@ impl Partition {
         local_start: Offset,
         records: &OffsetRange,
     ) -> Result<Option<Vec<AbortedTxn>>, ReadError> {
-        let log = &self.inner().log;
+        let log = &self.lock_log().log;
         if log.local_start() != local_start {
             return Ok(None);
         }
@@ -248,12 +249,12 @@ impl Partition {
 
     /// See [`Log::header_from`].
     pub(crate) fn header_on_disk(&self, offset: Offset) -> Option<BatchHeader> {
-        self.inner().log.header_from(offset)
+        self.lock_log().log.header_from(offset)
     }
 
     /// Lets all readers look again.
     pub(crate) fn wake_readers(&self) {
-        let woken = self.inner().waiters.take_all();
+        let woken = self.lock_log().waiters.take_all();
         woken.iter().for_each(|waiter| Arc::clone(waiter).wake());
     }
 }

@@ -15,11 +15,11 @@ use protocol::{
 };
 use storage::{AppendOrigin, VerificationGuard};
 
-use super::{AppendError, Follows, Inner, Partition};
-use crate::answer::{Ticket, promise};
+use super::{AppendError, Inner, Partition, PartitionEffects};
+use crate::answer::{PendingResult, promise};
 
 /// Resolves once a marker is committed and on the disk.
-pub type Marked = Ticket<Result<(), ErrorCode>>;
+pub type MarkerResult = PendingResult<Result<(), ErrorCode>>;
 
 /// The end of a transaction, as decided by its coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Partition {
     /// The open transactions, oldest first. None if another node leads, or if they are those of a mirror's source.
     #[must_use]
     pub fn open_transactions(&self) -> Vec<OpenTransaction> {
-        let inner = self.inner();
+        let inner = self.lock_log();
         let open =
             inner.log.producers().open_transactions().filter(|_| inner.term.is_leader && inner.owns_transactions());
         open.map(|(start, producer_id)| OpenTransaction { start, producer_id }).collect()
@@ -93,7 +93,7 @@ impl Partition {
         adds_partition: bool,
         now: Now,
     ) -> Result<Option<VerificationGuard>, AppendError> {
-        let mut inner = self.inner();
+        let mut inner = self.lock_log();
         if !inner.term.is_leader {
             return Err(AppendError::NotLeader);
         }
@@ -103,8 +103,8 @@ impl Partition {
     }
 
     /// Forgets a transaction that its coordinator does not know, so that invented transactions leave nothing behind.
-    pub fn give_up_transaction(&self, producer_id: ProducerId, guard: &VerificationGuard) {
-        self.inner().log.give_up_transaction(producer_id, guard);
+    pub fn cancel_verification(&self, producer_id: ProducerId, guard: &VerificationGuard) {
+        self.lock_log().log.give_up_transaction(producer_id, guard);
     }
 
     /// Writes the marker of a transaction.
@@ -123,13 +123,13 @@ impl Partition {
         end: &TransactionEnd,
         epoch: LeaderEpoch,
         now: Now,
-    ) -> Result<(OffsetRange, Marked, Follows), AppendError> {
+    ) -> Result<(OffsetRange, MarkerResult, PartitionEffects), AppendError> {
         let batch = end.batch(now.wall);
         let view = RecordBatch::new(&batch).expect("it was built here");
-        let mut guard = self.inner();
+        let mut guard = self.lock_log();
         let inner = &mut *guard;
         let is_asked = |current: LeaderEpoch| epoch == LeaderEpoch::NONE || current == epoch;
-        let (is_beginning, takes_marker) = (inner.is_beginning(), inner.takes_marker(end.producer_id));
+        let (is_beginning, takes_marker) = (inner.is_restoring_tier_state(), inner.takes_marker(end.producer_id));
         let Some(leader) = inner.role.leader().filter(|leader| is_asked(leader.epoch()) && !is_beginning) else {
             return Err(AppendError::NotLeader);
         };
@@ -139,7 +139,11 @@ impl Partition {
         if !takes_marker {
             let (promise, ticket) = promise();
             leader.wait_for_disk(promise);
-            return Ok((inner.log.end()..inner.log.end(), ticket, Follows { sync: true, ..inner.after(false) }));
+            return Ok((
+                inner.log.end()..inner.log.end(),
+                ticket,
+                PartitionEffects { needs_sync: true, ..inner.collect_effects(false) },
+            ));
         }
         let origin = AppendOrigin::Marker(end.version);
         let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
@@ -151,8 +155,9 @@ impl Partition {
         let (promise, ticket) = promise();
         leader.wait_for_disk(promise);
         // A committed marker may release old records to readers of committed data, so they all look again.
-        let follows = inner.after(is_moved);
-        let woken = inner.waiters.appended(batch.len() as i64, false).into_iter().chain(follows.woken).collect();
-        Ok((appended.offsets, ticket, Follows { woken, sync: true, ..follows }))
+        let follows = inner.collect_effects(is_moved);
+        let woken =
+            inner.waiters.on_append(batch.len() as i64, false).into_iter().chain(follows.fetches_to_wake).collect();
+        Ok((appended.offsets, ticket, PartitionEffects { fetches_to_wake: woken, needs_sync: true, ..follows }))
     }
 }

@@ -17,7 +17,7 @@ use replication::fetch_session::Slot;
 /// A reader that is notified when something happens in its partitions.
 ///
 /// The reader registers with a partition before it reads there, so it misses nothing: later events are
-/// [news](Self::take_news). A fetch session keeps its waiter between two requests, and looks only at partitions with
+/// [news](Self::take_changed). A fetch session keeps its waiter between two requests, and looks only at partitions with
 /// news.
 #[derive(Debug)]
 pub struct FetchWaiter {
@@ -30,54 +30,54 @@ pub struct FetchWaiter {
 #[derive(Debug)]
 struct State {
     /// The partitions to look at, each by the slot it was registered with.
-    news: Vec<Slot>,
+    changed: Vec<Slot>,
     /// How many bytes are missing. 0 if the reader does not wait.
-    missing: i64,
+    missing_bytes: i64,
     /// Whether the wait is over, although bytes are missing.
     has_ended: bool,
     waker: Waker,
 }
 
 /// How a reader reacts to news.
-enum Heard {
+enum WaitStatus {
     /// It waits for more.
-    Waits,
+    Waiting,
     /// It has everything it waited for.
-    Enough,
+    Satisfied,
     /// It does not wait. It will look later, and register again.
-    Noted,
+    NotWaiting,
 }
 
 impl Default for FetchWaiter {
     fn default() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let state = State { news: Vec::new(), missing: 0, has_ended: false, waker: Waker::noop().clone() };
+        let state = State { changed: Vec::new(), missing_bytes: 0, has_ended: false, waker: Waker::noop().clone() };
         Self { id: NEXT.fetch_add(1, Ordering::Relaxed), owner: OnceLock::new(), state: Mutex::new(state) }
     }
 }
 
 impl FetchWaiter {
     /// Whether `client` is the first one that was asked about.
-    pub fn belongs_to(&self, client: &str) -> bool {
+    pub fn claim_or_check_owner(&self, client: &str) -> bool {
         **self.owner.get_or_init(|| client.into()) == *client
     }
 
     /// The partitions with news since they were registered. Also ends the wait.
     #[must_use = "they are returned only once"]
-    pub fn take_news(&self) -> Vec<Slot> {
+    pub fn take_changed(&self) -> Vec<Slot> {
         let mut state = self.state.lock();
-        state.missing = 0;
-        std::mem::take(&mut state.news)
+        state.missing_bytes = 0;
+        std::mem::take(&mut state.changed)
     }
 
     /// Waits for `bytes` more, and then wakes `waker`. Returns `false` if there is news already.
     #[must_use]
     pub fn wait_for(&self, bytes: i64, waker: &Waker) -> bool {
         let mut state = self.state.lock();
-        if !state.news.is_empty() {
+        if !state.changed.is_empty() {
             return false;
         }
-        state.missing = bytes.max(1);
+        state.missing_bytes = bytes.max(1);
         state.waker.clone_from(waker);
         true
     }
@@ -89,29 +89,29 @@ impl FetchWaiter {
         if !state.waker.will_wake(waker) {
             state.waker.clone_from(waker);
         }
-        state.missing > 0
+        state.missing_bytes > 0
     }
 
     /// Ends the wait; if the reader does not wait, the next one.
     pub(crate) fn end(&self) {
         let mut state = self.state.lock();
-        (state.missing, state.has_ended) = (0, true);
+        (state.missing_bytes, state.has_ended) = (0, true);
         state.waker.wake_by_ref();
     }
 
     /// Whether the wait was [ended](Self::end). It is only said once.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub(crate) fn take_ended(&self) -> bool {
         std::mem::take(&mut self.state.lock().has_ended)
     }
 
-    fn hear(&self, news: Option<Slot>, bytes: i64) -> Heard {
+    fn on_change(&self, news: Option<Slot>, bytes: i64) -> WaitStatus {
         let mut state = self.state.lock();
-        state.news.extend(news);
-        if state.missing == 0 {
-            return Heard::Noted;
+        state.changed.extend(news);
+        if state.missing_bytes == 0 {
+            return WaitStatus::NotWaiting;
         }
-        state.missing = state.missing.saturating_sub(bytes).max(0);
-        if state.missing > 0 { Heard::Waits } else { Heard::Enough }
+        state.missing_bytes = state.missing_bytes.saturating_sub(bytes).max(0);
+        if state.missing_bytes > 0 { WaitStatus::Waiting } else { WaitStatus::Satisfied }
     }
 
     pub(super) fn wake(&self) {
@@ -125,7 +125,7 @@ struct Watch {
     waiter: Weak<FetchWaiter>,
     slot: Slot,
     /// Whether the reader already has this partition in its news.
-    is_noted: bool,
+    is_reported: bool,
 }
 
 /// Watches by the id of their reader. Ids follow the order of creation, so each run of a simulation wakes readers in
@@ -143,20 +143,20 @@ impl Watches {
             self.all.retain(|_, watch| watch.waiter.strong_count() > 0);
             self.sweep_at = 2 * self.all.len() + 8;
         }
-        self.all.insert(waiter.id, Watch { waiter: Arc::downgrade(waiter), slot, is_noted: false });
+        self.all.insert(waiter.id, Watch { waiter: Arc::downgrade(waiter), slot, is_reported: false });
     }
 
     /// Notifies all readers. Returns those that now have enough.
-    fn tell(&mut self, bytes: i64) -> Vec<Arc<FetchWaiter>> {
+    fn notify(&mut self, bytes: i64) -> Vec<Arc<FetchWaiter>> {
         let mut enough = Vec::new();
         self.all.retain(|_, watch| {
             let Some(waiter) = watch.waiter.upgrade() else { return false };
-            let news = (!watch.is_noted).then_some(watch.slot);
-            watch.is_noted = true;
-            match waiter.hear(news, bytes) {
-                Heard::Waits => return true,
-                Heard::Enough => enough.push(waiter),
-                Heard::Noted => {}
+            let news = (!watch.is_reported).then_some(watch.slot);
+            watch.is_reported = true;
+            match waiter.on_change(news, bytes) {
+                WaitStatus::Waiting => return true,
+                WaitStatus::Satisfied => enough.push(waiter),
+                WaitStatus::NotWaiting => {}
             }
             false
         });
@@ -168,7 +168,7 @@ impl Watches {
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
     /// Readers of committed records.
-    readers: Watches,
+    consumers: Watches,
     /// Followers, which read up to the end of the log.
     followers: Watches,
 }
@@ -176,34 +176,34 @@ pub(super) struct Waiters {
 impl Waiters {
     /// Notifies `waiter` of what happens from now on, under the number `slot`.
     pub(super) fn add(&mut self, waiter: &Arc<FetchWaiter>, slot: Slot, is_follower: bool) {
-        let watches = if is_follower { &mut self.followers } else { &mut self.readers };
+        let watches = if is_follower { &mut self.followers } else { &mut self.consumers };
         watches.add(waiter, slot);
     }
 
     /// Counts appended bytes, for readers only if they are committed at once. Returns the waiters that now have enough.
-    pub(super) fn appended(&mut self, bytes: i64, is_committed: bool) -> Vec<Arc<FetchWaiter>> {
-        let mut enough = self.followers.tell(bytes);
+    pub(super) fn on_append(&mut self, bytes: i64, is_committed: bool) -> Vec<Arc<FetchWaiter>> {
+        let mut enough = self.followers.notify(bytes);
         if is_committed {
-            enough.extend(self.readers.tell(bytes));
+            enough.extend(self.consumers.notify(bytes));
         }
         enough
     }
 
     /// Wakes all readers, because the number of committed bytes is unknown. Followers get the new high watermark with
     /// their next response.
-    pub(super) fn committed(&mut self) -> Vec<Arc<FetchWaiter>> {
-        self.followers.tell(0);
-        self.readers.tell(i64::MAX)
+    pub(super) fn on_commit(&mut self) -> Vec<Arc<FetchWaiter>> {
+        self.followers.notify(0);
+        self.consumers.notify(i64::MAX)
     }
 
     /// Notes a change that wakes no reader, but belongs in the next response to each.
-    pub(super) fn note(&mut self) {
-        self.followers.tell(0);
-        self.readers.tell(0);
+    pub(super) fn mark_changed(&mut self) {
+        self.followers.notify(0);
+        self.consumers.notify(0);
     }
 
     /// Wakes all readers, so that they look again.
     pub(super) fn take_all(&mut self) -> Vec<Arc<FetchWaiter>> {
-        self.appended(i64::MAX, true)
+        self.on_append(i64::MAX, true)
     }
 }

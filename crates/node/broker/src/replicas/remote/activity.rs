@@ -83,7 +83,7 @@ impl Activity {
     }
 
     /// Notes a failure. The log says so once, however often it is tried again.
-    pub(super) fn fails(&self, cause: Cause, reason: String) {
+    pub(super) fn record_failure(&self, cause: Cause, reason: String) {
         let failure = &mut self.failures.lock()[cause as usize];
         if failure.is_none() {
             tracing::error!("{}: {reason}", cause.lines()[0]);
@@ -93,15 +93,15 @@ impl Activity {
 
     /// The same for an error of the store. If the last copy is missing, another node may have deleted it just now, so
     /// that counts only the second time.
-    pub(super) fn store_fails(&self, cause: Cause, error: &StoreError) {
+    pub(super) fn record_store_failure(&self, cause: Cause, error: &StoreError) {
         match error {
             StoreError::Outdated { file } if self.doubted.lock().replace(file.clone()).as_ref() != Some(file) => {}
-            _ => self.fails(cause, error.to_string()),
+            _ => self.record_failure(cause, error.to_string()),
         }
     }
 
     /// Notes that a failure is over, if there was one.
-    pub(super) fn works(&self, cause: Cause) {
+    pub(super) fn clear_failure(&self, cause: Cause) {
         if self.failures.lock()[cause as usize].take().is_some() {
             tracing::info!("{}", cause.lines()[1]);
         }

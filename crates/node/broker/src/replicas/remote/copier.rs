@@ -29,17 +29,17 @@ use super::{
     RemoteLogManager,
     activity::Cause,
     quota::{self, Limit, Quota},
-    store::{CopyName, RemoteStore, StoreError, checksums},
-    turns::Turns,
+    store::{RemoteStore, SegmentName, StoreError, checksums},
+    turns::Scheduler,
 };
 use crate::{
-    answer::{Broken, Ticket},
+    answer::{BrokenPromise, PendingResult},
     pace::Step,
-    replicas::{Replicas, partition::Partition},
+    replicas::{ReplicaManager, partition::Partition},
 };
 
 /// The config with the number of workers.
-pub(crate) const WORKERS: &str = "remote.log.manager.copier.thread.pool.size";
+pub(crate) const COPIER_THREADS: &str = "remote.log.manager.copier.thread.pool.size";
 
 /// The pause of a partition after its copy has failed.
 const REST_MS: u64 = 10_000;
@@ -60,9 +60,9 @@ const SLOW_MS: u64 = 120_000;
 /// A segment that is being copied.
 struct Task {
     segment: SealedSegment,
-    copy: CopyName,
+    copy: SegmentName,
     /// The record that was written last.
-    written: Ticket<()>,
+    written: PendingResult<()>,
     /// Whether the files are complete.
     is_copied: bool,
 }
@@ -73,7 +73,7 @@ pub(super) struct Copier {
     /// Copies that wait until a record about them has been written.
     tasks: Vec<Task>,
     /// The partitions that may have a segment to copy. A turn lasts until the copy is complete.
-    turns: Turns<SLOW_MS>,
+    turns: Scheduler<SLOW_MS>,
     /// The bytes of the segments that are being copied.
     bytes: u64,
     /// When to put all partitions into the queue again.
@@ -89,7 +89,7 @@ pub(super) struct Copier {
 
 impl Copier {
     /// Takes a copy whose last record has been written, or never will be.
-    fn take_written(&mut self, waker: &Waker) -> Option<(Task, Result<(), Broken>)> {
+    fn take_written(&mut self, waker: &Waker) -> Option<(Task, Result<(), BrokenPromise>)> {
         let mut tasks = self.tasks.iter_mut().enumerate();
         let (at, outcome) = tasks.find_map(|(at, task)| match task.written.poll(waker) {
             Poll::Ready(outcome) => Some((at, outcome)),
@@ -141,8 +141,8 @@ impl RemoteLogManager {
     }
 
     /// Does the next step of copying segments.
-    pub(crate) fn copy_next(&self, replicas: &Replicas, now: Now) -> Step {
-        let Some(store) = &self.store else { return Step::Wait };
+    pub(crate) fn copy_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
+        let Some(store) = &self.store else { return Step::Idle };
         let waker = Waker::from(Arc::clone(&self.copying));
         let mut copier = self.copier.lock();
         copier.turns.tick(now.mono);
@@ -155,42 +155,42 @@ impl RemoteLogManager {
             match outcome {
                 Ok(()) => self.continue_copy(store, replicas, task, now),
                 // The metadata topic was deleted.
-                Err(Broken) => self.copier.lock().give_up(task.copy.key, task.segment.info.size),
+                Err(BrokenPromise) => self.copier.lock().give_up(task.copy.key, task.segment.info.size),
             }
             return Step::Again;
         }
         if now.mono < copier.rests_until {
-            return Step::Rest(copier.rests_until);
+            return Step::SleepUntil(copier.rests_until);
         }
-        let workers = self.threads(replicas, WORKERS);
+        let workers = self.threads(replicas, COPIER_THREADS);
         if copier.turns.under_way() >= workers {
-            return Step::Wait;
+            return Step::Idle;
         }
         let limit = Limit::of(replicas, quota::COPY);
         if let Some(limit) = limit
             && let Err(until) = copier.quota.room(limit, now.mono)
         {
-            return Step::Rest(until);
+            return Step::SleepUntil(until);
         }
         let interval_ms = self.interval_ms(replicas);
         if copier.due <= now.mono {
             copier.due = now.mono.plus_ms(interval_ms);
-            replicas.tiered().iter().for_each(|partition| _ = copier.turns.enqueue(partition.key()));
+            replicas.tiered_partitions().iter().for_each(|partition| _ = copier.turns.enqueue(partition.key()));
         }
         let Some((partition, segment)) = self.next_to_copy(replicas, &mut copier, workers, now) else {
             if copier.turns.under_way() == 0 && copier.retries_at.is_empty() {
                 // What failed before is copied by now, or is no longer for this node to copy.
-                self.activity.works(Cause::Copying);
+                self.activity.clear_failure(Cause::Copying);
             }
             let retries = copier.retries_at.values().copied().filter(|at| *at > now.mono);
-            return Step::Rest(retries.fold(copier.due, Monotonic::min));
+            return Step::SleepUntil(retries.fold(copier.due, Monotonic::min));
         };
         let (key, size) = (partition.key(), segment.info.size);
         copier.bytes += size;
         if let Some(limit) = limit {
             copier.quota.spend(size, limit, now.mono);
         }
-        let reserve = replicas.published.layers(&replicas.published.image()).long("milena.disk.reserve.bytes");
+        let reserve = replicas.published.config_layers(&replicas.published.image()).long("milena.disk.reserve.bytes");
         let reserve = u64::try_from(reserve).unwrap_or(0);
         let room = copier.bytes.saturating_add(reserve);
         drop(copier);
@@ -216,7 +216,7 @@ impl RemoteLogManager {
             }
             Err(error) => {
                 self.activity.copy_errors.add(1);
-                self.activity.store_fails(Cause::Copying, &error);
+                self.activity.record_store_failure(Cause::Copying, &error);
                 if !concerns_all {
                     copier.fail(key, size, now.mono);
                     return Step::Again;
@@ -226,27 +226,27 @@ impl RemoteLogManager {
         };
         copier.give_up(key, size);
         copier.rests_until = now.mono.plus_ms(rest_ms);
-        Step::Rest(copier.rests_until)
+        Step::SleepUntil(copier.rests_until)
     }
 
     /// Begins the turn of the next partition with a segment that has no copy. Those without one leave the queue.
     fn next_to_copy(
         &self,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         Copier { turns, retries_at, .. }: &mut Copier,
         workers: usize,
         now: Now,
     ) -> Option<(Arc<Partition>, SealedSegment)> {
         let is_next = |partition: &Arc<Partition>| {
-            partition.config().copies() && self.metadata_cache.lock().is_loaded(partition.key())
+            partition.config().copies() && self.segment_metadata.lock().is_loaded(partition.key())
         };
         loop {
             let is_ready = |key, under_way| under_way == 0 && retries_at.get(&key).is_none_or(|at| *at <= now.mono);
             let key = turns.begin(workers, is_ready)?;
-            if let Some(partition) = replicas.held(key).filter(is_next) {
+            if let Some(partition) = replicas.open_partition(key).filter(is_next) {
                 // The partition may have been opened after its copies were read.
                 self.show_copied(&partition);
-                let is_led = partition.is_led();
+                let is_led = partition.is_leader();
                 if (is_led || self.needs_replacement(&partition, now))
                     && let Some(segment) = partition.next_to_copy(now.wall)
                 {
@@ -267,13 +267,13 @@ impl RemoteLogManager {
 
     fn needs_replacement(&self, partition: &Partition, now: Now) -> bool {
         let view = partition.view();
-        let cache = self.metadata_cache.lock();
+        let cache = self.segment_metadata.lock();
         let copies = cache.copies.get(&partition.key());
         copies.is_some_and(|copies| copies.needs_replacement(&view.epochs, view.copied, now.wall))
     }
 
     /// Continues a copy whose last record has been written.
-    fn continue_copy(&self, store: &RemoteStore, replicas: &Replicas, mut task: Task, now: Now) {
+    fn continue_copy(&self, store: &RemoteStore, replicas: &ReplicaManager, mut task: Task, now: Now) {
         let (key, size) = (task.copy.key, task.segment.info.size);
         if task.is_copied {
             tracing::debug!(copy = %task.copy, "uploaded a segment to remote storage");
@@ -282,7 +282,7 @@ impl RemoteLogManager {
             let mut copier = self.copier.lock();
             copier.complete(key, size, now.mono);
             if copier.retries_at.is_empty() {
-                self.activity.works(Cause::Copying);
+                self.activity.clear_failure(Cause::Copying);
             }
             return;
         }
@@ -294,14 +294,16 @@ impl RemoteLogManager {
             }
             // Once the log knows of the damage, it does not offer the segment again.
             let is_known = matches!(error, StoreError::Damaged)
-                && replicas.held(key).is_some_and(|partition| replicas.scrub_segment(&partition, task.segment.cursor));
+                && replicas
+                    .open_partition(key)
+                    .is_some_and(|partition| replicas.scrub_segment(&partition, task.segment.cursor));
             // Its topic may have been deleted meanwhile.
-            if is_known || replicas.held(key).is_none() {
+            if is_known || replicas.open_partition(key).is_none() {
                 return self.copier.lock().give_up(key, size);
             }
             // Under the lock, or another worker could report in between that nothing fails.
             let mut copier = self.copier.lock();
-            self.activity.store_fails(Cause::Copying, &error);
+            self.activity.record_store_failure(Cause::Copying, &error);
             return copier.fail(key, size, now.mono);
         }
         let record = Record::Changed { id: task.copy.id, to: Some(State::Copied), at: now.wall };
@@ -314,7 +316,7 @@ impl RemoteLogManager {
 /// Announces a copy.
 fn begin(
     remote: &RemoteLogManager,
-    replicas: &Replicas,
+    replicas: &ReplicaManager,
     partition: &Partition,
     segment: SealedSegment,
     now: Now,
@@ -337,7 +339,7 @@ fn begin(
         offsets,
     };
     let key = partition.key();
-    let name = CopyName::of(key, &partition.topic().into(), &copy);
+    let name = SegmentName::of(key, &partition.topic().into(), &copy);
     let written = remote.write(key, partition.topic(), &Record::Began(copy), now);
     Ok(Task { segment, copy: name, written, is_copied: false })
 }

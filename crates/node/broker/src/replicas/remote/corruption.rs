@@ -8,17 +8,17 @@ use replication::remote_log::{PartitionKey, Record};
 
 use super::{
     RemoteLogManager,
-    store::{CopyName, RemoteStore},
+    store::{RemoteStore, SegmentName},
 };
 use crate::replicas::partition::{LogView, Partition};
 
 impl RemoteLogManager {
     /// Replaces what is known about the corrupt records of a copy, and tells the other brokers if there is news.
-    pub(super) fn set_corrupt(&self, store: &RemoteStore, copy: &CopyName, corrupt: &[OffsetRange], now: Now) {
+    pub(super) fn set_corrupt(&self, store: &RemoteStore, copy: &SegmentName, corrupt: &[OffsetRange], now: Now) {
         // A broker with an outdated mount would make the others upload everything again.
         let is_credible = corrupt.is_empty() || store.is_current(&self.expected_content(now.mono));
         let news = {
-            let mut cache = self.metadata_cache.lock();
+            let mut cache = self.segment_metadata.lock();
             let Some(copies) = cache.copies.get_mut(&copy.key) else { return };
             copies.clear_corrupt(copy.id, |known| !corrupt.contains(known));
             let news: Vec<_> = corrupt.iter().filter(|offsets| copies.add_corrupt(copy.id, offsets)).collect();
@@ -37,20 +37,20 @@ impl RemoteLogManager {
     }
 
     /// Forgets the corrupt ranges of a copy that `is_intact` rules out.
-    pub(super) fn clear_corrupt(&self, copy: &CopyName, is_intact: impl Fn(&OffsetRange) -> bool) {
-        if let Some(copies) = self.metadata_cache.lock().copies.get_mut(&copy.key) {
+    pub(super) fn clear_corrupt(&self, copy: &SegmentName, is_intact: impl Fn(&OffsetRange) -> bool) {
+        if let Some(copies) = self.segment_metadata.lock().copies.get_mut(&copy.key) {
             copies.clear_corrupt(copy.id, is_intact);
         }
     }
 
     /// Where the offsets end that no copy has, given that the best copy lacks those from `offset` to `end`.
     pub(super) fn lost_until(&self, key: PartitionKey, offset: Offset, end: Offset) -> Offset {
-        self.metadata_cache.lock().copies.get(&key).map_or(end, |copies| copies.next_chance(offset).min(end))
+        self.segment_metadata.lock().copies.get(&key).map_or(end, |copies| copies.next_chance(offset).min(end))
     }
 
     /// Where consumers continue if the first of these lost offsets is discarded.
     pub(super) fn skip_discarded(&self, key: PartitionKey, view: &LogView, lost: &OffsetRange) -> Option<Offset> {
-        let until = self.metadata_cache.lock().copies.get(&key)?.discarded_until(&view.epochs, lost.start)?;
+        let until = self.segment_metadata.lock().copies.get(&key)?.discarded_until(&view.epochs, lost.start)?;
         Some(until.min(lost.end))
     }
 

@@ -25,19 +25,19 @@ use protocol::{
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
 use storage::Checkpoint;
 
-use super::{RemoteLogManager, activity::Cause, store::CopyName, turns::Turns};
+use super::{RemoteLogManager, activity::Cause, store::SegmentName, turns::Scheduler};
 use crate::{
-    answer::Ticket,
+    answer::PendingResult,
     pace::Step,
     replicas::{
-        Replicas,
+        ReplicaManager,
         log_dirs::DataDir,
         partition::{Partition, RetentionView},
     },
 };
 
 /// The config with the number of workers.
-pub(crate) const WORKERS: &str = "remote.log.manager.expiration.thread.pool.size";
+pub(crate) const EXPIRATION_THREADS: &str = "remote.log.manager.expiration.thread.pool.size";
 /// A copy that is still incomplete after this time probably belongs to a leader that has died.
 const ABANDONED_MS: i64 = 3_600_000;
 
@@ -65,13 +65,13 @@ pub(super) struct Expirer {
     /// When to trim `__remote_log_metadata`.
     trims_at: Monotonic,
     /// Copies whose deletion has to be announced. Each round replaces them, so retention goes on while the store fails.
-    doomed: VecDeque<(CopyName, Stage)>,
+    doomed: VecDeque<(SegmentName, Stage)>,
     /// Copies whose files have to be deleted. Each round replaces them, too.
-    announced: SortedMap<PartitionKey, VecDeque<CopyName>>,
+    announced: SortedMap<PartitionKey, VecDeque<SegmentName>>,
     /// The partitions that have such copies.
-    turns: Turns<SLOW_MS>,
+    turns: Scheduler<SLOW_MS>,
     /// Copies that wait until a record about them has been written.
-    tasks: Vec<(CopyName, Stage, Ticket<()>)>,
+    tasks: Vec<(SegmentName, Stage, PendingResult<()>)>,
     /// The copies whose files workers are deleting now.
     busy: SortedSet<Uuid>,
     /// The partitions with a deletion that has failed in this round. The next round finds their copies again.
@@ -80,7 +80,7 @@ pub(super) struct Expirer {
 
 impl Expirer {
     /// Lets a worker delete the files of a copy.
-    fn delete(&mut self, copy: CopyName) {
+    fn delete(&mut self, copy: SegmentName) {
         if !self.failed.contains(&copy.key) {
             self.turns.enqueue(copy.key);
             self.announced.entry(copy.key).or_default().push_back(copy);
@@ -88,7 +88,7 @@ impl Expirer {
     }
 
     /// What to do next. All deletions are announced first: if this node dies, others know what is left to delete.
-    fn next(&mut self, workers: usize) -> Option<(CopyName, Stage)> {
+    fn next(&mut self, workers: usize) -> Option<(SegmentName, Stage)> {
         if let Some(doomed) = self.doomed.pop_front() {
             return Some(doomed);
         }
@@ -127,8 +127,8 @@ impl RemoteLogManager {
     ///
     /// # Arguments
     /// - `is_in_doubt`: this node may have been replaced as leader, or have old configs, so it decides nothing.
-    pub(crate) fn expire_next(&self, replicas: &Replicas, is_in_doubt: bool, now: Now) -> Step {
-        let Some(store) = &self.store else { return Step::Wait };
+    pub(crate) fn expire_next(&self, replicas: &ReplicaManager, is_in_doubt: bool, now: Now) -> Step {
+        let Some(store) = &self.store else { return Step::Idle };
         let mut expirer = self.expirer.lock();
         expirer.turns.tick(now.mono);
         if expirer.hear(self, &Waker::from(Arc::clone(&self.expiring))) {
@@ -137,16 +137,18 @@ impl RemoteLogManager {
         if self.has_news.swap(false, Ordering::Relaxed) || expirer.due <= now.mono {
             self.begin_round(&mut expirer, replicas, is_in_doubt, now);
         }
-        let workers = self.threads(replicas, WORKERS);
+        let workers = self.threads(replicas, EXPIRATION_THREADS);
         if expirer.tasks.len() + expirer.busy.len() >= workers {
-            return Step::Rest(expirer.due);
+            return Step::SleepUntil(expirer.due);
         }
-        let Some((copy, stage)) = expirer.next(workers) else { return Step::Rest(expirer.due) };
+        let Some((copy, stage)) = expirer.next(workers) else { return Step::SleepUntil(expirer.due) };
         if !expirer.doomed.is_empty() || expirer.announced.values().any(|copies| !copies.is_empty()) {
             // Another worker may be idle.
             self.expiring.notify_one();
         }
-        if stage == Stage::AnnounceIfOff && replicas.held(copy.key).is_none_or(|held| held.config().remote.is_some()) {
+        if stage == Stage::AnnounceIfOff
+            && replicas.open_partition(copy.key).is_none_or(|held| held.config().remote.is_some())
+        {
             return Step::Again;
         }
         if stage == Stage::Delete {
@@ -159,7 +161,7 @@ impl RemoteLogManager {
             expirer.turns.end(copy.key, deleted.is_err());
             if let Err(error) = deleted {
                 self.activity.deletion_errors.add(1);
-                self.activity.store_fails(Cause::Deleting, &error);
+                self.activity.record_store_failure(Cause::Deleting, &error);
                 expirer.failed.insert(copy.key);
                 expirer.announced.remove(&copy.key);
                 return Step::Again;
@@ -172,13 +174,13 @@ impl RemoteLogManager {
         Step::Again
     }
 
-    fn begin_round(&self, expirer: &mut Expirer, replicas: &Replicas, is_in_doubt: bool, now: Now) {
+    fn begin_round(&self, expirer: &mut Expirer, replicas: &ReplicaManager, is_in_doubt: bool, now: Now) {
         expirer.due = now.mono.plus_ms(self.interval_ms(replicas));
         if is_in_doubt {
             return expirer.doomed.clear();
         }
         if std::mem::take(&mut expirer.failed).is_empty() && expirer.busy.is_empty() {
-            self.activity.works(Cause::Deleting);
+            self.activity.clear_failure(Cause::Deleting);
         }
         let under_way: SortedSet<Uuid> =
             expirer.tasks.iter().map(|(copy, ..)| copy.id).chain(expirer.busy.iter().copied()).collect();
@@ -197,7 +199,7 @@ impl RemoteLogManager {
         if expirer.trims_at <= now.mono {
             expirer.trims_at = now.mono.plus_ms(TRIM_EVERY_MS);
             self.trim(replicas);
-            let cache = &mut *self.metadata_cache.lock();
+            let cache = &mut *self.segment_metadata.lock();
             let mut deleted = std::mem::take(&mut cache.deleted);
             // A leader may still announce a copy shortly after its topic was deleted.
             let is_recent = |at: &Monotonic| !cache.is_all_loaded() || now.mono < at.plus_ms(TRIM_EVERY_MS);
@@ -208,11 +210,11 @@ impl RemoteLogManager {
 
     /// Applies retention to the tiered logs that this node leads, also those without copies. Returns the logs whose
     /// starts are saved: otherwise a restart would bring the deleted records back.
-    fn expire(&self, replicas: &Replicas, now: Now) -> SortedMap<PartitionKey, RetentionView> {
+    fn expire(&self, replicas: &ReplicaManager, now: Now) -> SortedMap<PartitionKey, RetentionView> {
         let (steady, none) = (replicas.steady_now(now), Copies::default());
         let expire = |partition: Arc<Partition>| {
-            let (key, view) = (partition.key(), partition.is_led().then(|| partition.retention(now))?);
-            let cache = self.metadata_cache.lock();
+            let (key, view) = (partition.key(), partition.is_leader().then(|| partition.retention(now))?);
+            let cache = self.segment_metadata.lock();
             let copies = cache.is_loaded(key).then(|| cache.copies.get(&key).unwrap_or(&none))?;
             let to =
                 copies.expired(&view.epochs, view.start, &view.segments, view.retention, view.high_watermark, steady);
@@ -220,27 +222,27 @@ impl RemoteLogManager {
             let (start, dir) = partition.expire(to)?;
             Some((key, RetentionView { start, segments: Vec::new(), ..view }, dir))
         };
-        let starts: Vec<_> = replicas.tiered().into_iter().filter_map(expire).collect();
+        let starts: Vec<_> = replicas.tiered_partitions().into_iter().filter_map(expire).collect();
         // The first call for a directory saves all its starts, and the others find nothing to do.
         let is_saved = |dir: &DataDir| dir.log_dir.save_checkpoint(Checkpoint::LogStart).is_ok();
         starts.into_iter().filter(|(.., dir)| is_saved(dir)).map(|(key, view, _)| (key, view)).collect()
     }
 
     /// Applies retention, and returns the copies to delete.
-    fn find_unneeded(&self, replicas: &Replicas, now: Now) -> Vec<(CopyName, Stage)> {
+    fn find_unneeded(&self, replicas: &ReplicaManager, now: Now) -> Vec<(SegmentName, Stage)> {
         let logs = self.expire(replicas, now);
         let keys: Vec<PartitionKey> = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             cache.copies.keys().copied().filter(|key| cache.is_loaded(*key)).collect()
         };
         let image = replicas.published.image();
         let is_old = |copy: &Copy| now.wall.0 - copy.changed_at.0 > ABANDONED_MS;
         let mut doomed = Vec::new();
         for key in keys {
-            let led = replicas.held(key).filter(|partition| partition.is_led());
+            let led = replicas.open_partition(key).filter(|partition| partition.is_leader());
             let off = led.as_ref().map(|partition| partition.config()).filter(|config| config.remote.is_none());
             let log = logs.get(&key);
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             let Some(copies) = cache.copies.get(&key) else { continue };
             let is_unknown = image.topics.by_id(key.0).is_none() && self.leads_metadata_of(replicas, &cache, key);
             let stage = |copy: &Copy| match (copy.state, &off) {
@@ -271,7 +273,7 @@ impl RemoteLogManager {
         if self.store.is_none() {
             return;
         }
-        let mut cache = self.metadata_cache.lock();
+        let mut cache = self.segment_metadata.lock();
         cache.deleted.insert(topic, now);
         if cache.has_copies_of(topic) {
             drop(cache);

@@ -14,7 +14,7 @@ use protocol::{
 };
 
 use super::{RemoteLogManager, activity::Cause};
-use crate::replicas::Replicas;
+use crate::replicas::ReplicaManager;
 
 /// How often to measure.
 const EVERY_MS: u64 = 10_000;
@@ -26,7 +26,7 @@ const TELLS_EVERY_MS: u64 = 600_000;
 
 /// What is wrong with the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct StoreFailure {
     pub reason: String,
     /// For how long something has been wrong.
     pub lasted: Duration,
@@ -52,16 +52,16 @@ struct Failing {
 impl RemoteLogManager {
     /// What is wrong with the store now, if anything.
     #[must_use]
-    pub fn failure(&self, now: Monotonic) -> Option<Failure> {
+    pub fn failure(&self, now: Monotonic) -> Option<StoreFailure> {
         let reason = self.activity.failure()?;
         let state = self.forecast.lock();
         let failing = state.failing.as_ref();
         let lasted = failing.map_or(Duration::ZERO, |failing| now.since(failing.since));
-        Some(Failure { reason, lasted, left: failing.and_then(|failing| failing.left) })
+        Some(StoreFailure { reason, lasted, left: failing.and_then(|failing| failing.left) })
     }
 
     /// Measures again, if it is time. Returns when to call again at the latest.
-    pub(crate) fn update_forecast(&self, replicas: &Replicas, now: Monotonic) -> Monotonic {
+    pub(crate) fn update_forecast(&self, replicas: &ReplicaManager, now: Monotonic) -> Monotonic {
         let due = self.forecast.lock().due;
         if now < due {
             return due;
@@ -69,12 +69,13 @@ impl RemoteLogManager {
         if let Some(store) = &self.store
             && self.inspector.lock().asks_since().is_some_and(|since| now.since(since) > SILENT)
         {
-            self.activity.fails(Cause::Store, format!("{store} is not responding"));
+            self.activity.record_failure(Cause::Store, format!("{store} is not responding"));
         }
         let kept = self.activity.failure().map(|_| kept(replicas));
         let room = |id: &Uuid| {
             let (free, total) = replicas.dirs.online().find(|dir| dir.id == *id)?.disk_bytes();
-            let reserve = replicas.published.layers(&replicas.published.image()).long("milena.disk.reserve.bytes");
+            let reserve =
+                replicas.published.config_layers(&replicas.published.image()).long("milena.disk.reserve.bytes");
             (free >= 0).then(|| (free - reserve.min(total / 32)).max(0) as f64)
         };
         let rooms: SortedMap<Uuid, f64> = kept.iter().flatten().filter_map(|(id, _)| Some((*id, room(id)?))).collect();
@@ -94,7 +95,7 @@ impl RemoteLogManager {
                 failing.left = kept.iter().filter_map(left).min().filter(|_| self.activity.may_keep_segments());
                 if let Some(left) = failing.left.filter(|_| failing.tells_at <= now) {
                     failing.tells_at = now.plus_ms(TELLS_EVERY_MS);
-                    tracing::warn!("remote storage is still failing: {}", forecast(left));
+                    tracing::warn!("remote storage is still failing: {}", describe_forecast(left));
                 }
             }
         }
@@ -103,9 +104,9 @@ impl RemoteLogManager {
 }
 
 /// The bytes of tiered logs that must stay in each log directory.
-fn kept(replicas: &Replicas) -> SortedMap<Uuid, u64> {
+fn kept(replicas: &ReplicaManager) -> SortedMap<Uuid, u64> {
     let mut kept = SortedMap::new();
-    for partition in replicas.tiered() {
+    for partition in replicas.tiered_partitions() {
         if let Some(dir) = partition.dir() {
             *kept.entry(dir.id).or_default() += partition.kept_bytes();
         }
@@ -115,7 +116,7 @@ fn kept(replicas: &Replicas) -> SortedMap<Uuid, u64> {
 
 /// How long the disks last, for people.
 #[must_use]
-pub fn forecast(left: Duration) -> String {
+pub fn describe_forecast(left: Duration) -> String {
     let time = match left.as_secs() / 60 {
         ..2 => return "at this rate, a disk is about to fill up".to_owned(),
         minutes @ ..120 => format!("{minutes} minutes"),

@@ -51,7 +51,7 @@ impl RemoteLogManager {
         if matches!(before, Some(Listed::Known)) || matches!(before, Some(Listed::Denied(until)) if now < until) {
             return;
         }
-        if !partition.is_led() {
+        if !partition.is_leader() {
             self.inspector.lock().listings.remove(&key);
             return;
         }
@@ -71,7 +71,7 @@ impl RemoteLogManager {
         };
         let view = partition.view();
         let count = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             let known = cache.copies.get(&key);
             // A former leader may finish a copy that the new one has made again, and deleted.
             let is_known =

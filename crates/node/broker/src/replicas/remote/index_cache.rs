@@ -16,8 +16,8 @@ use replication::remote_log::PartitionKey;
 use storage::{RemoteSegment, txn_index::AbortedTxn};
 
 use super::{
-    store::{CopyName, StoreError},
-    turns::{Turns, half},
+    store::{SegmentName, StoreError},
+    turns::{Scheduler, half},
 };
 
 /// The memory for their indexes. Those of a segment of 1 GiB take 1.5 MiB with batches of 16 KiB, and at most 6 MiB.
@@ -40,8 +40,8 @@ const SLOW_MS: u64 = 3_000;
 
 /// What a reader needs from the store.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
-    pub(super) copy: CopyName,
+pub(super) struct SegmentRequest {
+    pub(super) copy: SegmentName,
     pub(super) need: Need,
 }
 
@@ -55,7 +55,7 @@ pub(super) enum Need {
     Bytes(Arc<RemoteSegment>, Range<u64>),
 }
 
-impl Wanted {
+impl SegmentRequest {
     fn is_same(&self, other: &Self) -> bool {
         self.copy.id == other.copy.id
             && match (&self.need, &other.need) {
@@ -142,11 +142,11 @@ pub(super) struct RemoteIndexCache {
     /// These outlive their segments: one read may need the lists of all copies that a long transaction spans.
     aborted: Lru<Arc<[AbortedTxn]>>,
     sweeps_at: Monotonic,
-    wanted: SortedMap<PartitionKey, VecDeque<Wanted>>,
+    wanted: SortedMap<PartitionKey, VecDeque<SegmentRequest>>,
     /// The partitions of which something is wanted.
-    turns: Turns<SLOW_MS>,
+    turns: Scheduler<SLOW_MS>,
     /// What workers are getting now, and since when.
-    under_way: Vec<(Wanted, Monotonic)>,
+    under_way: Vec<(SegmentRequest, Monotonic)>,
     /// How many workers let a replica begin behind its copies now.
     beginning: usize,
     /// Readers of these get an error, until another try succeeds.
@@ -188,7 +188,7 @@ impl RemoteIndexCache {
     }
 
     /// Notes that a copy cannot be read, and closes it: after a restart of the store, it has to be opened again.
-    pub(super) fn fail(&mut self, copy: &CopyName, error: &StoreError, is_lost: bool) {
+    pub(super) fn fail(&mut self, copy: &SegmentName, error: &StoreError, is_lost: bool) {
         self.close(copy.id);
         _ = if is_lost { self.lost.insert(copy.id) } else { self.lost.remove(&copy.id) };
         let reason = error.to_string();
@@ -226,7 +226,7 @@ impl RemoteIndexCache {
     }
 
     /// Asks for something. Returns whether a worker has to be woken for it.
-    pub(super) fn want(&mut self, wanted: Wanted) -> bool {
+    pub(super) fn want(&mut self, wanted: SegmentRequest) -> bool {
         let key = wanted.copy.key;
         let under_way = self.under_way.iter().map(|(other, _)| other);
         let is_new = !self.wanted.get(&key).into_iter().flatten().chain(under_way).any(|other| other.is_same(&wanted));
@@ -240,7 +240,7 @@ impl RemoteIndexCache {
     /// Whether the store fails for a partition, or takes long.
     pub(super) fn is_stalled(&self, key: PartitionKey, now: Monotonic) -> bool {
         let is_late =
-            |(wanted, since): &(Wanted, Monotonic)| wanted.copy.key == key && since.plus_ms(STALLED_MS) <= now;
+            |(wanted, since): &(SegmentRequest, Monotonic)| wanted.copy.key == key && since.plus_ms(STALLED_MS) <= now;
         self.turns.failing.contains(&key) || self.under_way.iter().any(is_late)
     }
 
@@ -256,7 +256,7 @@ impl RemoteIndexCache {
     }
 
     /// What a worker should get next, and whether there is more.
-    pub(super) fn begin(&mut self, workers: usize, now: Monotonic) -> Option<(Wanted, bool)> {
+    pub(super) fn begin(&mut self, workers: usize, now: Monotonic) -> Option<(SegmentRequest, bool)> {
         self.turns.tick(now);
         let key = self.turns.begin(workers, |_, _| true)?;
         let mut queue = self.wanted.remove(&key).expect("a partition waits only while something is wanted of it");
@@ -270,7 +270,7 @@ impl RemoteIndexCache {
     }
 
     /// Takes what a worker has got, or why it has not. `None` means that readers should look for another copy.
-    pub(super) fn end(&mut self, wanted: &Wanted, opened: Result<Option<Arc<RemoteSegment>>, StoreError>) {
+    pub(super) fn end(&mut self, wanted: &SegmentRequest, opened: Result<Option<Arc<RemoteSegment>>, StoreError>) {
         let copy = &wanted.copy;
         self.under_way.retain(|(other, _)| !other.is_same(wanted));
         self.turns.end(copy.key, opened.is_err());

@@ -22,12 +22,12 @@ use super::{
     copier,
     forgotten::Listings,
     store::{RemoteStore, StoreError},
-    turns::Turns,
+    turns::Scheduler,
     verifier::Verifications,
 };
 use crate::{
     pace::Step,
-    replicas::{Replicas, partition::Partition},
+    replicas::{ReplicaManager, partition::Partition},
 };
 
 /// A look that takes longer is slow.
@@ -39,7 +39,7 @@ pub(super) struct Inspector {
     /// When to look at all partitions again.
     due: Monotonic,
     /// The partitions to look at.
-    turns: Turns<SLOW_MS>,
+    turns: Scheduler<SLOW_MS>,
     /// Up to where the segments of some of them are due to leave.
     untils: SortedMap<PartitionKey, Offset>,
     /// The partitions that may have lost any of their copies.
@@ -74,18 +74,18 @@ impl RemoteLogManager {
     }
 
     /// Looks for the next copy.
-    pub(crate) fn inspect_next(&self, replicas: &Replicas, now: Now) -> Step {
-        let Some(store) = &self.store else { return Step::Wait };
-        let workers = self.threads(replicas, copier::WORKERS);
+    pub(crate) fn inspect_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
+        let Some(store) = &self.store else { return Step::Idle };
+        let workers = self.threads(replicas, copier::COPIER_THREADS);
         let mut inspector = self.inspector.lock();
         inspector.turns.tick(now.mono);
         let next = inspector.turns.begin(workers, |_, under_way| under_way == 0);
         if next.is_none() {
             if inspector.asks_since.is_empty() && std::mem::take(&mut inspector.is_all_well) {
-                self.activity.works(Cause::Store);
+                self.activity.clear_failure(Cause::Store);
             }
             if now.mono < inspector.due {
-                return Step::Rest(inspector.due);
+                return Step::SleepUntil(inspector.due);
             }
             (inspector.due, inspector.is_all_well) = (now.mono.plus_ms(self.interval_ms(replicas)), true);
             if inspector.asks_since.contains_key(&None) {
@@ -116,7 +116,7 @@ impl RemoteLogManager {
             inspector.turns.end(key, has_failed && !concerns_all);
         }
         if let Err(error) = outcome {
-            self.activity.store_fails(Cause::Store, &error);
+            self.activity.record_store_failure(Cause::Store, &error);
             inspector.is_all_well = false;
         }
         if concerns_all {
@@ -128,16 +128,16 @@ impl RemoteLogManager {
     }
 
     /// Lets the workers look at all tiered partitions, and returns these.
-    fn want_all(&self, replicas: &Replicas) -> SortedSet<PartitionKey> {
+    fn want_all(&self, replicas: &ReplicaManager) -> SortedSet<PartitionKey> {
         self.forget_unreadable(replicas);
-        let partitions = replicas.tiered();
+        let partitions = replicas.tiered_partitions();
         for partition in &partitions {
             // A follower has more records by now, so more copies count for it.
             self.show_copied(partition);
         }
         match partitions.iter().find_map(|partition| obstacle(partition).or_else(|| self.why_stuck(partition))) {
-            Some(reason) => self.activity.fails(Cause::Partition, reason),
-            None => self.activity.works(Cause::Partition),
+            Some(reason) => self.activity.record_failure(Cause::Partition, reason),
+            None => self.activity.clear_failure(Cause::Partition),
         }
         let keys: SortedSet<_> = partitions.iter().map(|partition| partition.key()).collect();
         let mut inspector = self.inspector.lock();
@@ -149,7 +149,7 @@ impl RemoteLogManager {
         keys
     }
 
-    fn look_at_all(&self, store: &RemoteStore, replicas: &Replicas, now: Now) -> Result<(), StoreError> {
+    fn look_at_all(&self, store: &RemoteStore, replicas: &ReplicaManager, now: Now) -> Result<(), StoreError> {
         let keys = self.want_all(replicas);
         if keys.is_empty() {
             return Ok(());
@@ -174,12 +174,12 @@ impl RemoteLogManager {
     fn look_at(
         &self,
         store: &RemoteStore,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         key: PartitionKey,
         until: Option<Offset>,
         now: Now,
     ) -> Result<(), StoreError> {
-        let Some(partition) = replicas.held(key) else { return Ok(()) };
+        let Some(partition) = replicas.open_partition(key) else { return Ok(()) };
         self.continue_leader(&partition);
         if let Some(until) = until {
             return self.find_next(store, &partition, until, now.mono);
@@ -200,7 +200,7 @@ impl RemoteLogManager {
     fn find_all(&self, store: &RemoteStore, partition: &Partition) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         let copies: Vec<_> = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             let copies = cache.copies.get(&key).into_iter().flat_map(Copies::iter);
             let on_disk = copies.filter(|copy| copy.state == State::Copied && copy.offsets.end > view.on_disk.start);
             on_disk.map(|copy| cache.name(key, copy)).collect()
@@ -219,7 +219,7 @@ impl RemoteLogManager {
     fn find_lost(&self, store: &RemoteStore, partition: &Partition) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         loop {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             let lost =
                 cache.copies.get(&key).and_then(|copies| copies.lost(&view.epochs, view.start..view.on_disk.start));
             let Some(copy) = lost.map(|copy| cache.name(key, copy)) else { return Ok(()) };
@@ -239,7 +239,7 @@ impl RemoteLogManager {
     ) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         let (copy, end, is_due) = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             let copies = cache.copies.get(&key).filter(|_| cache.is_loaded(key));
             let Some(copy) = copies.and_then(|copies| copies.covering(&view.epochs, view.found, view.on_disk.end))
             else {
@@ -288,7 +288,7 @@ impl RemoteLogManager {
 
 /// Why a partition that this node leads is not copied, whatever the store does.
 fn obstacle(partition: &Partition) -> Option<String> {
-    let (obstacle, offsets) = partition.obstacle().filter(|_| partition.config().copies() && partition.is_led())?;
+    let (obstacle, offsets) = partition.obstacle().filter(|_| partition.config().copies() && partition.is_leader())?;
     let (name, from, end) = (format!("{}-{}", partition.topic(), partition.index()), offsets.start, offsets.end);
     Some(match obstacle {
         Obstacle::Damaged => format!(

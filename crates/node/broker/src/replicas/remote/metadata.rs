@@ -24,12 +24,12 @@ use protocol::{
 };
 use replication::remote_log::{Copies, PartitionKey, Record, metadata_partition};
 
-use super::{MetadataCache, RemoteLogManager, activity::Cause};
+use super::{RemoteLogManager, RemoteLogMetadataCache, activity::Cause};
 use crate::{
-    answer::{Promise, Ticket, promise},
+    answer::{PendingResult, Promise, promise},
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
     pace::Step,
-    replicas::Replicas,
+    replicas::ReplicaManager,
 };
 
 /// How long a fetch may wait for new records.
@@ -98,7 +98,7 @@ pub(super) struct Progress {
 
 impl RemoteLogManager {
     /// Writes a record about a partition's copies. The ticket resolves once it is committed and has been read back.
-    pub(super) fn write(&self, key: PartitionKey, topic: &str, record: &Record, now: Now) -> Ticket<()> {
+    pub(super) fn write(&self, key: PartitionKey, topic: &str, record: &Record, now: Now) -> PendingResult<()> {
         let (promise, ticket) = promise();
         let mut progress = self.progress.lock();
         let partition = metadata_partition(key, i32::try_from(progress.parts.len()).unwrap_or(i32::MAX));
@@ -144,9 +144,9 @@ impl RemoteLogManager {
     }
 
     /// Continues to read and write the topic.
-    pub(crate) fn follow(&self, replicas: &Replicas, outbox: &Outbox, now: Now) -> Step {
+    pub(crate) fn follow(&self, replicas: &ReplicaManager, outbox: &Outbox, now: Now) -> Step {
         if self.store.is_none() {
-            return Step::Wait;
+            return Step::Idle;
         }
         let image = replicas.published.image();
         let topic = image.topics.by_name(REMOTE_LOG_METADATA);
@@ -155,12 +155,12 @@ impl RemoteLogManager {
         if progress.topic_id != topic_id {
             let parts = vec![Part::default(); count];
             *progress = Progress { topic_id, began_at: now.mono, parts, ..Progress::default() };
-            self.activity.works(Cause::Metadata);
+            self.activity.clear_failure(Cause::Metadata);
             // Copies that only a deleted metadata topic names must not count: a restart would forget them.
-            let mut cache = self.metadata_cache.lock();
+            let mut cache = self.segment_metadata.lock();
             (cache.copies, cache.loaded) = (SortedMap::new(), vec![false; count]);
         }
-        let Some(topic) = topic else { return Step::Rest(now.mono.plus_ms(1000)) };
+        let Some(topic) = topic else { return Step::SleepUntil(now.mono.plus_ms(1000)) };
         let waker = Waker::from(Arc::clone(&self.metadata));
         let mut changed = Vec::new();
         let leader = |partition: i32| topic.partitions.get(&partition).and_then(|partition| partition.leader);
@@ -170,27 +170,32 @@ impl RemoteLogManager {
         // The answer to the write may come after the record itself.
         progress.keep_promises();
         match progress.trouble(now.mono) {
-            Some(reason) => self.activity.fails(Cause::Metadata, reason),
-            None => self.activity.works(Cause::Metadata),
+            Some(reason) => self.activity.record_failure(Cause::Metadata, reason),
+            None => self.activity.clear_failure(Cause::Metadata),
         }
         let due = progress.due(now.mono);
         drop(progress);
         for key in changed {
-            if let Some(partition) = replicas.held(key) {
+            if let Some(partition) = replicas.open_partition(key) {
                 self.show_copied(&partition);
                 self.inspect(key);
-                if self.metadata_cache.lock().copies.get(&key).is_some_and(Copies::has_corrupt) {
+                if self.segment_metadata.lock().copies.get(&key).is_some_and(Copies::has_corrupt) {
                     self.copy_soon(key);
                 }
                 partition.wake_readers();
             }
         }
         // Others may wait for what was read.
-        if has_news { Step::Again } else { Step::Rest(due) }
+        if has_news { Step::Again } else { Step::SleepUntil(due) }
     }
 
     /// Whether this node leads the partition of the metadata topic that is about `key`.
-    pub(super) fn leads_metadata_of(&self, replicas: &Replicas, cache: &MetadataCache, key: PartitionKey) -> bool {
+    pub(super) fn leads_metadata_of(
+        &self,
+        replicas: &ReplicaManager,
+        cache: &RemoteLogMetadataCache,
+        key: PartitionKey,
+    ) -> bool {
         let count = i32::try_from(cache.loaded.len()).unwrap_or(i32::MAX);
         let image = replicas.published.image();
         let topic = image.topics.by_name(REMOTE_LOG_METADATA);
@@ -199,13 +204,13 @@ impl RemoteLogManager {
     }
 
     /// Deletes the records of the metadata topic that are only about copies that are gone, where this node leads it.
-    pub(super) fn trim(&self, replicas: &Replicas) {
+    pub(super) fn trim(&self, replicas: &ReplicaManager) {
         let (topic_id, mut needed) = {
             let progress = self.progress.lock();
             (progress.topic_id, progress.parts.iter().map(|part| part.next).collect::<Vec<_>>())
         };
         {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             let count = i32::try_from(needed.len()).unwrap_or(i32::MAX);
             for (key, copies) in &cache.copies {
                 if let Some(needed) = needed.get_mut(metadata_partition(*key, count) as usize) {
@@ -219,7 +224,8 @@ impl RemoteLogManager {
             }
         }
         for (index, needed) in (0..).zip(needed) {
-            let Some(partition) = replicas.held((topic_id, index)).filter(|partition| partition.is_led()) else {
+            let Some(partition) = replicas.open_partition((topic_id, index)).filter(|partition| partition.is_leader())
+            else {
                 continue;
             };
             if needed > partition.log_start()
@@ -234,7 +240,7 @@ impl RemoteLogManager {
 
     /// Tells the partitions of this node how far their copies reach, once one of the topic's partitions is loaded.
     fn loaded(&self, partition: i32, changed: &mut Vec<PartitionKey>) {
-        let mut cache = self.metadata_cache.lock();
+        let mut cache = self.segment_metadata.lock();
         let count = i32::try_from(cache.loaded.len()).unwrap_or(i32::MAX);
         if !std::mem::replace(&mut cache.loaded[partition as usize], true) {
             changed.extend(cache.copies.keys().filter(|key| metadata_partition(**key, count) == partition));
@@ -298,7 +304,7 @@ impl Progress {
             WriteState::Written(offset) => offset < parts[write.partition as usize].next,
             _ => false,
         };
-        self.writes.extract_if(.., is_read).for_each(|write| write.promise.keep(()));
+        self.writes.extract_if(.., is_read).for_each(|write| write.promise.complete(()));
     }
 
     fn take_ends(&mut self, answer: &Result<RawResponse, NoResponse>) -> Result<(), NoResponse> {
@@ -410,7 +416,7 @@ impl Progress {
                 ..FetchRequest::default()
             };
             let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: false } };
-            let asked = outbox.ask(destination, request, now.mono.plus_ms(WAIT_MS + ANSWER_MS));
+            let asked = outbox.send(destination, request, now.mono.plus_ms(WAIT_MS + ANSWER_MS));
             asked.notify(waker);
             partitions.iter().for_each(|index| self.parts[*index as usize].is_asked = true);
             self.fetches.push((partitions, asked));
@@ -456,7 +462,7 @@ impl Progress {
                 vec![TopicProduceData { name: REMOTE_LOG_METADATA.into(), topic_id: self.topic_id, partition_data }];
             let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: ANSWER_MS as i32, topic_data };
             let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: true } };
-            let asked = outbox.ask(destination, request, now.mono.plus_ms(2 * ANSWER_MS));
+            let asked = outbox.send(destination, request, now.mono.plus_ms(2 * ANSWER_MS));
             asked.notify(waker);
             write.state = WriteState::Asked(asked);
         }
@@ -504,7 +510,7 @@ fn ask_for_offsets(
     let topics = vec![ListOffsetsTopic { name: REMOTE_LOG_METADATA.into(), partitions }];
     let request = ListOffsetsRequest { replica_id: BrokerId(-1), topics, ..ListOffsetsRequest::default() };
     let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: false } };
-    outbox.ask(destination, request, now.mono.plus_ms(ANSWER_MS))
+    outbox.send(destination, request, now.mono.plus_ms(ANSWER_MS))
 }
 
 /// The offset of a record that was written.

@@ -18,7 +18,7 @@ use protocol::{
 use replication::remote_log::PartitionKey;
 
 use super::RemoteLogManager;
-use crate::replicas::Replicas;
+use crate::replicas::ReplicaManager;
 
 /// The configs of a limit: its bytes per second, the number of windows, and their seconds.
 type Names = [&'static str; 3];
@@ -47,9 +47,9 @@ pub(super) struct Limit {
 
 impl Limit {
     /// `None` if there is no limit.
-    pub(super) fn of(replicas: &Replicas, [bytes, count, seconds]: Names) -> Option<Self> {
+    pub(super) fn of(replicas: &ReplicaManager, [bytes, count, seconds]: Names) -> Option<Self> {
         let image = replicas.published.image();
-        let layers = replicas.published.layers(&image);
+        let layers = replicas.published.config_layers(&image);
         let [bytes, count, seconds] = [layers.long(bytes), layers.long(count), layers.long(seconds)];
         let window = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
         let memory = window.saturating_mul(u32::try_from(count).unwrap_or(1));
@@ -141,7 +141,7 @@ impl RemoteLogManager {
     }
 
     /// Lets readers have as much as the limit allows. Returns when to look again, if they have to wait.
-    pub(super) fn limit_reads(&self, replicas: &Replicas, now: Now) -> Option<Monotonic> {
+    pub(super) fn limit_reads(&self, replicas: &ReplicaManager, now: Now) -> Option<Monotonic> {
         let limit = Limit::of(replicas, FETCH);
         let mut reads = self.reads.lock();
         let read = std::mem::take(&mut reads.read);
@@ -162,7 +162,7 @@ impl RemoteLogManager {
         reads.left = room;
         let held = std::mem::take(&mut reads.held);
         drop(reads);
-        held.into_iter().filter_map(|key| replicas.held(key)).for_each(|partition| partition.wake_readers());
+        held.into_iter().filter_map(|key| replicas.open_partition(key)).for_each(|partition| partition.wake_readers());
         None
     }
 }

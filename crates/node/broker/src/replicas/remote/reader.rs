@@ -24,21 +24,21 @@ use storage::{FileRange, LogRead, RemoteSegment, RemoteSegmentError, disk::read_
 
 use super::{
     RemoteLogManager,
-    index_cache::{Failed, Need, Wanted},
-    store::{CopyName, RemoteStore, StoreError},
+    index_cache::{Failed, Need, SegmentRequest},
+    store::{RemoteStore, SegmentName, StoreError},
     unreadable::Attempt,
 };
 use crate::{
     pace::Step,
     replicas::{
-        Replicas,
-        partition::{Isolation, LogView, Partition, Read, ReadError, ReadRequest},
+        ReplicaManager,
+        partition::{Isolation, LogView, Partition, ReadError, ReadInfo, ReadRequest},
         remote_log::{Download, TimestampLookup},
     },
 };
 
 /// The config with the number of workers.
-pub(crate) const WORKERS: &str = "remote.log.reader.threads";
+pub(crate) const READER_THREADS: &str = "remote.log.reader.threads";
 
 /// How much is read at a time to look at the headers of batches.
 const HEADERS_BYTES: u64 = 16 << 10;
@@ -46,7 +46,7 @@ const HEADERS_BYTES: u64 = 16 << 10;
 /// Why a copy gives no result.
 pub(super) enum Miss {
     /// A worker has to do something first.
-    Wants(Box<Wanted>),
+    Wants(Box<SegmentRequest>),
     /// The copy has no intact batches for these offsets.
     Lost(OffsetRange),
     /// The copy has no more records, because the topic was once compacted.
@@ -57,7 +57,7 @@ pub(super) enum Miss {
 
 /// How a read from the store ends.
 enum Completed {
-    Read(Read),
+    Read(ReadInfo),
     /// There are no records before this offset.
     Skips(Offset),
 }
@@ -72,8 +72,8 @@ impl RemoteLogManager {
         &self,
         partition: &Partition,
         request: &ReadRequest,
-        read: Read,
-    ) -> Result<Read, ReadError> {
+        read: ReadInfo,
+    ) -> Result<ReadInfo, ReadError> {
         if !self.may_read(partition.key()) {
             return Ok(read);
         }
@@ -97,7 +97,12 @@ impl RemoteLogManager {
         read
     }
 
-    fn complete(&self, partition: &Partition, request: &ReadRequest, mut read: Read) -> Result<Completed, ReadError> {
+    fn complete(
+        &self,
+        partition: &Partition,
+        request: &ReadRequest,
+        mut read: ReadInfo,
+    ) -> Result<Completed, ReadError> {
         let (view, offset) = (partition.view(), request.offset);
         let Some((copy, until)) = self.serving(partition.key(), &view, offset)? else {
             return Ok(Completed::Read(read));
@@ -106,14 +111,14 @@ impl RemoteLogManager {
         let (segment, found) = match self.read_copy(&copy, offset..until, max_bytes) {
             Ok(found) => found,
             Err(Miss::Wants(wanted)) => {
-                return Ok(Completed::Read(Read { missing: Some(Download(Arc::new(*wanted))), ..read }));
+                return Ok(Completed::Read(ReadInfo { download: Some(Download(Arc::new(*wanted))), ..read }));
             }
             Err(Miss::Exhausted) if offset < until => return Ok(Completed::Skips(until)),
             Err(Miss::Exhausted) => return Ok(Completed::Read(read)),
             Err(Miss::Lost(lost)) => return self.pass_lost(&copy, &view, offset, lost).map(Completed::Skips),
             Err(Miss::Failed) => return Err(ReadError::Remote),
         };
-        if !request.at_least_one && found.first_len > max_bytes {
+        if !request.min_one_batch && found.first_len > max_bytes {
             return Ok(Completed::Read(read));
         }
         if request.isolation == Isolation::Committed {
@@ -131,7 +136,7 @@ impl RemoteLogManager {
     /// Finds the first verified batches of these offsets in a copy.
     pub(super) fn read_copy(
         &self,
-        copy: &CopyName,
+        copy: &SegmentName,
         offsets: OffsetRange,
         max_bytes: u64,
     ) -> Result<(Arc<RemoteSegment>, LogRead), Miss> {
@@ -148,7 +153,7 @@ impl RemoteLogManager {
     /// They have not been discarded.
     pub(super) fn pass_lost(
         &self,
-        copy: &CopyName,
+        copy: &SegmentName,
         view: &LogView,
         at: Offset,
         lost: OffsetRange,
@@ -177,12 +182,12 @@ impl RemoteLogManager {
         key: PartitionKey,
         view: &LogView,
         offset: Offset,
-    ) -> Result<Option<(CopyName, Offset)>, ReadError> {
+    ) -> Result<Option<(SegmentName, Offset)>, ReadError> {
         let epochs = &view.epochs;
         if self.store.is_none() {
             return Err(ReadError::Remote);
         }
-        let mut cache = self.metadata_cache.lock();
+        let mut cache = self.segment_metadata.lock();
         if !cache.is_loaded(key) {
             return Ok(None);
         }
@@ -209,12 +214,12 @@ impl RemoteLogManager {
     }
 
     /// A copy, if it is open. One that has failed is tried again.
-    fn segment(&self, copy: &CopyName) -> Result<Arc<RemoteSegment>, Miss> {
+    fn segment(&self, copy: &SegmentName) -> Result<Arc<RemoteSegment>, Miss> {
         let (segment, is_lost) = {
             let mut cache = self.index_cache.lock();
             (cache.segment(copy.id), cache.is_lost(copy.id))
         };
-        let wanted = || Wanted { copy: copy.clone(), need: Need::Open };
+        let wanted = || SegmentRequest { copy: copy.clone(), need: Need::Open };
         if matches!(segment, Err(Failed::MayRetry)) {
             self.want(wanted());
         }
@@ -225,8 +230,14 @@ impl RemoteLogManager {
         }
     }
 
-    fn miss(&self, copy: &CopyName, segment: Arc<RemoteSegment>, attempt: Attempt, error: RemoteSegmentError) -> Miss {
-        let wants = |need| Miss::Wants(Box::new(Wanted { copy: copy.clone(), need }));
+    fn miss(
+        &self,
+        copy: &SegmentName,
+        segment: Arc<RemoteSegment>,
+        attempt: Attempt,
+        error: RemoteSegmentError,
+    ) -> Miss {
+        let wants = |need| Miss::Wants(Box::new(SegmentRequest { copy: copy.clone(), need }));
         let error = match (error, &self.store) {
             (RemoteSegmentError::Far(bytes), _) => return wants(Need::Bytes(segment, bytes)),
             (RemoteSegmentError::Corrupt(offsets), _) => return Miss::Lost(offsets),
@@ -247,7 +258,12 @@ impl RemoteLogManager {
     /// # Arguments
     /// - `missing`: what each read lacks, and the most bytes that it may return.
     /// - `room`: the bytes of a response, without those that it has from copies. More of these are probably here.
-    pub(super) fn queue_downloads(&self, missing: impl IntoIterator<Item = (Wanted, i64)>, room: i64, now: Monotonic) {
+    pub(super) fn queue_downloads(
+        &self,
+        missing: impl IntoIterator<Item = (SegmentRequest, i64)>,
+        room: i64,
+        now: Monotonic,
+    ) {
         // Without the first, partitions whose bytes are fetched ahead would keep the others waiting.
         let mut room = room.max(1);
         for (wanted, max_bytes) in missing {
@@ -262,7 +278,7 @@ impl RemoteLogManager {
     }
 
     /// Lets a worker open or fetch something. It wakes the readers of the partition then.
-    fn want(&self, wanted: Wanted) {
+    fn want(&self, wanted: SegmentRequest) {
         if self.index_cache.lock().want(wanted) {
             self.opening.notify_one();
         }
@@ -334,7 +350,7 @@ impl RemoteLogManager {
     }
 
     fn first_gap(&self, key: PartitionKey, epochs: Epochs<'_>, offsets: OffsetRange) -> Option<Offset> {
-        match self.metadata_cache.lock().copies.get_mut(&key) {
+        match self.segment_metadata.lock().copies.get_mut(&key) {
             Some(copies) => copies.first_gap(epochs, offsets),
             None => (!offsets.is_empty()).then_some(offsets.start),
         }
@@ -345,8 +361,8 @@ impl RemoteLogManager {
         key: PartitionKey,
         epochs: Epochs<'_>,
         offsets: OffsetRange,
-    ) -> Option<(CopyName, OffsetRange)> {
-        let cache = self.metadata_cache.lock();
+    ) -> Option<(SegmentName, OffsetRange)> {
+        let cache = self.segment_metadata.lock();
         let (copy, served) = cache.copies.get(&key)?.with_aborted(epochs, offsets).next()?;
         Some((cache.name(key, copy), served))
     }
@@ -418,9 +434,9 @@ impl RemoteLogManager {
     }
 
     /// Opens or fetches what a reader wants next, or lets a follower begin.
-    pub(crate) fn open_next(&self, replicas: &Replicas, now: Now) -> Step {
+    pub(crate) fn open_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
         let held_until = self.limit_reads(replicas, now);
-        let workers = self.threads(replicas, WORKERS);
+        let workers = self.threads(replicas, READER_THREADS);
         if self.index_cache.lock().take_tier_state_worker(workers) {
             let has_begun = self.begin_next(replicas, now);
             self.index_cache.lock().return_tier_state_worker();
@@ -428,11 +444,11 @@ impl RemoteLogManager {
                 return Step::Again;
             }
         }
-        let Some(store) = &self.store else { return Step::Wait };
+        let Some(store) = &self.store else { return Step::Idle };
         let mut index_cache = self.index_cache.lock();
         let tidies_at = index_cache.tidy(now.mono);
         let Some((wanted, is_more)) = index_cache.begin(workers, now.mono) else {
-            return held_until.into_iter().chain(tidies_at).min().map_or(Step::Wait, Step::Rest);
+            return held_until.into_iter().chain(tidies_at).min().map_or(Step::Idle, Step::SleepUntil);
         };
         drop(index_cache);
         if is_more {
@@ -469,7 +485,7 @@ impl RemoteLogManager {
             Ok(segment) => {
                 self.set_missing(copy, false);
                 if let Some(aborted) = segment.aborted()
-                    && let Some(copies) = self.metadata_cache.lock().copies.get_mut(&copy.key)
+                    && let Some(copies) = self.segment_metadata.lock().copies.get_mut(&copy.key)
                 {
                     copies.set_aborted(copy.id, !aborted.is_empty());
                 }
@@ -477,14 +493,19 @@ impl RemoteLogManager {
             }
         };
         self.index_cache.lock().end(&wanted, opened);
-        if let Some(partition) = replicas.held(copy.key) {
+        if let Some(partition) = replicas.open_partition(copy.key) {
             partition.wake_readers();
         }
         Step::Again
     }
 
-    pub(super) fn get(&self, store: &RemoteStore, wanted: &Wanted, now: Now) -> Result<Arc<RemoteSegment>, StoreError> {
-        let Wanted { copy, need } = wanted;
+    pub(super) fn get(
+        &self,
+        store: &RemoteStore,
+        wanted: &SegmentRequest,
+        now: Now,
+    ) -> Result<Arc<RemoteSegment>, StoreError> {
+        let SegmentRequest { copy, need } = wanted;
         if let Need::Bytes(segment, bytes) = need {
             segment.bring_in(bytes)?;
             return Ok(Arc::clone(segment));

@@ -8,7 +8,7 @@ use storage::{CopyEnd, RemoteSegment, epochs::LeaderEpochs, producer_state::Prod
 
 use super::{
     RemoteLogManager,
-    store::{CopyName, RemoteStore, StoreError},
+    store::{RemoteStore, SegmentName, StoreError},
 };
 use crate::replicas::partition::Partition;
 
@@ -32,7 +32,7 @@ impl Losses {
 
 impl RemoteLogManager {
     /// Opens a copy, and rebuilds its transaction index if necessary. If that is impossible, the segment has none.
-    pub(super) fn open_rebuilt(&self, store: &RemoteStore, copy: &CopyName) -> Result<RemoteSegment, StoreError> {
+    pub(super) fn open_rebuilt(&self, store: &RemoteStore, copy: &SegmentName) -> Result<RemoteSegment, StoreError> {
         let mut segment = store.open(copy)?;
         if segment.aborted().is_none() {
             let producers = self.producers_before(store, copy, Losses::Fail);
@@ -46,7 +46,7 @@ impl RemoteLogManager {
     }
 
     /// The state of the log at the end of a copy.
-    pub(super) fn state_after(&self, store: &RemoteStore, copy: &CopyName) -> Result<CopyEnd, StoreError> {
+    pub(super) fn state_after(&self, store: &RemoteStore, copy: &SegmentName) -> Result<CopyEnd, StoreError> {
         if let Some(end) = store.end(copy)? {
             return Ok(end);
         }
@@ -63,7 +63,7 @@ impl RemoteLogManager {
         let is_up_to_date = self.progress.lock().is_up_to_date(now.mono);
         let copies: Vec<_> = {
             let (key, epochs) = (partition.key(), partition.view().epochs);
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             if !cache.is_loaded(key) || !is_up_to_date {
                 return Err("the remote log metadata is still loading".to_owned());
             }
@@ -91,7 +91,7 @@ impl RemoteLogManager {
     fn producers_at(
         &self,
         store: &RemoteStore,
-        copy: &CopyName,
+        copy: &SegmentName,
         offset: Offset,
         losses: Losses,
     ) -> Result<ProducerStates, StoreError> {
@@ -105,7 +105,7 @@ impl RemoteLogManager {
         Ok(producers)
     }
 
-    fn epochs_after(&self, store: &RemoteStore, copy: &CopyName) -> Result<LeaderEpochs, StoreError> {
+    fn epochs_after(&self, store: &RemoteStore, copy: &SegmentName) -> Result<LeaderEpochs, StoreError> {
         let (mut at, mut later) = (Some(copy.clone()), Vec::new());
         let mut epochs = loop {
             let Some(copy) = at else { break LeaderEpochs::default() };
@@ -125,7 +125,7 @@ impl RemoteLogManager {
     fn producers_before(
         &self,
         store: &RemoteStore,
-        copy: &CopyName,
+        copy: &SegmentName,
         losses: Losses,
     ) -> Result<ProducerStates, StoreError> {
         let epochs = losses.allow(self.epochs_after(store, copy))?;
@@ -156,11 +156,11 @@ impl RemoteLogManager {
     fn predecessor(
         &self,
         store: &RemoteStore,
-        copy: &CopyName,
+        copy: &SegmentName,
         epochs: &LeaderEpochs,
-    ) -> Result<Option<CopyName>, StoreError> {
+    ) -> Result<Option<SegmentName>, StoreError> {
         let epochs: Vec<_> = epochs.entries().iter().map(|entry| (entry.epoch, entry.start)).collect();
-        let cache = self.metadata_cache.lock();
+        let cache = self.segment_metadata.lock();
         let found = cache.copies.get(&copy.key).and_then(|all| Some(all.predecessors(&epochs, all.get(copy.id)?)));
         match found.as_deref() {
             Some([]) => Ok(None),
@@ -175,7 +175,7 @@ impl RemoteLogManager {
 /// Applies the batches of a copy before `until` to `producers`.
 fn replay(
     store: &RemoteStore,
-    copy: &CopyName,
+    copy: &SegmentName,
     until: Offset,
     producers: &mut ProducerStates,
 ) -> Result<(), StoreError> {

@@ -6,9 +6,9 @@ use metadata::Image;
 use protocol::types::{LeaderEpoch, Monotonic, Now, Offset, Timestamp};
 use replication::remote_log::{Copies, Epochs, PartitionKey};
 
-use super::{RemoteLogManager, activity::Cause, index_cache::Wanted};
+use super::{RemoteLogManager, activity::Cause, index_cache::SegmentRequest};
 use crate::replicas::{
-    partition::{LogView, Partition, Read, ReadError, ReadRequest},
+    partition::{LogView, Partition, ReadError, ReadInfo, ReadRequest},
     remote_log::{Download, RemoteLog, RepairRead, TierState, TimestampLookup},
 };
 
@@ -17,13 +17,13 @@ impl RemoteLog for RemoteLogManager {
         self.store.is_some()
     }
 
-    fn read(&self, partition: &Partition, request: &ReadRequest, read: Read) -> Result<Read, ReadError> {
+    fn read(&self, partition: &Partition, request: &ReadRequest, read: ReadInfo) -> Result<ReadInfo, ReadError> {
         self.read_records(partition, request, read)
     }
 
     fn download(&self, missing: Vec<(Download, i64)>, response_bytes: i64, now: Monotonic) {
         let unwrap = |(download, max_bytes): (Download, i64)| {
-            (download.0.downcast_ref::<Wanted>().expect("`read` created it").clone(), max_bytes)
+            (download.0.downcast_ref::<SegmentRequest>().expect("`read` created it").clone(), max_bytes)
         };
         self.queue_downloads(missing.into_iter().map(unwrap), response_bytes, now);
     }
@@ -51,11 +51,11 @@ impl RemoteLog for RemoteLogManager {
     }
 
     fn contiguous_start(&self, key: PartitionKey, epochs: Epochs<'_>, offset: Offset) -> Offset {
-        self.metadata_cache.lock().copies.get(&key).map_or(offset, |copies| copies.start(epochs, offset))
+        self.segment_metadata.lock().copies.get(&key).map_or(offset, |copies| copies.start(epochs, offset))
     }
 
     fn last_copied_offset(&self, key: PartitionKey, epochs: Epochs<'_>) -> Option<Offset> {
-        self.metadata_cache.lock().copies.get(&key)?.last(epochs)
+        self.segment_metadata.lock().copies.get(&key)?.last(epochs)
     }
 
     fn request_tier_state(&self, key: PartitionKey, state: TierState) {
@@ -76,7 +76,7 @@ impl RemoteLog for RemoteLogManager {
     }
 
     fn may_extend_beyond(&self, key: PartitionKey, end: Offset) -> bool {
-        let cache = self.metadata_cache.lock();
+        let cache = self.segment_metadata.lock();
         if !cache.is_loaded(key) {
             return self.is_enabled();
         }
@@ -90,7 +90,7 @@ impl RemoteLog for RemoteLogManager {
     }
 
     fn remote_end(&self, key: PartitionKey) -> Option<(LeaderEpoch, Offset)> {
-        let cache = self.metadata_cache.lock();
+        let cache = self.segment_metadata.lock();
         let newest = cache.copies.get(&key).and_then(Copies::newest);
         let end = newest.and_then(|newest| Some((newest.epochs.last()?.0, newest.offsets.end)));
         (cache.is_loaded(key) || self.store.is_none()).then(|| end.unwrap_or((LeaderEpoch::NONE, Offset::ZERO)))
@@ -114,14 +114,14 @@ impl RemoteLog for RemoteLogManager {
                 "topic {name} has remote.storage.enable=true, but this node has no remote storage; set \
                  milena.remote.storage in its server.properties, or start milena dev with --remote"
             );
-            self.activity.fails(Cause::Copying, reason);
+            self.activity.record_failure(Cause::Copying, reason);
         }
     }
 
     fn on_topics_changed(&self, image: &Image) {
         if !self.is_enabled() && self.activity.failure().is_some() && !self.is_needed(image) {
             // The last topic that needed a store is gone.
-            self.activity.works(Cause::Copying);
+            self.activity.clear_failure(Cause::Copying);
         }
     }
 }

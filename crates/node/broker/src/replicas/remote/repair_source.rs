@@ -11,7 +11,7 @@ impl RemoteLogManager {
     pub(super) fn read_batches(&self, partition: &Partition, offset: Offset, max_bytes: u32, now: Now) -> RepairRead {
         let (key, view) = (partition.key(), partition.view());
         let serving = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             if !cache.is_loaded(key) {
                 return RepairRead::Unavailable;
             }

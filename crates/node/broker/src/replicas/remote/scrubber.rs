@@ -14,15 +14,15 @@ use storage::{RemoteSegment, Verification, VerifyCursor, files};
 
 use super::{
     RemoteLogManager,
-    index_cache::{Need, Wanted},
-    store::{CopyName, RemoteStore, StoreError},
+    index_cache::{Need, SegmentRequest},
+    store::{RemoteStore, SegmentName, StoreError},
     unreadable::Attempt,
 };
 use crate::{
-    pace::{Pace, Step},
+    pace::{Step, Throttler},
     replicas::{
-        Replicas,
-        scrubber::{progress::Progress, schedule::Schedule},
+        ReplicaManager,
+        scrubber::{progress::ScrubProgress, schedule::ScrubSchedule},
     },
 };
 
@@ -42,8 +42,8 @@ const ATTEMPTS_MAX: u32 = 3;
 /// The worker. See the [module](self).
 #[derive(Default)]
 pub(crate) struct RemoteScrubber {
-    schedule: Schedule,
-    pace: Pace,
+    schedule: ScrubSchedule,
+    pace: Throttler,
     started: Option<Monotonic>,
     retry_at: Monotonic,
     /// `None` until the remote log metadata is loaded.
@@ -52,36 +52,36 @@ pub(crate) struct RemoteScrubber {
 }
 
 impl RemoteScrubber {
-    pub(crate) fn scrub(&mut self, remote: &RemoteLogManager, replicas: &Replicas, now: Now) -> Step {
+    pub(crate) fn scrub(&mut self, remote: &RemoteLogManager, replicas: &ReplicaManager, now: Now) -> Step {
         let cx = Context { remote, replicas };
-        let Some(store) = &cx.remote.store else { return Step::Over };
-        let schedule = Schedule::remote(&cx.replicas.published.layers(&cx.replicas.published.image()));
+        let Some(store) = &cx.remote.store else { return Step::Done };
+        let schedule = ScrubSchedule::remote(&cx.replicas.published.config_layers(&cx.replicas.published.image()));
         if std::mem::replace(&mut self.schedule, schedule) != schedule {
-            self.pace.begin_again();
+            self.pace.reset();
         }
         let begins_at = self.started.get_or_insert(now.mono).plus_ms(START_DELAY_MS.min(schedule.interval_ms));
         let later = now.mono.plus_ms(IDLE_MS);
         if !schedule.is_enabled() {
             // An open file would keep the store from being unmounted.
             self.current = None;
-            return Step::Rest(later);
+            return Step::SleepUntil(later);
         }
-        let due = self.pace.owes(now.mono).unwrap_or_default().max(begins_at).max(self.retry_at);
+        let due = self.pace.throttled_until(now.mono).unwrap_or_default().max(begins_at).max(self.retry_at);
         if now.mono < due {
-            return Step::Rest(due.min(later));
+            return Step::SleepUntil(due.min(later));
         }
-        if !cx.remote.metadata_cache.lock().is_all_loaded() {
-            return Step::Rest(later);
+        if !cx.remote.segment_metadata.lock().is_all_loaded() {
+            return Step::SleepUntil(later);
         }
         let plan = self.plan.get_or_insert_with(|| Plan::load(cx));
         let Some(mut scrub) = self.current.take().or_else(|| plan.next_segment(cx, schedule, now)) else {
-            return Step::Rest(later);
+            return Step::SleepUntil(later);
         };
         let before = scrub.bytes_read();
         let outcome = scrub.step(cx, store, now);
         let bytes = scrub.bytes_read() - before;
         cx.remote.activity.scrubbed_bytes.add(bytes);
-        self.pace.pay(bytes.max(STEP_BYTES_MIN), schedule.bytes_per_second as f64, now.mono);
+        self.pace.record(bytes.max(STEP_BYTES_MIN), schedule.bytes_per_second as f64, now.mono);
         match outcome {
             Outcome::Unfinished => self.current = Some(scrub),
             Outcome::Failed => (self.current, self.retry_at) = (Some(scrub), now.mono.plus_ms(RETRY_MS)),
@@ -94,29 +94,29 @@ impl RemoteScrubber {
 #[derive(Clone, Copy)]
 struct Context<'a> {
     remote: &'a RemoteLogManager,
-    replicas: &'a Replicas,
+    replicas: &'a ReplicaManager,
 }
 
 /// What is left to scrub.
 struct Plan {
     /// Offsets that were corrupt before the restart. They come first, starting with the last one.
     suspects: Vec<(PartitionKey, Offset)>,
-    progress: Progress,
+    progress: ScrubProgress,
     /// The remaining partitions of a running pass, starting with the current one.
     left: VecDeque<PartitionKey>,
 }
 
 impl Plan {
     fn load(cx: Context<'_>) -> Self {
-        let progress = Progress::load(&cx.replicas.dirs.metadata().log_dir, files::REMOTE_SCRUB);
+        let progress = ScrubProgress::load(&cx.replicas.dirs.metadata().log_dir, files::REMOTE_SCRUB);
         let left = tiered_from(cx, progress.partition);
-        let cache = cx.remote.metadata_cache.lock();
+        let cache = cx.remote.segment_metadata.lock();
         let corrupt =
             cache.copies.iter().flat_map(|(key, copies)| copies.corrupt().map(|lost| (*key, lost.end.plus(-1))));
         Self { suspects: corrupt.collect(), progress, left }
     }
 
-    fn next_segment(&mut self, cx: Context<'_>, schedule: Schedule, now: Now) -> Option<SegmentScrub> {
+    fn next_segment(&mut self, cx: Context<'_>, schedule: ScrubSchedule, now: Now) -> Option<SegmentScrub> {
         while let Some(&(key, offset)) = self.suspects.last() {
             if let Some(scrub) = SegmentScrub::first_from(cx, key, offset) {
                 return Some(scrub);
@@ -133,7 +133,7 @@ impl Plan {
             if self.progress.partition.replace(key) != Some(key) {
                 self.progress.offset = Offset::ZERO;
             }
-            if cx.replicas.held(key).is_some_and(|partition| partition.is_led())
+            if cx.replicas.open_partition(key).is_some_and(|partition| partition.is_leader())
                 && let Some(scrub) = SegmentScrub::first_from(cx, key, self.progress.offset)
             {
                 return Some(scrub);
@@ -162,7 +162,7 @@ impl Plan {
 }
 
 fn tiered_from(cx: Context<'_>, first: Option<PartitionKey>) -> VecDeque<PartitionKey> {
-    let cache = cx.remote.metadata_cache.lock();
+    let cache = cx.remote.segment_metadata.lock();
     cache.copies.keys().copied().filter(|key| Some(*key) >= first).collect()
 }
 
@@ -179,7 +179,7 @@ enum Outcome {
 
 /// The scrub of one remote segment.
 struct SegmentScrub {
-    copy: CopyName,
+    copy: SegmentName,
     /// The offsets that consumers get from it.
     offsets: OffsetRange,
     segment: Option<RemoteSegment>,
@@ -191,9 +191,9 @@ struct SegmentScrub {
 impl SegmentScrub {
     /// The segment that serves the first remote-only record from `offset` on.
     fn first_from(cx: Context<'_>, key: PartitionKey, offset: Offset) -> Option<Self> {
-        let view = cx.replicas.held(key)?.view();
+        let view = cx.replicas.open_partition(key)?.view();
         let wanted = Some(offset.max(view.start)..view.on_disk.start).filter(|wanted| !wanted.is_empty())?;
-        let cache = cx.remote.metadata_cache.lock();
+        let cache = cx.remote.segment_metadata.lock();
         let copies = cache.copies.get(&key)?;
         let (_, first) = copies.overlapping(&view.epochs, wanted).next()?;
         let serving = copies.serving(&view.epochs, first.start)?;
@@ -231,9 +231,9 @@ impl SegmentScrub {
     fn survey(&mut self, cx: Context<'_>, store: &RemoteStore, now: Now) -> Result<Outcome, StoreError> {
         let (remote, copy) = (cx.remote, &self.copy);
         self.surveyed_bytes += copy.size;
-        let segment = remote.get(store, &Wanted { copy: copy.clone(), need: Need::Survey }, now)?;
+        let segment = remote.get(store, &SegmentRequest { copy: copy.clone(), need: Need::Survey }, now)?;
         let mut next = self.offsets.end;
-        let Some(view) = cx.replicas.held(copy.key).map(|partition| partition.view()) else {
+        let Some(view) = cx.replicas.open_partition(copy.key).map(|partition| partition.view()) else {
             return Ok(Outcome::Done { next });
         };
         if segment.aborted().is_none() {

@@ -47,7 +47,7 @@ pub(super) use parts::checksums;
 
 /// A copy, and where its files are.
 #[derive(Clone, Debug)]
-pub struct CopyName {
+pub struct SegmentName {
     pub id: Uuid,
     pub key: PartitionKey,
     pub topic: Arc<str>,
@@ -66,7 +66,7 @@ pub struct CopyName {
     pub changed_at: Timestamp,
 }
 
-impl CopyName {
+impl SegmentName {
     pub(super) fn of(key: PartitionKey, topic: &Arc<str>, copy: &Copy) -> Self {
         Self {
             id: copy.id,
@@ -84,7 +84,7 @@ impl CopyName {
     }
 }
 
-impl fmt::Display for CopyName {
+impl fmt::Display for SegmentName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { id, key: (topic_id, index), topic, base, .. } = self;
         write!(f, "{topic}-{index}-{topic_id}/{:020}-{id}", base.0)
@@ -220,15 +220,15 @@ impl RemoteStore {
         Self { disk, segments, root: root.into(), layout: Layout(layout), cluster_id: cluster_id.to_owned() }
     }
 
-    fn stem(&self, copy: &CopyName) -> PathBuf {
+    fn stem(&self, copy: &SegmentName) -> PathBuf {
         self.layout.stem(&self.root, &copy.topic, copy.key, copy.base, copy.id)
     }
 
-    fn path(&self, copy: &CopyName, extension: &str) -> PathBuf {
+    fn path(&self, copy: &SegmentName, extension: &str) -> PathBuf {
         self.stem(copy).with_extension(extension)
     }
 
-    fn dir(&self, copy: &CopyName) -> PathBuf {
+    fn dir(&self, copy: &SegmentName) -> PathBuf {
         self.stem(copy).parent().expect("a file has a directory").to_owned()
     }
 
@@ -246,24 +246,24 @@ impl RemoteStore {
     }
 
     /// The error for a copy whose batches make no sense.
-    pub(super) fn damaged(&self, copy: &CopyName) -> StoreError {
+    pub(super) fn damaged(&self, copy: &SegmentName) -> StoreError {
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(RemoteSegmentError::Damaged.to_string()) }
     }
 
     /// The error for a copy that failed verification.
-    pub(super) fn corrupt(&self, copy: &CopyName, corruption: Corruption) -> StoreError {
+    pub(super) fn corrupt(&self, copy: &SegmentName, corruption: Corruption) -> StoreError {
         let reason = format!("{corruption}; this broker keeps its local segment");
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
 
     /// The error for corrupt records of a copy.
-    pub(super) fn corrupt_records(&self, copy: &CopyName, offsets: OffsetRange) -> StoreError {
+    pub(super) fn corrupt_records(&self, copy: &SegmentName, offsets: OffsetRange) -> StoreError {
         let reason = RemoteSegmentError::Corrupt(offsets).to_string();
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
 
     /// The error for a copy whose aborted transactions are unknown.
-    pub(super) fn without_aborted(&self, copy: &CopyName) -> StoreError {
+    pub(super) fn without_aborted(&self, copy: &SegmentName) -> StoreError {
         let reason = "its transaction index is missing or corrupt, and so are records needed to rebuild it".to_owned();
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
@@ -298,7 +298,7 @@ impl RemoteStore {
     /// Copies a segment. After an error, some files may be there: see [`discard`](Self::discard).
     pub(super) fn put(
         &self,
-        copy: &CopyName,
+        copy: &SegmentName,
         segment: &SealedSegment,
         expected: impl Fn() -> ExpectedContent,
     ) -> Result<(), StoreError> {
@@ -337,7 +337,7 @@ impl RemoteStore {
     }
 
     /// Checks that the store has all that readers and new replicas need of a copy.
-    pub(super) fn find(&self, copy: &CopyName) -> Result<(), StoreError> {
+    pub(super) fn find(&self, copy: &SegmentName) -> Result<(), StoreError> {
         for extension in self.layout.needed(copy.has_aborted == Some(true)) {
             let (path, least) = (self.path(copy, extension), if extension == "log" { copy.size } else { 1 });
             if self.size(&path)?.is_none_or(|size| size < least) {
@@ -354,7 +354,7 @@ impl RemoteStore {
     /// Reads up to `budget` more bytes of a copy, and checks them. See [`RemoteSegment::verify`].
     pub(super) fn verify(
         &self,
-        copy: &CopyName,
+        copy: &SegmentName,
         reference: &Reference<'_>,
         cursor: &mut VerifyCursor,
         budget: u64,
@@ -374,7 +374,7 @@ impl RemoteStore {
     }
 
     /// Deletes the records of a corrupt copy that has been replaced. Retention deletes its other files.
-    pub(super) fn invalidate(&self, copy: &CopyName) -> Result<(), StoreError> {
+    pub(super) fn invalidate(&self, copy: &SegmentName) -> Result<(), StoreError> {
         match self.disk.unlink(&self.path(copy, "log")) {
             // Another replica was faster, or the store is not mounted.
             Err(error) if error.is_missing() => self.check(&ExpectedContent::Some)?,
@@ -405,12 +405,12 @@ impl RemoteStore {
     }
 
     /// Opens a copy for reading. That needs no owner, because no other cluster has a copy with this id.
-    pub(super) fn open(&self, copy: &CopyName) -> Result<RemoteSegment, StoreError> {
+    pub(super) fn open(&self, copy: &SegmentName) -> Result<RemoteSegment, StoreError> {
         Ok(self.open_checked(copy)?.0)
     }
 
     /// The same, and whether its offset index and time index are usable. Without them, searches only take longer.
-    fn open_checked(&self, copy: &CopyName) -> Result<(RemoteSegment, bool), StoreError> {
+    fn open_checked(&self, copy: &SegmentName) -> Result<(RemoteSegment, bool), StoreError> {
         let file = self.segments.open(&self.path(copy, "log")).map_err(|error| self.explain(error))?;
         let [offsets, times, aborted] = self.parts(copy, [Part::Offsets, Part::Times, Part::Aborted])?;
         let has_indexes = offsets.is_some() && times.is_some();
@@ -430,12 +430,12 @@ impl RemoteStore {
     }
 
     /// Whether the store says if it has a copy. It may refuse that for single partitions.
-    pub(super) fn answers_for(&self, copy: &CopyName) -> bool {
+    pub(super) fn answers_for(&self, copy: &SegmentName) -> bool {
         self.size(&self.path(copy, "log")).is_ok()
     }
 
     /// Deletes the files of a copy. Those that are missing count as deleted.
-    pub(super) fn delete(&self, copy: &CopyName, expected: impl Fn() -> ExpectedContent) -> Result<(), StoreError> {
+    pub(super) fn delete(&self, copy: &SegmentName, expected: impl Fn() -> ExpectedContent) -> Result<(), StoreError> {
         self.check(&expected())?;
         let missing = self.discard(copy)?;
         if !self.layout.complete(copy.has_aborted == Some(true)).any(|extension| missing.contains(&extension)) {
@@ -451,7 +451,7 @@ impl RemoteStore {
     }
 
     /// Deletes the files of a copy wherever they are, also beneath a mount. Returns those that were not there.
-    pub(super) fn discard(&self, copy: &CopyName) -> Result<Vec<&'static str>, DiskError> {
+    pub(super) fn discard(&self, copy: &SegmentName) -> Result<Vec<&'static str>, DiskError> {
         let mut missing = Vec::new();
         for extension in self.layout.files().iter().rev() {
             match self.disk.unlink(&self.path(copy, extension)) {

@@ -25,7 +25,7 @@ use replication::remote_log::PartitionKey;
 
 use super::RemoteLogManager;
 use crate::replicas::{
-    Replicas,
+    ReplicaManager,
     partition::Partition,
     remote_log::{RemoteLog, TierState},
 };
@@ -52,7 +52,7 @@ impl RemoteLogManager {
             return;
         }
         let (key, end) = (partition.key(), partition.log_end());
-        let cache = self.metadata_cache.lock();
+        let cache = self.segment_metadata.lock();
         let Some(copies) = cache.copies.get(&key).filter(|_| cache.is_loaded(key)) else { return };
         let Some(newest) = copies.newest().filter(|newest| newest.offsets.end > end) else { return };
         let log_start = copies.start(&newest.epochs, newest.offsets.start).max(end);
@@ -77,24 +77,24 @@ impl RemoteLogManager {
     }
 
     /// Lets the next follower begin. Returns `false` if there is none.
-    pub(super) fn begin_next(&self, replicas: &Replicas, now: Now) -> bool {
+    pub(super) fn begin_next(&self, replicas: &ReplicaManager, now: Now) -> bool {
         let aborting = self.tier_states.lock().aborting.pop_first();
         if let Some(key) = aborting {
-            if let Some(partition) = replicas.held(key) {
+            if let Some(partition) = replicas.open_partition(key) {
                 self.abort(replicas, &partition, now);
             }
             return true;
         }
         let restoring = self.tier_states.lock().restoring.pop_first();
         if let Some(key) = restoring {
-            replicas.held(key).inspect(|partition| self.restore(partition, now));
+            replicas.open_partition(key).inspect(|partition| self.restore(partition, now));
             return true;
         }
         let Some((key, state)) = self.tier_states.lock().wanted.pop_first() else { return false };
-        let Some(partition) = replicas.held(key) else { return true };
+        let Some(partition) = replicas.open_partition(key) else { return true };
         let begun = self.end_of_copy(key, &state).and_then(|end| {
-            let follows = partition.begin_behind(state.asked, state.log_start, end, now)?;
-            replicas.follow(&partition, follows);
+            let follows = partition.apply_tier_state(state.asked, state.log_start, end, now)?;
+            replicas.apply_effects(&partition, follows);
             Ok(())
         });
         let mut tier_states = self.tier_states.lock();
@@ -135,9 +135,9 @@ impl RemoteLogManager {
         }
     }
 
-    fn abort(&self, replicas: &Replicas, partition: &Arc<Partition>, now: Now) {
+    fn abort(&self, replicas: &ReplicaManager, partition: &Arc<Partition>, now: Now) {
         let (follows, aborted) = partition.abort_open_in_copies(now);
-        replicas.follow(partition, follows);
+        replicas.apply_effects(partition, follows);
         let stuck = &mut self.tier_states.lock().stuck;
         match aborted {
             Ok(()) => _ = stuck.remove(&partition.key()),
@@ -156,7 +156,7 @@ impl RemoteLogManager {
     fn end_of_copy(&self, key: PartitionKey, state: &TierState) -> Result<storage::CopyEnd, String> {
         let store = self.store.as_ref().ok_or("this node has no remote storage; set milena.remote.storage")?;
         let copy = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             if !cache.is_loaded(key) {
                 return Err("the remote log metadata is still loading".to_owned());
             }

@@ -25,7 +25,7 @@ const REMEMBERED_MS: u64 = 600_000;
 
 /// The turns at one kind of workers. A turn is slow if it takes `SLOW_MS`. See the [module](self).
 #[derive(Default)]
-pub(super) struct Turns<const SLOW_MS: u64> {
+pub(super) struct Scheduler<const SLOW_MS: u64> {
     /// The topics with partitions that wait.
     topics: VecDeque<Uuid>,
     queues: SortedMap<Uuid, VecDeque<PartitionKey>>,
@@ -42,7 +42,7 @@ pub(super) struct Turns<const SLOW_MS: u64> {
     sweeps_at: Monotonic,
 }
 
-impl<const SLOW_MS: u64> Turns<SLOW_MS> {
+impl<const SLOW_MS: u64> Scheduler<SLOW_MS> {
     /// Notes the time. Call it at the start of each step.
     pub(super) fn tick(&mut self, now: Monotonic) {
         self.now = self.now.max(now);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     /// Lets these partitions wait, and begins turns for all free workers.
-    fn begin(turns: &mut Turns<1000>, ms: u64, keys: impl IntoIterator<Item = PartitionKey>) -> Vec<PartitionKey> {
+    fn begin(turns: &mut Scheduler<1000>, ms: u64, keys: impl IntoIterator<Item = PartitionKey>) -> Vec<PartitionKey> {
         turns.tick(Monotonic::default().plus_ms(ms));
         keys.into_iter().for_each(|key| _ = turns.enqueue(key));
         (turns.under_way()..WORKERS).map_while(|_| turns.begin(WORKERS, |_, _| true)).collect()
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn slow_partitions_of_many_topics_share_half_of_the_workers_until_they_are_quick_again() {
-        let (mut turns, keys) = (Turns::default(), (0..10).map(|topic| key(topic, 0)));
+        let (mut turns, keys) = (Scheduler::default(), (0..10).map(|topic| key(topic, 0)));
         begin(&mut turns, 0, keys.clone()).into_iter().for_each(|key| turns.end(key, false));
         let begun = begin(&mut turns, 5000, keys);
         assert_eq!(begun.len(), 5);
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn turns_count_as_slow_while_they_are_under_way() {
-        let mut turns = Turns::default();
+        let mut turns = Scheduler::default();
         assert_eq!(begin(&mut turns, 0, (0..5).map(|topic| key(topic, 0))).len(), 5);
         turns.failing.insert(key(5, 0));
         assert_eq!(begin(&mut turns, 1000, [key(5, 0), key(6, 0)]), [key(6, 0)]);
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn the_next_free_worker_goes_to_the_topic_that_has_the_fewest() {
-        let mut turns = Turns::default();
+        let mut turns = Scheduler::default();
         let begun = begin(&mut turns, 0, (0..100).flat_map(|index| [key(1, index), key(2, index)]));
         assert_eq!(begun.len(), 10);
         turns.end(begun[0], true);

@@ -16,9 +16,9 @@ use storage::{RemoteSegment, RemoteSegmentError, VerifyCursor};
 use super::{
     RemoteLogManager,
     activity::Cause,
-    store::{CopyName, RemoteStore, StoreError},
+    store::{RemoteStore, SegmentName, StoreError},
 };
-use crate::replicas::{Replicas, partition::Partition};
+use crate::replicas::{ReplicaManager, partition::Partition};
 
 /// How often a repeated read may have to fetch more bytes.
 const FETCHES_MAX: usize = 64;
@@ -48,7 +48,7 @@ pub struct Unreadable {
     /// Whether they are missing or damaged. Otherwise the store has failed to give them.
     pub is_lost: bool,
     /// `None` if no copy has them.
-    read: Option<(CopyName, Attempt)>,
+    read: Option<(SegmentName, Attempt)>,
 }
 
 impl Unreadable {
@@ -64,11 +64,11 @@ pub(super) type UnreadableRecords = SortedMap<(PartitionKey, Offset), Unreadable
 
 impl RemoteLogManager {
     /// Notes that a consumer gets an error in place of the records of a copy.
-    pub(super) fn note_unreadable(&self, copy: &CopyName, attempt: Attempt, error: &StoreError) {
+    pub(super) fn note_unreadable(&self, copy: &SegmentName, attempt: Attempt, error: &StoreError) {
         let (reason, is_lost) = (error.to_string(), error.is_loss());
         let offsets = if let Attempt::Lost(offsets) = &attempt { offsets.clone() } else { copy.base..copy.end };
         let counts = |copies: &Copies| copies.get(copy.id).is_some() && !copies.is_discarded(copy.id, &offsets);
-        if self.metadata_cache.lock().copies.get(&copy.key).is_some_and(counts) {
+        if self.segment_metadata.lock().copies.get(&copy.key).is_some_and(counts) {
             self.add_unreadable(copy.key, Unreadable { offsets, reason, is_lost, read: Some((copy.clone(), attempt)) });
         }
     }
@@ -87,8 +87,8 @@ impl RemoteLogManager {
         let mut all = self.unreadable.lock();
         change(&mut all);
         match all.values().next() {
-            Some(first) => self.activity.fails(Cause::Reading, first.reason.clone()),
-            None => self.activity.works(Cause::Reading),
+            Some(first) => self.activity.record_failure(Cause::Reading, first.reason.clone()),
+            None => self.activity.clear_failure(Cause::Reading),
         }
     }
 
@@ -110,8 +110,8 @@ impl RemoteLogManager {
     }
 
     /// Forgets the failures of partitions that this node no longer has, or that are no longer tiered.
-    pub(super) fn forget_unreadable(&self, replicas: &Replicas) {
-        let is_tiered = |key| replicas.held(key).is_some_and(|partition| partition.config().remote.is_some());
+    pub(super) fn forget_unreadable(&self, replicas: &ReplicaManager) {
+        let is_tiered = |key| replicas.open_partition(key).is_some_and(|partition| partition.config().remote.is_some());
         let gone: Vec<_> =
             self.unreadable(usize::MAX).into_iter().map(|(key, _)| key).filter(|key| !is_tiered(*key)).collect();
         self.change_unreadable(|all| all.retain(|(key, _), _| gone.binary_search(key).is_err()));
@@ -129,7 +129,7 @@ impl RemoteLogManager {
             let view = partition.view();
             let last = first.offsets.end.min(view.on_disk.start).plus(-1);
             let (serving, is_discarded) = {
-                let cache = self.metadata_cache.lock();
+                let cache = self.segment_metadata.lock();
                 let serving = cache.copies.get(&key).and_then(|of| Some((of, of.serving(&view.epochs, last)?.copy.id)));
                 (serving.map(|(_, id)| id), serving.is_some_and(|(of, id)| of.is_discarded(id, &first.offsets)))
             };
@@ -152,7 +152,7 @@ impl RemoteLogManager {
 }
 
 /// Opens a copy anew, and reads from it as a consumer did.
-fn repeat(store: &RemoteStore, copy: &CopyName, attempt: &Attempt) -> Result<(), StoreError> {
+fn repeat(store: &RemoteStore, copy: &SegmentName, attempt: &Attempt) -> Result<(), StoreError> {
     let segment = store.open(copy)?;
     let read = |segment: &RemoteSegment| match attempt {
         Attempt::Open => Ok(segment.bring_in(&(0..1))?),

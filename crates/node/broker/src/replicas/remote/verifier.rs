@@ -15,7 +15,7 @@ use storage::{Corruption, Reference, Verification, VerifyCursor};
 
 use super::{
     RemoteLogManager,
-    store::{CopyName, RemoteStore, StoreError},
+    store::{RemoteStore, SegmentName, StoreError},
 };
 use crate::replicas::partition::{LogView, Partition};
 
@@ -40,7 +40,7 @@ pub(super) enum Status {
 
 /// A remote segment, and the offsets for which it has to agree with the local log.
 struct Candidate {
-    copy: CopyName,
+    copy: SegmentName,
     shared: OffsetRange,
 }
 
@@ -54,7 +54,7 @@ impl RemoteLogManager {
         &self,
         store: &RemoteStore,
         (partition, view): (&Partition, &LogView),
-        copy: &CopyName,
+        copy: &SegmentName,
         now: Monotonic,
     ) -> Result<bool, StoreError> {
         if bugs::on("remote-segments-are-not-verified") {
@@ -71,7 +71,7 @@ impl RemoteLogManager {
             }
         }
         let others: Vec<_> = {
-            let cache = self.metadata_cache.lock();
+            let cache = self.segment_metadata.lock();
             let all = cache.copies.get(&key).into_iter().flat_map(|all| all.overlapping(&view.epochs, view.found..end));
             all.filter(|(other, _)| other.id != copy.id)
                 .map(|(other, shared)| Candidate { copy: cache.name(key, other), shared })
@@ -103,8 +103,8 @@ impl RemoteLogManager {
         known.filter(|status| matches!(status, Status::Corrupt { .. })).count() < CORRUPT_UPLOADS_MAX
     }
 
-    fn is_superseded(&self, copy: &CopyName, view: &LogView) -> bool {
-        let cache = self.metadata_cache.lock();
+    fn is_superseded(&self, copy: &SegmentName, view: &LogView) -> bool {
+        let cache = self.segment_metadata.lock();
         let Some(all) = cache.copies.get(&copy.key) else { return false };
         all.get(copy.id).is_some_and(|copy| all.is_replaced(&view.epochs, view.start, copy))
     }

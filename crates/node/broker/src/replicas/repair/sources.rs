@@ -13,7 +13,7 @@ use storage::{AbortEvidence, epochs::EpochCheck, txn_index::AbortedTxn};
 use super::Context;
 use crate::{
     outbox::{Destination, PendingResponse, Purpose},
-    replicas::{Replicas, partition::Partition, remote_log::RepairRead},
+    replicas::{ReplicaManager, partition::Partition, remote_log::RepairRead},
 };
 
 /// The size of one response, unless its first batch is larger.
@@ -33,7 +33,7 @@ pub(super) struct Sources {
 
 impl Sources {
     /// `None` if the metadata no longer has the partition.
-    pub(super) fn of(replicas: &Replicas, partition: &Partition) -> Option<Self> {
+    pub(super) fn of(replicas: &ReplicaManager, partition: &Partition) -> Option<Self> {
         let (image, own) = (replicas.published.image(), replicas.published.broker_id());
         let state = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
         let others = state.replicas.iter().copied().filter(|id| *id != own);
@@ -121,7 +121,7 @@ impl Request {
             ..FetchRequest::default()
         };
         let destination = Destination::Broker { id, purpose: Purpose::Repair };
-        Self::Replica(id, cx.outbox.ask(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)), asked)
+        Self::Replica(id, cx.outbox.send(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)), asked)
     }
 
     /// Passes the response to `take` once it has arrived. Adds to `evidence` if the source has the same hole.

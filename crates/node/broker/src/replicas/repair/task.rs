@@ -18,7 +18,7 @@ use super::{
     relapses::RELAPSES_MAX,
     sources::{LogEpochs, Polled, Request, Sources},
 };
-use crate::replicas::{Replicas, partition::Partition};
+use crate::replicas::{ReplicaManager, partition::Partition};
 
 /// How soon to look again whether a sync or a compaction has ended.
 const BUSY_MS: u64 = 10;
@@ -125,7 +125,7 @@ impl Task {
     }
 
     /// Ends the pause between rounds if a replica has returned, or was added or removed.
-    pub(super) fn notice_sources(&mut self, replicas: &Replicas) {
+    pub(super) fn notice_sources(&mut self, replicas: &ReplicaManager) {
         if !self.is_running() && Sources::of(replicas, &self.partition).is_some_and(|now| now != self.sources) {
             (self.due, self.retry_ms) = (Monotonic::default(), RETRY_MS);
         }
@@ -166,7 +166,7 @@ impl Task {
             Ok(0) => {}
             Ok(segments) => {
                 tracing::error!(?partition, segments, "files of an open log were deleted; restoring them");
-                replicas.ask_for_sync(partition);
+                replicas.request_sync(partition);
             }
             Err(error) => {
                 round.needs_space = error == AppendError::DiskFull;
@@ -176,7 +176,7 @@ impl Task {
         for base in suspects.into_iter().collect::<SortedSet<_>>() {
             replicas.scrub_offset(partition, base);
         }
-        replicas.tell_damage();
+        replicas.report_corruption();
         self.save_list();
         // An earlier result stays until this round has its own.
         if replicas.repairs.state(partition.key()).is_none_or(|state| state == RepairState::Repairing) {
@@ -222,7 +222,7 @@ impl Task {
             NextRepair::AfterSync => {
                 // No sync succeeds if the directory was deleted since the round began.
                 partition.with_log(|log| log.restore_files(cx.now.wall))?;
-                cx.replicas.ask_for_sync(partition);
+                cx.replicas.request_sync(partition);
                 Err(Pause::Busy)
             }
             NextRepair::Nothing => {
@@ -342,7 +342,7 @@ impl Task {
                     partition = ?self.partition, %source, %log_start,
                     "missing records had been deleted on another replica; advanced the log start offset"
                 );
-                cx.replicas.follow(&self.partition, follows);
+                cx.replicas.apply_effects(&self.partition, follows);
                 round.attempt = None;
                 return Ok(());
             }
@@ -384,7 +384,7 @@ impl Task {
         let group = group.map_err(|error| self.pause_after(error))?;
         let (retired, follows) = partition.install_repair(repair, group).ok_or(Pause::Failed)?;
         retired.into_iter().for_each(|retired| replicas.discard(retired, cx.now));
-        replicas.follow(partition, follows);
+        replicas.apply_effects(partition, follows);
 
         for offsets in repair.given_up() {
             repairs.discarded_offsets.add(offsets.end.0.abs_diff(offsets.start.0));
@@ -427,7 +427,7 @@ impl Task {
         }
         // A repair may have added leader epochs.
         if !round.lacks_files {
-            replicas.ask_for_sync(partition);
+            replicas.request_sync(partition);
         }
         let damage = partition.damage();
         round.brokers.extend(self.sources.fenced.iter().copied());
@@ -452,7 +452,7 @@ impl Task {
         if !damage.is_empty() && replicas.repairs.state(partition.key()).as_ref() != Some(&state) {
             log_state(partition, &state, &missing);
         }
-        replicas.follow(partition, partition.set_repair_state((!damage.is_empty()).then_some(&state)));
+        replicas.apply_effects(partition, partition.set_repair_state((!damage.is_empty()).then_some(&state)));
         replicas.repairs.publish(partition, &damage, state, is_lost.then_some(&missing));
 
         let has_work = partition.with_log(|log| Ok(log.needs_repair() || log.needs_reindex())).unwrap_or(false);
@@ -465,7 +465,7 @@ impl Task {
 }
 
 fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]) {
-    let offsets = crate::logging::listed(missing.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
+    let offsets = crate::logging::join_bounded(missing.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
     match state {
         RepairState::Lost => tracing::error!(
             ?partition,
@@ -473,7 +473,7 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
             "no intact copy of some records is left; restore them from a backup and restart the broker, or run `milena topic discard-lost`"
         ),
         RepairState::Waiting { brokers, remote_store } => {
-            let brokers = crate::logging::listed(brokers.iter().map(ToString::to_string));
+            let brokers = crate::logging::join_bounded(brokers.iter().map(ToString::to_string));
             tracing::warn!(?partition, offsets, brokers, remote_store, "a repair is waiting for other copies");
         }
         RepairState::NeedsSpace => tracing::warn!(?partition, "a repair is waiting for free disk space"),

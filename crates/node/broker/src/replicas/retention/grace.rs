@@ -21,7 +21,7 @@ use protocol::{
     types::{Monotonic, Uuid},
 };
 
-use crate::replicas::Replicas;
+use crate::replicas::ReplicaManager;
 
 /// The time by which grace periods end. It stops while the broker is paused or cut off from the controller, because the
 /// operator may have corrected the config meanwhile.
@@ -34,7 +34,7 @@ impl GraceClock {
     }
 }
 
-impl Replicas {
+impl ReplicaManager {
     /// Notes that this broker's metadata is current until `time`.
     pub(crate) fn advance_grace_clock(&self, time: Monotonic) {
         self.urgent.grace_clock.0.store(time.0, Ordering::Release);

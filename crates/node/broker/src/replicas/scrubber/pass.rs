@@ -11,8 +11,8 @@ use std::{
 use protocol::{types::Offset, visits};
 use storage::ScrubCursor;
 
-use super::progress::Progress;
-use crate::replicas::{Replicas, changes::Task, partition::Partition};
+use super::progress::ScrubProgress;
+use crate::replicas::{ReplicaManager, changes::Task, partition::Partition};
 
 /// A pass that is running.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ struct Current {
 
 impl Pass {
     /// Continues at the position of `progress`.
-    pub(super) fn resume(replicas: &Replicas, progress: &Progress) -> Self {
+    pub(super) fn resume(replicas: &ReplicaManager, progress: &ScrubProgress) -> Self {
         let mut left = replicas.topics.all_partitions();
         left.retain(|partition| Some(partition.key()) >= progress.partition);
         left.sort_by_key(|partition| partition.key());
@@ -62,16 +62,16 @@ impl Pass {
     }
 
     /// The bytes of partitions that are left to read, and those of the whole pass.
-    pub(super) fn remaining(&self, progress: &Progress) -> (u64, u64) {
+    pub(super) fn remaining(&self, progress: &ScrubProgress) -> (u64, u64) {
         (self.bytes_left.saturating_sub(progress.bytes_here), progress.bytes_before.saturating_add(self.bytes_left))
     }
 
     /// Reads about `budget` bytes. Returns how many, or `None` if the pass is complete.
     pub(super) fn step(
         &mut self,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         scrub_metadata: &dyn Fn(u64) -> (u64, bool),
-        progress: &mut Progress,
+        progress: &mut ScrubProgress,
         budget: u64,
     ) -> Option<u64> {
         if self.is_at_metadata {
@@ -94,9 +94,9 @@ impl Pass {
     /// Returns `None` once the partition is done.
     fn scrub_partition(
         &mut self,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         partition: &Partition,
-        progress: &mut Progress,
+        progress: &mut ScrubProgress,
         budget: u64,
     ) -> Option<u64> {
         let was_open = partition.is_open();
@@ -123,7 +123,7 @@ impl Pass {
         partition.schedule(Task::Flush);
         if !scrub.is_clean() {
             partition.scrubbed(&scrub);
-            replicas.tell_damage();
+            replicas.report_corruption();
         }
         current.cursor = Some(next);
         (progress.offset, progress.bytes_here) = (next.offset(), progress.bytes_here.saturating_add(bytes));

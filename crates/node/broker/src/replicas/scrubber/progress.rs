@@ -20,7 +20,7 @@ const FILE_BYTES_MAX: u64 = 4096;
 
 /// What the scrubber remembers across restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub(crate) struct ScrubProgress {
     /// When the current or last pass began.
     pub(crate) started: Option<Timestamp>,
     /// When the last complete pass ended.
@@ -35,7 +35,7 @@ pub(crate) struct Progress {
     pub(crate) bytes_here: u64,
 }
 
-impl Progress {
+impl ScrubProgress {
     /// The start of a new pass.
     pub(crate) fn begin(&self, now: Timestamp) -> Self {
         Self { started: Some(now), completed: self.completed, is_running: true, ..Self::default() }

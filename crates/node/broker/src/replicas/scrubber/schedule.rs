@@ -16,14 +16,14 @@ const TARGET_SHARE: f64 = 0.9;
 
 /// The scrubber's configs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Schedule {
+pub(crate) struct ScrubSchedule {
     pub(crate) bytes_per_second: u64,
     /// Whether an operator has set the rate.
     is_capped: bool,
     pub(crate) interval_ms: u64,
 }
 
-impl Schedule {
+impl ScrubSchedule {
     pub(super) fn of(layers: &BrokerLayers<'_>) -> Self {
         let number = |name| u64::try_from(layers.long(name)).unwrap_or(0);
         Self {

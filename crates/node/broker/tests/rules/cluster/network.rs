@@ -11,10 +11,10 @@ use std::{
 };
 
 use broker::{
-    answer::{Answer, Pending, Response},
+    answer::{Answer, DelayedResponse, ResponseFrame},
     dispatch::dispatch,
     notify::Notify,
-    outbox::{Destination, NoResponse, RawResponse, Versions},
+    outbox::{Destination, NoResponse, NodeApiVersions, RawResponse},
     request::Peer,
 };
 use protocol::{
@@ -27,7 +27,7 @@ use super::{Cluster, Member, port};
 /// A request that one node has sent to another, or a client to a node.
 pub(super) struct Call {
     to: usize,
-    pending: Box<dyn Pending>,
+    pending: Box<dyn DelayedResponse>,
     /// Rings once there may be an answer.
     notify: Arc<Notify>,
     /// The node that asked, with the correlation id and the version of its request.
@@ -104,10 +104,10 @@ impl Cluster {
                     address.as_ref().is_some_and(|address| *address == ("127.0.0.1".to_owned(), port))
                 };
                 let Some(to) = self.members.iter().position(listens) else {
-                    outbox.answered(outgoing.correlation_id, Err(NoResponse::Unresolved));
+                    outbox.complete(outgoing.correlation_id, Err(NoResponse::Unresolved));
                     continue;
                 };
-                let (frame, version) = outgoing.frame(Versions::own()).expect("all nodes are the same");
+                let (frame, version) = outgoing.frame(NodeApiVersions::own()).expect("all nodes are the same");
                 let from = Some((from, outgoing.correlation_id, version));
                 if self.is_reachable(from, to) && !is_controller && !self.node(to).is_up() {
                     // Its port is not open yet.
@@ -179,13 +179,13 @@ impl Cluster {
         let address = from.map_or(SocketAddr::from(([127, 0, 0, 1], 50_000)), |(from, ..)| address_of(from));
         let peer = Peer::new(address, listener.into(), is_controller);
         match dispatch(self.node(to), &peer, &frame[api::FRAME_SIZE_LEN..], self.now) {
-            Answer::Now(response) => self.answer(from, number, Ok(response)),
-            Answer::Later(pending) | Answer::Last(pending, _) => {
+            Answer::Send(response) => self.answer(from, number, Ok(response)),
+            Answer::Delay(pending) | Answer::SendAndClose(pending, _) => {
                 let notify = Arc::new(Notify::default());
                 notify.notify_one();
                 self.calls.push(Call { to, pending, notify, from, number });
             }
-            Answer::None => {}
+            Answer::NoResponse => {}
             Answer::Close(reason) => {
                 eprintln!("closed: {reason}");
                 self.answer(from, number, Err(NoResponse::Disconnected));
@@ -193,12 +193,17 @@ impl Cluster {
         }
     }
 
-    pub(super) fn answer(&mut self, to: Option<(usize, i32, i16)>, number: u64, answer: Result<Response, NoResponse>) {
+    pub(super) fn answer(
+        &mut self,
+        to: Option<(usize, i32, i16)>,
+        number: u64,
+        answer: Result<ResponseFrame, NoResponse>,
+    ) {
         let bytes = answer.map(|response| response.into_bytes().expect("it can be read"));
         match to {
             Some((to, correlation_id, version)) => {
                 let answered = bytes.map(|bytes| RawResponse::new(bytes, api::FRAME_SIZE_LEN, version));
-                self.node(to).outbox.answered(correlation_id, answered);
+                self.node(to).outbox.complete(correlation_id, answered);
             }
             None => self.answers.push((number, bytes.unwrap_or_default())),
         }

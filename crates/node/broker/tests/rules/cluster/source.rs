@@ -1,6 +1,6 @@
 //! A second cluster of one node, as the source of mirrors. Every address of a source leads to it.
 
-use broker::outbox::{NoResponse, OutgoingRequest, RawResponse, Versions};
+use broker::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse};
 use protocol::{
     Writer,
     api::{self, APIS, ApiKey},
@@ -41,7 +41,7 @@ impl Cluster {
             let limit = |key| source.max_versions.iter().find(|(api, _)| *api == key).map_or(i16::MAX, |it| it.1);
             let apis = APIS.iter().map(|api| (api.key, api.min, api.max.min(limit(api.key)))).collect::<Vec<_>>();
             let id = request.correlation_id;
-            match request.frame(&Versions::listed(apis.clone())) {
+            match request.frame(&NodeApiVersions::listed(apis.clone())) {
                 _ if !source.is_reachable => responses.push(((from, id, 0), Err(NoResponse::Refused))),
                 Err(error) => responses.push(((from, id, 0), Err(error))),
                 Ok((_, version)) if request.api.key == ApiKey::API_VERSIONS => {
@@ -69,7 +69,7 @@ impl Cluster {
         }
         for ((from, id, version), response) in responses {
             let response = response.map(|bytes| RawResponse::new(bytes, api::FRAME_SIZE_LEN, version));
-            self.members[from].running.iter().zip([response]).for_each(|(to, it)| to.node.outbox.answered(id, it));
+            self.members[from].running.iter().zip([response]).for_each(|(to, it)| to.node.outbox.complete(id, it));
         }
         self.source = Some(source);
     }

@@ -26,7 +26,7 @@ fn greeting(node_claim: NodeClaim<'static>) -> Vec<u8> {
 
 /// Whether the broker confirms a delegation. `None` if it closes the connection.
 fn confirmation(answer: Answer) -> Option<bool> {
-    let Answer::Now(response) = answer else { return None };
+    let Answer::Send(response) = answer else { return None };
     Some(decode_frame::<ApiVersionsRequest<'_>>(4, response.bytes).is_delegated)
 }
 
@@ -84,7 +84,7 @@ fn another_broker_verifies_the_key_by_the_metadata_and_requires_cluster_action()
         (&as_third, "ANONYMOUS", false, None),
     ] {
         let peer = Peer::new(SocketAddr::from(([10, 0, 0, 9], 1)), "PLAINTEXT".into(), is_controller);
-        let (mut peer, frame) = (peer.with(Principal::user(user)), greeting(for_eve(identity.clone())));
+        let (mut peer, frame) = (peer.with_principal(Principal::user(user)), greeting(for_eve(identity.clone())));
         let answer = receive(receiver, &mut peer, None, &frame[FRAME_SIZE_LEN..], crate::requests::START);
         assert_eq!(confirmation(answer), expected, "{user}, {is_controller}");
     }
@@ -108,7 +108,11 @@ fn only_a_node_acting_for_itself_is_exempt_from_quotas() {
             door.log_in("ann", "a").unwrap();
             let request = produce_request(1, &[("t", 0, batch(&[&"x".repeat(20_000)]))]);
             door.send(&api::request_frame(&request, 11, 1, client_id.map(Into::into)).unwrap());
-            assert_eq!(door.peer.take_mute() <= door.node.now().mono, is_exempt, "claim {number}, {client_id:?}");
+            assert_eq!(
+                door.peer.take_muted_until() <= door.node.now().mono,
+                is_exempt,
+                "claim {number}, {client_id:?}"
+            );
         }
     }
 }

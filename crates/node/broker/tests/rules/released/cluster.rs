@@ -119,7 +119,7 @@ fn seen_by_ann(node: &Node, now: Now) -> Vec<String> {
     let mut authenticator = Authenticator::new(now.mono);
     let mut ask = |frame: &[u8]| match receive(node, &mut peer, Some(&mut authenticator), &frame[FRAME_SIZE_LEN..], now)
     {
-        Answer::Now(response) => response.into_bytes().expect("it can be read"),
+        Answer::Send(response) => response.into_bytes().expect("it can be read"),
         _ => panic!("ann is refused"),
     };
     let credentials = Credentials::new(Mechanism::Scram(Hash::Sha512), "ann".to_owned(), "ann-secret".into());

@@ -62,7 +62,7 @@ fn records(node: &TestNode) -> usize {
 fn assert_deletes_after_one_interval(node: &TestNode, case: &str) {
     // After a restart, the first check skips logs that are not open yet.
     node.node.replicas.open_logs();
-    node.node.replicas.retire(&node.node.replicas.dir_work[0], node.now());
+    node.node.replicas.enforce_retention(&node.node.replicas.dir_work[0], node.now());
     pass_seconds(node, 29);
     assert_eq!(records(node), 3, "{case}: deleted too early");
     pass_seconds(node, 4);

@@ -14,8 +14,8 @@ use std::{
 
 use broker::{
     answer::Answer,
-    dispatch::dispatch_by,
-    request::{FORWARDED, Peer, Principal, SERVED},
+    dispatch::dispatch_with_image,
+    request::{FORWARDED_APIS, Peer, Principal, SERVED_APIS},
 };
 use metadata::{Delta, Image};
 use protocol::{
@@ -71,11 +71,11 @@ impl Race {
 
     /// Each version on each way.
     fn forms(&self) -> Vec<(i16, Way)> {
-        let (_, on) = SERVED.iter().find(|(key, _)| *key == self.api.key).expect("an API that is served");
+        let (_, on) = SERVED_APIS.iter().find(|(key, _)| *key == self.api.key).expect("an API that is served");
         let ways = [
             serves(*on, false).then_some(Way::Broker),
             serves(*on, true).then_some(Way::Controller),
-            FORWARDED.contains(&self.api.key).then_some(Way::Envelope),
+            FORWARDED_APIS.contains(&self.api.key).then_some(Way::Envelope),
         ];
         self.versions.clone().flat_map(|version| ways.into_iter().flatten().map(move |way| (version, way))).collect()
     }
@@ -121,11 +121,11 @@ impl Track {
         }
         let listener = if way == Way::Broker { "PLAINTEXT" } else { "CONTROLLER" };
         let peer = Peer::new(SocketAddr::from(([127, 0, 0, 1], 50_000)), listener.into(), way != Way::Broker)
-            .with(Principal::user(if way == Way::Envelope { "root" } else { user }));
+            .with_principal(Principal::user(if way == Way::Envelope { "root" } else { user }));
         let (frame, now) = (&frame[api::FRAME_SIZE_LEN..], self.node.now());
-        match dispatch_by(&self.node.node, &|| Arc::clone(image), &peer, frame, now) {
-            Answer::Now(response) => Exchange::Done(Got::Frame(response.into_bytes().expect("the disk reads"))),
-            Answer::Later(pending) => look(Exchange::Waiting(pending), now),
+        match dispatch_with_image(&self.node.node, &|| Arc::clone(image), &peer, frame, now) {
+            Answer::Send(response) => Exchange::Done(Got::Frame(response.into_bytes().expect("the disk reads"))),
+            Answer::Delay(pending) => look(Exchange::Waiting(pending), now),
             _ => Exchange::Done(Got::Closed),
         }
     }
@@ -278,7 +278,7 @@ fn names_topics(kind: Kind, version: i16) -> bool {
 #[test]
 fn every_version_of_every_api_that_names_a_topic_is_raced() {
     let (races, mut lacking) = (races(), Vec::new());
-    for api in SERVED.iter().filter_map(|(key, _)| Api::of(*key)) {
+    for api in SERVED_APIS.iter().filter_map(|(key, _)| Api::of(*key)) {
         let body = registry::find(&format!("{}Request", api.name)).expect("a message").schema.body;
         let is_raced = |version: &i16| races.iter().any(|of| of.api.key == api.key && of.versions.contains(version));
         let versions = (api.min..=api.max).filter(|version| names_topics(Kind::Struct(body), *version));

@@ -31,8 +31,13 @@ fn peer() -> Peer {
 /// The errors in the answer of the first controller, if that comes at once.
 fn ask(cluster: &Cluster, user: &str, name: &str, version: i16, request: &str) -> String {
     let frame = table::frame(api(name), version, request, &|_| Uuid::ONE);
-    match dispatch(cluster.node(0), &peer().with(Principal::user(user)), &frame[FRAME_SIZE_LEN..], cluster.now) {
-        Answer::Now(response) => {
+    match dispatch(
+        cluster.node(0),
+        &peer().with_principal(Principal::user(user)),
+        &frame[FRAME_SIZE_LEN..],
+        cluster.now,
+    ) {
+        Answer::Send(response) => {
             let frame = response.into_bytes().expect("it has no files");
             table::show(api(name), version, &frame[FRAME_SIZE_LEN..], &|_| String::new())
         }
@@ -92,7 +97,7 @@ fn no_login_by_scram_is_judged_before_its_users_are_read() {
     let goes_on = |cluster: &Cluster, mechanism: &str| {
         let frame = table::frame(api("SaslHandshake"), 1, &format!("mechanism: {mechanism}"), &|_| Uuid::ZERO);
         let (login, frame) = (&mut Authenticator::new(cluster.now.mono), &frame[FRAME_SIZE_LEN..]);
-        matches!(receive(cluster.node(0), &mut peer(), Some(login), frame, cluster.now), Answer::Now(_))
+        matches!(receive(cluster.node(0), &mut peer(), Some(login), frame, cluster.now), Answer::Send(_))
     };
     assert!(goes_on(&cluster, "PLAIN") && !goes_on(&cluster, "SCRAM-SHA-256"));
     start_the_others(&mut cluster);

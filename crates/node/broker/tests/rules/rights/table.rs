@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use broker::request::{On, SERVED};
+use broker::request::{ListenerType, SERVED_APIS};
 use metadata::authorizer::{CLUSTER, Operation, ResourceKind};
 use protocol::{
     api::{self, Api, RequestHeader, ResponseHeader},
@@ -21,7 +21,7 @@ struct Story {
     api: &'static Api,
     versions: RangeInclusive<i16>,
     /// The listeners to ask, as far as they serve the API.
-    listeners: On,
+    listeners: ListenerType,
     /// Whether it needs a node without the groups and transactions of other stories.
     is_alone: bool,
     settings: Vec<(&'static str, &'static str)>,
@@ -65,9 +65,9 @@ fn story(paragraph: &'static str) -> Story {
         api: api(head.next().expect("an API")),
         versions: head.next().and_then(range).expect("its versions"),
         listeners: match head.next() {
-            None => On::Both,
-            Some("on a broker") => On::Broker,
-            Some("on a controller") => On::Controller,
+            None => ListenerType::Both,
+            Some("on a broker") => ListenerType::Broker,
+            Some("on a controller") => ListenerType::Controller,
             Some(other) => panic!("{other}"),
         },
         is_alone: false,
@@ -250,8 +250,8 @@ impl Stage {
     }
 }
 
-pub(super) fn serves(on: On, is_controller: bool) -> bool {
-    on == On::Both || is_controller == (on == On::Controller)
+pub(super) fn serves(on: ListenerType, is_controller: bool) -> bool {
+    on == ListenerType::Both || is_controller == (on == ListenerType::Controller)
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn each_right_admits_to_what_it_is_for_and_to_nothing_else() {
     let (mut wrong, mut told) = (Vec::new(), Vec::new());
     let mut stages = [false, true].map(|is_controller| Stage::new(&[], is_controller));
     for story in paragraphs(include_str!("table.txt")).map(story) {
-        let (key, on) = SERVED.iter().find(|(key, _)| *key == story.api.key).expect("an API that is served");
+        let (key, on) = SERVED_APIS.iter().find(|(key, _)| *key == story.api.key).expect("an API that is served");
         for shared in &mut stages {
             let is_controller = shared.is_controller;
             if !serves(*on, is_controller) || !serves(story.listeners, is_controller) {
@@ -272,7 +272,7 @@ fn each_right_admits_to_what_it_is_for_and_to_nothing_else() {
             told.extend(story.versions.clone().map(|version| (*key, is_controller, version)));
         }
     }
-    for (key, on) in SERVED {
+    for (key, on) in SERVED_APIS {
         let api = Api::of(*key).expect("an API");
         for is_controller in [false, true].into_iter().filter(|is_controller| serves(*on, *is_controller)) {
             let versions = (api.min..=api.max).filter(|version| !told.contains(&(*key, is_controller, *version)));

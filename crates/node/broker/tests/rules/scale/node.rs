@@ -10,7 +10,7 @@ use std::{
 };
 
 use broker::{
-    answer::{Answer, Response},
+    answer::{Answer, ResponseFrame},
     dispatch::dispatch,
     node::Node,
     request::{Peer, Principal, is_served},
@@ -138,7 +138,7 @@ impl MeteredNode {
         let image = self.node.image();
         let epochs = || image.cluster.brokers.values().map(|broker| broker.epoch);
         let mut producer_id = -1;
-        self.node.transactions.host.look(|coordinator| {
+        self.node.transactions.runtime.for_each_loaded(|coordinator| {
             let known = coordinator.state().get(&format!("tx-{}", self.round));
             producer_id = known.map_or(-1, |(_, transaction)| transaction.producer_id.0);
         });
@@ -167,7 +167,7 @@ impl MeteredNode {
     pub(super) fn exchange(&mut self, frames: Vec<Vec<u8>>, is_controller: bool) -> Vec<Vec<u8>> {
         let listener = if is_controller { "CONTROLLER" } else { "PLAINTEXT" };
         let peer = Peer::new(SocketAddr::from(([127, 0, 0, 1], 50_000)), listener.into(), is_controller);
-        let peer = peer.with(Principal::user(self.user));
+        let peer = peer.with_principal(Principal::user(self.user));
         let mut answers = Vec::new();
         for frame in frames {
             let handle = || dispatch(&self.node, &peer, &frame[FRAME_SIZE_LEN..], self.now);
@@ -179,11 +179,11 @@ impl MeteredNode {
         responses
     }
 
-    fn finish(&mut self, answer: Answer) -> Response {
+    fn finish(&mut self, answer: Answer) -> ResponseFrame {
         let mut pending = match answer {
-            Answer::Now(response) => return response,
-            Answer::Later(pending) | Answer::Last(pending, _) => pending,
-            Answer::None => panic!("there is no response"),
+            Answer::Send(response) => return response,
+            Answer::Delay(pending) | Answer::SendAndClose(pending, _) => pending,
+            Answer::NoResponse => panic!("there is no response"),
             Answer::Close(reason) => panic!("the connection was closed: {reason}"),
         };
         for polls in 0..10_000 {
@@ -220,16 +220,16 @@ impl MeteredNode {
                 for (worker, last) in workers {
                     let is_due = match *last {
                         Step::Again => true,
-                        Step::Rest(until) => is_notified || until <= self.now.mono,
-                        Step::Wait => is_notified,
-                        Step::Over => false,
+                        Step::SleepUntil(until) => is_notified || until <= self.now.mono,
+                        Step::Idle => is_notified,
+                        Step::Done => false,
                     };
                     if is_due {
                         let step = || worker.step(&self.node, self.now, &mut |_, _, _| true);
                         *last = self.disk.measure(self.work.entry(work.name).or_default(), step);
-                        has_run |= is_notified || !matches!(*last, Step::Rest(until) if until <= self.now.mono);
+                        has_run |= is_notified || !matches!(*last, Step::SleepUntil(until) if until <= self.now.mono);
                     }
-                    if let Step::Rest(until) = *last {
+                    if let Step::SleepUntil(until) = *last {
                         due = due.min(until);
                     }
                 }

@@ -20,7 +20,7 @@ use super::{
 
 /// A copy of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredCopy {
+pub struct StoredSegment {
     pub topic: String,
     pub topic_id: Uuid,
     pub partition: i32,
@@ -41,9 +41,9 @@ pub struct Inventory<'a> {
     root: &'a Path,
     layout: Layout,
     /// The copies of which it has any file, and the extensions of these.
-    files: SortedMap<Uuid, (StoredCopy, Vec<&'static str>)>,
+    files: SortedMap<Uuid, (StoredSegment, Vec<&'static str>)>,
     /// All copies that were ever listed; `None` if they were deleted.
-    listed: SortedMap<Uuid, Option<(StoredCopy, State)>>,
+    listed: SortedMap<Uuid, Option<(StoredSegment, State)>>,
 }
 
 /// Where a store and the remote log metadata differ.
@@ -54,11 +54,11 @@ pub struct Differences {
     /// The bytes of their records.
     pub bytes: u64,
     /// Nobody reads or deletes these.
-    pub unlisted: Vec<StoredCopy>,
+    pub unlisted: Vec<StoredSegment>,
     /// These lack a file or a part of it. Their records may be lost, unless a disk or another copy has them.
-    pub missing: Vec<StoredCopy>,
+    pub missing: Vec<StoredSegment>,
     /// The cluster has no topic with their id, so nobody reads them.
-    pub orphaned: Vec<StoredCopy>,
+    pub orphaned: Vec<StoredSegment>,
 }
 
 impl<'a> Inventory<'a> {
@@ -72,13 +72,13 @@ impl<'a> Inventory<'a> {
             Owner::Cluster(id, ..) => return Err(StoreError::OtherCluster { root: root.to_owned(), id }),
             Owner::Unfinished | Owner::Nobody => return Err(StoreError::Unmounted { root: root.to_owned() }),
         };
-        let mut files = SortedMap::<Uuid, (StoredCopy, Vec<_>)>::new();
+        let mut files = SortedMap::<Uuid, (StoredSegment, Vec<_>)>::new();
         for dir in layout.partitions(disk, root)? {
             for file in disk.list(&dir.path)? {
                 let Some((base, id, extension)) = layout.parse_file(&file.name) else { continue };
                 let (topic, topic_id, partition) = (dir.topic.clone(), dir.topic_id, dir.index);
                 let stem = dir.path.join(&file.name).with_extension("");
-                let copy = StoredCopy { topic, topic_id, partition, base, id, bytes: 0, has_aborted: false, stem };
+                let copy = StoredSegment { topic, topic_id, partition, base, id, bytes: 0, has_aborted: false, stem };
                 files.entry(id).or_insert((copy, Vec::new())).1.push(extension);
             }
         }
@@ -94,7 +94,7 @@ impl<'a> Inventory<'a> {
                     self.layout.stem(self.root, &topic, (topic_id, partition), base, id),
                     copy.has_aborted == Some(true),
                 );
-                let stored = StoredCopy { topic, topic_id, partition, base, id, bytes, has_aborted, stem };
+                let stored = StoredSegment { topic, topic_id, partition, base, id, bytes, has_aborted, stem };
                 self.listed.entry(id).or_insert(Some((stored, copy.state)));
             }
             Some((_, _, Record::Changed { id, to, .. })) => match (self.listed.get_mut(&id), to) {
@@ -119,11 +119,11 @@ impl<'a> Inventory<'a> {
         is_known: impl Fn(Uuid) -> bool,
         mut progress: impl FnMut(usize, usize),
     ) -> Result<Differences, DiskError> {
-        let size = |copy: &StoredCopy, extension| match self.disk.size(&copy.stem.with_extension(extension)) {
+        let size = |copy: &StoredSegment, extension| match self.disk.size(&copy.stem.with_extension(extension)) {
             Err(error) if error.is_missing() => Ok(None),
             size => size.map(Some),
         };
-        let is_whole = |copy: &StoredCopy| {
+        let is_whole = |copy: &StoredSegment| {
             let seen = self.files.get(&copy.id).map_or(&[][..], |(_, extensions)| extensions);
             // Each size is a request. Of the small files, readers need only the aborted transactions.
             let is_asked = |extension: &&str| !seen.contains(extension) || *extension == Part::Aborted.extension();
@@ -146,11 +146,11 @@ impl<'a> Inventory<'a> {
                 found.orphaned.push(copy.clone());
             }
         }
-        let is_listed = |copy: &StoredCopy| self.listed.get(&copy.id).is_some_and(Option::is_some);
+        let is_listed = |copy: &StoredSegment| self.listed.get(&copy.id).is_some_and(Option::is_some);
         for (copy, extensions) in self.files.values().filter(|(copy, _)| !is_listed(copy)) {
             let extension = if extensions.contains(&"log") { "log" } else { extensions[0] };
             if let Some(bytes) = size(copy, extension)? {
-                found.unlisted.push(StoredCopy { bytes, ..copy.clone() });
+                found.unlisted.push(StoredSegment { bytes, ..copy.clone() });
             }
         }
         Ok(found)

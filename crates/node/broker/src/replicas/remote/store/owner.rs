@@ -14,7 +14,7 @@ use metadata::config::server::RemoteLayout;
 use protocol::{bugs, types::Timestamp};
 use storage::{Disk, DiskError, disk::read_file, log_dir::make_dirs};
 
-use super::{CopyName, RemoteStore, StoreError};
+use super::{RemoteStore, SegmentName, StoreError};
 
 /// The name of the file.
 pub(super) const OWNER: &str = "milena.cluster";
@@ -26,7 +26,7 @@ const AIVEN: &str = "layout=aiven";
 #[derive(Clone, Debug)]
 pub(in crate::replicas::remote) enum ExpectedContent {
     /// This copy was completed last.
-    Copy(CopyName),
+    Copy(SegmentName),
     /// No copy is complete, but there have been some; or the metadata have not been read to their end.
     Some,
     /// Nothing was ever copied.
@@ -95,7 +95,7 @@ impl RemoteStore {
         }
     }
 
-    fn has(&self, copy: &CopyName) -> Result<bool, DiskError> {
+    fn has(&self, copy: &SegmentName) -> Result<bool, DiskError> {
         // If a single file is lost, the leader must be able to make another copy.
         let last = self.layout.files().last().expect("a copy has files");
         Ok(self.size(&self.path(copy, "log"))?.is_some() || self.size(&self.path(copy, last))?.is_some())

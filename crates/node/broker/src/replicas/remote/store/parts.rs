@@ -12,11 +12,11 @@ use storage::{
 };
 
 use super::{
-    CopyName, ExpectedContent, RemoteStore, StoreError,
+    ExpectedContent, RemoteStore, SegmentName, StoreError,
     layout::{Part, Transformed},
 };
 
-/// See [`CopyName::checksums`].
+/// See [`SegmentName::checksums`].
 pub(in crate::replicas::remote) fn checksums(segment: &SealedSegment, aborted: &[u8]) -> Result<[u32; 4], DiskError> {
     let (offsets, times) = (segment.offset_index()?, segment.time_index()?);
     Ok([&offsets[..], &times, aborted, &segment.epochs.to_bytes()].map(RemoteSegment::checksum))
@@ -26,7 +26,7 @@ impl RemoteStore {
     /// Reads some parts of a copy; `None` for those that are missing or do not match their checksums.
     pub(super) fn parts<const N: usize>(
         &self,
-        copy: &CopyName,
+        copy: &SegmentName,
         parts: [Part; N],
     ) -> Result<[Option<Vec<u8>>; N], StoreError> {
         let is_stored = |part: &Part| *part != Part::Aborted || copy.has_aborted != Some(false);
@@ -60,7 +60,7 @@ impl RemoteStore {
     }
 
     /// Whether a missing transaction index was never written. Otherwise it is lost, or the copy is being deleted.
-    fn never_had(&self, copy: &CopyName, missing: &DiskError) -> Result<bool, DiskError> {
+    fn never_had(&self, copy: &SegmentName, missing: &DiskError) -> Result<bool, DiskError> {
         let last = self.layout.files().last().expect("a copy has files");
         Ok(copy.has_aborted.is_none()
             && self.size(&missing.path)?.unwrap_or(0) == 0
@@ -68,25 +68,31 @@ impl RemoteStore {
     }
 
     /// The aborted transactions of a copy, even if its records are gone.
-    pub(in crate::replicas::remote) fn aborted(&self, copy: &CopyName) -> Result<Option<Vec<AbortedTxn>>, StoreError> {
+    pub(in crate::replicas::remote) fn aborted(
+        &self,
+        copy: &SegmentName,
+    ) -> Result<Option<Vec<AbortedTxn>>, StoreError> {
         let [aborted] = self.parts(copy, [Part::Aborted])?;
         Ok(aborted.and_then(|bytes| txn_index::from_bytes(&bytes)))
     }
 
     /// The leader epochs of the log at the end of a copy; `None` if their file is missing or corrupt.
-    pub(in crate::replicas::remote) fn epochs(&self, copy: &CopyName) -> Result<Option<LeaderEpochs>, StoreError> {
+    pub(in crate::replicas::remote) fn epochs(&self, copy: &SegmentName) -> Result<Option<LeaderEpochs>, StoreError> {
         let [epochs] = self.parts(copy, [Part::Epochs])?;
         Ok(epochs.and_then(|bytes| LeaderEpochs::from_bytes(&bytes).ok()).filter(|epochs| !epochs.entries().is_empty()))
     }
 
     /// The same for the producers.
-    pub(in crate::replicas::remote) fn producers(&self, copy: &CopyName) -> Result<Option<ProducerStates>, StoreError> {
+    pub(in crate::replicas::remote) fn producers(
+        &self,
+        copy: &SegmentName,
+    ) -> Result<Option<ProducerStates>, StoreError> {
         let [snapshot] = self.parts(copy, [Part::Producers])?;
         Ok(snapshot.and_then(|bytes| ProducerStates::from_snapshot(&bytes).ok()))
     }
 
     /// The same for both.
-    pub(in crate::replicas::remote) fn end(&self, copy: &CopyName) -> Result<Option<CopyEnd>, StoreError> {
+    pub(in crate::replicas::remote) fn end(&self, copy: &SegmentName) -> Result<Option<CopyEnd>, StoreError> {
         let [epochs, snapshot] = self.parts(copy, [Part::Epochs, Part::Producers])?;
         Ok(epochs.zip(snapshot).and_then(|(epochs, snapshot)| CopyEnd::parse(copy.end, &epochs, &snapshot)))
     }

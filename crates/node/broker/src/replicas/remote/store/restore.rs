@@ -109,7 +109,7 @@ impl From<DiskError> for RestoreError {
 
 /// What is being read from the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum RestoreStage {
     /// The names of the files of each partition.
     Names,
     /// The indexes of each copy.
@@ -121,14 +121,14 @@ pub enum Stage {
 }
 
 /// Reads many things from a store. Each takes a few requests to an object store, so a command brings threads.
-pub trait Readers {
+pub trait StoreReader {
     /// Calls `read` for each of `items`, and returns the results in their order.
     ///
     /// # Errors
     /// One of the errors of `read`.
     fn read_all<T: Sync, R: Send>(
         &self,
-        stage: Stage,
+        stage: RestoreStage,
         items: &[T],
         read: impl Fn(&T) -> Result<R, DiskError> + Sync,
     ) -> Result<Vec<R>, DiskError>;
@@ -136,12 +136,12 @@ pub trait Readers {
 
 /// Reads one thing after the other.
 #[derive(Clone, Copy, Debug)]
-pub struct InTurn;
+pub struct SequentialReader;
 
-impl Readers for InTurn {
+impl StoreReader for SequentialReader {
     fn read_all<T: Sync, R: Send>(
         &self,
-        _: Stage,
+        _: RestoreStage,
         items: &[T],
         read: impl Fn(&T) -> Result<R, DiskError> + Sync,
     ) -> Result<Vec<R>, DiskError> {
@@ -171,18 +171,18 @@ struct Topic {
 
 /// A topic that can be restored, for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub struct RestorableTopic {
     pub name: String,
     pub partitions: i32,
     /// How many offsets its copies have.
     pub records: i64,
     /// The transactions inside which the copies end. They will be aborted.
-    pub aborted: Vec<Aborted>,
+    pub aborted: Vec<AbortedTransaction>,
 }
 
 /// A transaction whose end is in no copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Aborted {
+pub struct AbortedTransaction {
     pub partition: i32,
     pub producer_id: ProducerId,
     /// The offset of its first record.
@@ -217,7 +217,7 @@ impl Restorable {
         root: &Path,
         layout: RemoteLayout,
         cluster_id: Option<&str>,
-        readers: &impl Readers,
+        readers: &impl StoreReader,
     ) -> Result<Self, RestoreError> {
         let cluster_id = match Owner::read(disk, root)? {
             Owner::Cluster(id, its, _) if its == layout => id,
@@ -250,8 +250,8 @@ impl Restorable {
 
     /// The topics by name.
     #[must_use]
-    pub fn topics(&self) -> Vec<Summary> {
-        let summary = |(name, topic): (&String, &Topic)| Summary {
+    pub fn topics(&self) -> Vec<RestorableTopic> {
+        let summary = |(name, topic): (&String, &Topic)| RestorableTopic {
             name: name.clone(),
             partitions: topic.count(),
             records: topic.partitions.values().map(|of| of.offsets.end.0 - of.offsets.start.0).sum(),
@@ -368,9 +368,9 @@ impl Partition {
         self.copies.iter().map(|copy| copy.newest).max().unwrap_or(Timestamp::NONE)
     }
 
-    fn aborted(&self, partition: i32) -> impl Iterator<Item = Aborted> {
+    fn aborted(&self, partition: i32) -> impl Iterator<Item = AbortedTransaction> {
         let aborted = move |of: &SnapshotEntry| {
-            Some(Aborted { partition, producer_id: of.producer_id, start: of.transaction_start? })
+            Some(AbortedTransaction { partition, producer_id: of.producer_id, start: of.transaction_start? })
         };
         self.open.iter().filter_map(aborted)
     }

@@ -27,7 +27,7 @@ use storage::{
 
 use super::{
     super::layout::{Layout, Part, PartitionDir},
-    Partition, Readers, Stage,
+    Partition, RestoreStage, StoreReader,
 };
 
 /// A control batch with more bytes is no marker.
@@ -54,13 +54,13 @@ pub(super) fn read_partitions(
     disk: &dyn Disk,
     layout: Layout,
     dirs: &[PartitionDir],
-    readers: &impl Readers,
+    readers: &impl StoreReader,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Option<Partition>>, DiskError> {
     let files: Vec<_> = dirs.iter().map(|dir| Files { disk, layout, dir: &dir.path }).collect();
-    let names = readers.read_all(Stage::Names, &files, Files::complete)?.into_iter().enumerate();
+    let names = readers.read_all(RestoreStage::Names, &files, Files::complete)?.into_iter().enumerate();
     let names: Vec<_> = names.flat_map(|(at, names)| names.into_iter().map(move |named| (at, named))).collect();
-    let copies = readers.read_all(Stage::Copies, &names, |&(at, named)| {
+    let copies = readers.read_all(RestoreStage::Copies, &names, |&(at, named)| {
         unless_damaged(files[at].copy(named), &files[at].stem(named.base, named.id))
     })?;
     let mut found: Vec<_> = files.iter().map(|files| (files, Vec::new())).collect();
@@ -77,8 +77,9 @@ pub(super) fn read_partitions(
     // The producers of a copy may have expired before its end, so its own snapshot is not enough.
     let doubted = transactional.into_iter().flat_map(|at| (0..found[at].1.len()).map(move |index| (at, index)));
     let doubted: Vec<_> = doubted.filter(|&(at, index)| found[at].1[index].has_aborted == Some(false)).collect();
-    let aborts = readers
-        .read_all(Stage::Markers, &doubted, |&(at, index)| files[at].aborts(&found[at].1[index], &found[at].1))?;
+    let aborts = readers.read_all(RestoreStage::Markers, &doubted, |&(at, index)| {
+        files[at].aborts(&found[at].1[index], &found[at].1)
+    })?;
     for ((at, index), _) in doubted.into_iter().zip(aborts).filter(|(_, aborts)| *aborts) {
         let copy = &mut found[at].1[index];
         copy.has_aborted = Some(true);
@@ -88,7 +89,7 @@ pub(super) fn read_partitions(
             files[at].stem(copy.offsets.start, copy.id).with_extension("txnindex").display(),
         ));
     }
-    let ends = readers.read_all(Stage::Ends, &found, |(files, copies)| {
+    let ends = readers.read_all(RestoreStage::Ends, &found, |(files, copies)| {
         let mut warnings = Vec::new();
         Ok((files.partition(copies.clone(), &mut warnings)?, warnings))
     })?;
