@@ -114,7 +114,7 @@ impl Pages {
         times::write(shared, clock.mono(), &mut out);
         quotas::write(node, clock.mono(), &mut out);
         quorum::write(node, clock.now(), &mut out);
-        let per_partition = node.published.config_layers(&node.image()).boolean("milena.metrics.per.partition");
+        let per_partition = node.metadata_cache.config_layers(&node.image()).boolean("milena.metrics.per.partition");
         partitions::write(node, per_partition, &mut out);
         cleaner::write(node, clock.now(), &mut out);
         // A partition that is stuck in a write would keep the whole scrape waiting.

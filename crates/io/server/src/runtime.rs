@@ -472,7 +472,7 @@ impl Server {
         if let Some(end) = self.wait_for(|_| node.is_up() && reconfiguration.is_current(), missing)? {
             return Ok(Some(end));
         }
-        let refused = metadata::config::access::refused_in_metadata(node.published.config_layers(&node.image()));
+        let refused = metadata::config::access::refused_in_metadata(node.metadata_cache.config_layers(&node.image()));
         if !refused.is_empty() {
             return Err(StartError::Configs(refused));
         }

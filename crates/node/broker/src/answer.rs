@@ -40,9 +40,9 @@ pub enum Reply<R> {
 }
 
 impl<R> Reply<R> {
-    /// Replies with the answer of `wait`.
-    pub fn later(wait: impl DelayedOperation<Output = R> + Send + 'static) -> Self {
-        Self::Later(Box::new(wait))
+    /// Replies with the answer of `operation`.
+    pub fn later(operation: impl DelayedOperation<Output = R> + Send + 'static) -> Self {
+        Self::Later(Box::new(operation))
     }
 }
 
@@ -50,8 +50,8 @@ impl<R: 'static> Reply<R> {
     /// Changes the answer with `then`, once there is one.
     pub fn map<S: 'static>(self, then: impl FnOnce(R) -> S + Send + 'static) -> Reply<S> {
         match self {
-            Self::Now(answer) => Reply::Now(then(answer)),
-            Self::Later(wait) => Reply::later(Mapped { wait, then: Some(then) }),
+            Self::Now(value) => Reply::Now(then(value)),
+            Self::Later(operation) => Reply::later(Mapped { operation, then: Some(then) }),
             Self::None => Reply::None,
             Self::Close(reason) => Reply::Close(reason),
         }
@@ -62,8 +62,8 @@ impl<R: 'static> Reply<R> {
     /// Passes the answer to `next`, once there is one, and replies as `next` does.
     pub fn then<S: 'static>(self, now: Now, next: impl FnOnce(R, Now) -> Reply<S> + Send + 'static) -> Reply<S> {
         match self {
-            Self::Now(answer) => next(answer, now),
-            Self::Later(wait) => Reply::later(Chained::First(wait, Some(next))),
+            Self::Now(value) => next(value, now),
+            Self::Later(operation) => Reply::later(Chained::First(operation, Some(next))),
             Self::None => Reply::None,
             Self::Close(reason) => Reply::Close(reason),
         }
@@ -80,31 +80,31 @@ impl<R, S, F: FnOnce(R, Now) -> Reply<S>> DelayedOperation for Chained<R, S, F> 
     type Output = S;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<S, BrokenPromise>> {
-        if let Self::First(wait, next) = self {
-            let answer = match wait.poll(now, waker) {
+        if let Self::First(operation, next) = self {
+            let value = match operation.poll(now, waker) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Err(BrokenPromise)) => return Poll::Ready(Err(BrokenPromise)),
-                Poll::Ready(Ok(answer)) => answer,
+                Poll::Ready(Ok(value)) => value,
             };
-            match next.take().map(|next| next(answer, now)) {
-                Some(Reply::Now(answer)) => return Poll::Ready(Ok(answer)),
+            match next.take().map(|next| next(value, now)) {
+                Some(Reply::Now(value)) => return Poll::Ready(Ok(value)),
                 Some(Reply::Later(second)) => *self = Self::Second(second),
                 _ => return Poll::Ready(Err(BrokenPromise)),
             }
         }
-        if let Self::Second(wait) = self { wait.poll(now, waker) } else { Poll::Pending }
+        if let Self::Second(operation) = self { operation.poll(now, waker) } else { Poll::Pending }
     }
 
     fn deadline(&self) -> Option<Monotonic> {
         match self {
-            Self::First(wait, _) => wait.deadline(),
-            Self::Second(wait) => wait.deadline(),
+            Self::First(operation, _) => operation.deadline(),
+            Self::Second(operation) => operation.deadline(),
         }
     }
 }
 
 struct Mapped<R, F> {
-    wait: Box<dyn DelayedOperation<Output = R> + Send>,
+    operation: Box<dyn DelayedOperation<Output = R> + Send>,
     then: Option<F>,
 }
 
@@ -112,22 +112,22 @@ impl<R, S, F: FnOnce(R) -> S> DelayedOperation for Mapped<R, F> {
     type Output = S;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<S, BrokenPromise>> {
-        let Poll::Ready(answer) = self.wait.poll(now, waker) else { return Poll::Pending };
-        Poll::Ready(answer.and_then(|answer| self.then.take().map(|then| then(answer)).ok_or(BrokenPromise)))
+        let Poll::Ready(value) = self.operation.poll(now, waker) else { return Poll::Pending };
+        Poll::Ready(value.and_then(|value| self.then.take().map(|then| then(value)).ok_or(BrokenPromise)))
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        self.wait.deadline()
+        self.operation.deadline()
     }
 
     fn expects_no_response(&self) -> bool {
-        self.wait.expects_no_response()
+        self.operation.expects_no_response()
     }
 }
 
 impl<R> From<R> for Reply<R> {
-    fn from(answer: R) -> Self {
-        Self::Now(answer)
+    fn from(value: R) -> Self {
+        Self::Now(value)
     }
 }
 
@@ -184,8 +184,8 @@ pub fn promise<R>() -> (Promise<R>, PendingResult<R>) {
 
 impl<R> Promise<R> {
     /// Sends the answer to the ticket.
-    pub fn complete(self, answer: R) {
-        self.settle(PromiseState::Complete(answer));
+    pub fn complete(self, value: R) {
+        self.settle(PromiseState::Complete(value));
     }
 
     /// Whether the ticket was dropped.
@@ -232,7 +232,7 @@ impl<R> PendingResult<R> {
                 Poll::Pending
             }
             PromiseState::Complete(_) => match std::mem::replace(&mut *state, PromiseState::Broken) {
-                PromiseState::Complete(answer) => Poll::Ready(Ok(answer)),
+                PromiseState::Complete(value) => Poll::Ready(Ok(value)),
                 _ => unreachable!("it was kept a line ago"),
             },
             PromiseState::Broken => Poll::Ready(Err(BrokenPromise)),
@@ -267,9 +267,9 @@ pub struct ResponseFrame {
 }
 
 impl ResponseFrame {
-    fn new(bytes: Vec<u8>, message: &dyn Reflect, to: RequestInfo) -> Self {
+    fn new(bytes: Vec<u8>, message: &dyn Reflect, request: RequestInfo) -> Self {
         let mut errors = ErrorCounts::new();
-        if to.counts_errors {
+        if request.counts_errors {
             fields::count_errors(message, &mut errors);
         }
         Self { bytes, errors, ..Self::default() }
@@ -313,18 +313,18 @@ pub struct RequestInfo {
 
 /// The body of a response, which can be encoded as a frame.
 pub trait ResponseBody {
-    /// Encodes the frame that answers `to`.
+    /// Encodes the frame that answers `request`.
     ///
     /// # Errors
     /// The version cannot express a value: a bug in the handler.
-    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError>;
+    fn into_frame(self, request: RequestInfo) -> Result<ResponseFrame, EncodeError>;
 }
 
 impl<M: Message + Encode + Reflect> ResponseBody for M {
-    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError> {
+    fn into_frame(self, request: RequestInfo) -> Result<ResponseFrame, EncodeError> {
         let mut writer = Writer::over(Vec::with_capacity(FRAME_CAPACITY));
-        api::write_response(&mut writer, to.api, to.version, to.correlation_id, &self)?;
-        Ok(ResponseFrame::new(writer.into_bytes(), &self, to))
+        api::write_response(&mut writer, request.api, request.version, request.correlation_id, &self)?;
+        Ok(ResponseFrame::new(writer.into_bytes(), &self, request))
     }
 }
 
@@ -337,8 +337,8 @@ pub struct Throttled<M> {
 }
 
 impl<M: Message + Encode + Reflect> ResponseBody for Throttled<M> {
-    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError> {
-        Ok(ResponseFrame { muted_until: self.until, ..self.message.into_frame(to)? })
+    fn into_frame(self, request: RequestInfo) -> Result<ResponseFrame, EncodeError> {
+        Ok(ResponseFrame { muted_until: self.until, ..self.message.into_frame(request)? })
     }
 }
 
@@ -352,9 +352,9 @@ pub struct WithFileRanges<M> {
 }
 
 impl<M: Message + Encode + Reflect> ResponseBody for WithFileRanges<M> {
-    fn into_frame(self, to: RequestInfo) -> Result<ResponseFrame, EncodeError> {
+    fn into_frame(self, request: RequestInfo) -> Result<ResponseFrame, EncodeError> {
         let mut writer = Writer::over(Vec::with_capacity(FRAME_CAPACITY));
-        api::write_response(&mut writer, to.api, to.version, to.correlation_id, &self.message)?;
+        api::write_response(&mut writer, request.api, request.version, request.correlation_id, &self.message)?;
         let (bytes, splices) = writer.into_parts();
         assert_eq!(splices.len(), self.ranges.len(), "a range for each place in the message");
         let place = |(splice, range): (Splice, FileRange)| {
@@ -362,7 +362,7 @@ impl<M: Message + Encode + Reflect> ResponseBody for WithFileRanges<M> {
             (splice.position, range)
         };
         let ranges = splices.into_iter().zip(self.ranges).map(place).collect();
-        Ok(ResponseFrame { ranges, ..ResponseFrame::new(bytes, &self.message, to) })
+        Ok(ResponseFrame { ranges, ..ResponseFrame::new(bytes, &self.message, request) })
     }
 }
 
@@ -398,35 +398,35 @@ pub trait DelayedResponse: Send {
 }
 
 struct EncodingResponse<R> {
-    wait: Box<dyn DelayedOperation<Output = R> + Send>,
-    to: RequestInfo,
+    operation: Box<dyn DelayedOperation<Output = R> + Send>,
+    request: RequestInfo,
 }
 
 impl<R: ResponseBody> DelayedResponse for EncodingResponse<R> {
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
-        self.wait.poll(now, waker).map(|answer| match answer {
-            Ok(_) if self.wait.expects_no_response() => Ok(ResponseFrame::default()),
-            Ok(body) => encode_frame(body, self.to),
+        self.operation.poll(now, waker).map(|value| match value {
+            Ok(_) if self.operation.expects_no_response() => Ok(ResponseFrame::default()),
+            Ok(body) => encode_frame(body, self.request),
             Err(BrokenPromise) => Err("the response was dropped"),
         })
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        self.wait.deadline()
+        self.operation.deadline()
     }
 
     fn has_appended_all(&self) -> bool {
-        self.wait.has_appended_all()
+        self.operation.has_appended_all()
     }
 
     fn may_grow(&self) -> bool {
-        self.wait.may_grow()
+        self.operation.may_grow()
     }
 }
 
-fn encode_frame<R: ResponseBody>(body: R, to: RequestInfo) -> Result<ResponseFrame, &'static str> {
-    body.into_frame(to).map_err(|error| {
-        tracing::error!(api = to.api.name, version = to.version, %error, "cannot encode a response");
+fn encode_frame<R: ResponseBody>(body: R, request: RequestInfo) -> Result<ResponseFrame, &'static str> {
+    body.into_frame(request).map_err(|error| {
+        tracing::error!(api = request.api.name, version = request.version, %error, "cannot encode a response");
         "cannot encode a response"
     })
 }
@@ -475,14 +475,14 @@ impl Answer {
         }
     }
 
-    /// Encodes a handler's reply as the answer to `to`.
-    pub fn from_reply<R: ResponseBody + Send + 'static>(reply: Reply<R>, to: RequestInfo) -> Self {
+    /// Encodes a handler's reply as the answer to `request`.
+    pub fn from_reply<R: ResponseBody + Send + 'static>(reply: Reply<R>, request: RequestInfo) -> Self {
         match reply {
-            Reply::Now(body) => match encode_frame(body, to) {
+            Reply::Now(body) => match encode_frame(body, request) {
                 Ok(response) => Self::Send(response),
                 Err(reason) => Self::Close(reason),
             },
-            Reply::Later(wait) => Self::Delay(Box::new(EncodingResponse { wait, to })),
+            Reply::Later(operation) => Self::Delay(Box::new(EncodingResponse { operation, request })),
             Reply::None => Self::NoResponse,
             Reply::Close(reason) => Self::Close(reason),
         }

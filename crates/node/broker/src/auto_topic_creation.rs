@@ -133,9 +133,9 @@ impl AutoTopicCreationManager {
         Self { state: Mutex::default(), waker, log_limit, reserved: ReservedNames::default() }
     }
 
-    /// Notes that a topic is needed and does not exist. Without `asker`, this broker itself needs it. Returns
+    /// Notes that a topic is needed and does not exist. Without `audit`, this broker itself needs it. Returns
     /// whether the controller will be asked to create it.
-    pub fn request_topic(&self, layers: BrokerLayers<'_>, name: &str, asker: Option<AuditContext>) -> bool {
+    pub fn request_topic(&self, layers: BrokerLayers<'_>, name: &str, audit: Option<AuditContext>) -> bool {
         let mut state = self.state.lock();
         if state.known.contains(name) {
             return true;
@@ -145,16 +145,16 @@ impl AutoTopicCreationManager {
             let topic = mentioned_topic(layers, name);
             let count = if topic.num_partitions < 0 { layers.int("num.partitions") } else { topic.num_partitions };
             state.known.insert(name.to_owned());
-            let client = |asker: &AuditContext| {
+            let client = |audit: &AuditContext| {
                 Some(Client {
-                    principal: asker.principal.clone()?,
-                    address: asker.address.ip(),
-                    id: asker.client_id.clone(),
+                    principal: audit.principal.clone()?,
+                    address: audit.address.ip(),
+                    id: audit.client_id.clone(),
                 })
             };
             let partitions = usize::try_from(count).unwrap_or(0);
-            state.wanted.push_back(QueuedTopic { topic, partitions, client: asker.as_ref().and_then(client) });
-            state.askers.extend(asker.map(|asker| (name.to_owned(), asker)));
+            state.wanted.push_back(QueuedTopic { topic, partitions, client: audit.as_ref().and_then(client) });
+            state.askers.extend(audit.map(|audit| (name.to_owned(), audit)));
             self.waker.wake_by_ref();
         }
         has_room
@@ -211,27 +211,27 @@ impl AutoTopicCreationManager {
         self.state.lock().slot.next_deadline(false)
     }
 
-    pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
-        self.log_limit.tick(speaker.now());
-        let answer = speaker.poll_response(&mut state.slot);
+        self.log_limit.tick(channel.now());
+        let answer = channel.poll_response(&mut state.slot);
         let answer = answer
             .map(|(answer, is_enclosed)| if is_enclosed { answer.and_then(|answer| unwrap(&answer)) } else { answer });
         let has_answer = answer.is_some();
         let mut refused = SortedSet::new();
         if let Some(answer) = answer {
-            for result in tell_failures(&answer, &self.log_limit, speaker.now()) {
+            for result in tell_failures(&answer, &self.log_limit, channel.now()) {
                 if let Some(rest_ms) = state.rests_ms.get(&*result.name.to_text()) {
-                    state.failures.note(&result, *rest_ms, speaker.now());
+                    state.failures.note(&result, *rest_ms, channel.now());
                 }
-                if let Some(asker) = state.askers.get(&*result.name.to_text()).filter(|_| result.error_code.is_none()) {
-                    asker.log_change(&Change::of("created a topic by using it", "topic", &result.name));
+                if let Some(audit) = state.askers.get(&*result.name.to_text()).filter(|_| result.error_code.is_none()) {
+                    audit.log_change(&Change::of("created a topic by using it", "topic", &result.name));
                 }
                 if let Some(&factor) = state.internal.get(&*result.name.to_text()) {
                     tracker.record_creation(
                         &result,
                         (!has_brokers_for(image, factor)).then_some(factor),
-                        speaker.now(),
+                        channel.now(),
                     );
                 }
                 if !is_there(&result) {
@@ -240,8 +240,8 @@ impl AutoTopicCreationManager {
             }
             state.forget_asked();
         }
-        state.answer_waiting(image, &refused, speaker.now());
-        if state.slot.is_in_flight() || state.wanted.is_empty() || speaker.controller.is_none() {
+        state.answer_waiting(image, &refused, channel.now());
+        if state.slot.is_in_flight() || state.wanted.is_empty() || channel.controller.is_none() {
             return has_answer;
         }
         let (mut topics, mut partitions) = (Vec::new(), 0);
@@ -258,8 +258,8 @@ impl AutoTopicCreationManager {
         tracing::debug!(target: LOG_TARGET, topics = state.names.join(", "), "auto-creating topics that clients requested");
         let request = CreateTopicsRequest { topics, timeout_ms: 30_000, validate_only: false };
         let pending = match &client {
-            Some(client) => speaker.send(wrap(&request, client)),
-            None => speaker.send(request),
+            Some(client) => channel.send(wrap(&request, client)),
+            None => channel.send(request),
         };
         match pending {
             Some(pending) => state.slot.send(pending, client.is_some()),
@@ -349,10 +349,10 @@ mod tests {
         }
         let (now, waker, epoch, applied) = (Monotonic::default(), Waker::noop(), 1, Offset(0));
         let (id, controller) = (BrokerId(1), Some(BrokerId(2)));
-        let speaker = ControllerChannel { outbox: &outbox, controller, id, epoch, applied, now, waker };
+        let channel = ControllerChannel { outbox: &outbox, controller, id, epoch, applied, now, waker };
         let mut asked = Vec::new();
         for _ in 0..3 {
-            new_topics.step(speaker, &Image::default(), &FailureTracker::default());
+            new_topics.step(channel, &Image::default(), &FailureTracker::default());
             let outgoing = outbox.take(Destination::Controller(BrokerId(2))).expect("a request");
             let (frame, version) = outgoing.frame(NodeApiVersions::own()).expect("it can be asked");
             let who = (outgoing.api.name == "Envelope").then(|| {

@@ -75,16 +75,16 @@ impl ControllerClients {
     }
 
     /// Calls `step` of every part but `membership`. Returns whether one of them had a response.
-    pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, failures: &FailureTracker) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, image: &Image, failures: &FailureTracker) -> bool {
         let has_directories = image.metadata_version().has_directories();
         let mut goes_on = false;
         // Without a registration, the controller would reject these requests.
-        if speaker.epoch >= 0 {
-            goes_on |= self.producer_ids.step(speaker, failures);
-            goes_on |= has_directories && self.assignments.step(speaker, failures);
-            goes_on |= self.auto_topic_creation.step(speaker, image, failures);
-            goes_on |= self.alter_partition.step(speaker, failures);
-            goes_on |= self.forwarding.step(speaker);
+        if channel.epoch >= 0 {
+            goes_on |= self.producer_ids.step(channel, failures);
+            goes_on |= has_directories && self.assignments.step(channel, failures);
+            goes_on |= self.auto_topic_creation.step(channel, image, failures);
+            goes_on |= self.alter_partition.step(channel, failures);
+            goes_on |= self.forwarding.step(channel);
         }
         goes_on
     }

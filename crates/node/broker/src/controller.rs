@@ -323,13 +323,13 @@ impl QuorumController {
     pub(crate) fn lead(
         &self,
         epoch: LeaderEpoch,
-        published: &MetadataCache,
+        metadata_cache: &MetadataCache,
         now: Now,
     ) -> Result<(), ControllerStartError> {
         if self.lock_active().as_ref().is_some_and(|active| active.epoch == epoch) {
             return Ok(());
         }
-        let (mark, image) = published.latest();
+        let (mark, image) = metadata_cache.latest();
         let controller = Controller::resume(self.node_id, self.file.clone(), (*image).clone())
             .with_producer_ids_per_block(self.producer_ids_per_block);
         let mut active = Active::new(epoch, controller, self.session_timeout_ms, now);
@@ -339,10 +339,12 @@ impl QuorumController {
             replay_batch(&mut |offset, record| controller.replay(offset, record, delta), batch, mark.end)
         };
         self.quorum.replay(mark.end, self.quorum.status().log_end, replay).map_err(ControllerStartError::Load)?;
-        let mut long_gone = published.fenced_for(UNWRITTEN_MS);
+        let mut long_gone = metadata_cache.fenced_for(UNWRITTEN_MS);
         long_gone.retain(|id| !active.delta.brokers_changed.contains(id));
-        let (mut kept, newest) =
-            (published.directories_kept_for(recent_ms(self.session_timeout_ms)), &active.controller.image().cluster);
+        let (mut kept, newest) = (
+            metadata_cache.directories_kept_for(recent_ms(self.session_timeout_ms)),
+            &active.controller.image().cluster,
+        );
         kept.retain(|id| {
             let both = image.cluster.broker(*id).zip(newest.broker(*id));
             both.is_some_and(|(before, now)| !now.has_lost_log_dir(&before.log_dirs))
@@ -401,23 +403,23 @@ impl QuorumController {
     }
 
     /// Decides on the request of a client, and answers once the decision is committed, with everything that it is based
-    /// on. Then the log says what `asker` has changed.
-    pub fn decide<Q: Decide>(&self, request: &Q, asker: AuditContext, now: Now) -> Reply<Decision<Q::Response>>
+    /// on. Then the log says what `audit` has changed.
+    pub fn decide<Q: Decide>(&self, request: &Q, audit: AuditContext, now: Now) -> Reply<Decision<Q::Response>>
     where
         Q::Response: Send + 'static,
     {
-        self.decide_within(request, asker, &mut Mutations::default(), now)
+        self.decide_within(request, audit, &mut Mutations::default(), now)
     }
 
     /// The same for a client with a quota for mutations.
     pub fn decide_within<Q: Decide<Response: Send + 'static>>(
         &self,
         request: &Q,
-        asker: AuditContext,
+        audit: AuditContext,
         mutations: &mut Mutations,
         now: Now,
     ) -> Reply<Decision<Q::Response>> {
-        self.decide_for(request, DecisionReason::Asked(asker), mutations, now)
+        self.decide_for(request, DecisionReason::Asked(audit), mutations, now)
     }
 
     fn decide_for<Q: Decide>(
@@ -607,12 +609,12 @@ impl QuorumController {
     pub(crate) fn committed(
         &self,
         high_watermark: Offset,
-        published: &MetadataCache,
+        metadata_cache: &MetadataCache,
     ) -> Result<(Vec<CommittedMetadata>, Vec<CompletedRequest>), LoadError> {
         let mut locked = self.lock_active();
         let Some(active) = &mut *locked else {
             drop(locked);
-            let committed = self.quorum.committed_since(published, high_watermark)?;
+            let committed = self.quorum.committed_since(metadata_cache, high_watermark)?;
             return Ok((committed.into_iter().collect(), Vec::new()));
         };
         active.committed = active.committed.max(high_watermark);

@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn the_answer_of_another_node_wakes_who_asked() {
         let (outbox, notify) = (Outbox::default(), Arc::new(Notify::default()));
-        let speaker = ControllerChannel {
+        let channel = ControllerChannel {
             outbox: &outbox,
             controller: Some(BrokerId(2)),
             id: BrokerId(1),
@@ -101,7 +101,7 @@ mod tests {
             now: Monotonic(0),
             waker: &Waker::from(Arc::clone(&notify)),
         };
-        let _asked = speaker.send(AllocateProducerIdsRequest::default()).expect("there is a controller");
+        let _asked = channel.send(AllocateProducerIdsRequest::default()).expect("there is a controller");
         let outgoing = outbox.take(Destination::Controller(BrokerId(2))).expect("it is on its way");
         assert!(!notify.take());
         outbox.complete(outgoing.correlation_id, Err(NoResponse::Disconnected));
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn nobody_waits_for_the_answer_of_a_former_controller() {
         let outbox = Outbox::default();
-        let speaker = |controller| ControllerChannel {
+        let channel = |controller| ControllerChannel {
             outbox: &outbox,
             controller,
             id: BrokerId(1),
@@ -121,10 +121,10 @@ mod tests {
             waker: Waker::noop(),
         };
         let mut slot = RequestSlot::default();
-        slot.send(speaker(Some(BrokerId(2))).send(AllocateProducerIdsRequest::default()).unwrap(), ());
-        assert!(speaker(Some(BrokerId(2))).poll_response(&mut slot).is_none());
-        assert!(speaker(None).poll_response(&mut slot).is_none(), "it may be elected again");
-        let answer = speaker(Some(BrokerId(3))).poll_response(&mut slot);
+        slot.send(channel(Some(BrokerId(2))).send(AllocateProducerIdsRequest::default()).unwrap(), ());
+        assert!(channel(Some(BrokerId(2))).poll_response(&mut slot).is_none());
+        assert!(channel(None).poll_response(&mut slot).is_none(), "it may be elected again");
+        let answer = channel(Some(BrokerId(3))).poll_response(&mut slot);
         assert!(matches!(answer, Some((Err(NoResponse::Disconnected), ()))) && !slot.is_in_flight());
     }
 }

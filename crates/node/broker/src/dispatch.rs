@@ -74,8 +74,8 @@ pub fn receive(
 ) -> Answer {
     let mut is_authenticated = true;
     if let Some(authenticator) = authenticator {
-        if let Some(answer) = authenticator.handle(&node.logins, peer, frame, now) {
-            return answer;
+        if let Some(action) = authenticator.handle(&node.logins, peer, frame, now) {
+            return action;
         }
         is_authenticated = authenticator.is_authenticated();
     }
@@ -96,7 +96,7 @@ pub fn dispatch(node: &Node, peer: &Peer, frame: &[u8], now: Now) -> Answer {
 #[must_use]
 pub fn dispatch_with_image(node: &Node, image: &dyn Fn() -> Arc<Image>, peer: &Peer, frame: &[u8], now: Now) -> Answer {
     match try_dispatch(node, Some(image), peer, frame, now) {
-        Ok(answer) => answer,
+        Ok(action) => action,
         Err(error) => {
             tracing::debug!(address = %peer.address, %error, "cannot decode a request");
             node.metrics.requests_refused.add(1);
@@ -150,8 +150,8 @@ fn try_dispatch(
     let is_between_nodes =
         || api.key == ApiKey::API_VERSIONS || SERVED_APIS.contains(&(api.key, ListenerType::Controller));
     // A node may do everything on itself. Its connections do not show that: two can have the same address.
-    let rights = match image.map(|image| permissions_of(node, image, peer, api, now)) {
-        Some(Ok(rights)) => rights,
+    let permissions = match image.map(|image| permissions_of(node, image, peer, api, now)) {
+        Some(Ok(permissions)) => permissions,
         Some(Err(NotLoaded::Unverified)) if api.key == ApiKey::VOTE => {
             return Ok(Answer::from_reply(h::quorum::postpone_vote(node, peer, version).into(), to));
         }
@@ -176,7 +176,7 @@ fn try_dispatch(
         frame,
         envelope: None,
         budget: room,
-        rights,
+        permissions,
     };
     if !is_own {
         node.metrics.requests.count(header.api_key);
@@ -204,7 +204,8 @@ fn permissions_of(
     now: Now,
 ) -> Result<Option<Permissions>, NotLoaded> {
     let Some(authorizer) = &node.authorizer else { return Ok(None) };
-    if node.published.is_loaded() || is_handshake(api.key) || authorizer.is_super_user(&peer.principal.to_string()) {
+    if node.metadata_cache.is_loaded() || is_handshake(api.key) || authorizer.is_super_user(&peer.principal.to_string())
+    {
         Ok(Some(Permissions::new(authorizer, image(), peer, api.name, now.mono)))
     } else {
         startup::authorize(node, authorizer, peer, api, now).map(Some)
@@ -343,7 +344,7 @@ fn route_forwarded(
         ApiKey::DELETE_ACLS => handle_on_controller(node, cx, reader, now, h::acls::delete),
         ApiKey::ALTER_USER_SCRAM_CREDENTIALS => handle_on_controller(node, cx, reader, now, h::scram_users::alter),
         ApiKey::CREATE_TOPICS => handle_on_controller(node, cx, reader, now, h::create_topics::handle)
-            .map(|answer| schemas_topic::track_creation(node, cx, answer, now.mono)),
+            .map(|action| schemas_topic::track_creation(node, cx, action, now.mono)),
         ApiKey::DELETE_TOPICS => handle_on_controller(node, cx, reader, now, h::delete_topics::handle),
         ApiKey::CREATE_PARTITIONS => handle_on_controller(node, cx, reader, now, h::create_partitions::handle),
         ApiKey::ALTER_CONFIGS => {
@@ -399,7 +400,13 @@ fn alter_incrementally(
     let (frame, room) = (&frame[FRAME_SIZE_LEN..], ResponseBudget::new(node.settings.response_bytes_max));
     let reader = &mut Reader::new(frame);
     RequestHeader::decode_start(reader)?.decode_rest(reader, to.api.request_header_version(to.version))?;
-    let cx = RequestContext { frame, budget: room, client_id: cx.client_id.clone(), rights: cx.rights.clone(), ..*cx };
+    let cx = RequestContext {
+        frame,
+        budget: room,
+        client_id: cx.client_id.clone(),
+        permissions: cx.permissions.clone(),
+        ..*cx
+    };
     let rest = decide(&cx, reader)?;
     Ok(rest.modify_frame(now.mono, move |response, _| {
         let bytes = std::mem::take(&mut response.bytes);
@@ -426,16 +433,22 @@ where
 {
     let request = codec::decode_from::<Q>(reader, cx.version())?;
     // The controller's metadata are ahead of the published ones.
-    let rights = || {
-        cx.rights.as_ref().map(|of| node.controller.image().map_or_else(|| of.clone(), |image| of.with_image(image)))
+    let permissions = || {
+        cx.permissions
+            .as_ref()
+            .map(|of| node.controller.image().map_or_else(|| of.clone(), |image| of.with_image(image)))
     };
-    let handler =
-        |node: &Node, cx: &RequestContext<'_>, request: Q, now| match check(node, cx, rights().as_ref(), request) {
-            Authorization::Allowed(request) => handler(node, cx, request, now),
-            Authorization::Partial(request, add) => handler(node, cx, request, now).map(|decision| decision.map(add)),
-            Authorization::Denied(response) => Ok(response).into(),
-            Authorization::Close(reason) => Reply::Close(reason),
-        };
+    let handler = |node: &Node, cx: &RequestContext<'_>, request: Q, now| match check(
+        node,
+        cx,
+        permissions().as_ref(),
+        request,
+    ) {
+        Authorization::Allowed(request) => handler(node, cx, request, now),
+        Authorization::Partial(request, add) => handler(node, cx, request, now).map(|decision| decision.map(add)),
+        Authorization::Denied(response) => Ok(response).into(),
+        Authorization::Close(reason) => Reply::Close(reason),
+    };
     if let Some(envelope) = cx.envelope {
         let to = cx.header;
         let reply =
@@ -465,7 +478,7 @@ fn handle_envelope(
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
         return Ok(Answer::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header));
     }
-    let answer = forwarding::parse_envelope(&envelope).and_then(|(principal, address)| {
+    let action = forwarding::parse_envelope(&envelope).and_then(|(principal, address)| {
         let unsupported = |_| ErrorCode::UNSUPPORTED_VERSION;
         let frame = &*envelope.request_data;
         let mut reader = Reader::new(frame);
@@ -489,11 +502,12 @@ fn handle_envelope(
             envelope: Some(cx.header),
             budget: ResponseBudget::new(node.settings.response_bytes_max),
             // After this error, the broker asks again.
-            rights: permissions_of(node, &|| node.image(), &peer, api, now).map_err(|_| ErrorCode::NOT_CONTROLLER)?,
+            permissions: permissions_of(node, &|| node.image(), &peer, api, now)
+                .map_err(|_| ErrorCode::NOT_CONTROLLER)?,
         };
         route_forwarded(node, &cx, &mut reader, now).map_err(unsupported)
     });
-    Ok(answer.unwrap_or_else(|error_code| {
+    Ok(action.unwrap_or_else(|error_code| {
         Answer::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header)
     }))
 }

@@ -71,14 +71,14 @@ struct Request {
 
 impl Request {
     /// How the request ended. `None` while it is open.
-    fn outcome(&mut self, speaker: ControllerChannel<'_>) -> Option<Outcome> {
-        if self.deadline <= speaker.now {
+    fn outcome(&mut self, channel: ControllerChannel<'_>) -> Option<Outcome> {
+        if self.deadline <= channel.now {
             return Some(Outcome::RawResponse(Err(Failure::TimedOut)));
         }
-        let (answer, ()) = speaker.poll_response(&mut self.slot)?;
+        let (answer, ()) = channel.poll_response(&mut self.slot)?;
         let outcome = read(answer);
         if outcome.is_none() {
-            self.slot.back_off(speaker.now);
+            self.slot.back_off(channel.now);
         }
         outcome
     }
@@ -152,11 +152,11 @@ impl ForwardingManager {
         Some(ticket)
     }
 
-    pub(crate) fn step(&self, speaker: ControllerChannel<'_>) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>) -> bool {
         let requests = &mut *self.requests.lock();
         let (mut index, mut has_answer) = (0, false);
         while let Some(request) = requests.get_mut(index) {
-            let Some(outcome) = request.outcome(speaker) else {
+            let Some(outcome) = request.outcome(channel) else {
                 index += 1;
                 continue;
             };
@@ -169,10 +169,10 @@ impl ForwardingManager {
             }
         }
         let free = UNDER_WAY_MAX.saturating_sub(requests.iter().filter(|request| request.slot.is_in_flight()).count());
-        for request in requests.iter_mut().filter(|request| request.slot.is_ready(speaker.now)).take(free) {
-            match speaker.send(request.envelope.clone()) {
+        for request in requests.iter_mut().filter(|request| request.slot.is_ready(channel.now)).take(free) {
+            match channel.send(request.envelope.clone()) {
                 Some(pending) => request.slot.send(pending, ()),
-                None => request.slot.back_off(speaker.now),
+                None => request.slot.back_off(channel.now),
             }
         }
         has_answer

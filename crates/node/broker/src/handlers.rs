@@ -18,31 +18,31 @@ use crate::{
     stall::LockTimeout,
 };
 
-/// The partition that a request names, if its topic is the one that `rights` know by that name or id. The replicas
+/// The partition that a request names, if its topic is the one that `permissions` know by that name or id. The replicas
 /// follow the metadata a moment later, so they may still have a deleted topic, or already have a newer one.
 ///
 /// # Errors
 /// As for [`Topics::find_partition`](crate::replicas::topics::Topics::find_partition).
 fn find_partition(
     replicas: &ReplicaManager,
-    rights: Option<&Permissions>,
+    permissions: Option<&Permissions>,
     topic: &TopicKey,
     index: i32,
 ) -> Result<Arc<Partition>, ErrorCode> {
-    find_partition_within(replicas, rights, (topic, index), LockTimeout::Request)
+    find_partition_within(replicas, permissions, (topic, index), LockTimeout::Request)
 }
 
 /// The same for a request that should wait less for a stalled partition.
 fn find_partition_within(
     replicas: &ReplicaManager,
-    rights: Option<&Permissions>,
+    permissions: Option<&Permissions>,
     (topic, index): (&TopicKey, i32),
     lock_timeout: LockTimeout,
 ) -> Result<Arc<Partition>, ErrorCode> {
-    let Some(rights) = rights else { return replicas.topics.find_within(topic, index, lock_timeout) };
+    let Some(permissions) = permissions else { return replicas.topics.find_within(topic, index, lock_timeout) };
     let (known, unknown) = match topic {
-        TopicKey::Id(id) => (rights.topic_name(*id).ok().map(|_| *id), ErrorCode::UNKNOWN_TOPIC_ID),
-        TopicKey::Name(name) => (rights.image().topics.id(name), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        TopicKey::Id(id) => (permissions.topic_name(*id).ok().map(|_| *id), ErrorCode::UNKNOWN_TOPIC_ID),
+        TopicKey::Name(name) => (permissions.image().topics.id(name), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
     };
     let found = replicas.topics.find_within(&TopicKey::Id(known.ok_or(unknown)?), index, lock_timeout);
     found.map_err(|error| if error == ErrorCode::UNKNOWN_TOPIC_ID { unknown } else { error })

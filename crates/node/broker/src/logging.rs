@@ -130,7 +130,7 @@ impl AuditContext {
 
     /// Notes changes that have begun.
     pub(crate) fn begin(self, changes: Vec<Change>) -> PendingChanges {
-        PendingChanges { asker: self, changes }
+        PendingChanges { audit: self, changes }
     }
 }
 
@@ -138,7 +138,7 @@ impl AuditContext {
 /// not confirmed.
 #[derive(Debug)]
 pub(crate) struct PendingChanges {
-    asker: AuditContext,
+    audit: AuditContext,
     changes: Vec<Change>,
 }
 
@@ -152,12 +152,12 @@ impl PendingChanges {
     /// Logs what is done. The rest was refused.
     pub(crate) fn ended_with(mut self, done: &[Change]) {
         self.changes.clear();
-        done.iter().for_each(|change| self.asker.log_change(change));
+        done.iter().for_each(|change| self.audit.log_change(change));
     }
 }
 
 impl Drop for PendingChanges {
     fn drop(&mut self) {
-        self.changes.iter().for_each(|change| self.asker.log_unconfirmed(change));
+        self.changes.iter().for_each(|change| self.audit.log_unconfirmed(change));
     }
 }

@@ -143,7 +143,7 @@ pub(crate) struct MirrorContext<'a> {
     /// [`MirrorTasks::generation`] before `image` was taken.
     pub(crate) generation: u64,
     pub(crate) image: &'a Image,
-    pub(crate) published: &'a MetadataCache,
+    pub(crate) metadata_cache: &'a MetadataCache,
     /// Also has this broker's ID, its outbox and the worker's waker.
     pub(crate) channel: ControllerChannel<'a>,
     /// Wakes the worker that serves requests to a controller on this node.
@@ -254,7 +254,7 @@ pub(crate) struct MirrorManager {
 impl MirrorManager {
     pub(crate) fn step(&mut self, cx: &MirrorContext<'_>) -> Step {
         let lowest = cx.image.cluster.brokers.values().find(|broker| broker.is_active());
-        if lowest.is_some_and(|broker| broker.id == cx.channel.id) && !cx.published.is_replaced(cx.image) {
+        if lowest.is_some_and(|broker| broker.id == cx.channel.id) && !cx.metadata_cache.is_replaced(cx.image) {
             if self.view.refresh(cx) {
                 self.topics.hurry();
                 self.transitions.watch(&self.view.states);

@@ -169,7 +169,7 @@ pub struct Node {
     /// Incremental fetch sessions.
     pub fetch_sessions: Arc<FetchSessionCache>,
     /// The current metadata image, and the settings that follow from it.
-    pub published: Arc<MetadataCache>,
+    pub metadata_cache: Arc<MetadataCache>,
     /// The partitions that this node hosts.
     pub replicas: Arc<ReplicaManager>,
     /// Their segments in tiered storage.
@@ -257,18 +257,18 @@ impl Node {
             Random::from_seed(random.u64()),
         );
         let introduction = membership::registration_request(&config, &cluster_id, &dirs, incarnation);
-        let published = Arc::new(MetadataCache::new(config.node_id, incarnation, config.file.clone()));
+        let metadata_cache = Arc::new(MetadataCache::new(config.node_id, incarnation, config.file.clone()));
         let joins = config.roles.controller
-            && published.config_layers(&published.image()).boolean("controller.quorum.auto.join.enable");
+            && metadata_cache.config_layers(&metadata_cache.image()).boolean("controller.quorum.auto.join.enable");
         let (mark, image) = loaded.snapshot;
         let is_early = !quorum.is_alone() && config.needs_security_at_start();
         let on_disk = is_early.then(|| quorum.with_logged_access(image.clone(), mark.end)).transpose()?;
-        published.begin(mark, image);
+        metadata_cache.begin(mark, image);
         let remote = Arc::new(RemoteLogManager::new(dirs.metadata().log_dir.disk(), &config, &cluster_id));
         let copiers = Arc::new(MirrorFetcherManager::default());
         let replicas = Arc::new(ReplicaManager::new(
             Arc::clone(&config),
-            Arc::clone(&published),
+            Arc::clone(&metadata_cache),
             remote.clone(),
             copiers.clone(),
             (dirs, leftovers),
@@ -279,7 +279,7 @@ impl Node {
         let groups = GroupCoordinatorService::new(
             groups::group_config(&config),
             compression_config(&config, "offsets.topic.compression.codec"),
-            Arc::clone(&published),
+            Arc::clone(&metadata_cache),
             Arc::clone(&replicas),
             Arc::clone(&random),
             // Groups cause few effects, so the worker that runs their timers handles them as well.
@@ -290,14 +290,14 @@ impl Node {
                 BrokerLayers::of_file(&config.file),
                 ProducerEpoch(config.producer_epoch_max),
             ),
-            Arc::clone(&published),
+            Arc::clone(&metadata_cache),
             Arc::clone(&replicas),
             &notifies,
         );
         let joiner = joins.then(|| AutoJoin::new(cluster_id.clone()));
         let share_states = CoordinatorRuntime::new(
             shares::share_config(&config),
-            Arc::clone(&published),
+            Arc::clone(&metadata_cache),
             Arc::clone(&replicas),
             notifies.clone(),
         )
@@ -305,7 +305,7 @@ impl Node {
         let shares = SharePartitionManager::new(
             static_config(&config, "group.share.max.share.sessions"),
             !config.file.get("group.share.persister.class.name").is_some_and(String::is_empty),
-            Arc::clone(&published),
+            Arc::clone(&metadata_cache),
             Arc::clone(&replicas),
             Arc::clone(&notifies.effects),
         );
@@ -327,20 +327,20 @@ impl Node {
             cluster_id,
             broker_id: BrokerId(config.node_id),
             metrics: Arc::default(),
-            quotas: Arc::new(ClientQuotaManager::new(Arc::clone(&published), BrokerLayers::of_file(&config.file))),
+            quotas: Arc::new(ClientQuotaManager::new(Arc::clone(&metadata_cache), BrokerLayers::of_file(&config.file))),
             telemetry: Arc::default(),
             loggers: Loggers::default(),
             outdated: OutdatedClients::default(),
             network_status: Mutex::default(),
             authorizer: Authorizer::of_file(&config.file),
-            logins: Logins::new(Arc::clone(&config), Arc::clone(&published), on_disk),
+            logins: Logins::new(Arc::clone(&config), Arc::clone(&metadata_cache), on_disk),
             fetch_sessions: Arc::new(FetchSessionCache::new(
                 config.network.fetch_session_cache_slots as usize,
                 config.machine.cores,
                 Arc::clone(&random),
             )),
             random,
-            published,
+            metadata_cache,
             replicas,
             remote,
             quorum,
@@ -379,13 +379,13 @@ impl Node {
     /// The current metadata image.
     #[must_use]
     pub fn image(&self) -> Arc<Image> {
-        self.published.image()
+        self.metadata_cache.image()
     }
 
     /// The offset after the last record in [`image`](Self::image).
     #[must_use]
     pub fn metadata_offset(&self) -> Offset {
-        self.published.offset()
+        self.metadata_cache.offset()
     }
 
     /// The enabled features and their levels, `kraft.version` included.
@@ -398,9 +398,9 @@ impl Node {
     }
 
     /// Applies the effects of a change to a partition.
-    pub fn apply_effects(&self, partition: &Arc<Partition>, follows: PartitionEffects) {
-        let (high_watermark, wakes) = (follows.high_watermark, follows.proposes_isr || follows.is_deferred);
-        self.replicas.apply_effects(partition, follows);
+    pub fn apply_effects(&self, partition: &Arc<Partition>, effects: PartitionEffects) {
+        let (high_watermark, wakes) = (effects.high_watermark, effects.proposes_isr || effects.is_deferred);
+        self.replicas.apply_effects(partition, effects);
         if let Some(high_watermark) = high_watermark {
             self.coordinator_committed(partition, high_watermark);
         }
@@ -463,7 +463,7 @@ impl Node {
 
     /// Calls `f` with the broker's and the cluster's configs, from which topics inherit.
     pub fn with_layers<R>(&self, image: &Image, f: impl FnOnce(BrokerLayers<'_>) -> R) -> R {
-        f(self.published.config_layers(image))
+        f(self.metadata_cache.config_layers(image))
     }
 }
 

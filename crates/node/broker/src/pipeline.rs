@@ -70,8 +70,8 @@ impl Pipeline {
     }
 
     /// Adds the answer to the request that was started last.
-    pub fn push(&mut self, answer: Answer) {
-        match answer {
+    pub fn push(&mut self, action: Answer) {
+        match action {
             Answer::Send(response) => {
                 self.mute(response.muted_until);
                 self.ready += response.bytes.len();
@@ -123,9 +123,9 @@ impl Pipeline {
         let mut muted_until = Monotonic::default();
         for slot in &mut self.slots {
             if let Slot::Waiting(pending) = slot
-                && let Poll::Ready(answer) = pending.poll(now, waker)
+                && let Poll::Ready(action) = pending.poll(now, waker)
             {
-                let response = ResponseFrame { ready_at: Some(now.mono), ..answer? };
+                let response = ResponseFrame { ready_at: Some(now.mono), ..action? };
                 muted_until = muted_until.max(response.muted_until);
                 self.ready += response.bytes.len();
                 *slot = Slot::Ready(response);
@@ -180,23 +180,23 @@ impl Pipeline {
 mod tests {
     use super::*;
 
-    /// Answers with the byte `answer` once the clock has reached that number.
+    /// Answers with the byte `action` once the clock has reached that number.
     struct Wait {
-        answer: u8,
+        action: u8,
         is_appended: bool,
     }
 
     impl DelayedResponse for Wait {
         fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
-            if now.mono < Monotonic(self.answer.into()) {
+            if now.mono < Monotonic(self.action.into()) {
                 Poll::Pending
             } else {
-                Poll::Ready(Ok(response(self.answer)))
+                Poll::Ready(Ok(response(self.action)))
             }
         }
 
         fn deadline(&self) -> Option<Monotonic> {
-            Some(Monotonic(self.answer.into()))
+            Some(Monotonic(self.action.into()))
         }
 
         fn has_appended_all(&self) -> bool {
@@ -227,8 +227,8 @@ mod tests {
         ResponseFrame { bytes: vec![byte], ..ResponseFrame::default() }
     }
 
-    fn wait(answer: u8, is_appended: bool) -> Answer {
-        Answer::Delay(Box::new(Wait { answer, is_appended }))
+    fn wait(action: u8, is_appended: bool) -> Answer {
+        Answer::Delay(Box::new(Wait { action, is_appended }))
     }
 
     fn ask_at(pipeline: &mut Pipeline, time: u64) {

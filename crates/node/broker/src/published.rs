@@ -293,9 +293,10 @@ mod tests {
             image.replay(MetadataRecord::Config(record), &mut Delta::default()).unwrap();
         }
         let file = [("controller.listener.names", "OTHER, CONTROLLER"), ("max.connections.per.ip", "50")];
-        let published = MetadataCache::new(1, Uuid::ZERO, file.map(|(name, value)| (name.into(), value.into())).into());
-        published.publish(MetadataPosition::default(), image, &Delta::default());
-        let limits = |listener| published.connections_max(listener, [127, 0, 0, 1].into());
+        let metadata_cache =
+            MetadataCache::new(1, Uuid::ZERO, file.map(|(name, value)| (name.into(), value.into())).into());
+        metadata_cache.publish(MetadataPosition::default(), image, &Delta::default());
+        let limits = |listener| metadata_cache.connections_max(listener, [127, 0, 0, 1].into());
         assert_eq!(limits("PLAINTEXT").of_address, 0);
         assert_eq!((limits("CONTROLLER").of_address, limits("CONTROLLER").of_listener), (50, usize::MAX));
     }
@@ -305,33 +306,33 @@ mod tests {
         let record = RegisterBrokerRecord { broker_id: BrokerId(4), fenced: true, ..RegisterBrokerRecord::default() };
         let mut image = Image::default();
         image.replay(MetadataRecord::RegisterBroker(record), &mut Delta::default()).unwrap();
-        let published = MetadataCache::new(1, Uuid::ZERO, Overrides::default());
+        let metadata_cache = MetadataCache::new(1, Uuid::ZERO, Overrides::default());
         let at = |epoch, ms| MetadataPosition { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(epoch) };
-        published.publish(at(1, 1_000), image, &Delta::default());
-        published.note_time(at(1, 31_000));
+        metadata_cache.publish(at(1, 1_000), image, &Delta::default());
+        metadata_cache.note_time(at(1, 31_000));
         // The clock of the next controller is an hour ahead.
-        published.note_time(at(2, 3_600_000));
-        published.note_time(at(2, 3_639_000));
-        assert_eq!(published.fenced_for(40_000), []);
-        published.note_time(at(2, 3_640_000));
-        assert_eq!(published.fenced_for(40_000), [BrokerId(4)]);
-        assert_eq!(published.fenced_at(BrokerId(4)), Some(Timestamp(1_000)));
+        metadata_cache.note_time(at(2, 3_600_000));
+        metadata_cache.note_time(at(2, 3_639_000));
+        assert_eq!(metadata_cache.fenced_for(40_000), []);
+        metadata_cache.note_time(at(2, 3_640_000));
+        assert_eq!(metadata_cache.fenced_for(40_000), [BrokerId(4)]);
+        assert_eq!(metadata_cache.fenced_at(BrokerId(4)), Some(Timestamp(1_000)));
     }
 
     #[test]
     fn a_broker_has_kept_its_directories_since_it_last_lost_one() {
-        let published = MetadataCache::new(1, Uuid::ZERO, Overrides::default());
+        let metadata_cache = MetadataCache::new(1, Uuid::ZERO, Overrides::default());
         let publish = |ms, dirs: &[u8]| {
             let log_dirs = dirs.iter().map(|byte| Uuid([*byte; 16])).collect();
             let record = RegisterBrokerRecord { broker_id: BrokerId(4), log_dirs, ..RegisterBrokerRecord::default() };
             let mut image = Image::default();
             image.replay(MetadataRecord::RegisterBroker(record), &mut Delta::default()).unwrap();
-            published.publish(
+            metadata_cache.publish(
                 MetadataPosition { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(1) },
                 image,
                 &Delta::default(),
             );
-            !published.directories_kept_for(40_000).is_empty()
+            !metadata_cache.directories_kept_for(40_000).is_empty()
         };
         assert!(!publish(0, &[1]) && publish(40_000, &[1, 2]));
         assert!(!publish(50_000, &[1]) && !publish(89_999, &[1]) && publish(90_000, &[1]));

@@ -73,7 +73,7 @@ struct Table {
 /// The meters of a node.
 #[derive(Debug)]
 pub struct ClientQuotaManager {
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     /// `quota.window.size.seconds`
     window: Duration,
     /// How many seconds of its quota a meter holds: for mutations, and for all else.
@@ -93,13 +93,13 @@ fn shortened(name: &str) -> Arc<str> {
 impl ClientQuotaManager {
     /// `file` has the configs of the node's file.
     #[must_use]
-    pub fn new(published: Arc<MetadataCache>, file: BrokerLayers<'_>) -> Self {
+    pub fn new(metadata_cache: Arc<MetadataCache>, file: BrokerLayers<'_>) -> Self {
         let number = |name| f64::from(file.int(name));
         let window = number("quota.window.size.seconds");
         let of_mutations = number("controller.quota.window.num") * number("controller.quota.window.size.seconds");
         let bursts = [of_mutations, (number("quota.window.num") - 1.0).max(1.0) * window];
         Self {
-            published,
+            metadata_cache,
             window: Duration::from_secs_f64(window),
             bursts,
             table: <_>::default(),
@@ -110,7 +110,7 @@ impl ClientQuotaManager {
     /// Whether the cluster has any quota.
     #[must_use]
     pub fn has_any(&self) -> bool {
-        self.published.quotas_epoch() > 0
+        self.metadata_cache.quotas_epoch() > 0
     }
 
     /// How many seconds of its quota a client may use at once.
@@ -133,7 +133,7 @@ impl ClientQuotaManager {
         (user, client_id): (&str, &[u8]),
         now: Monotonic,
     ) -> Option<Arc<Meter>> {
-        let epoch = self.published.quotas_epoch();
+        let epoch = self.metadata_cache.quotas_epoch();
         if epoch == 0 {
             return None;
         }
@@ -143,7 +143,7 @@ impl ClientQuotaManager {
         }
         let find = || {
             let client_id = String::from_utf8_lossy(client_id);
-            let quota = self.published.image().quotas.find(of, user, &client_id)?;
+            let quota = self.metadata_cache.image().quotas.find(of, user, &client_id)?;
             // Clients share a meter if they agree in the parts that their quota names.
             let part = |of, name| quota.0.part(of).map(|_| shortened(name));
             let key = Key { of, user: part(USER, user), client_id: part(CLIENT_ID, &client_id), address: None };
@@ -202,8 +202,8 @@ impl ClientQuotaManager {
     /// hold it before it is closed.
     #[must_use]
     pub fn connect(&self, address: IpAddr, now: Monotonic) -> Option<Duration> {
-        let epoch = Some(self.published.quotas_epoch()).filter(|epoch| *epoch > 0)?;
-        let quota = self.published.image().quotas.find_for_address(address)?;
+        let epoch = Some(self.metadata_cache.quotas_epoch()).filter(|epoch| *epoch > 0)?;
+        let quota = self.metadata_cache.image().quotas.find_for_address(address)?;
         let address = Some(address.to_string().into());
         let key = Key { of: QuotaType::Connection, user: None, client_id: None, address };
         let meter = self.shared(key, quota, epoch, now);
@@ -215,7 +215,7 @@ impl ClientQuotaManager {
     #[must_use]
     pub fn usage(&self, now: Monotonic) -> Vec<Usage> {
         let meters = self.table.lock().meters.values().cloned().collect::<Vec<_>>();
-        let quotas = &self.published.image().quotas;
+        let quotas = &self.metadata_cache.image().quotas;
         let current = |usage: Usage| Some(Usage { limit: quotas.get(&usage.entity, usage.key.of.key())?, ..usage });
         let mut all = meters.iter().filter_map(|meter| current(meter.usage(now)?)).collect::<Vec<_>>();
         let share = |usage: &Usage| usage.rate / usage.limit;

@@ -94,7 +94,7 @@ pub trait PartitionListener: std::fmt::Debug + Send + Sync {
 pub struct ReplicaManager {
     config: Arc<ServerConfig>,
     /// The metadata that the node acts on.
-    pub published: Arc<MetadataCache>,
+    pub metadata_cache: Arc<MetadataCache>,
     /// All topics, with the partitions that this node holds.
     pub topics: Topics,
     pub dirs: LogDirs,
@@ -149,7 +149,7 @@ impl ReplicaManager {
     #[must_use]
     pub fn new(
         config: Arc<ServerConfig>,
-        published: Arc<MetadataCache>,
+        metadata_cache: Arc<MetadataCache>,
         remote: Arc<dyn RemoteLog>,
         listener: Arc<dyn PartitionListener>,
         (dirs, leftovers): (LogDirs, Vec<DeletedDir>),
@@ -160,7 +160,7 @@ impl ReplicaManager {
             remote,
             scrubber: Scrubber::new(&dirs.metadata().log_dir),
             config,
-            published,
+            metadata_cache,
             topics: Topics::default(),
             dir_work: dirs.all().map(DirQueues::new).collect(),
             log_starts: LogStartCheckpoints::new(&dirs),
@@ -193,21 +193,21 @@ impl ReplicaManager {
     /// Acts on the side effects of a call to a partition: queues a sync or an ISR proposal, and answers waiting
     /// requests. Does not act on a high watermark that moved: only coordinators need that, and the leader of an
     /// internal topic passes it on.
-    pub fn apply_effects(&self, partition: &Arc<Partition>, follows: PartitionEffects) {
-        if follows.needs_sync {
+    pub fn apply_effects(&self, partition: &Arc<Partition>, effects: PartitionEffects) {
+        if effects.needs_sync {
             self.request_sync(partition);
         }
-        if follows.proposes_isr {
+        if effects.proposes_isr {
             self.proposing.lock().push(Arc::clone(partition));
         }
-        if follows.log_start_moved {
+        if effects.log_start_moved {
             self.log_starts.save_of_follower(partition);
             self.note_deleted_records(partition);
         }
-        if follows.is_deferred {
+        if effects.is_deferred {
             self.stalled.note_change(partition);
         }
-        follows.complete_requests();
+        effects.complete_requests();
     }
 
     /// Starts the downloads that the reads of one response need; see [`RemoteLog::download`].
@@ -234,8 +234,8 @@ impl ReplicaManager {
     /// How many threads open the logs of one directory.
     #[must_use]
     pub fn recovery_threads(&self) -> usize {
-        let image = self.published.image();
-        let threads = self.published.config_layers(&image).int("num.recovery.threads.per.data.dir");
+        let image = self.metadata_cache.image();
+        let threads = self.metadata_cache.config_layers(&image).int("num.recovery.threads.per.data.dir");
         usize::try_from(threads).unwrap_or(1).max(1)
     }
 
@@ -286,8 +286,8 @@ impl ReplicaManager {
 
     /// Whether a directory has failed, and the metadata do not say so yet.
     pub(crate) fn is_failure_unreported(&self, dir: &DataDir) -> bool {
-        let image = self.published.image();
-        let own = image.cluster.broker(self.published.broker_id());
+        let image = self.metadata_cache.image();
+        let own = image.cluster.broker(self.metadata_cache.broker_id());
         dir.is_offline() && own.is_some_and(|own| own.log_dirs.contains(&dir.id))
     }
 
@@ -300,8 +300,8 @@ impl ReplicaManager {
             let mut here = self.topics.all_partitions();
             here.retain(|partition| partition.dir().is_some_and(|its| Arc::ptr_eq(&its, &dir)));
             for partition in &here {
-                let follows = partition.go_offline();
-                self.apply_effects(partition, follows);
+                let effects = partition.go_offline();
+                self.apply_effects(partition, effects);
                 self.fetchers.forget(partition);
                 self.listener.on_removed(partition);
             }

@@ -175,7 +175,7 @@ pub struct RequestContext<'a> {
     /// The memory that the answer may still take.
     pub budget: ResponseBudget,
     /// What the sender may do; `None` for everything.
-    pub rights: Option<Permissions>,
+    pub permissions: Option<Permissions>,
 }
 
 impl RequestContext<'_> {
@@ -187,13 +187,13 @@ impl RequestContext<'_> {
     /// Whether the sender may do something. Logs a denial.
     #[must_use]
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.rights.as_ref().is_none_or(|rights| rights.authorize(operation, resource))
+        self.permissions.as_ref().is_none_or(|permissions| permissions.authorize(operation, resource))
     }
 
     /// The same without a log line, where a no is no error.
     #[must_use]
     pub fn is_authorized(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.rights.as_ref().is_none_or(|rights| rights.is_authorized(operation, resource))
+        self.permissions.as_ref().is_none_or(|permissions| permissions.is_authorized(operation, resource))
     }
 
     /// Whether a broker has sent this request to the controller in its own name, rather than for a client.
@@ -257,8 +257,8 @@ impl RequestContext<'_> {
     }
 
     /// The metadata to answer from: those that the sender's rights follow from.
-    pub(crate) fn image(&self, published: &MetadataCache) -> Arc<Image> {
-        self.rights.as_ref().map_or_else(|| published.image(), |rights| Arc::clone(rights.image()))
+    pub(crate) fn image(&self, metadata_cache: &MetadataCache) -> Arc<Image> {
+        self.permissions.as_ref().map_or_else(|| metadata_cache.image(), |permissions| Arc::clone(permissions.image()))
     }
 
     /// The broker that sends this request, if `replica_id` names one: a follower, not a consumer.

@@ -58,7 +58,7 @@ pub type AcknowledgeResult = Result<(), (ErrorCode, &'static str)>;
 
 /// The share partitions of the partitions that this node leads, and the sessions of their members.
 pub struct SharePartitionManager {
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     replicas: Arc<ReplicaManager>,
     /// The members' sessions: which partitions each of them reads.
     pub sessions: Mutex<ShareSessions>,
@@ -88,12 +88,12 @@ impl SharePartitionManager {
     pub fn new(
         sessions: usize,
         is_stored: bool,
-        published: Arc<MetadataCache>,
+        metadata_cache: Arc<MetadataCache>,
         replicas: Arc<ReplicaManager>,
         notify: Arc<Notify>,
     ) -> Self {
         Self {
-            published,
+            metadata_cache,
             replicas,
             sessions: Mutex::new(ShareSessions::new(sessions)),
             led: Mutex::default(),
@@ -110,7 +110,7 @@ impl SharePartitionManager {
     /// The configs of a share group.
     #[must_use]
     pub fn settings(&self, group: &str) -> ShareGroupConfig {
-        ShareGroupConfig::of(&self.published, group)
+        ShareGroupConfig::of(&self.metadata_cache, group)
     }
 
     /// Asks the coordinator of a share partition. The ticket always gets a response, if only that there is no
@@ -250,6 +250,6 @@ impl SharePartitionManager {
 
     /// Whether this partition exists, according to the metadata.
     pub(crate) fn exists(&self, topic: Uuid, partition: i32) -> bool {
-        self.published.image().topics.by_id(topic).is_some_and(|topic| topic.partitions.contains_key(&partition))
+        self.metadata_cache.image().topics.by_id(topic).is_some_and(|topic| topic.partitions.contains_key(&partition))
     }
 }

@@ -98,11 +98,11 @@ pub struct ClientMetricsManager {
 }
 
 impl ClientMetricsManager {
-    fn subscriptions(&self, published: &MetadataCache) -> Arc<Vec<Subscription>> {
+    fn subscriptions(&self, metadata_cache: &MetadataCache) -> Arc<Vec<Subscription>> {
         let known = &mut *self.subscriptions.lock();
-        let offset = Some(published.offset());
+        let offset = Some(metadata_cache.offset());
         if std::mem::replace(&mut known.offset, offset) != offset {
-            let image = published.image();
+            let image = metadata_cache.image();
             let configs = image.configs.of_kind(ResourceType::ClientMetrics);
             let configs = configs.map(|(_, configs)| Arc::clone(configs)).collect::<Vec<_>>();
             if configs != known.configs {
@@ -114,9 +114,11 @@ impl ClientMetricsManager {
     }
 
     /// The metrics of all subscriptions that match a client, at the shortest of their intervals.
-    pub(crate) fn wanted(&self, published: &MetadataCache, client: &[String; 6]) -> EffectiveSubscription {
+    pub(crate) fn wanted(&self, metadata_cache: &MetadataCache, client: &[String; 6]) -> EffectiveSubscription {
         let (mut metrics, mut interval_ms) = (SortedSet::new(), None::<i32>);
-        for subscription in self.subscriptions(published).iter().filter(|subscription| subscription.matches(client)) {
+        for subscription in
+            self.subscriptions(metadata_cache).iter().filter(|subscription| subscription.matches(client))
+        {
             metrics.extend(subscription.metrics.iter().cloned());
             interval_ms = Some(interval_ms.unwrap_or(Subscription::INTERVAL_MS).min(subscription.interval_ms));
         }

@@ -384,7 +384,7 @@ fn load(node: &Node, now: Now) -> Step {
 }
 
 fn verify(node: &Node, now: Now) -> Step {
-    node.verifier.step(&node.published, &node.outbox, now.mono).map_or(Step::Idle, Step::SleepUntil)
+    node.verifier.step(&node.metadata_cache, &node.outbox, now.mono).map_or(Step::Idle, Step::SleepUntil)
 }
 
 fn mark(node: &Node, now: Now) -> Step {
@@ -396,12 +396,12 @@ fn search(node: &Node, now: Now) -> Step {
         return Step::Idle;
     }
     let (replicas, after_crash) = (&node.replicas, node.runs_after_crash);
-    Step::SleepUntil(node.hanging.step(replicas, &node.published, &node.outbox, after_crash, now.mono))
+    Step::SleepUntil(node.hanging.step(replicas, &node.metadata_cache, &node.outbox, after_crash, now.mono))
 }
 
 fn snapshot(node: &Node, now: Now) -> Step {
-    node.quorum.snapshot_if_wanted(&node.published, &node.replicas.failures, now);
-    Step::SleepUntil(node.quorum.repair_if_due(&node.published, &node.replicas.failures, now))
+    node.quorum.snapshot_if_wanted(&node.metadata_cache, &node.replicas.failures, now);
+    Step::SleepUntil(node.quorum.repair_if_due(&node.metadata_cache, &node.replicas.failures, now))
 }
 
 fn one_per_dir(node: &Node) -> usize {
@@ -472,7 +472,7 @@ impl Worker for Lag {
         if self.due <= now.mono {
             node.look_at_followers(now);
             let image = node.image();
-            let lag_max_ms = node.published.config_layers(&image).long("replica.lag.time.max.ms");
+            let lag_max_ms = node.metadata_cache.config_layers(&image).long("replica.lag.time.max.ms");
             self.due = now.mono.plus_ms((u64::try_from(lag_max_ms).unwrap_or(0) / 4).max(1));
         }
         Step::SleepUntil(self.due)

@@ -114,7 +114,7 @@ fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out:
     out.gauge("milena_transaction_oldest_seconds", help, oldest.map_or(0.0, seconds));
 
     let image = node.image();
-    let late_ms = i64::from(node.published.config_layers(&image).int("transaction.max.timeout.ms")) + LATE_MS;
+    let late_ms = i64::from(node.metadata_cache.config_layers(&image).int("transaction.max.timeout.ms")) + LATE_MS;
     let (mut late, mut held) = (0, Vec::new());
     for partition in responsive {
         // Only the first open transaction holds consumers back.

@@ -97,7 +97,7 @@ fn warning(node: &Node, now: Monotonic) -> String {
 
 /// Why a rolling restart has to wait for this broker: some of its replicas are not in sync.
 fn out_of_sync(node: &Node) -> Option<String> {
-    let (first, count) = node.published.catching_up.summary()?;
+    let (first, count) = node.metadata_cache.catching_up.summary()?;
     Some(match count - 1 {
         0 => format!("the replica of {first} is not in sync yet"),
         more => format!("the replicas of {first} and {more} more partitions are not in sync yet"),

@@ -130,7 +130,7 @@ fn write_led(node: &Node, per_partition: bool, out: &mut Writer) {
     let image = node.image();
     let mut led = Vec::new();
     if per_partition {
-        let layers = node.published.config_layers(&image);
+        let layers = node.metadata_cache.config_layers(&image);
         let default = min_isr(layers, &Overrides::new());
         for topic in image.topics.iter() {
             let min_isr = image.configs.topic(&topic.name).map_or(default, |overrides| min_isr(layers, overrides));

@@ -10,7 +10,7 @@ pub(super) fn write(node: &Node, now: Now, out: &mut Writer) {
     let status = node.quorum.status();
     let help = "1 if this node is the active controller";
     out.gauge("kafka_controller_kafkacontroller_activecontrollercount", help, i64::from(status.is_active));
-    let applied = node.published.latest().0.appended_at;
+    let applied = node.metadata_cache.latest().0.appended_at;
     let behind_ms = if status.is_active { 0 } else { (now.wall.0 - applied.0).max(0) };
     let help = "Age of the last metadata record that this node applied; 0 on the active controller";
     out.gauge("kafka_controller_kafkacontroller_lastappliedrecordlagms", help, behind_ms);

@@ -384,9 +384,9 @@ impl Connection {
     /// Starts all complete requests that may be started.
     fn start_requests(&mut self) {
         if let Some(login) = self.authenticator.as_mut().filter(|login| login.is_waiting())
-            && let Some(answer) = login.resume(&self.shared.node.logins, &mut self.peer, self.shared.clock.now())
+            && let Some(action) = login.resume(&self.shared.node.logins, &mut self.peer, self.shared.clock.now())
         {
-            self.pipeline.push(answer);
+            self.pipeline.push(action);
         }
         let mut done = 0;
         while self.pipeline.close_reason().is_none() {
@@ -406,19 +406,19 @@ impl Connection {
                     }
                     self.peer.fail_on_stalled_disk = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
                     done += FRAME_SIZE_LEN + frame.len();
-                    let answer = receive(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
+                    let action = receive(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
                     record_handler_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
-                    if let Some(metrics) = requests.as_ref().filter(|_| !matches!(answer, Answer::Close(_))) {
+                    if let Some(metrics) = requests.as_ref().filter(|_| !matches!(action, Answer::Close(_))) {
                         let is_follower = self.peer.is_follower.get() || self.peer.is_controller;
-                        let request = (frame, is_follower, !matches!(answer, Answer::NoResponse));
+                        let request = (frame, is_follower, !matches!(action, Answer::NoResponse));
                         self.request_timer.on_handled(
                             metrics,
                             request,
                             [self.last_received.max(self.unblocked), now.mono, clock.mono()],
                         );
                     }
-                    self.uses_acks_zero |= matches!(answer, Answer::NoResponse);
-                    self.pipeline.push(answer);
+                    self.uses_acks_zero |= matches!(action, Answer::NoResponse);
+                    self.pipeline.push(action);
                     self.pipeline.mute(self.peer.take_muted_until());
                 }
                 NextFrame::Incomplete { .. } | NextFrame::Whole(_) => break,

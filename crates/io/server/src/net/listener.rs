@@ -174,7 +174,7 @@ impl Accepting {
             // Sockets for both IPv4 and IPv6 report IPv4 clients with IPv6 addresses.
             let address = SocketAddr::new(address.ip().to_canonical(), address.port());
             let (mut now, mut max) =
-                (shared.clock.now(), shared.node.published.connections_max(&self.name, address.ip()));
+                (shared.clock.now(), shared.node.metadata_cache.connections_max(&self.name, address.ip()));
             if is_for_nodes {
                 max.rates[0] = None;
             } else if let Some(after) = shared.node.quotas.connect(address.ip(), now.mono) {

@@ -412,8 +412,9 @@ fn a_login_line_that_cuts_a_node_off_is_refused_or_can_be_switched_off() {
     assert!(cluster.set(3, 3, mechanisms, "SCRAM-SHA-512").unwrap_err().contains("must be in"));
     // Another broker cannot try it.
     cluster.set(1, 3, name, &nameless).unwrap();
-    let has_it =
-        |server: &Server| server.node().published.config_layers(&server.node().image()).per_broker.contains_key(name);
+    let has_it = |server: &Server| {
+        server.node().metadata_cache.config_layers(&server.node().image()).per_broker.contains_key(name)
+    };
     assert_eventually("it is on the disk", || has_it(&third));
     stop([third]);
     cluster.more.push_str("milena.controller.listener.static=true\n");
@@ -512,7 +513,7 @@ fn a_broker_with_a_closed_listener_does_not_join_until_its_config_is_corrected()
         assert_eventually("it is set", || cluster.set(1, 3, "log.retention.bytes", &value).is_ok());
         let node = third.node();
         assert_eventually("it follows", || {
-            node.published.config_layers(&node.image()).text("log.retention.bytes") == Some(&value)
+            node.metadata_cache.config_layers(&node.image()).text("log.retention.bytes") == Some(&value)
         });
     }
     assert!(registration() == last && !third.node().is_up());
@@ -534,7 +535,7 @@ fn the_text_of_a_reference_is_never_a_password() {
     cluster.set(1, 1, name, &line).unwrap();
     assert!(!gets_in("app", reference) && gets_in("app", "first"));
     let image = servers[0].node().image();
-    assert_eq!(servers[0].node().published.config_layers(&image).per_broker[name], cluster.in_dir(&line));
+    assert_eq!(servers[0].node().metadata_cache.config_layers(&image).per_broker[name], cluster.in_dir(&line));
 
     cluster.write("secrets/users", "app=second");
     cluster.set(1, 1, name, &line).unwrap();

@@ -43,7 +43,7 @@ pub trait Driver: Send + Sync {
 /// See the [module](self).
 pub struct SecurityConfigs {
     config: Arc<ServerConfig>,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     driver: OnceLock<Box<dyn Driver>>,
     /// The configs and users in this node's own log, until it has read the metadata.
     on_disk: Mutex<Option<Arc<Image>>>,
@@ -53,11 +53,11 @@ pub struct SecurityConfigs {
 }
 
 impl SecurityConfigs {
-    pub(super) fn new(config: Arc<ServerConfig>, published: Arc<MetadataCache>, on_disk: Option<Image>) -> Self {
+    pub(super) fn new(config: Arc<ServerConfig>, metadata_cache: Arc<MetadataCache>, on_disk: Option<Image>) -> Self {
         let on_disk = Mutex::new(on_disk.map(Arc::new));
         Self {
             config,
-            published,
+            metadata_cache,
             driver: OnceLock::new(),
             on_disk,
             was_behind: OnceLock::new(),
@@ -73,12 +73,12 @@ impl SecurityConfigs {
 
     /// The image whose configs and users count.
     pub(super) fn image(&self) -> Arc<Image> {
-        self.on_disk.lock().clone().unwrap_or_else(|| self.published.image())
+        self.on_disk.lock().clone().unwrap_or_else(|| self.metadata_cache.image())
     }
 
     /// Whether this node has read the metadata.
     pub(super) fn is_loaded(&self) -> bool {
-        self.published.is_loaded()
+        self.metadata_cache.is_loaded()
     }
 
     /// Notes that configs of brokers were set.
@@ -90,9 +90,9 @@ impl SecurityConfigs {
 
     /// Notes that the node has read all metadata that were committed before its start.
     pub(crate) fn caught_up(&self) {
-        let (old, new) = (self.on_disk.lock().take(), self.published.image());
+        let (old, new) = (self.on_disk.lock().take(), self.metadata_cache.image());
         let is_outdated = |old: Arc<Image>| {
-            let layers = [&old, &new].map(|image| self.published.config_layers(image));
+            let layers = [&old, &new].map(|image| self.metadata_cache.config_layers(image));
             self.config.controller_listeners.iter().any(|listener| {
                 let has_other_users = listener.protocol.has_logins() && old.scram != new.scram;
                 has_other_users || !is_same_for(&listener.name, layers[0], layers[1])
@@ -123,13 +123,13 @@ impl SecurityConfigs {
     pub(super) fn current(&self) -> Arc<Resolved> {
         let last = self.resolved.lock().clone();
         let image = self.image();
-        last.filter(|last| last.is_of(self.published.config_layers(&image))).unwrap_or_else(|| self.renew())
+        last.filter(|last| last.is_of(self.metadata_cache.config_layers(&image))).unwrap_or_else(|| self.renew())
     }
 
     /// Reads again what references name, and returns the configs that count.
     pub fn renew(&self) -> Arc<Resolved> {
         let image = self.image();
-        let new = Arc::new(self.resolve(self.published.config_layers(&image)));
+        let new = Arc::new(self.resolve(self.metadata_cache.config_layers(&image)));
         let last = self.resolved.lock().replace(Arc::clone(&new));
         let is_news = |config: &&_| last.as_ref().is_none_or(|last| !last.unresolved().contains(config));
         for error in new.unresolved().iter().filter(is_news) {

@@ -85,9 +85,9 @@ impl fmt::Debug for Logins {
 
 impl Logins {
     /// `on_disk` has the configs and users that count until the node has read the metadata.
-    pub(crate) fn new(config: Arc<ServerConfig>, published: Arc<MetadataCache>, on_disk: Option<Image>) -> Self {
+    pub(crate) fn new(config: Arc<ServerConfig>, metadata_cache: Arc<MetadataCache>, on_disk: Option<Image>) -> Self {
         Self {
-            configs: SecurityConfigs::new(Arc::clone(&config), published, on_disk),
+            configs: SecurityConfigs::new(Arc::clone(&config), metadata_cache, on_disk),
             config,
             secret: OnceLock::new(),
             count: AtomicU64::new(0),

@@ -47,35 +47,35 @@ impl AssignmentsManager {
         state.slot.next_deadline(!state.placed.is_empty())
     }
 
-    pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
+    pub(super) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
-        let response = speaker.poll_response(&mut state.slot);
+        let response = channel.poll_response(&mut state.slot);
         let has_response = response.is_some();
         if let Some((response, sent)) = response {
             // The controller ignores partitions that it does not know: they were deleted, or will be reported again.
             let code = response.and_then(|response| Ok(response.read::<AssignReplicasToDirsRequest>()?.error_code));
             let result = code.map_err(Into::into).and_then(RequestError::check);
-            if let Some(error) = state.slot.record(result, (failures, Operation::AssignReplicasToDirs), speaker.now) {
+            if let Some(error) = state.slot.record(result, (failures, Operation::AssignReplicasToDirs), channel.now) {
                 tracing::warn!(refused = %error, replicas = sent.len(), "failed to report log directory assignments to the controller");
             }
             if result.is_err() {
                 sent.into_iter().for_each(|(partition, dir)| _ = state.placed.entry(partition).or_insert(dir));
             }
         }
-        if state.slot.is_ready(speaker.now) && !state.placed.is_empty() {
+        if state.slot.is_ready(channel.now) && !state.placed.is_empty() {
             let later = state.placed.keys().nth(REPLICAS_MAX).copied();
             let later = later.map_or_else(Assignments::new, |first| state.placed.split_off(&first));
             let batch = std::mem::replace(&mut state.placed, later);
             let directories = by_directory(&batch);
-            match speaker.send(AssignReplicasToDirsRequest {
-                broker_id: speaker.id,
-                broker_epoch: speaker.epoch,
+            match channel.send(AssignReplicasToDirsRequest {
+                broker_id: channel.id,
+                broker_epoch: channel.epoch,
                 directories,
             }) {
                 Some(pending) => state.slot.send(pending, batch),
                 None => {
                     state.placed.extend(batch);
-                    state.slot.back_off(speaker.now);
+                    state.slot.back_off(channel.now);
                 }
             }
         }

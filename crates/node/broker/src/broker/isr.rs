@@ -37,7 +37,7 @@ struct State {
     sent: SortedMap<Key, (Arc<Partition>, Proposal, usize)>,
     slot: RequestSlot,
     /// Effects of the controller's answers, for the caller to apply.
-    follows: Vec<(Arc<Partition>, PartitionEffects)>,
+    effects: Vec<(Arc<Partition>, PartitionEffects)>,
     /// How many times an ISR shrank, and how many times one grew.
     shrinks: u64,
     expands: u64,
@@ -64,7 +64,7 @@ impl AlterPartitionManager {
     /// Takes the effects of the controller's answers since the last call.
     #[must_use]
     pub(crate) fn take_effects(&self) -> Vec<(Arc<Partition>, PartitionEffects)> {
-        std::mem::take(&mut self.0.lock().follows)
+        std::mem::take(&mut self.0.lock().effects)
     }
 
     pub(super) fn retry_at(&self) -> Option<Monotonic> {
@@ -72,15 +72,15 @@ impl AlterPartitionManager {
         state.slot.next_deadline(!state.proposing.is_empty())
     }
 
-    pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
+    pub(super) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
-        let answer = speaker.poll_response(&mut state.slot);
+        let answer = channel.poll_response(&mut state.slot);
         let has_answer = answer.is_some();
         if let Some((answer, ())) = answer {
-            state.handle_response(answer, failures, speaker.now);
+            state.handle_response(answer, failures, channel.now);
         }
-        if state.slot.is_ready(speaker.now) {
-            state.ask(speaker);
+        if state.slot.is_ready(channel.now) {
+            state.ask(channel);
         }
         if state.slot.is_failing() && state.sent.is_empty() && state.proposing.is_empty() {
             // The rejected proposals are obsolete.
@@ -91,7 +91,7 @@ impl AlterPartitionManager {
 }
 
 impl State {
-    fn ask(&mut self, speaker: ControllerChannel<'_>) {
+    fn ask(&mut self, channel: ControllerChannel<'_>) {
         let mut stalled = Vec::new();
         while self.sent.len() < PARTITIONS_MAX
             && let Some((key, partition)) = self.proposing.pop_first()
@@ -105,22 +105,22 @@ impl State {
         }
         if !stalled.is_empty() {
             self.proposing.extend(stalled);
-            self.slot.back_off(speaker.now);
+            self.slot.back_off(channel.now);
         }
         if self.sent.is_empty() {
             return;
         }
         let mut topics = SortedMap::<Uuid, Vec<RequestPartitionData>>::new();
         for ((topic_id, index), (_, proposal, _)) in &self.sent {
-            topics.entry(*topic_id).or_default().push(request_partition(*index, proposal, speaker));
+            topics.entry(*topic_id).or_default().push(request_partition(*index, proposal, channel));
         }
         let topics = topics.into_iter().map(|(topic_id, partitions)| RequestTopicData { topic_id, partitions });
         let request =
-            AlterPartitionRequest { broker_id: speaker.id, broker_epoch: speaker.epoch, topics: topics.collect() };
-        if let Some(pending) = speaker.send(request) {
+            AlterPartitionRequest { broker_id: channel.id, broker_epoch: channel.epoch, topics: topics.collect() };
+        if let Some(pending) = channel.send(request) {
             self.slot.send(pending, ());
         } else {
-            self.requeue(speaker.now);
+            self.requeue(channel.now);
         }
     }
 
@@ -153,8 +153,8 @@ impl State {
                     self.shrinks += u64::from(isr.len() < in_sync);
                     self.expands += u64::from(isr.len() > in_sync);
                 }
-                let (follows, again) = partition.handle_alter_partition_result(&proposal, &verdict);
-                self.follows.push((Arc::clone(&partition), follows));
+                let (effects, again) = partition.handle_alter_partition_result(&proposal, &verdict);
+                self.effects.push((Arc::clone(&partition), effects));
                 if again {
                     self.proposing.insert(key, partition);
                     self.slot.back_off(now);
@@ -170,10 +170,10 @@ impl State {
 fn request_partition(
     partition_index: i32,
     proposal: &Proposal,
-    speaker: ControllerChannel<'_>,
+    channel: ControllerChannel<'_>,
 ) -> RequestPartitionData {
     let state = |(broker_id, broker_epoch): (BrokerId, i64)| BrokerState { broker_id, broker_epoch };
-    let isr = [(speaker.id, speaker.epoch)].into_iter().chain(proposal.followers.iter().copied());
+    let isr = [(channel.id, channel.epoch)].into_iter().chain(proposal.followers.iter().copied());
     RequestPartitionData {
         partition_index,
         leader_epoch: proposal.leader_epoch,

@@ -265,45 +265,45 @@ impl BrokerLifecycleManager {
     ///
     /// `stalled_since`: since when committed metadata has been waiting to be applied. Heartbeats continue meanwhile,
     /// but no longer show that this broker's view of the cluster is current.
-    pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, stalled_since: Option<Monotonic>) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, image: &Image, stalled_since: Option<Monotonic>) -> bool {
         let lacks_dirs = image.metadata_version().has_directories()
             && image
                 .cluster
-                .broker(speaker.id)
+                .broker(channel.id)
                 .is_some_and(|known| known.log_dirs.is_empty() && known.incarnation_id == self.incarnation());
         let state = &mut *self.state.lock();
-        let answer = speaker.poll_response(&mut state.slot);
+        let answer = channel.poll_response(&mut state.slot);
         let has_answer = answer.is_some();
         if let Some((answer, ())) = answer {
-            self.handle_response(state, answer, speaker.now);
+            self.handle_response(state, answer, channel.now);
         }
         if let Some(since) = stalled_since {
             state.session.ends = state.session.ends.min(since.plus_ms(self.session_ms));
         }
         if lacks_dirs && !state.is_amended && !state.slot.is_in_flight() && state.stage == Stage::Member {
-            (state.stage, state.due, state.is_amended) = (Stage::Joining, speaker.now, true);
+            (state.stage, state.due, state.is_amended) = (Stage::Joining, channel.now, true);
         }
         // A broker can be unfenced once it has applied its own registration. Report that now, not with the next regular
         // heartbeat.
-        let has_news = state.is_fenced && state.told.0 < state.epoch && state.epoch <= speaker.applied.0;
-        if !state.slot.is_in_flight() && (state.due <= speaker.now || has_news) {
-            state.told = speaker.applied;
+        let has_news = state.is_fenced && state.told.0 < state.epoch && state.epoch <= channel.applied.0;
+        if !state.slot.is_in_flight() && (state.due <= channel.now || has_news) {
+            state.told = channel.applied;
             let pending = match state.stage {
-                Stage::Joining => speaker.send(BrokerRegistrationRequest {
+                Stage::Joining => channel.send(BrokerRegistrationRequest {
                     previous_broker_epoch: self.previous_epoch.load(Ordering::Acquire),
                     ..self.introduction.clone()
                 }),
-                Stage::Member | Stage::Leaving => speaker.send_to(
+                Stage::Member | Stage::Leaving => channel.send_to(
                     Destination::Heartbeat,
                     BrokerHeartbeatRequest {
-                        broker_id: speaker.id,
+                        broker_id: channel.id,
                         broker_epoch: state.epoch,
-                        current_metadata_offset: speaker.applied,
+                        current_metadata_offset: channel.applied,
                         want_fence: false,
                         want_shut_down: state.stage == Stage::Leaving,
                         offline_log_dirs: state.failed_dirs.clone(),
                         // Until then, the broker may not have read its configs.
-                        cordoned_log_dirs: state.cordoned_dirs.clone().filter(|_| state.epoch <= speaker.applied.0),
+                        cordoned_log_dirs: state.cordoned_dirs.clone().filter(|_| state.epoch <= channel.applied.0),
                     },
                 ),
                 Stage::Gone => return has_answer,
@@ -311,7 +311,7 @@ impl BrokerLifecycleManager {
             state.has_nobody = pending.is_none();
             if let Some(pending) = pending {
                 state.slot.send(pending, ());
-                (state.asked_at, state.due) = (speaker.now, speaker.now.plus_ms(self.interval_ms));
+                (state.asked_at, state.due) = (channel.now, channel.now.plus_ms(self.interval_ms));
             }
         }
         has_answer

@@ -64,9 +64,9 @@ impl ProducerIdManager {
         self.state.lock().slot.next_deadline(false)
     }
 
-    pub(super) fn step(&self, speaker: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
+    pub(super) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
-        let response = speaker.poll_response(&mut state.slot);
+        let response = channel.poll_response(&mut state.slot);
         let has_response = response.is_some();
         if let Some((response, ())) = response {
             let response = response.and_then(|response| response.read::<AllocateProducerIdsRequest>());
@@ -85,7 +85,7 @@ impl ProducerIdManager {
             } else if state.slot.is_failing() {
                 tracing::info!("the controller is allocating producer IDs again");
             }
-            if let Some(reason) = state.slot.record(result, (failures, Operation::AllocateProducerIds), speaker.now) {
+            if let Some(reason) = state.slot.record(result, (failures, Operation::AllocateProducerIds), channel.now) {
                 tracing::warn!(%reason, "cannot get producer IDs from the controller, so new producers must wait");
             }
         }
@@ -97,7 +97,7 @@ impl ProducerIdManager {
         if !state.waiting.is_empty()
             && !state.slot.is_in_flight()
             && let Some(pending) =
-                speaker.send(AllocateProducerIdsRequest { broker_id: speaker.id, broker_epoch: speaker.epoch })
+                channel.send(AllocateProducerIdsRequest { broker_id: channel.id, broker_epoch: channel.epoch })
         {
             state.slot.send(pending, ());
         }

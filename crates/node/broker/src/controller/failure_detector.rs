@@ -239,17 +239,18 @@ impl FailureDetector {
 
 impl QuorumController {
     /// Asks brokers that may be dead, and moves leadership away from those that are.
-    pub(crate) fn notice_deaths(&self, published: &MetadataCache, outbox: &Outbox, now: Now) {
-        let (waker, (mark, image)) = (self.quorum.waker(), published.latest());
+    pub(crate) fn notice_deaths(&self, metadata_cache: &MetadataCache, outbox: &Outbox, now: Now) {
+        let (waker, (mark, image)) = (self.quorum.waker(), metadata_cache.latest());
         // Every closing connection locks `state`, so it is never held while waiting for the controller.
         let (is_active, mut refusing, mut vacated) = (self.is_active(), Vec::new(), Vec::new());
         let mut state = self.failure_detector.state.lock();
         if std::mem::replace(&mut state.seen, mark.end) != mark.end {
-            state.follow(published.broker_id(), &self.failure_detector.listener, &image, now.mono);
+            state.follow(metadata_cache.broker_id(), &self.failure_detector.listener, &image, now.mono);
         }
         let becomes_active = state.note_active(is_active);
         // If no broker is well, this machine itself may be cut off.
-        let is_connected = image.cluster.is_active(published.broker_id()) || state.brokers.values().any(Known::is_well);
+        let is_connected =
+            image.cluster.is_active(metadata_cache.broker_id()) || state.brokers.values().any(Known::is_well);
         if !is_active {
             state.heard_from.clear();
         }

@@ -71,13 +71,13 @@ struct PendingHeartbeat {
     decision: PendingResult<Reply<BrokerHeartbeatResponse>>,
     commit: Option<Box<dyn DelayedOperation<Output = BrokerHeartbeatResponse> + Send>>,
     heartbeats: Arc<Heartbeats>,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     quorum: Arc<Quorum>,
 }
 
 impl PendingHeartbeat {
     fn interim_response(&self) -> BrokerHeartbeatResponse {
-        let (request, image) = (&self.request, self.published.image());
+        let (request, image) = (&self.request, self.metadata_cache.image());
         let broker = image.cluster.broker(request.broker_id).filter(|broker| broker.epoch == request.broker_epoch);
         // The published image may be behind, so only a decision can tell a broker that its epoch is stale.
         let Some(broker) = broker.filter(|_| self.quorum.status().is_active) else {
@@ -125,11 +125,11 @@ impl QuorumController {
         &self,
         request: BrokerHeartbeatRequest,
         from: SocketAddr,
-        published: &Arc<MetadataCache>,
+        metadata_cache: &Arc<MetadataCache>,
         now: Now,
     ) -> Reply<BrokerHeartbeatResponse> {
         let (id, epoch) = (request.broker_id, request.broker_epoch);
-        let is_registered = published.image().cluster.broker(id).is_some_and(|broker| broker.epoch == epoch);
+        let is_registered = metadata_cache.image().cluster.broker(id).is_some_and(|broker| broker.epoch == epoch);
         if !self.quorum.status().is_active || !is_registered && self.heartbeats.queued.lock().len() >= QUEUED_MAX {
             return NotController::refuse(&request).into();
         }
@@ -144,7 +144,7 @@ impl QuorumController {
             decision: ticket,
             commit: None,
             heartbeats: Arc::clone(&self.heartbeats),
-            published: Arc::clone(published),
+            metadata_cache: Arc::clone(metadata_cache),
             quorum: Arc::clone(&self.quorum),
         })
     }

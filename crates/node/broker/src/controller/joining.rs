@@ -63,9 +63,9 @@ impl AutoJoin {
 
     /// Asks for the change that this controller needs to become a voter; `None` if it is one. Returns whether a
     /// response has arrived.
-    pub(crate) fn step(&self, speaker: ControllerChannel<'_>, wish: Option<VoterChange>) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, wish: Option<VoterChange>) -> bool {
         let slot = &mut *self.slot.lock();
-        let answer = speaker.poll_response(slot);
+        let answer = channel.poll_response(slot);
         let has_answer = answer.is_some();
         if let Some((answer, adds)) = answer {
             let code = answer.and_then(|answer| match adds {
@@ -75,13 +75,13 @@ impl AutoJoin {
             if code != Ok(ErrorCode::NONE) {
                 tracing::info!(?code, "this controller is not a voter yet; retrying");
             }
-            slot.back_off(speaker.now());
+            slot.back_off(channel.now());
         }
-        if slot.is_ready(speaker.now()) && speaker.is_remote() {
+        if slot.is_ready(channel.now()) && channel.is_remote() {
             let adds = matches!(wish, Some(VoterChange::Add(_)));
             let pending = match wish {
-                Some(VoterChange::Add(voter)) => speaker.send_voter_change(self.add(voter)),
-                Some(VoterChange::Remove(key)) => speaker.send_voter_change(self.remove(key)),
+                Some(VoterChange::Add(voter)) => channel.send_voter_change(self.add(voter)),
+                Some(VoterChange::Remove(key)) => channel.send_voter_change(self.remove(key)),
                 _ => None,
             };
             pending.into_iter().for_each(|pending| slot.send(pending, adds));

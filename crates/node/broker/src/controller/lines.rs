@@ -125,11 +125,11 @@ impl Decided {
     /// Writes the lines.
     pub(super) fn log(&self, fate: DecisionOutcome) {
         let partitions = self.partitions();
-        if let DecisionReason::Asked(asker) = &self.reason {
-            for change in self.changes(asker.api, &partitions) {
+        if let DecisionReason::Asked(audit) = &self.reason {
+            for change in self.changes(audit.api, &partitions) {
                 match fate {
-                    DecisionOutcome::Committed => asker.log_change(&change),
-                    DecisionOutcome::Unknown => asker.log_unconfirmed(&change),
+                    DecisionOutcome::Committed => audit.log_change(&change),
+                    DecisionOutcome::Unknown => audit.log_unconfirmed(&change),
                 }
             }
         }

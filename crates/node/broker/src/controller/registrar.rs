@@ -50,9 +50,9 @@ impl RegistrationManager {
 
     /// Asks the active controller for the registration, unless the metadata have it. Returns whether a response has
     /// arrived.
-    pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, image: &Image) -> bool {
         let slot = &mut *self.slot.lock();
-        let answer = speaker.poll_response(slot);
+        let answer = channel.poll_response(slot);
         let has_answer = answer.is_some();
         if let Some((answer, ())) = answer {
             let code = answer.and_then(|answer| Ok(answer.read::<ControllerRegistrationRequest<'_>>()?.error_code));
@@ -60,13 +60,13 @@ impl RegistrationManager {
                 tracing::debug!(?code, "failed to register this controller with the active controller");
             }
             // The metadata show the registration a little later.
-            slot.back_off(speaker.now());
+            slot.back_off(channel.now());
         }
         let known = image.cluster.controllers.get(&self.own.id);
-        if slot.is_ready(speaker.now())
+        if slot.is_ready(channel.now())
             && known.is_none_or(|known| known.incarnation_id != self.own.incarnation_id)
             && image.metadata_version().has_controllers()
-            && let Some(pending) = speaker.send(self.request())
+            && let Some(pending) = channel.send(self.request())
         {
             slot.send(pending, ());
         }

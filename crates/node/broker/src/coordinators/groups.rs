@@ -59,13 +59,13 @@ pub struct GroupClient<'a> {
     /// The memory left for the response.
     pub room: &'a ResponseBudget,
     /// What it may do; `None` for everything.
-    pub rights: Option<&'a Permissions>,
+    pub permissions: Option<&'a Permissions>,
 }
 
 impl<'a> From<&'a RequestContext<'_>> for GroupClient<'a> {
     fn from(cx: &'a RequestContext<'_>) -> Self {
         let (version, id, host) = (cx.version(), cx.client_id.as_ref(), cx.peer.host());
-        Self { version, id, host, room: &cx.budget, rights: cx.rights.as_ref() }
+        Self { version, id, host, room: &cx.budget, permissions: cx.permissions.as_ref() }
     }
 }
 
@@ -86,16 +86,16 @@ impl GroupCoordinatorService {
     pub fn new(
         config: GroupConfig,
         compression: Compression,
-        published: Arc<MetadataCache>,
+        metadata_cache: Arc<MetadataCache>,
         replicas: Arc<ReplicaManager>,
         random: Arc<Random>,
         notifies: WorkerNotifiers,
     ) -> Self {
-        let metadata = Arc::new(Current::new(Arc::clone(&published), Arc::clone(&replicas)));
+        let metadata = Arc::new(Current::new(Arc::clone(&metadata_cache), Arc::clone(&replicas)));
         let rebalances = Arc::<RebalanceCounts>::default();
         let settings = (config, Arc::clone(&metadata), Arc::clone(&rebalances));
         Self {
-            runtime: CoordinatorRuntime::new(settings, published, replicas, notifies).writing(compression),
+            runtime: CoordinatorRuntime::new(settings, metadata_cache, replicas, notifies).writing(compression),
             rebalances,
             metadata,
             random,
@@ -122,10 +122,10 @@ impl GroupCoordinatorService {
         waits::mapped(self.ticket(client, group, body, now), answer)
     }
 
-    /// The same for a request whose changes the log names with their `asker`.
+    /// The same for a request whose changes the log names with their `audit`.
     pub fn submit_audited<R: Send + 'static>(
         &self,
-        asker: &AuditContext,
+        audit: &AuditContext,
         client: GroupClient<'_>,
         group: &Str<'_>,
         body: Body<'_>,
@@ -133,7 +133,7 @@ impl GroupCoordinatorService {
         answer: impl FnOnce(Response) -> R + Send + 'static,
     ) -> Reply<R> {
         let ticket =
-            self.with_caller(client, |caller| self.runtime.submit_audited(asker, group, Request { caller, body }, now));
+            self.with_caller(client, |caller| self.runtime.submit_audited(audit, group, Request { caller, body }, now));
         waits::mapped(ticket, answer)
     }
 
@@ -154,10 +154,10 @@ impl GroupCoordinatorService {
     }
 
     /// Asks the coordinator of `group` on behalf of this broker, not of a client. The log names its changes with
-    /// `asker`.
+    /// `audit`.
     pub fn submit_internal(
         &self,
-        asker: Option<&AuditContext>,
+        audit: Option<&AuditContext>,
         group: &Str<'_>,
         body: Body<'_>,
         now: Now,
@@ -165,8 +165,8 @@ impl GroupCoordinatorService {
         let topics = self.metadata.snapshot(None);
         let caller =
             Caller { version: 0, client_id: "", client_host: "", random: [0; 16], topics: &topics, room: &|_| true };
-        let ticket = match asker {
-            Some(asker) => self.runtime.submit_audited(asker, group, Request { caller, body }, now),
+        let ticket = match audit {
+            Some(audit) => self.runtime.submit_audited(audit, group, Request { caller, body }, now),
             None => self.runtime.submit(group, Request { caller, body }, now),
         };
         waits::mapped(ticket, |response| response)
@@ -174,7 +174,7 @@ impl GroupCoordinatorService {
 
     /// Offers the coordinator of a partition the offsets that its groups have committed at a mirror's source.
     pub fn mirror_offsets(&self, partition: i32, offsets: &[MirroredOffset], now: Now) -> PendingResult<Response> {
-        let client = GroupClient { version: 0, id: None, host: "", room: &ResponseBudget::new(0), rights: None };
+        let client = GroupClient { version: 0, id: None, host: "", room: &ResponseBudget::new(0), permissions: None };
         self.ask_in(partition, client, Body::MirrorOffsets(offsets), now)
     }
 
@@ -206,7 +206,7 @@ impl GroupCoordinatorService {
     }
 
     fn with_caller<T>(&self, client: GroupClient<'_>, ask: impl FnOnce(Caller<'_>) -> T) -> T {
-        let topics = self.metadata.snapshot(client.rights);
+        let topics = self.metadata.snapshot(client.permissions);
         let client_id = client.id.map(Str::to_text).unwrap_or_default();
         let room = |bytes| client.room.try_reserve(bytes);
         let caller = Caller {

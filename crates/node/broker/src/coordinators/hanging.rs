@@ -92,7 +92,7 @@ impl HangingTransactions {
     pub fn step(
         &self,
         replicas: &ReplicaManager,
-        published: &MetadataCache,
+        metadata_cache: &MetadataCache,
         outbox: &Outbox,
         after_crash: bool,
         now: Monotonic,
@@ -110,7 +110,7 @@ impl HangingTransactions {
             if due > now {
                 return due;
             }
-            state.begin(replicas, &published.image(), outbox, now);
+            state.begin(replicas, &metadata_cache.image(), outbox, now);
         }
         if !state.open.is_empty() {
             let Some(is_complete) = state.hear(now, &waker) else {

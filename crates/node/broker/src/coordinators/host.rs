@@ -129,7 +129,7 @@ pub struct CoordinatorEffect<E> {
 pub struct CoordinatorRuntime<C: CoordinatorKind> {
     settings: C::Settings,
     compression: Compression,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     pub(super) replicas: Arc<ReplicaManager>,
     notifies: WorkerNotifiers,
     table: RwLock<Table<C>>,
@@ -183,7 +183,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     #[must_use]
     pub fn new(
         settings: C::Settings,
-        published: Arc<MetadataCache>,
+        metadata_cache: Arc<MetadataCache>,
         replicas: Arc<ReplicaManager>,
         notifies: WorkerNotifiers,
     ) -> Self {
@@ -191,7 +191,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         Self {
             settings,
             compression: Compression::NONE,
-            published,
+            metadata_cache,
             replicas,
             notifies,
             table,
@@ -210,7 +210,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
 
     /// Starts coordinators for the partitions that this node leads at startup.
     pub fn begin(&self) {
-        let image = self.published.image();
+        let image = self.metadata_cache.image();
         if let Some(topic) = image.topics.by_name(C::TOPIC) {
             self.follow_topic(&image, topic, &mut topic.partitions.keys().copied());
         }
@@ -222,7 +222,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
             let Table { hosted, .. } = std::mem::take(&mut *self.table.write());
             hosted.values().for_each(|entry| self.now_or_later(&entry.shard, |hosted, _| hosted.give_up()));
         }
-        let image = self.published.image();
+        let image = self.metadata_cache.image();
         if let Some(topic) = image.topics.by_name(C::TOPIC)
             && let Some(changed) = delta.partitions_changed.get(&topic.id)
         {
@@ -231,7 +231,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     }
 
     fn follow_topic(&self, image: &Image, topic: &TopicImage, changed: &mut dyn Iterator<Item = i32>) {
-        let broker = Some(self.published.broker_id()).filter(|_| !self.published.is_replaced(image));
+        let broker = Some(self.metadata_cache.broker_id()).filter(|_| !self.metadata_cache.is_replaced(image));
         let held = self.replicas.topics.by_id(topic.id);
         let (mut continued, mut given_up) = (Vec::new(), Vec::new());
         {
@@ -311,15 +311,15 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         self.submit_to(self.partition_of(id).unwrap_or(-1), request, now)
     }
 
-    /// The same for a request whose changes the log names with their `asker`.
+    /// The same for a request whose changes the log names with their `audit`.
     pub fn submit_audited(
         &self,
-        asker: &AuditContext,
+        audit: &AuditContext,
         id: &Str<'_>,
         request: C::Request<'_>,
         now: Now,
     ) -> PendingResult<C::Response> {
-        self.ask_with(self.partition_of(id).unwrap_or(-1), request, None, SyncPolicy::AtOnce, Some(asker), now)
+        self.ask_with(self.partition_of(id).unwrap_or(-1), request, None, SyncPolicy::AtOnce, Some(audit), now)
     }
 
     /// Asks the coordinator of a partition.
@@ -351,7 +351,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         request: C::Request<'_>,
         guard: Option<&VerificationGuard>,
         haste: SyncPolicy,
-        asker: Option<&AuditContext>,
+        audit: Option<&AuditContext>,
         now: Now,
     ) -> PendingResult<C::Response> {
         let (kept, ticket) = promise();
@@ -361,7 +361,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
             Some((_, None)) => kept.complete(C::refuse(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE)),
             Some((shard, Some(hosted))) => self.with(shard, hosted, |hosted| {
                 hosted.ask(&self.replicas, request, Some(kept), guard, haste, now);
-                hosted.log_events(asker, now);
+                hosted.log_events(audit, now);
                 if haste == SyncPolicy::WithTheNext {
                     hosted.tick(&self.replicas, now);
                 }

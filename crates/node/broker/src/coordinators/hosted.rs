@@ -125,13 +125,13 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
         self.log_events(None, now);
     }
 
-    /// Logs what has happened in the coordinator since the last call, once it is committed. `asker` has sent the
+    /// Logs what has happened in the coordinator since the last call, once it is committed. `audit` has sent the
     /// request that it has just decided on.
-    pub(super) fn log_events(&mut self, asker: Option<&AuditContext>, now: Now) {
+    pub(super) fn log_events(&mut self, audit: Option<&AuditContext>, now: Now) {
         let Stage::Loaded(shard) = &mut self.stage else { return };
         for event in shard.take_events() {
             self.metrics.timeouts.add(matches!(event, coordinator::event::Event::TransactionTimedOut { .. }).into());
-            self.lines.add(event, asker, shard.appended_to(), now.mono);
+            self.lines.add(event, audit, shard.appended_to(), now.mono);
         }
         self.lines.committed(shard.committed_to());
     }
@@ -189,8 +189,8 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
             Stage::Loaded(shard) => shard,
         };
         match self.partition.end_transaction(end, self.epoch, now) {
-            Ok((offsets, ticket, follows)) => {
-                replicas.apply_effects(&self.partition, follows);
+            Ok((offsets, ticket, effects)) => {
+                replicas.apply_effects(&self.partition, effects);
                 let marker = if end.is_committed { Marker::Commit } else { Marker::Abort };
                 if !bugs::on("marker-before-offsets") {
                     shard.end_transaction(offsets.start, end.producer_id, marker);
@@ -306,10 +306,10 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
             batch.append(now.wall, Some(&record.key), record.value.as_deref(), &[]);
         }
         match self.partition.append_internal(&batch.build(), guard, self.epoch, now) {
-            Ok((offsets, mut follows)) => {
+            Ok((offsets, mut effects)) => {
                 self.owes_sync = haste == SyncPolicy::WithTheNext;
-                follows.needs_sync = !self.owes_sync;
-                replicas.apply_effects(&self.partition, follows);
+                effects.needs_sync = !self.owes_sync;
+                replicas.apply_effects(&self.partition, effects);
                 shard.appended(append, offsets);
                 // A quick sync may have moved the high watermark past these records already.
                 self.look_at_commits();

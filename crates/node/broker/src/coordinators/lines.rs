@@ -40,10 +40,10 @@ impl Default for EventLog {
 
 impl EventLog {
     /// Notes an event that counts once everything below `end` is committed.
-    pub(super) fn add(&mut self, event: Event, asker: Option<&AuditContext>, end: Offset, now: Monotonic) {
+    pub(super) fn add(&mut self, event: Event, audit: Option<&AuditContext>, end: Offset, now: Monotonic) {
         let limited = match &event {
             Event::OffsetsSet { group, offsets } => {
-                let is_consumer = asker.is_none_or(|asker| self.commits_again(asker, group, now));
+                let is_consumer = audit.is_none_or(|audit| self.commits_again(audit, group, now));
                 if is_consumer && offsets.iter().all(|offset| offset.new > offset.old) {
                     return;
                 }
@@ -61,15 +61,15 @@ impl EventLog {
             | Event::TransactionTakenOver { .. } => None,
         };
         if limited.is_none_or(|(kind, name)| self.limit.allows(&format!("{kind} {}", truncate(name)), now)) {
-            self.waiting.push_back((end, asker.cloned(), event));
+            self.waiting.push_back((end, audit.cloned(), event));
         }
     }
 
     /// An administrator and a consumer that chooses its own partitions send the same request. Only the consumer
     /// repeats it all the time.
-    fn commits_again(&mut self, asker: &AuditContext, group: &Arc<str>, now: Monotonic) -> bool {
+    fn commits_again(&mut self, audit: &AuditContext, group: &Arc<str>, now: Monotonic) -> bool {
         let is_recent = |last: &Monotonic| now < last.plus_ms(COMMITS_AGAIN_MS);
-        let key = (asker.address, Arc::clone(group));
+        let key = (audit.address, Arc::clone(group));
         if self.committers.len() >= COMMITTERS_MAX && !self.committers.contains_key(&key) {
             let oldest = self.committers.iter().min_by_key(|(_, last)| **last).map(|(key, _)| key.clone());
             oldest.inspect(|key| _ = self.committers.remove(key));
@@ -79,9 +79,9 @@ impl EventLog {
 
     /// Writes the lines that have waited for the records below `high_watermark`.
     pub(super) fn committed(&mut self, high_watermark: Offset) {
-        while let Some((_, asker, event)) = self.waiting.pop_front_if(|(end, ..)| *end <= high_watermark) {
-            match (asker, change(&event)) {
-                (Some(asker), Some(change)) => asker.log_change(&change),
+        while let Some((_, audit, event)) = self.waiting.pop_front_if(|(end, ..)| *end <= high_watermark) {
+            match (audit, change(&event)) {
+                (Some(audit), Some(change)) => audit.log_change(&change),
                 _ => log_state(&event),
             }
         }
@@ -89,9 +89,9 @@ impl EventLog {
 
     /// The coordinator has stopped. The next one may still commit what clients have asked for.
     pub(super) fn give_up(&mut self) {
-        for (_, asker, event) in self.waiting.drain(..) {
-            if let (Some(asker), Some(change)) = (asker, change(&event)) {
-                asker.log_unconfirmed(&change);
+        for (_, audit, event) in self.waiting.drain(..) {
+            if let (Some(audit), Some(change)) = (audit, change(&event)) {
+                audit.log_unconfirmed(&change);
             }
         }
     }

@@ -102,14 +102,14 @@ impl MarkerSender {
     pub(super) fn step(
         &self,
         host: &CoordinatorRuntime<TransactionCoordinator>,
-        published: &MetadataCache,
+        metadata_cache: &MetadataCache,
         outbox: &Outbox,
         now: Now,
     ) -> Option<Monotonic> {
         let waker = Waker::from(Arc::clone(&self.notify));
         let state = &mut *self.state.lock();
         let has_news = self.has_news.swap(false, Ordering::AcqRel);
-        let image = published.image();
+        let image = metadata_cache.image();
         if has_news {
             let here = host.partitions().into_iter().collect::<SortedSet<_>>();
             state.markers.metadata_changed(|(partition, _)| here.contains(&partition));

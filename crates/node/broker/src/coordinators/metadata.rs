@@ -24,7 +24,7 @@ use crate::{published::MetadataCache, replicas::ReplicaManager, request::Permiss
 /// Gives group coordinators the current metadata.
 #[derive(Debug)]
 pub struct Current {
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     replicas: Arc<ReplicaManager>,
     /// Increases when a partition is added, or when a replica moves to another broker or rack. Groups then check all
     /// their partitions again.
@@ -45,39 +45,41 @@ struct Defaults {
 }
 
 impl Current {
-    pub(super) fn new(published: Arc<MetadataCache>, replicas: Arc<ReplicaManager>) -> Self {
+    pub(super) fn new(metadata_cache: Arc<MetadataCache>, replicas: Arc<ReplicaManager>) -> Self {
         let (version, defaults) = (AtomicU64::new(0), Arc::default());
-        let seen = Mutex::new(published.image());
-        let is_guarded =
-            published.config_layers(&published.image()).text("authorizer.class.name").is_some_and(|of| !of.is_empty());
-        Self { published, replicas, version, seen, is_guarded, defaults }
+        let seen = Mutex::new(metadata_cache.image());
+        let is_guarded = metadata_cache
+            .config_layers(&metadata_cache.image())
+            .text("authorizer.class.name")
+            .is_some_and(|of| !of.is_empty());
+        Self { metadata_cache, replicas, version, seen, is_guarded, defaults }
     }
 
     /// Notes a change of the metadata that is published already.
     pub(super) fn apply(&self, delta: &Delta) {
         let has_other_names = !delta.topics_created.is_empty() || !delta.topics_deleted.is_empty();
-        let image = self.published.image();
+        let image = self.metadata_cache.image();
         let before = std::mem::replace(&mut *self.seen.lock(), Arc::clone(&image));
         if has_other_names || has_other_places(&before, &image, delta) {
             self.version.fetch_add(1, Ordering::AcqRel);
         }
     }
 
-    /// The metadata now. `rights` are those of the client that asks; without them, a guarded node matches no patterns.
-    pub(super) fn snapshot(&self, rights: Option<&Permissions>) -> Snapshot {
+    /// The metadata now. `permissions` are those of the client that asks; without them, a guarded node matches no patterns.
+    pub(super) fn snapshot(&self, permissions: Option<&Permissions>) -> Snapshot {
         // Read the versions before the image. They may then be older than the image, but never newer: the worst that
         // happens is that a group computes something twice.
         let version = self.version.load(Ordering::Acquire);
-        let offset = self.published.offset();
-        let image = self.published.image();
+        let offset = self.metadata_cache.offset();
+        let image = self.metadata_cache.image();
         Snapshot {
             version,
             offset,
-            may_match: rights.is_some() || !self.is_guarded,
+            may_match: permissions.is_some() || !self.is_guarded,
             // Groups remember which topics match by the version of the names in `image`, which covers its ACLs.
-            rights: rights.map(|rights| rights.with_image(Arc::clone(&image))),
+            permissions: permissions.map(|permissions| permissions.with_image(Arc::clone(&image))),
             image,
-            published: Arc::clone(&self.published),
+            metadata_cache: Arc::clone(&self.metadata_cache),
             defaults: Arc::clone(&self.defaults),
         }
     }
@@ -113,22 +115,24 @@ impl MetadataSource for Current {
 pub(super) struct Snapshot {
     version: u64,
     offset: Offset,
-    rights: Option<Permissions>,
+    permissions: Option<Permissions>,
     may_match: bool,
     image: Arc<Image>,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     defaults: Arc<Mutex<Defaults>>,
 }
 
 impl Snapshot {
     fn may_describe(&self, topic: &str) -> bool {
-        self.rights.as_ref().is_none_or(|rights| rights.is_authorized(Operation::Describe, Resource::topic(topic)))
+        self.permissions
+            .as_ref()
+            .is_none_or(|permissions| permissions.is_authorized(Operation::Describe, Resource::topic(topic)))
     }
 
     /// A config of a group, where `own` are the values set for this group.
     fn setting(&self, own: &Overrides, name: &str) -> i32 {
         let def = table::find(ResourceType::Group, name).unwrap_or_else(|| panic!("there is no group config {name}"));
-        let layers = self.published.config_layers(&self.image);
+        let layers = self.metadata_cache.config_layers(&self.image);
         let Some(Value::Int(value)) = layers.effective(def, own) else { panic!("{name} is not a number") };
         // The limits may have changed since the value was set.
         let limit = |which: &str| {
@@ -154,7 +158,9 @@ impl ClusterMetadata for Snapshot {
         for change in self.image.name_changes.since(since)? {
             match change {
                 NameChange::Topic(name) => _ = names.insert(Arc::clone(name)),
-                NameChange::Acl(acl) if self.rights.as_ref().is_some_and(|rights| rights.depend_on(acl)) => {
+                NameChange::Acl(acl)
+                    if self.permissions.as_ref().is_some_and(|permissions| permissions.depend_on(acl)) =>
+                {
                     let name = Arc::<str>::from(acl.resource_name.to_text());
                     if acl.pattern_type == PatternType::Prefixed.code() {
                         prefixes.insert(name);
@@ -179,8 +185,12 @@ impl ClusterMetadata for Snapshot {
     }
 
     fn viewer(&self) -> Option<String> {
-        let rights = self.rights.as_ref()?;
-        Some(if rights.image().acls.topics_depend_on_host() { rights.owner() } else { rights.principal().to_owned() })
+        let permissions = self.permissions.as_ref()?;
+        Some(if permissions.image().acls.topics_depend_on_host() {
+            permissions.owner()
+        } else {
+            permissions.principal().to_owned()
+        })
     }
 
     fn may_match(&self) -> bool {
@@ -221,8 +231,10 @@ impl ClusterMetadata for Snapshot {
     }
 
     fn may_create(&self, topic: &str) -> bool {
-        self.rights.as_ref().is_none_or(|rights| {
-            [Resource::CLUSTER, Resource::topic(topic)].iter().any(|of| rights.is_authorized(Operation::Create, *of))
+        self.permissions.as_ref().is_none_or(|permissions| {
+            [Resource::CLUSTER, Resource::topic(topic)]
+                .iter()
+                .any(|of| permissions.is_authorized(Operation::Create, *of))
         })
     }
 

@@ -33,8 +33,8 @@ impl CoordinatorKind for TransactionCoordinator {
     const TOPIC: &'static str = TRANSACTION_STATE;
     type Settings = (TransactionConfig, Arc<MetadataCache>);
 
-    fn new((config, published): &(TransactionConfig, Arc<MetadataCache>)) -> Self {
-        Self::new(config.clone(), Arc::new(CurrentFeatures(Arc::clone(published))))
+    fn new((config, metadata_cache): &(TransactionConfig, Arc<MetadataCache>)) -> Self {
+        Self::new(config.clone(), Arc::new(CurrentFeatures(Arc::clone(metadata_cache))))
     }
 
     fn has_state_of(&self, other: &Self) -> bool {
@@ -53,7 +53,7 @@ pub struct TransactionCoordinatorService {
     pub runtime: CoordinatorRuntime<TransactionCoordinator>,
     /// Sends the markers that end transactions in other partitions.
     pub markers: MarkerSender,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     epoch_max: ProducerEpoch,
 }
 
@@ -62,16 +62,20 @@ impl TransactionCoordinatorService {
     #[must_use]
     pub fn new(
         config: TransactionConfig,
-        published: Arc<MetadataCache>,
+        metadata_cache: Arc<MetadataCache>,
         replicas: Arc<ReplicaManager>,
         notifies: &WorkerNotifiers,
     ) -> Self {
         let markers = MarkerSender::default();
         let notifies = WorkerNotifiers { effects: Arc::clone(&markers.notify), ..notifies.clone() };
         let epoch_max = config.epoch_max;
-        let host =
-            CoordinatorRuntime::new((config, Arc::clone(&published)), Arc::clone(&published), replicas, notifies);
-        Self { runtime: host, markers, published, epoch_max }
+        let host = CoordinatorRuntime::new(
+            (config, Arc::clone(&metadata_cache)),
+            Arc::clone(&metadata_cache),
+            replicas,
+            notifies,
+        );
+        Self { runtime: host, markers, metadata_cache, epoch_max }
     }
 
     /// Whether the epochs of a producer id are used up, so that the producer needs a new id for its next transaction.
@@ -84,7 +88,7 @@ impl TransactionCoordinatorService {
     pub fn apply(&self, delta: &Delta) {
         self.runtime.apply(delta);
         if !delta.partitions_changed.is_empty() || !delta.topics_deleted.is_empty() {
-            self.markers.metadata_changed(delta, &self.published.image());
+            self.markers.metadata_changed(delta, &self.metadata_cache.image());
         }
     }
 
@@ -94,10 +98,10 @@ impl TransactionCoordinatorService {
         self.runtime.submit(&Str::from(id), request, now)
     }
 
-    /// The same for a request whose changes the log names with their `asker`.
-    pub fn submit_audited(&self, asker: &AuditContext, request: Request<'_>, now: Now) -> PendingResult<Response> {
+    /// The same for a request whose changes the log names with their `audit`.
+    pub fn submit_audited(&self, audit: &AuditContext, request: Request<'_>, now: Now) -> PendingResult<Response> {
         let id = request.transactional_id().unwrap_or_default().to_owned();
-        self.runtime.submit_audited(asker, &Str::from(id), request, now)
+        self.runtime.submit_audited(audit, &Str::from(id), request, now)
     }
 
     /// Sends markers, and handles the responses.
@@ -105,7 +109,7 @@ impl TransactionCoordinatorService {
     /// # Returns
     /// When to call it again if [`MarkerSender::notify`] does not wake the worker first.
     pub fn send_markers(&self, outbox: &Outbox, now: Now) -> Option<Monotonic> {
-        self.markers.step(&self.runtime, &self.published, outbox, now)
+        self.markers.step(&self.runtime, &self.metadata_cache, outbox, now)
     }
 }
 

@@ -154,41 +154,41 @@ impl TransactionVerifier {
     /// Queues a question for the transaction's coordinator.
     pub fn verify(
         &self,
-        published: &MetadataCache,
+        metadata_cache: &MetadataCache,
         question: VerificationRequest,
         now: Monotonic,
     ) -> PendingResult<VerificationResults> {
         let (promise, ticket) = promise();
         let again_ms = if question.adds_partitions {
-            let image = published.image();
-            let again_ms = published.config_layers(&image).int("add.partitions.to.txn.retry.backoff.max.ms");
+            let image = metadata_cache.image();
+            let again_ms = metadata_cache.config_layers(&image).int("add.partitions.to.txn.retry.backoff.max.ms");
             u64::try_from(again_ms).unwrap_or(0)
         } else {
             0
         };
         let waiting = Waiting { question, again_until: now.plus_ms(again_ms), promise };
-        self.state.lock().add(published, waiting);
+        self.state.lock().add(metadata_cache, waiting);
         self.notify.notify_one();
         ticket
     }
 
     /// Whether a leader has to ask the coordinator at all (`transaction.partition.verification.enable`).
     #[must_use]
-    pub fn is_needed(published: &MetadataCache, adds_partitions: bool) -> bool {
-        let image = published.image();
-        adds_partitions || published.config_layers(&image).boolean("transaction.partition.verification.enable")
+    pub fn is_needed(metadata_cache: &MetadataCache, adds_partitions: bool) -> bool {
+        let image = metadata_cache.image();
+        adds_partitions || metadata_cache.config_layers(&image).boolean("transaction.partition.verification.enable")
     }
 
     /// Sends queued questions, and handles the responses.
     ///
     /// # Returns
     /// When to call it again if `notify` does not wake the worker first.
-    pub fn step(&self, published: &MetadataCache, outbox: &Outbox, now: Monotonic) -> Option<Monotonic> {
+    pub fn step(&self, metadata_cache: &MetadataCache, outbox: &Outbox, now: Monotonic) -> Option<Monotonic> {
         let waker = Waker::from(Arc::clone(&self.notify));
-        let image = published.image();
+        let image = metadata_cache.image();
         let state = &mut *self.state.lock();
         while let Some((_, waiting)) = state.again.pop_front_if(|(at, _)| *at <= now) {
-            state.add(published, waiting);
+            state.add(metadata_cache, waiting);
         }
         for (&broker, talk) in &mut state.talks {
             // Poll again after sending: only a poll registers the waker.
@@ -196,7 +196,7 @@ impl TransactionVerifier {
             talk.ask(broker, outbox, now);
             again.extend(talk.hear(now, &waker));
             if !again.is_empty() {
-                let backoff_ms = published.config_layers(&image).int("add.partitions.to.txn.retry.backoff.ms");
+                let backoff_ms = metadata_cache.config_layers(&image).int("add.partitions.to.txn.retry.backoff.ms");
                 let again_at = now.plus_ms(u64::try_from(backoff_ms).unwrap_or(0));
                 state.again.extend(again.into_iter().map(|waiting| (again_at, waiting)));
             }
@@ -208,8 +208,8 @@ impl TransactionVerifier {
 
 impl State {
     /// Queues a question for its coordinator.
-    fn add(&mut self, published: &MetadataCache, waiting: Waiting) {
-        let image = published.image();
+    fn add(&mut self, metadata_cache: &MetadataCache, waiting: Waiting) {
+        let image = metadata_cache.image();
         let leader = image.topics.by_name(TRANSACTION_STATE).and_then(|topic| {
             let count = i32::try_from(topic.partitions.len()).ok()?;
             topic.partitions.get(&partition_for(&waiting.question.transactional_id, count))?.leader

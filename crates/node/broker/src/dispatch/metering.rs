@@ -27,13 +27,13 @@ use crate::{
 };
 
 /// Applies the quotas to the answer of a request.
-pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, answer: Answer, now: Monotonic) -> Answer {
+pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer, now: Monotonic) -> Answer {
     if !node.quotas.has_any() || cx.is_quota_exempt() {
-        return answer;
+        return action;
     }
     let (to, meter) = (cx.header, |of| cx.quota_meter(&node.quotas, of, now));
     // Nothing could tell a producer with acks=0 why it waits, and its bytes are limited anyway.
-    let timed = meter(QuotaType::Request).filter(|_| !matches!(answer, Answer::NoResponse));
+    let timed = meter(QuotaType::Request).filter(|_| !matches!(action, Answer::NoResponse));
     let mut until = timed.as_ref().map_or(now, |meter| meter.throttle(node.quotas.window(), now));
     if to.api.key == ApiKey::PRODUCE
         && let Some(meter) = meter(QuotaType::Produce)
@@ -46,10 +46,10 @@ pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, answer: Answer,
     // The controller has named the wait for these. It cannot mute the client of a broker.
     let mutates = matches!(to.api.key, ApiKey::CREATE_TOPICS | ApiKey::CREATE_PARTITIONS | ApiKey::DELETE_TOPICS);
     if until <= now && fetches.is_none() && !mutates {
-        return answer;
+        return action;
     }
     let fetches = fetches.map(|meter| (meter, Arc::clone(&node.quotas), tenant.turn_at));
-    answer.modify_frame(now, move |response: &mut ResponseFrame, now| {
+    action.modify_frame(now, move |response: &mut ResponseFrame, now| {
         let for_bytes = fetches.and_then(|(meter, quotas, turn_at)| {
             // The records are locked until their acknowledgement, which needs this connection. The next fetch waits.
             if to.api.key == ApiKey::SHARE_FETCH && turn_at.is_none() {

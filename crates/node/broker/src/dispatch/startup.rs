@@ -55,8 +55,8 @@ pub(super) fn authorize(
     let awaited = node.quorum.awaited_voters();
     let is_intact = node.quorum.lost_offsets().is_none();
     let image = local_acls(node).ok_or(NotLoaded::Denied)?;
-    let rights = Permissions::new(authorizer, image, peer, api.name, now.mono);
-    if !rights.is_node() {
+    let permissions = Permissions::new(authorizer, image, peer, api.name, now.mono);
+    if !permissions.is_node() {
         if is_election(api.key)
             && authorizer.note_rejected_voter(peer)
             && let Some(advice) = authorizer.advice()
@@ -66,10 +66,10 @@ pub(super) fn authorize(
         return Err(NotLoaded::Denied);
     }
     match awaited {
-        None if is_intact => Ok(rights),
+        None if is_intact => Ok(permissions),
         Some(awaited) if !awaited.is_empty() || node.quorum.voters().is_empty() => Err(NotLoaded::Unverified),
         // No voter has ever seen an election, so the cluster is new and cannot have ACLs.
-        Some(_) if is_intact && node.quorum.status().epoch == LeaderEpoch(0) => Ok(rights),
+        Some(_) if is_intact && node.quorum.status().epoch == LeaderEpoch(0) => Ok(permissions),
         _ => {
             // The others usually elect a leader without this node. If not, its startup report includes the advice.
             if is_election(api.key) {
@@ -88,12 +88,12 @@ fn local_acls(node: &Node) -> Option<Arc<Image>> {
     if let Some((_, image)) = cached.as_ref().filter(|(cached, _)| *cached == version) {
         return Some(Arc::clone(image));
     }
-    let (mark, published) = node.published.latest();
+    let (mark, metadata_cache) = node.metadata_cache.latest();
     if status.log_start > mark.end {
         // A snapshot from the leader is installed, but not published yet.
         return None;
     }
-    let mut image = Image::clone(&published);
+    let mut image = Image::clone(&metadata_cache);
     let mut replay = |_, record: MetadataRecord| match record {
         MetadataRecord::AccessControlEntry(_) | MetadataRecord::RemoveAccessControlEntry(_) => {
             image.replay(record, &mut Delta::default())

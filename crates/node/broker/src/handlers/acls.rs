@@ -42,7 +42,7 @@ pub fn describe(
     if let Err(message) = filter.check() {
         return refused(ErrorCode::INVALID_REQUEST, message);
     }
-    if !node.published.is_loaded() {
+    if !node.metadata_cache.is_loaded() {
         return refused(super::NOT_LOADED.0, super::NOT_LOADED.1);
     }
     let image = node.image();

@@ -60,7 +60,7 @@ pub(crate) trait Authorize<R>: Sized {
 
 /// What a check depends on.
 pub(crate) struct AuthorizationContext<'a> {
-    rights: &'a Permissions,
+    permissions: &'a Permissions,
     /// `delete.topic.enable`
     deletes_topics: bool,
     version: i16,
@@ -72,7 +72,7 @@ impl Deref for AuthorizationContext<'_> {
     type Target = Permissions;
 
     fn deref(&self) -> &Permissions {
-        self.rights
+        self.permissions
     }
 }
 
@@ -117,22 +117,22 @@ const OF_MIRROR_MANAGERS: [ApiKey; 4] =
 pub(crate) fn check<Q: Authorize<R>, R>(
     node: &Node,
     cx: &RequestContext<'_>,
-    rights: Option<&Permissions>,
+    permissions: Option<&Permissions>,
     request: Q,
 ) -> Authorization<Q, R> {
-    match rights {
+    match permissions {
         None => Authorization::Allowed(request),
-        Some(rights) => {
+        Some(permissions) => {
             let is_controller = cx.peer.is_controller && cx.envelope.is_none();
             if is_controller
                 && OF_MIRROR_MANAGERS.contains(&cx.header.api.key)
-                && rights.is_node()
-                && MirrorConfig::exists_in(rights.image())
+                && permissions.is_node()
+                && MirrorConfig::exists_in(permissions.image())
             {
                 return Authorization::Allowed(request);
             }
             let deletes_topics = node.config.logs.delete_topics;
-            request.check(&AuthorizationContext { rights, deletes_topics, version: cx.version(), is_controller })
+            request.check(&AuthorizationContext { permissions, deletes_topics, version: cx.version(), is_controller })
         }
     }
 }
@@ -148,7 +148,7 @@ where
     Q: Authorize<R>,
     R: 'static,
 {
-    match check(node, cx, cx.rights.as_ref(), request) {
+    match check(node, cx, cx.permissions.as_ref(), request) {
         Authorization::Allowed(request) => handler(request),
         Authorization::Partial(request, add) => match handler(request) {
             Reply::None => Reply::Close("a request that has no response was partially denied"),

@@ -17,5 +17,5 @@ pub fn handle(
     request: BrokerHeartbeatRequest,
     now: Now,
 ) -> Reply<BrokerHeartbeatResponse> {
-    node.controller.receive_heartbeat(request, cx.peer.address, &node.published, now)
+    node.controller.receive_heartbeat(request, cx.peer.address, &node.metadata_cache, now)
 }

@@ -15,7 +15,7 @@ use crate::{answer::Reply, node::Node, request::RequestContext};
 
 /// Whether this broker offers consumer groups.
 pub(super) fn are_offered(node: &Node) -> bool {
-    node.config.groups.has_consumer_groups && node.published.image().features.level("group.version") > 0
+    node.config.groups.has_consumer_groups && node.metadata_cache.image().features.level("group.version") > 0
 }
 
 /// Answers ConsumerGroupHeartbeat.

@@ -64,13 +64,13 @@ pub fn create(
     request: CreateDelegationTokenRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateDelegationTokenResponse<'static>>> {
-    let asker = Principal { by_token: false, ..Principal::clone(&cx.peer.principal) };
+    let caller = Principal { by_token: false, ..Principal::clone(&cx.peer.principal) };
     let owner = match request.owner_principal_name.as_ref().filter(|name| !name.is_empty()) {
         Some(name) => principal(&request.owner_principal_type.clone().unwrap_or_default(), name),
-        None => asker.clone(),
+        None => caller.clone(),
     };
     let ([principal_type, principal_name], [token_requester_principal_type, token_requester_principal_name]) =
-        (parts(&owner), requester(cx, &asker));
+        (parts(&owner), requester(cx, &caller));
     let named = CreateDelegationTokenResponse {
         principal_type,
         principal_name,
@@ -83,13 +83,13 @@ pub fn create(
     let may_act_for = |name: &str| cx.authorize(Operation::CreateTokens, Resource { kind: ResourceKind::User, name });
     let created = if !has_own_login(cx) {
         Ok(Err(NOT_ALLOWED)).into()
-    } else if owner != asker && !may_act_for(&owner.to_string()) {
+    } else if owner != caller && !may_act_for(&owner.to_string()) {
         Ok(Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)).into()
     } else if renewers.iter().chain([&owner]).any(|user| &*user.kind != Principal::USER) {
         // In Apache Kafka, a token of Group:admin would log in as User:admin.
         Ok(Err(ErrorCode::INVALID_PRINCIPAL_TYPE)).into()
     } else {
-        let create = Create { owner, requester: asker, renewers, lifetime_ms: request.max_lifetime_ms, now: now.wall };
+        let create = Create { owner, requester: caller, renewers, lifetime_ms: request.max_lifetime_ms, now: now.wall };
         node.controller.decide(&create, cx.audit_context(), now)
     };
     let key = secret_key(&node.config.file).unwrap_or_default().to_owned();
@@ -159,17 +159,17 @@ pub fn describe(
     let key = match secret_key(&node.config.file) {
         _ if !has_own_login(cx) => return refused(NOT_ALLOWED),
         None => return refused(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED),
-        Some(_) if !node.published.is_loaded() => return refused(super::NOT_LOADED.0),
+        Some(_) if !node.metadata_cache.is_loaded() => return refused(super::NOT_LOADED.0),
         Some(key) => key,
     };
     let asked: Option<SortedSet<_>> = request
         .owners
         .map(|all| all.iter().map(|it| principal(&it.principal_type, &it.principal_name).to_string()).collect());
-    let (asker, image) = (cx.peer.principal.to_string(), node.image());
+    let (caller, image) = (cx.peer.principal.to_string(), node.image());
     let is_shown = |(id, token): &(&String, &Token)| {
         let users = || token.renewers.iter().chain([&token.owner, &token.requester]).map(Str::to_text);
         asked.as_ref().is_none_or(|asked| users().any(|user| asked.contains(&*user)))
-            && (users().any(|user| user == asker)
+            && (users().any(|user| user == caller)
                 || cx.is_authorized(Operation::Describe, Resource { kind: ResourceKind::DelegationToken, name: id })
                 || cx.is_authorized(
                     Operation::DescribeTokens,

@@ -38,7 +38,7 @@ pub fn handle(
 
 type Results = Vec<DeletableGroupResult<'static>>;
 
-fn delete(node: &Node, id: &Str<'_>, asker: AuditContext, now: Now) -> Reply<Results> {
+fn delete(node: &Node, id: &Str<'_>, audit: AuditContext, now: Now) -> Reply<Results> {
     let (shares, groups, id) = (Arc::clone(&node.shares), Arc::clone(&node.groups), id.clone().into_owned());
     node.groups.submit_share(&id, ShareBody::DeleteAll, now).then(now, move |response, now| {
         let refused = |id, error_code| vec![DeletableGroupResult { group_id: id, error_code, error_message: None }];
@@ -55,7 +55,7 @@ fn delete(node: &Node, id: &Str<'_>, asker: AuditContext, now: Now) -> Reply<Res
             if !error.is_none() {
                 return Reply::Now(refused(id, error));
             }
-            groups.submit_internal(Some(&asker), &id, Body::DeleteGroups(vec![id.clone()]), now).map(|response| {
+            groups.submit_internal(Some(&audit), &id, Body::DeleteGroups(vec![id.clone()]), now).map(|response| {
                 match response {
                     Response::DeleteGroups(results) => results,
                     other => unreachable!("a DeleteGroups was answered with {other:?}"),

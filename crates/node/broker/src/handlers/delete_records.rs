@@ -162,7 +162,7 @@ fn discard(
     now: Now,
 ) -> Result<(), ErrorCode> {
     let key = TopicKey::Name(topic.into());
-    let partition = super::find_partition(&node.replicas, cx.rights.as_ref(), &key, asked.partition_index)?;
+    let partition = super::find_partition(&node.replicas, cx.permissions.as_ref(), &key, asked.partition_index)?;
     let offsets = Some(asked.discard_start..asked.discard_end).filter(|offsets| !offsets.is_empty());
     let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
     let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);
@@ -180,7 +180,7 @@ fn delete(
     partition: i32,
     before: Offset,
 ) -> Result<(Offset, DeletedRecords), ErrorCode> {
-    let partition = super::find_partition(&node.replicas, cx.rights.as_ref(), topic, partition)?;
+    let partition = super::find_partition(&node.replicas, cx.permissions.as_ref(), topic, partition)?;
     let config = partition.config();
     if config.topic.cleanup_compact && !config.topic.cleanup_delete {
         return Err(ErrorCode::POLICY_VIOLATION);

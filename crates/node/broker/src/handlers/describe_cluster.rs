@@ -96,7 +96,7 @@ pub fn handle(
             .collect();
         if cx.client_id.as_ref().is_some_and(|id| *id == COMMAND_LINE) {
             for broker in &mut response.brokers {
-                broker.fenced_at = node.published.fenced_at(broker.broker_id).unwrap_or(broker.fenced_at);
+                broker.fenced_at = node.metadata_cache.fenced_at(broker.broker_id).unwrap_or(broker.fenced_at);
             }
             response.error_message = Some(legacy::format_fenced_at(&response.brokers).into());
         }

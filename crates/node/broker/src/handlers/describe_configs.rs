@@ -87,10 +87,10 @@ fn entries(
     resource: &DescribeConfigsResource<'_>,
     sections: Sections,
 ) -> Result<Vec<describe::Entry>, (ErrorCode, &'static str)> {
-    if !node.published.is_loaded() {
+    if !node.metadata_cache.is_loaded() {
         return Err(super::NOT_LOADED);
     }
-    let image = cx.image(&node.published);
+    let image = cx.image(&node.metadata_cache);
     let name = resource.resource_name.to_text();
     // Nodes relay each other's checks and read their mirror status, and need no ACL for that beyond ClusterAction.
     if resource.resource_type == ResourceType::Broker.code()

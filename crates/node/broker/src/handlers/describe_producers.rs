@@ -56,7 +56,7 @@ fn producers(
     index: i32,
     now: Now,
 ) -> Result<Vec<ProducerState>, ErrorCode> {
-    let partition = super::find_partition(&node.replicas, cx.rights.as_ref(), topic, index)?;
+    let partition = super::find_partition(&node.replicas, cx.permissions.as_ref(), topic, index)?;
     let states = partition.producers(now).into_iter().map(|(producer_id, producer)| ProducerState {
         producer_id,
         producer_epoch: producer.epoch.0.into(),

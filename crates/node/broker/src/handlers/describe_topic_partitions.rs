@@ -31,7 +31,7 @@ pub fn handle(
     request: DescribeTopicPartitionsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeTopicPartitionsResponse<'static>> {
-    let image = cx.image(&node.published);
+    let image = cx.image(&node.metadata_cache);
     let (first_topic, first_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.to_text().into_owned(), cursor.partition_index),
         None => (String::new(), 0),
@@ -77,7 +77,7 @@ pub fn handle(
         }
         let all = metadata::AUTHORIZED_TOPIC;
         let topic_authorized_operations =
-            cx.rights.as_ref().map_or(all, |rights| rights.operations(Resource::topic(&name), all));
+            cx.permissions.as_ref().map_or(all, |permissions| permissions.operations(Resource::topic(&name), all));
         let Some(topic) = image.topics.by_name(&name) else {
             response.topics.push(DescribeTopicPartitionsResponseTopic { topic_authorized_operations, ..unknown(name) });
             continue;

@@ -68,7 +68,7 @@ pub fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, n
         let key = topic_key(by_id, topic.topic_id, &topic.topic);
         topic.partitions.iter().map(move |partition| (key.clone(), *partition))
     });
-    let owner = cx.rights.as_ref().map(Permissions::owner);
+    let owner = cx.permissions.as_ref().map(Permissions::owner);
     let resolved = node.fetch_sessions.resolve(
         session,
         owner.as_deref(),
@@ -96,7 +96,7 @@ pub fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, n
     if is_replica { &metrics.follower_fetches } else { &metrics.consumer_fetches }.add(1);
     let allowed = cx.fetch_bytes_max(&node.quotas, node.settings.fetch_bytes_max, now.mono);
     let max_bytes = request.max_bytes.min(allowed.unwrap_or(0));
-    let wait = FetchOperation {
+    let fetch = FetchOperation {
         version: cx.version(),
         kind,
         by_id,
@@ -104,7 +104,7 @@ pub fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, n
         is_repair,
         rack: consumer_rack(node, &request).filter(|_| !is_replica),
         listener: Arc::clone(&cx.peer.listener),
-        rights: cx.rights.clone().filter(|_| !is_replica),
+        permissions: cx.permissions.clone().filter(|_| !is_replica),
         partitions,
         has_unchanged_partitions: has_others,
         isolation: match request.isolation_level {
@@ -121,47 +121,47 @@ pub fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, n
         is_waiting: false,
     };
     if let Some(owner) = &owner {
-        _ = wait.waiter.claim_or_check_owner(owner);
+        _ = fetch.waiter.claim_or_check_owner(owner);
     }
     // Only existing sessions register with partitions now. Other fetches do so once they wait.
-    let listens = matches!(wait.kind, SessionKind::Incremental(_));
-    let attempt = match follower {
+    let registers = matches!(fetch.kind, SessionKind::Incremental(_));
+    let pass = match follower {
         Some(replica) => {
-            if !listens {
-                node.replicas.follower_wakeups.register(replica, &wait.waiter);
+            if !registers {
+                node.replicas.follower_wakeups.register(replica, &fetch.waiter);
             }
             let standing = broker_standing(&node.image(), replica);
             if standing.is_some() {
                 node.replicas.checks.follower_fetches.record(replica, request.max_wait_ms, now.mono);
             }
             let noted = RefCell::new(Vec::new());
-            let attempt = wait.read_partitions(&node.replicas, listens, now.mono, |partition, wanted, read| {
-                let (offset, log_start) = (wanted.offset, wanted.log_start);
+            let pass = fetch.read_partitions(&node.replicas, registers, now.mono, |partition, requested, read| {
+                let (offset, log_start) = (requested.offset, requested.log_start);
                 let fetched = Fetched { replica, offset, log_start, broker_epoch, at: now.mono };
-                let (read, follows) = partition.read_for_follower(read, &fetched, standing)?;
-                node.apply_effects(partition, follows);
+                let (read, effects) = partition.read_for_follower(read, &fetched, standing)?;
+                node.apply_effects(partition, effects);
                 if !node.replicas.follower_wakeups.is_idle(now.mono) {
-                    noted.borrow_mut().push((partition.key(), wanted.current_leader_epoch));
+                    noted.borrow_mut().push((partition.key(), requested.current_leader_epoch));
                 }
                 Ok(read)
             });
             node.replicas.follower_wakeups.note_fetch(replica, &noted.into_inner());
-            attempt
+            pass
         }
-        None => wait.read_partitions(&node.replicas, listens, now.mono, |partition, _, read| partition.read(read)),
+        None => fetch.read_partitions(&node.replicas, registers, now.mono, |partition, _, read| partition.read(read)),
     };
-    if wait.is_over_quota || attempt.can_complete(&wait) || request.max_wait_ms <= 0 && !attempt.awaits_remote {
-        return wait.build_response(&node.replicas, &node.fetch_sessions, &node.metrics, attempt, now).into();
+    if fetch.is_over_quota || pass.can_complete(&fetch) || request.max_wait_ms <= 0 && !pass.awaits_remote {
+        return fetch.build_response(&node.replicas, &node.fetch_sessions, &node.metrics, pass, now).into();
     }
-    let deadline = match (attempt.respond_by, follower) {
-        (Some(until), _) => until.min(wait.deadline),
-        _ if attempt.awaits_remote => now.mono.plus_ms(node.remote.wait_ms(&node.replicas)),
-        (None, Some(follower)) => node.replicas.follower_wakeups.deadline(follower, wait.deadline, now.mono),
-        (None, None) => wait.deadline,
+    let deadline = match (pass.respond_by, follower) {
+        (Some(until), _) => until.min(fetch.deadline),
+        _ if pass.awaits_remote => now.mono.plus_ms(node.remote.wait_ms(&node.replicas)),
+        (None, Some(follower)) => node.replicas.follower_wakeups.deadline(follower, fetch.deadline, now.mono),
+        (None, None) => fetch.deadline,
     };
     Reply::later(DelayedFetch {
-        missing_bytes: listens.then(|| attempt.missing_bytes(&wait)),
-        fetch: FetchOperation { deadline, ..wait },
+        missing_bytes: registers.then(|| pass.missing_bytes(&fetch)),
+        fetch: FetchOperation { deadline, ..fetch },
         replicas: Arc::clone(&node.replicas),
         sessions: Arc::clone(&node.fetch_sessions),
         metrics: Arc::clone(&node.metrics),
@@ -182,10 +182,10 @@ fn topic_key(by_id: bool, id: Uuid, name: &protocol::types::Str<'_>) -> TopicKey
 }
 
 fn requested_partitions(request: &FetchRequest<'_>, by_id: bool) -> Vec<FetchPartition> {
-    let mut asked = Vec::new();
+    let mut partitions = Vec::new();
     for topic in &request.topics {
         let key = topic_key(by_id, topic.topic_id, &topic.topic);
-        asked.extend(topic.partitions.iter().map(|partition| FetchPartition {
+        partitions.extend(topic.partitions.iter().map(|partition| FetchPartition {
             topic: key.clone(),
             partition: partition.partition,
             offset: partition.fetch_offset,
@@ -196,5 +196,5 @@ fn requested_partitions(request: &FetchRequest<'_>, by_id: bool) -> Vec<FetchPar
             cleaned_offset: partition.cleaned_offset,
         }));
     }
-    asked
+    partitions
 }

@@ -57,12 +57,12 @@ pub fn handle(
     }
     let two_phase_commit = request.enable2_pc;
     let (transactional_id, timeout_ms) = (transactional_id.to_text().into_owned(), request.transaction_timeout_ms);
-    let (transactions, version, asker) = (Arc::clone(&node.transactions), cx.version(), cx.audit_context());
+    let (transactions, version, audit) = (Arc::clone(&node.transactions), cx.version(), cx.audit_context());
     // The coordinator does not always need a new id, but only it knows when. Ids never run out, so some may be wasted.
     let asked = node.broker.producer_ids.next().then(now, move |fresh, now| match fresh {
         Ok(fresh) => {
             let init = Init { transactional_id, timeout_ms, two_phase_commit, expected, fresh };
-            Reply::later(transactions.submit_audited(&asker, Request::Init(init), now))
+            Reply::later(transactions.submit_audited(&audit, Request::Init(init), now))
         }
         Err(code) => Reply::Now(Response::Producer(Err(code))),
     });

@@ -78,20 +78,20 @@ pub fn handle(
         1 => Some(Isolation::Committed),
         _ => None,
     };
-    let (replica_id, rights) = (request.replica_id, cx.rights.clone());
+    let (replica_id, permissions) = (request.replica_id, cx.permissions.clone());
     // Tools ask about all partitions of a broker at once, and must not take it for dead. Others get the usual time,
     // because librdkafka does not retry.
     let is_in_a_hurry = replica_id == DEBUGGING || (1..=HURRY_MS).contains(&request.timeout_ms);
     let lock_timeout = if is_in_a_hurry { LockTimeout::Long } else { LockTimeout::Request };
     let (replicas, version) = (Arc::clone(&node.replicas), cx.version());
     // For others than consumers, the isolation level has no meaning in Apache Kafka.
-    let search = Search { replicas, rights, version, isolation, replica_id, lock_timeout };
+    let search = Search { replicas, permissions, version, isolation, replica_id, lock_timeout };
     let response = search.answer(&request);
     if !is_incomplete(&response) {
         return response.into();
     }
     let timeout_ms = match request.timeout_ms {
-        ..=0 => node.published.config_layers(&node.image()).long("remote.list.offsets.request.timeout.ms"),
+        ..=0 => node.metadata_cache.config_layers(&node.image()).long("remote.list.offsets.request.timeout.ms"),
         asked => asked.into(),
     };
     let mut asked = SortedMap::new();
@@ -112,7 +112,7 @@ fn is_incomplete(response: &ListOffsetsResponse<'_>) -> bool {
 struct Search {
     lock_timeout: LockTimeout,
     replicas: Arc<ReplicaManager>,
-    rights: Option<Permissions>,
+    permissions: Option<Permissions>,
     version: i16,
     isolation: Option<Isolation>,
     replica_id: BrokerId,
@@ -202,7 +202,7 @@ impl Search {
         let partition_index = asked.partition_index;
         let found = super::find_partition_within(
             &self.replicas,
-            self.rights.as_ref(),
+            self.permissions.as_ref(),
             (topic, partition_index),
             self.lock_timeout,
         );

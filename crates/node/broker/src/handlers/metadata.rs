@@ -55,20 +55,20 @@ pub fn handle(
     now: Now,
 ) -> Reply<MetadataResponse<'static>> {
     let version = cx.version();
-    let image = cx.image(&node.published);
+    let image = cx.image(&node.metadata_cache);
     let with_operations = request.include_topic_authorized_operations;
     let all = match &request.topics {
         None => true,
         Some(topics) => version == 0 && topics.is_empty(),
     };
     let listener = &*cx.peer.listener;
-    let rights = cx.rights.as_ref();
-    let teller = Teller { image: &image, listener, version, with_operations, rights };
+    let permissions = cx.permissions.as_ref();
+    let teller = Teller { image: &image, listener, version, with_operations, permissions };
     let mut answered = Answered { teller, topics: Vec::new(), ids: SortedSet::new() };
     let mut new = SortedSet::new();
     if all {
         let may_see = |topic: &&Arc<TopicImage>| cx.is_authorized(Operation::Describe, Resource::topic(&topic.name));
-        if rights.is_none_or(|rights| rights.sees_any(ResourceKind::Topic)) {
+        if permissions.is_none_or(|permissions| permissions.sees_any(ResourceKind::Topic)) {
             image.topics.iter().filter(may_see).for_each(|topic| answered.known(topic));
         }
     } else {
@@ -109,7 +109,7 @@ pub fn handle(
                     && image.topics.colliding_with(&text).is_none()
                     && node.broker.auto_topic_creation.reserved.mirror_of(&image, &text).is_none()
                     && node.broker.auto_topic_creation.request_topic(
-                        node.published.config_layers(&image),
+                        node.metadata_cache.config_layers(&image),
                         &text,
                         Some(cx.audit_context()),
                     )
@@ -126,11 +126,11 @@ pub fn handle(
         cluster_id: Some(node.cluster_id.clone().into()),
         controller_id: super::for_the_controller(node, &image, listener),
         topics,
-        cluster_authorized_operations: match rights {
+        cluster_authorized_operations: match permissions {
             _ if !request.include_cluster_authorized_operations => i32::MIN,
             None => metadata::AUTHORIZED_CLUSTER,
-            Some(rights) if rights.authorize(Operation::Describe, Resource::CLUSTER) => {
-                rights.operations(Resource::CLUSTER, metadata::AUTHORIZED_CLUSTER)
+            Some(permissions) if permissions.authorize(Operation::Describe, Resource::CLUSTER) => {
+                permissions.operations(Resource::CLUSTER, metadata::AUTHORIZED_CLUSTER)
             }
             Some(_) => 0,
         },
@@ -142,20 +142,20 @@ pub fn handle(
     let deadline = now.mono.plus_ms(NEW_TOPICS_MS);
     let ticket = node.broker.auto_topic_creation.wait_for(new, deadline);
     let Some(ticket) = ticket else { return response.into() };
-    let (published, listener) = (Arc::clone(&node.published), Arc::clone(&cx.peer.listener));
-    let rights = cx.rights.clone();
-    Reply::later(Held { ticket, deadline, published, listener, version, with_operations, rights, response })
+    let (metadata_cache, listener) = (Arc::clone(&node.metadata_cache), Arc::clone(&cx.peer.listener));
+    let permissions = cx.permissions.clone();
+    Reply::later(Held { ticket, deadline, metadata_cache, listener, version, with_operations, permissions, response })
 }
 
 /// An answer that waits for topics which are being made.
 struct Held {
     ticket: PendingResult<()>,
     deadline: Monotonic,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     listener: Arc<str>,
     version: i16,
     with_operations: bool,
-    rights: Option<Permissions>,
+    permissions: Option<Permissions>,
     /// The answer without them.
     response: MetadataResponse<'static>,
 }
@@ -167,11 +167,11 @@ impl DelayedOperation for Held {
         if self.ticket.poll(waker).is_pending() && now.mono < self.deadline {
             return Poll::Pending;
         }
-        let image = self.published.image();
-        let Self { listener, version, with_operations, rights, .. } = self;
-        let rights = rights.as_ref().map(|rights| rights.refreshed(Arc::clone(&image), now.mono));
-        let (version, with_operations, rights) = (*version, *with_operations, rights.as_ref());
-        let teller = Teller { image: &image, listener, version, with_operations, rights };
+        let image = self.metadata_cache.image();
+        let Self { listener, version, with_operations, permissions, .. } = self;
+        let permissions = permissions.as_ref().map(|permissions| permissions.refreshed(Arc::clone(&image), now.mono));
+        let (version, with_operations, permissions) = (*version, *with_operations, permissions.as_ref());
+        let teller = Teller { image: &image, listener, version, with_operations, permissions };
         let mut response = std::mem::take(&mut self.response);
         response.brokers = teller.brokers(&response.topics);
         for told in response.topics.iter_mut().filter(|told| told.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
@@ -248,19 +248,20 @@ struct Teller<'i> {
     listener: &'i str,
     version: i16,
     with_operations: bool,
-    rights: Option<&'i Permissions>,
+    permissions: Option<&'i Permissions>,
 }
 
 impl Teller<'_> {
     fn may_describe(&self, topic: &TopicImage) -> bool {
-        self.rights.is_none_or(|rights| rights.authorize(Operation::Describe, Resource::topic(&topic.name)))
+        self.permissions
+            .is_none_or(|permissions| permissions.authorize(Operation::Describe, Resource::topic(&topic.name)))
     }
 
     fn operations(&self, topic: &str) -> i32 {
-        match self.rights {
+        match self.permissions {
             _ if !self.with_operations => i32::MIN,
             None => metadata::AUTHORIZED_TOPIC,
-            Some(rights) => rights.operations(Resource::topic(topic), metadata::AUTHORIZED_TOPIC),
+            Some(permissions) => permissions.operations(Resource::topic(topic), metadata::AUTHORIZED_TOPIC),
         }
     }
 

@@ -33,10 +33,11 @@ pub fn handle(
 }
 
 fn end_of(node: &Node, cx: &RequestContext<'_>, key: &TopicKey, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
-    let found = super::find_partition(&node.replicas, cx.rights.as_ref(), key, asked.partition).and_then(|partition| {
-        partition.check_leader(asked.current_leader_epoch).map_err(|error| error.code())?;
-        Ok(partition.end_of_epoch(asked.leader_epoch))
-    });
+    let found =
+        super::find_partition(&node.replicas, cx.permissions.as_ref(), key, asked.partition).and_then(|partition| {
+            partition.check_leader(asked.current_leader_epoch).map_err(|error| error.code())?;
+            Ok(partition.end_of_epoch(asked.leader_epoch))
+        });
     let mut answer = EpochEndOffset { partition: asked.partition, ..EpochEndOffset::default() };
     match found {
         Ok(Some((epoch, end))) => (answer.leader_epoch, answer.end_offset) = (epoch, end),

@@ -158,8 +158,8 @@ pub(crate) fn refuse_for_quorum<Q: ChangesConfigs>(node: &Node, request: &Q, now
 
 /// Tries the configs that this broker would get.
 fn try_own(node: &Node, changes: impl Iterator<Item = Change>) -> Result<(), String> {
-    let image = node.published.image();
-    let layers = node.published.config_layers(&image);
+    let image = node.metadata_cache.image();
+    let layers = node.metadata_cache.config_layers(&image);
     let mut own = layers.per_broker.clone();
     let (mut of_security, mut has_cordons) = (Vec::new(), false);
     for Change { name, value, operation, .. } in changes {

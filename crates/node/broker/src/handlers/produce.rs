@@ -78,63 +78,67 @@ type Response = Throttled<ProduceResponse<'static>>;
 
 /// Answers Produce.
 pub fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceRequest<'_>, now: Now) -> Reply<Response> {
-    let asks = ProduceParams {
+    let params = ProduceParams {
         version: cx.version(),
         acks: request.acks,
         is_admin: cx.client_id.as_ref().is_some_and(|id| *id == "__admin_client"),
         transactional_id: request.transactional_id.as_ref(),
-        rights: cx.rights.as_ref(),
+        permissions: cx.permissions.as_ref(),
         fail_on_stalled_disk: cx.peer.fail_on_stalled_disk,
     };
-    let mut answering = ResponseBuilder { acks: asks.acks, ..ResponseBuilder::default() };
-    let (mut firsts, mut held) = (Vec::new(), Vec::new());
+    let mut builder = ResponseBuilder { acks: params.acks, ..ResponseBuilder::default() };
+    let (mut unverified, mut awaiting_schemas) = (Vec::new(), Vec::new());
     let superseded = superseded_batches(&request.topic_data);
-    answering.response.responses.reserve_exact(request.topic_data.len());
+    builder.response.responses.reserve_exact(request.topic_data.len());
     for (t, topic) in request.topic_data.iter().enumerate() {
-        let key =
-            if asks.version >= 13 { TopicKey::Id(topic.topic_id) } else { TopicKey::Name(topic.name.to_text().into()) };
-        let name = if asks.version >= 13 { Str::EMPTY } else { topic.name.clone().into_owned() };
+        let key = if params.version >= 13 {
+            TopicKey::Id(topic.topic_id)
+        } else {
+            TopicKey::Name(topic.name.to_text().into())
+        };
+        let name = if params.version >= 13 { Str::EMPTY } else { topic.name.clone().into_owned() };
         let partition_responses = Vec::with_capacity(topic.partition_data.len());
         let response = TopicProduceResponse { name, topic_id: topic.topic_id, partition_responses };
-        answering.response.responses.push(response);
+        builder.response.responses.push(response);
         for (p, data) in topic.partition_data.iter().enumerate() {
             if superseded.contains(&(t, p)) {
                 continue;
             }
-            let place = answering.add_partition(data.index);
+            let position = builder.add_partition(data.index);
             let records = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
-            match validate_and_append(node, &asks, &key, data.index, records, now) {
-                Ok(BatchOutcome::AwaitsTransaction(first)) => firsts.push((place, first)),
-                Ok(BatchOutcome::AwaitsSchemas(batch)) => held.push((place, batch)),
-                Ok(BatchOutcome::Appended(written)) => answering.set_result(place, Ok(written), &cx.budget),
-                Err(refusal) => answering.set_result(place, Err(refusal), &cx.budget),
+            match validate_and_append(node, &params, &key, data.index, records, now) {
+                Ok(BatchOutcome::AwaitsTransaction(pending)) => unverified.push((position, pending)),
+                Ok(BatchOutcome::AwaitsSchemas(batch)) => awaiting_schemas.push((position, batch)),
+                Ok(BatchOutcome::Appended(appended)) => builder.set_result(position, Ok(appended), &cx.budget),
+                Err(rejection) => builder.set_result(position, Err(rejection), &cx.budget),
             }
         }
-        answering.response.responses.pop_if(|topic| topic.partition_responses.is_empty());
+        builder.response.responses.pop_if(|topic| topic.partition_responses.is_empty());
     }
-    let has_doubts = !held.is_empty() || firsts.iter().any(|(_, first)| first.doubts.is_some());
-    let reading = has_doubts.then(|| Box::new(SchemaRefresh::begin(node, held, now)));
-    let verifying = TransactionVerification::begin(node, &asks, firsts, &mut answering, now);
-    if answering.has_errors {
-        add_current_leaders(&mut answering.response, asks.version, &node.replicas, &cx.peer.listener);
+    let has_unknown_schemas =
+        !awaiting_schemas.is_empty() || unverified.iter().any(|(_, pending)| pending.unknown_schemas.is_some());
+    let schema_refresh = has_unknown_schemas.then(|| Box::new(SchemaRefresh::begin(node, awaiting_schemas, now)));
+    let verification = TransactionVerification::begin(node, &params, unverified, &mut builder, now);
+    if builder.has_errors {
+        add_current_leaders(&mut builder.response, params.version, &node.replicas, &cx.peer.listener);
     }
     match request.acks {
-        0 if answering.has_errors && reading.is_none() => Reply::Close("a Produce request with acks=0 failed"),
-        0 if reading.is_none() => Reply::None,
-        _ if answering.pending_commits.is_empty() && verifying.is_none() && reading.is_none() => {
-            answering.finish(now).into()
+        0 if builder.has_errors && schema_refresh.is_none() => Reply::Close("a Produce request with acks=0 failed"),
+        0 if schema_refresh.is_none() => Reply::None,
+        _ if builder.pending_commits.is_empty() && verification.is_none() && schema_refresh.is_none() => {
+            builder.finish(now).into()
         }
         _ => {
             // The timeout applies only to waiting for other replicas, not for this node's own disk.
             let timeout_ms = (request.acks == -1).then(|| u64::try_from(request.timeout_ms).unwrap_or(0));
             Reply::later(DelayedProduce {
-                answering,
-                schema_refresh: reading,
+                builder,
+                schema_refresh,
                 refresh_result: Ok(()),
-                verification: verifying,
+                verification,
                 timeout_ms,
                 deadline: timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms)),
-                version: asks.version,
+                version: params.version,
                 replicas: Arc::clone(&node.replicas),
                 metrics: Arc::clone(&node.metrics),
                 listener: Arc::clone(&cx.peer.listener),
@@ -149,7 +153,7 @@ struct ProduceParams<'a> {
     acks: i16,
     is_admin: bool,
     transactional_id: Option<&'a Str<'a>>,
-    rights: Option<&'a Permissions>,
+    permissions: Option<&'a Permissions>,
     fail_on_stalled_disk: bool,
 }
 
@@ -167,13 +171,13 @@ fn superseded_batches(topics: &[TopicProduceData<'_>]) -> SortedSet<ResponseInde
     let name = |t: usize| (topics[t].topic_id, &topics[t].name);
     if places().take(LINEAR_SEARCH_MAX + 1).count() <= LINEAR_SEARCH_MAX {
         let again = |((t, p), index): (ResponseIndex, i32)| {
-            let mut later = places().skip_while(|(place, _)| *place <= (t, p));
+            let mut later = places().skip_while(|(position, _)| *position <= (t, p));
             later.any(|((other, _), same)| same == index && name(other) == name(t)).then_some((t, p))
         };
         return places().filter_map(again).collect();
     }
-    let mut first = IndexMap::<_, usize, foldhash::fast::FixedState>::default();
-    let numbers = (0..topics.len()).map(|t| *first.entry(name(t)).or_insert(t)).collect::<Vec<_>>();
+    let mut pending = IndexMap::<_, usize, foldhash::fast::FixedState>::default();
+    let numbers = (0..topics.len()).map(|t| *pending.entry(name(t)).or_insert(t)).collect::<Vec<_>>();
     let mut last = IndexMap::<_, ResponseIndex, foldhash::fast::FixedState>::default();
     places().filter_map(|((t, p), index)| last.insert((numbers[t], index), (t, p))).collect()
 }
@@ -208,7 +212,7 @@ enum ProduceError {
 }
 
 impl ProduceError {
-    fn write_to(self, response: &mut PartitionProduceResponse<'static>, room: &ResponseBudget) {
+    fn write_to(self, response: &mut PartitionProduceResponse<'static>, budget: &ResponseBudget) {
         response.base_offset = Offset::NONE;
         match self {
             Self::Code(code) => response.error_code = code,
@@ -227,7 +231,7 @@ impl ProduceError {
                 let size = |error: &BatchIndexAndErrorMessage<'_>| {
                     size_of_val(error) + error.batch_index_error_message.as_ref().map_or(0, Str::len)
                 };
-                response.record_errors = rejected.take_while(|error| room.try_reserve(size(error))).collect();
+                response.record_errors = rejected.take_while(|error| budget.try_reserve(size(error))).collect();
             }
             Self::Append { error, log_start } => {
                 response.error_code = error.code();
@@ -272,21 +276,26 @@ impl ResponseBuilder {
     }
 
     /// Fills in the result of a partition's batch.
-    fn set_result(&mut self, place: ResponseIndex, written: Result<AppendInfo, ProduceError>, room: &ResponseBudget) {
-        let response = &mut self.response.responses[place.0].partition_responses[place.1];
-        match written {
-            Ok(written) => {
-                self.throttle_ms = self.throttle_ms.max(written.throttle_ms);
-                response.base_offset = written.base_offset;
-                response.log_append_time_ms = written.log_append_time;
-                response.log_start_offset = written.log_start;
-                if let CommitStatus::Pending(ticket) = written.committed {
-                    self.pending_commits.push((place, ticket));
+    fn set_result(
+        &mut self,
+        position: ResponseIndex,
+        appended: Result<AppendInfo, ProduceError>,
+        budget: &ResponseBudget,
+    ) {
+        let response = &mut self.response.responses[position.0].partition_responses[position.1];
+        match appended {
+            Ok(appended) => {
+                self.throttle_ms = self.throttle_ms.max(appended.throttle_ms);
+                response.base_offset = appended.base_offset;
+                response.log_append_time_ms = appended.log_append_time;
+                response.log_start_offset = appended.log_start;
+                if let CommitStatus::Pending(ticket) = appended.committed {
+                    self.pending_commits.push((position, ticket));
                 }
             }
-            Err(refusal) => {
+            Err(rejection) => {
                 self.has_errors = true;
-                refusal.write_to(response, room);
+                rejection.write_to(response, budget);
             }
         }
     }
@@ -294,47 +303,52 @@ impl ResponseBuilder {
 
 fn validate_and_append(
     node: &Node,
-    asks: &ProduceParams<'_>,
+    params: &ProduceParams<'_>,
     topic: &TopicKey,
     index: i32,
     records: &[u8],
     now: Now,
 ) -> Result<BatchOutcome, ProduceError> {
-    if !matches!(asks.acks, -1..=1) {
+    if !matches!(params.acks, -1..=1) {
         return Err(ProduceError::Code(ErrorCode::INVALID_REQUIRED_ACKS));
     }
-    if asks.fail_on_stalled_disk
-        && node.replicas.topics.find_without_opening(topic, index).is_ok_and(|held| held.is_in_stalled_dir())
+    if params.fail_on_stalled_disk
+        && node
+            .replicas
+            .topics
+            .find_without_opening(topic, index)
+            .is_ok_and(|awaiting_schemas| awaiting_schemas.is_in_stalled_dir())
     {
         return Err(ProduceError::Code(ErrorCode::KAFKA_STORAGE_ERROR));
     }
-    let partition = super::find_partition(&node.replicas, asks.rights, topic, index).map_err(ProduceError::Code)?;
-    if is_internal(partition.topic()) && !asks.is_admin {
+    let partition =
+        super::find_partition(&node.replicas, params.permissions, topic, index).map_err(ProduceError::Code)?;
+    if is_internal(partition.topic()) && !params.is_admin {
         return Err(ProduceError::Code(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
     let topic_config = partition.config();
-    let log_start = partition.check_produce(asks.acks, records, now.wall).map_err(|error| match error {
+    let log_start = partition.check_produce(params.acks, records, now.wall).map_err(|error| match error {
         AppendError::ReadOnly(_) => ProduceError::Append { error, log_start: partition.log_start() },
         error => ProduceError::Code(error.code()),
     })?;
     let validated = validate_produce(records, &topic_config.rules, now.wall)
         .map_err(|error| ProduceError::Invalid { error, log_start })?;
     let attributes = validated.header.attributes;
-    if asks.version < 7 && attributes.compression() == Some(CompressionType::Zstd) {
+    if params.version < 7 && attributes.compression() == Some(CompressionType::Zstd) {
         return Err(ProduceError::Code(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE));
     }
-    let doubts = UnknownSchemaIds::find(node, &partition, &topic_config, &validated, now)?;
+    let unknown_schemas = UnknownSchemaIds::find(node, &partition, &topic_config, &validated, now)?;
     let guard = match attributes.is_transactional() {
-        true => match UnverifiedBatch::check(node, asks, &partition, &validated, now)? {
+        true => match UnverifiedBatch::check(node, params, &partition, &validated, now)? {
             VerificationNeed::None(guard) => guard,
-            VerificationNeed::Required(mut first) => {
-                first.doubts = doubts;
-                return Ok(BatchOutcome::AwaitsTransaction(first));
+            VerificationNeed::Required(mut pending) => {
+                pending.unknown_schemas = unknown_schemas;
+                return Ok(BatchOutcome::AwaitsTransaction(pending));
             }
         },
         false => None,
     };
-    if let Some(doubts) = doubts {
+    if let Some(unknown_schemas) = unknown_schemas {
         let memory = node.verifier.reserve_memory(validated.bytes.len());
         let memory = memory.ok_or_else(|| {
             schema_ids::schemas_unavailable(&partition, &validated, "too many batches are waiting for validation", now)
@@ -344,11 +358,11 @@ fn validate_and_append(
             partition,
             batch,
             guard,
-            doubts,
+            unknown_schemas,
             _memory: memory,
         })));
     }
-    append(&node.replicas, &node.metrics, &partition, &validated, asks.acks, guard.as_ref(), now)
+    append(&node.replicas, &node.metrics, &partition, &validated, params.acks, guard.as_ref(), now)
         .map(BatchOutcome::Appended)
 }
 
@@ -368,7 +382,7 @@ fn append(
         metrics.count(topic, |traffic| traffic.produce_failures.add(1));
         ProduceError::Append { error, log_start: partition.log_start() }
     })?;
-    replicas.apply_effects(partition, appended.follows);
+    replicas.apply_effects(partition, appended.effects);
     metrics.count(topic, |traffic| {
         traffic.bytes_in.add(batch.bytes.len() as u64);
         traffic.messages_in.add(batch.header.record_count.max(0) as u64);
@@ -397,7 +411,7 @@ fn add_current_leaders(
         let elsewhere =
             |partition: &&mut PartitionProduceResponse<'_>| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER;
         for partition in topic.partition_responses.iter_mut().filter(elsewhere) {
-            let leaders = leaders.get_or_insert_with(|| CurrentLeaders::new(replicas.published.image(), listener));
+            let leaders = leaders.get_or_insert_with(|| CurrentLeaders::new(replicas.metadata_cache.image(), listener));
             let key =
                 if version >= 13 { TopicKey::Id(topic.topic_id) } else { TopicKey::Name(topic.name.to_text().into()) };
             let (leader_id, leader_epoch) = leaders.leader_of(&key, partition.index);
@@ -418,7 +432,7 @@ type ResponseIndex = (usize, usize);
 
 /// A Produce that cannot be answered yet.
 struct DelayedProduce {
-    answering: ResponseBuilder,
+    builder: ResponseBuilder,
     /// Batches that are not written yet, because they wait for a read of `_schemas`, and how that has ended.
     schema_refresh: Option<Box<SchemaRefresh>>,
     refresh_result: Result<(), String>,
@@ -439,31 +453,32 @@ impl DelayedOperation for DelayedProduce {
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, BrokenPromise>> {
         let (replicas, metrics) = (&self.replicas, &self.metrics);
-        if let Some(reading) = &mut self.schema_refresh {
+        if let Some(schema_refresh) = &mut self.schema_refresh {
             let write = |it: &BatchAwaitingSchemas, acks| {
                 append(replicas, metrics, &it.partition, &it.batch, acks, it.guard.as_ref(), now)
             };
-            self.refresh_result = std::task::ready!(reading.poll(&mut self.answering, write, now, waker));
+            self.refresh_result = std::task::ready!(schema_refresh.poll(&mut self.builder, write, now, waker));
             self.schema_refresh = None;
             self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
             if self.expects_no_response() {
-                return Poll::Ready(if self.answering.has_errors {
+                return Poll::Ready(if self.builder.has_errors {
                     Err(BrokenPromise)
                 } else {
-                    Ok(self.answering.finish(now))
+                    Ok(self.builder.finish(now))
                 });
             }
         }
-        if let Some(verifying) = &mut self.verification {
-            let write = |first: &UnverifiedBatch, acks| first.append(replicas, metrics, acks, now);
-            if verifying.poll(&mut self.answering, self.version, &self.refresh_result, write, now, waker).is_pending() {
+        if let Some(verification) = &mut self.verification {
+            let write = |pending: &UnverifiedBatch, acks| pending.append(replicas, metrics, acks, now);
+            if verification.poll(&mut self.builder, self.version, &self.refresh_result, write, now, waker).is_pending()
+            {
                 return Poll::Pending;
             }
             self.verification = None;
             self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
         }
         let due = self.deadline.is_some_and(|deadline| now.mono >= deadline);
-        let ResponseBuilder { response, pending_commits: waits, .. } = &mut self.answering;
+        let ResponseBuilder { response, pending_commits: waits, .. } = &mut self.builder;
         waits.retain_mut(|((topic, partition), ticket)| {
             let error = match ticket.poll(waker) {
                 Poll::Pending if due => ErrorCode::REQUEST_TIMED_OUT,
@@ -477,7 +492,7 @@ impl DelayedOperation for DelayedProduce {
         });
         if waits.is_empty() {
             add_current_leaders(response, self.version, &self.replicas, &self.listener);
-            Poll::Ready(Ok(self.answering.finish(now)))
+            Poll::Ready(Ok(self.builder.finish(now)))
         } else {
             Poll::Pending
         }
@@ -485,8 +500,8 @@ impl DelayedOperation for DelayedProduce {
 
     fn deadline(&self) -> Option<Monotonic> {
         match (&self.schema_refresh, &self.verification) {
-            (Some(reading), _) => Some(reading.deadline),
-            (None, Some(verifying)) => Some(verifying.deadline),
+            (Some(schema_refresh), _) => Some(schema_refresh.deadline),
+            (None, Some(verification)) => Some(verification.deadline),
             (None, None) => self.deadline,
         }
     }
@@ -496,6 +511,6 @@ impl DelayedOperation for DelayedProduce {
     }
 
     fn expects_no_response(&self) -> bool {
-        self.answering.acks == 0
+        self.builder.acks == 0
     }
 }

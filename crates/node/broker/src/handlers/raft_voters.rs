@@ -52,7 +52,7 @@ fn change(
     quorum: &Quorum,
     change: VoterChange,
     waits: bool,
-    asker: AuditContext,
+    audit: AuditContext,
     now: Now,
 ) -> Reply<Result<(), Refusal>> {
     let line = match &change {
@@ -67,7 +67,7 @@ fn change(
         Ok(ticket) => ticket,
         Err(error) => return Err(refusal(&error)).into(),
     };
-    let under_way = asker.begin(vec![line.old_value(old).new_value(voters())]);
+    let under_way = audit.begin(vec![line.old_value(old).new_value(voters())]);
     if !waits {
         under_way.done();
         return Ok(()).into();
@@ -125,9 +125,9 @@ pub fn add(
         Ok(greeting) => Reply::later(greeting).map(|answer| answer.map_err(|error| (error.code(), error.to_string()))),
         Err(refusal) => Err(refusal).into(),
     };
-    let (quorum, waits, asker) = (Arc::clone(&node.quorum), request.ack_when_committed, cx.audit_context());
+    let (quorum, waits, audit) = (Arc::clone(&node.quorum), request.ack_when_committed, cx.audit_context());
     let done = greeted.then(now, move |greeted, now| match greeted {
-        Ok(voter) => change(&quorum, VoterChange::Add(voter), waits, asker, now),
+        Ok(voter) => change(&quorum, VoterChange::Add(voter), waits, audit, now),
         Err(refusal) => Err(refusal).into(),
     });
     done.map(|done| {
@@ -150,9 +150,9 @@ pub fn remove(
     let key = ReplicaKey::new(BrokerId(request.voter_id), request.voter_directory_id);
     let done = match check_cluster(node, request.cluster_id.as_ref()) {
         Ok(()) => {
-            let (quorum, asker) = (Arc::clone(&node.quorum), cx.audit_context());
+            let (quorum, audit) = (Arc::clone(&node.quorum), cx.audit_context());
             Reply::later(node.quorum.call_roll(key, now)).then(now, move |checked, now| match checked {
-                Ok(()) => change(&quorum, VoterChange::Remove(key), true, asker, now),
+                Ok(()) => change(&quorum, VoterChange::Remove(key), true, audit, now),
                 Err(error) => Err(refusal(&error)).into(),
             })
         }

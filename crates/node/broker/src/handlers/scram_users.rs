@@ -25,7 +25,7 @@ pub fn describe(
     request: DescribeUserScramCredentialsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeUserScramCredentialsResponse<'static>> {
-    if !node.published.is_loaded() {
+    if !node.metadata_cache.is_loaded() {
         let (error_code, message) = super::NOT_LOADED;
         let error_message = Some(message.into());
         return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() }.into();

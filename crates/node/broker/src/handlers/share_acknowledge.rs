@@ -170,7 +170,7 @@ pub fn handle(
     let acknowledged = Acknowledged::begin(&node.shares, &member, said, &settings, request.is_renew_ack, now);
     Reply::later(Waiting {
         shares: Arc::clone(&node.shares),
-        published: Arc::clone(&node.published),
+        metadata_cache: Arc::clone(&node.metadata_cache),
         listener: Arc::clone(&cx.peer.listener),
         member,
         is_final: request.share_session_epoch == FINAL_EPOCH,
@@ -182,7 +182,7 @@ pub fn handle(
 /// Waits until all acknowledgements are stored.
 struct Waiting {
     shares: Arc<SharePartitionManager>,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     listener: Arc<str>,
     member: Member,
     is_final: bool,
@@ -201,7 +201,7 @@ impl DelayedOperation for Waiting {
             end_session(&self.shares, &self.member, now);
         }
         let mut responses = Vec::<ShareAcknowledgeTopicResponse<'static>>::new();
-        let mut leaders = CurrentLeaders::new(self.published.image(), &self.listener);
+        let mut leaders = CurrentLeaders::new(self.metadata_cache.image(), &self.listener);
         for ((topic_id, partition_index), result) in self.acknowledged.results() {
             if responses.last().is_none_or(|topic| topic.topic_id != topic_id) {
                 responses.push(ShareAcknowledgeTopicResponse { topic_id, partitions: Vec::new() });

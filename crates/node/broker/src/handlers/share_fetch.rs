@@ -123,11 +123,11 @@ pub fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRequest<'
         && !partitions.is_empty();
     Reply::later(Fetching {
         shares: Arc::clone(&node.shares),
-        published: Arc::clone(&node.published),
+        metadata_cache: Arc::clone(&node.metadata_cache),
         metrics: Arc::clone(&node.metrics),
         replicas: Arc::clone(&node.replicas),
         listener: Arc::clone(&cx.peer.listener),
-        rights: cx.rights.clone(),
+        permissions: cx.permissions.clone(),
         member,
         settings,
         wanted: Wanted {
@@ -177,12 +177,12 @@ enum Found {
 /// A fetch that waits for records.
 struct Fetching {
     shares: Arc<SharePartitionManager>,
-    published: Arc<MetadataCache>,
+    metadata_cache: Arc<MetadataCache>,
     metrics: Arc<Metrics>,
     replicas: Arc<ReplicaManager>,
     listener: Arc<str>,
     /// What the member may read. Its session remembers partitions, and rights can end.
-    rights: Option<Permissions>,
+    permissions: Option<Permissions>,
     member: Member,
     settings: ShareGroupConfig,
     wanted: Wanted,
@@ -203,9 +203,11 @@ impl Fetching {
     fn look(&self, waiter: &Arc<FetchWaiter>, now: Now, waker: &Waker) -> Option<Vec<(Key, Found)>> {
         let is_due = now.mono >= self.deadline;
         let (mut found, mut led) = (Vec::new(), Vec::new());
-        let rights = self.rights.as_ref().map(|rights| rights.refreshed(self.published.image(), now.mono));
+        let permissions =
+            self.permissions.as_ref().map(|permissions| permissions.refreshed(self.metadata_cache.image(), now.mono));
         for key in &self.partitions {
-            let allowed = rights.as_ref().map_or(Ok(()), |rights| rights.check_topic_id(Operation::Read, key.0));
+            let allowed =
+                permissions.as_ref().map_or(Ok(()), |permissions| permissions.check_topic_id(Operation::Read, key.0));
             match allowed.and_then(|()| self.shares.find(&self.member.group, *key, now)) {
                 Ok(share) => {
                     share.partition.register(waiter, 0, false);
@@ -260,7 +262,7 @@ impl Fetching {
     }
 
     fn answer(&self, found: Vec<(Key, Found)>, now: Now) -> Answer {
-        let mut leaders = CurrentLeaders::new(self.published.image(), &self.listener);
+        let mut leaders = CurrentLeaders::new(self.metadata_cache.image(), &self.listener);
         let mut said = self.acknowledged.results().collect::<SortedMap<_, _>>();
         let (mut responses, mut ranges) = (Vec::<ShareFetchableTopicResponse<'static>>::new(), Vec::new());
         let mut tell = |(topic_id, _): Key, partition| {

@@ -81,8 +81,12 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
     if !node.has_share_groups() {
         return Group { group_id, error_code: ErrorCode::UNSUPPORTED_VERSION, ..Group::default() }.into();
     }
-    let (shares, outbox, published, replicas) =
-        (Arc::clone(&node.shares), Arc::clone(&node.outbox), Arc::clone(&node.published), Arc::clone(&node.replicas));
+    let (shares, outbox, metadata_cache, replicas) = (
+        Arc::clone(&node.shares),
+        Arc::clone(&node.outbox),
+        Arc::clone(&node.metadata_cache),
+        Arc::clone(&node.replicas),
+    );
     let (known, unknown) = match &asked.topics {
         None => (node.groups.submit_share(&asked.group_id, ShareBody::Partitions, now), Vec::new()),
         Some(topics) => {
@@ -122,7 +126,7 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
             let summaries = keys.zip(summaries).collect::<SortedMap<Key, Response>>();
             let read = summaries.iter().filter(|(_, summary)| is_known(summary)).map(|(key, _)| *key);
             let mut ends = Ends::default();
-            let image = published.image();
+            let image = metadata_cache.image();
             let mut elsewhere = SortedMap::<BrokerId, Vec<ListOffsetsTopic<'static>>>::new();
             for (id, index) in read {
                 let local = replicas.topics.find(&TopicKey::Id(id), index);
@@ -265,7 +269,7 @@ pub fn alter(
         return failed(error, error.message()).into();
     }
     let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
-    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.audit_context());
+    let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
     let begun = node.groups.submit_share(&request.group_id, ShareBody::Alter(&request.topics), now);
     begun.then(now, move |response, now| {
         let (state_epoch, starts, others, new_topics, mut responses) = match response {
@@ -278,7 +282,7 @@ pub fn alter(
         let group = Arc::<str>::from(&*group_id.to_text());
         let names = responses.iter().map(|topic| (topic.topic_id, topic.topic_name.to_string()));
         let names = names.collect::<SortedMap<_, _>>();
-        let under_way = asker.begin(offsets_set(&group_id, &names, starts.iter().collect()));
+        let under_way = audit.begin(offsets_set(&group_id, &names, starts.iter().collect()));
         let tickets = starts.iter().chain(&others).map(|(topic, partition, start)| {
             let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
@@ -353,7 +357,7 @@ pub fn delete(
         return failed(error, error.message()).into();
     }
     let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
-    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.audit_context());
+    let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
     let names = request.topics.iter().map(|topic| topic.topic_name.clone()).collect::<Vec<_>>();
     node.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now).then(now, move |response, now| {
         let (topics, mut responses) = match response {
@@ -362,7 +366,7 @@ pub fn delete(
             other => unreachable!("the end of offsets was answered with {other:?}"),
         };
         let group = Arc::<str>::from(&*group_id.to_text());
-        let under_way = asker.begin(offsets_deleted(&group_id, topics.values()));
+        let under_way = audit.begin(offsets_deleted(&group_id, topics.values()));
         let tickets = shares.ask_about(&group, &topics, &Body::Delete, now);
         Gather::reply(tickets, |results| results).then(now, move |results, now| {
             let mut results = results.into_iter();

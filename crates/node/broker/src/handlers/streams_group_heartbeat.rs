@@ -19,7 +19,7 @@ const MISSING_INTERNAL_TOPICS: i8 = 3;
 
 /// Whether this broker offers streams groups.
 pub(super) fn are_offered(node: &Node) -> bool {
-    node.config.groups.has_streams_groups && node.published.image().features.level("streams.version") > 0
+    node.config.groups.has_streams_groups && node.metadata_cache.image().features.level("streams.version") > 0
 }
 
 /// Answers StreamsGroupHeartbeat.

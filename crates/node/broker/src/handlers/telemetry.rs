@@ -47,7 +47,7 @@ fn with_instance<R>(
     let (name, version) = cx.peer.software.get().map_or(("unknown", "unknown"), |software| software.program());
     let (host, port) = (metadata::authorizer::host(cx.peer.address.ip()), cx.peer.address.port().to_string());
     let client = [id.to_string(), client_id(cx), name.to_owned(), version.to_owned(), host, port];
-    let wanted = node.telemetry.wanted(&node.published, &client);
+    let wanted = node.telemetry.wanted(&node.metadata_cache, &client);
     let known = &mut *cx.peer.instance.borrow_mut();
     known.take_if(|known| known.id != id);
     let instance = known.get_or_insert_with(|| ClientInstance::new(&node.telemetry, id, wanted.id));

@@ -118,7 +118,7 @@ fn begin(
         code => code,
     })?;
     let Some(guard) = begun else { return Ok(Begun::Verified(None)) };
-    if !TransactionVerifier::is_needed(&node.published, adds) {
+    if !TransactionVerifier::is_needed(&node.metadata_cache, adds) {
         return Ok(Begun::Verified(Some(guard)));
     }
     let offsets = request.topics.iter().flat_map(|topic| &topic.partitions);
@@ -132,7 +132,7 @@ fn begin(
         partitions: vec![(CONSUMER_OFFSETS.into(), index)],
         adds_partitions: adds,
     };
-    let ticket = node.verifier.verify(&node.published, question, now.mono);
+    let ticket = node.verifier.verify(&node.metadata_cache, question, now.mono);
     Ok(Begun::Asked(Verifying {
         ticket,
         guard,
@@ -203,7 +203,7 @@ impl Parking {
         }
         let (id, room) = (self.client_id.as_ref(), &ResponseBudget::new(ResponseBudget::BYTES));
         // The rights to commit were checked before, and nothing else is asked for.
-        let client = GroupClient { version, id, host: &self.host, room, rights: None };
+        let client = GroupClient { version, id, host: &self.host, room, permissions: None };
         let body = Body::TxnOffsetCommit(self.request.clone());
         let guard = Some(&self.verifying.guard);
         Some(Ok(self.groups.submit_transactional(self.partition, client, body, guard, now)))

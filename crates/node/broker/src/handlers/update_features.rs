@@ -75,12 +75,12 @@ pub fn handle(
     if wanted == level || request.validate_only {
         return decided;
     }
-    let (quorum, asker) = (Arc::clone(&node.quorum), cx.audit_context());
+    let (quorum, audit) = (Arc::clone(&node.quorum), cx.audit_context());
     match decided {
         Reply::Now(response) if is_done(&response) => {
-            Reply::later(Upgrade { quorum, asker, stage: Stage::Decided(response) })
+            Reply::later(Upgrade { quorum, audit, stage: Stage::Decided(response) })
         }
-        Reply::Later(wait) => Reply::later(Upgrade { quorum, asker, stage: Stage::Deciding(wait) }),
+        Reply::Later(wait) => Reply::later(Upgrade { quorum, audit, stage: Stage::Deciding(wait) }),
         other => other,
     }
 }
@@ -116,7 +116,7 @@ enum Stage {
 /// Raises `kraft.version` once the other levels are set.
 struct Upgrade {
     quorum: Arc<Quorum>,
-    asker: AuditContext,
+    audit: AuditContext,
     stage: Stage,
 }
 
@@ -155,7 +155,7 @@ impl DelayedOperation for Upgrade {
                     Ok(ticket) => {
                         let change = Change::of("changed a feature", "feature", KRAFT_VERSION);
                         let change = change.old_value("0".to_owned()).new_value("1".to_owned());
-                        self.stage = Stage::Upgrading(response, ticket, self.asker.clone().begin(vec![change]));
+                        self.stage = Stage::Upgrading(response, ticket, self.audit.clone().begin(vec![change]));
                     }
                     Err(error) => return Poll::Ready(Ok(refuse(&error))),
                 },

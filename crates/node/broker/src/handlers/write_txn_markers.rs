@@ -87,7 +87,7 @@ pub fn handle(
 /// and Apache Kafka's always the same one.
 fn is_coordinator(cx: &RequestContext<'_>) -> bool {
     let has_its_id = cx.client_id.as_ref().is_none_or(|id| id.as_bytes().ends_with(b"-txn-marker-sender"));
-    cx.is_loopback || has_its_id && cx.rights.as_ref().is_none_or(Permissions::is_node)
+    cx.is_loopback || has_its_id && cx.permissions.as_ref().is_none_or(Permissions::is_node)
 }
 
 /// What an operator's marker has changed in a topic; `None` if all partitions have refused it.
@@ -137,12 +137,12 @@ fn write(
         });
     }
     let written = partition.end_transaction(end, LeaderEpoch::NONE, now);
-    let (offsets, ticket, follows) = written.map_err(|error| {
+    let (offsets, ticket, effects) = written.map_err(|error| {
         // The coordinator retries twenty times a second, so this is not worth a warning.
         tracing::debug!(?partition, producer = %end.producer_id, %error, "a transaction marker was rejected");
         error.code()
     })?;
-    node.apply_effects(&partition, follows);
+    node.apply_effects(&partition, effects);
     if is_operator && offsets.is_empty() { Err(ErrorCode::POLICY_VIOLATION) } else { Ok(ticket) }
 }
 

@@ -38,7 +38,7 @@ impl Node {
     }
 
     fn super_users_advice(&self) -> Option<String> {
-        self.authorizer.as_ref().filter(|_| !self.published.is_loaded())?.advice()
+        self.authorizer.as_ref().filter(|_| !self.metadata_cache.is_loaded())?.advice()
     }
 
     /// A node that does not know the voters may remember a leader, but not its address.

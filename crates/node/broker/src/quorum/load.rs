@@ -394,10 +394,10 @@ impl Quorum {
     /// The log cannot be read, or has an invalid record.
     pub(crate) fn committed_since(
         &self,
-        published: &MetadataCache,
+        metadata_cache: &MetadataCache,
         high_watermark: Offset,
     ) -> Result<Option<CommittedMetadata>, LoadError> {
-        let (mark, image) = published.latest();
+        let (mark, image) = metadata_cache.latest();
         if high_watermark <= mark.end {
             return Ok(None);
         }
@@ -409,7 +409,7 @@ impl Quorum {
             (mark, image) = load_snapshot(&*self.disk, &self.dir)?;
             delta = Delta::between(&old, &image);
             image.name_changes = old.name_changes.after_gap();
-            published.note_brokers(&image, Timestamp::NONE, mark);
+            metadata_cache.note_brokers(&image, Timestamp::NONE, mark);
         }
         let (mut loader, covered) = (Loader::resume(image), mark.end);
         self.replay(covered, high_watermark, |batch| {
@@ -430,8 +430,8 @@ impl Quorum {
             let epoch = header.partition_leader_epoch;
             mark = MetadataPosition { end: header.next_offset(), appended_at: header.max_timestamp, epoch };
             match is_about_brokers {
-                true => published.note_brokers(loader.image(), mark.appended_at, mark),
-                false => published.note_time(mark),
+                true => metadata_cache.note_brokers(loader.image(), mark.appended_at, mark),
+                false => metadata_cache.note_time(mark),
             }
             Ok(())
         })?;

@@ -69,19 +69,24 @@ impl Quorum {
     }
 
     /// Checks the files and repairs them, if either is due. Returns when to call again.
-    pub(crate) fn repair_if_due(&self, published: &MetadataCache, failures: &FailureTracker, now: Now) -> Monotonic {
+    pub(crate) fn repair_if_due(
+        &self,
+        metadata_cache: &MetadataCache,
+        failures: &FailureTracker,
+        now: Now,
+    ) -> Monotonic {
         let later = now.mono.plus_ms(CHECK_MS);
         let due = *self.checked.lock().due.get_or_insert(later);
         if now.mono < due && !self.replica.lock().is_rewrite_due {
             return due;
         }
         self.checked.lock().due = Some(later);
-        self.repair(published, failures, now);
+        self.repair(metadata_cache, failures, now);
         later
     }
 
     /// Checks the files now, and repairs whatever is known to be corrupt. Only one thread at a time may call this.
-    pub fn repair(&self, published: &MetadataCache, failures: &FailureTracker, now: Now) {
+    pub fn repair(&self, metadata_cache: &MetadataCache, failures: &FailureTracker, now: Now) {
         if self.trouble().is_some() || !self.replica.lock().log.is_usable() {
             return;
         }
@@ -97,7 +102,7 @@ impl Quorum {
         }
         let _waiting = wait_in_shortage();
         let repaired = self.restore_small_files(is_election_corrupt, now);
-        match repaired.and_then(|()| corruption.map_or(Ok(()), |found| self.rewrite(found, published, now))) {
+        match repaired.and_then(|()| corruption.map_or(Ok(()), |found| self.rewrite(found, metadata_cache, now))) {
             Ok(()) => failures.clear(&Operation::WriteMetadataSnapshot),
             Err(reason) => {
                 tracing::error!(%reason, "cannot repair the metadata log yet; keep this node running");
@@ -134,8 +139,8 @@ impl Quorum {
         Ok(())
     }
 
-    fn rewrite(&self, corruption: Corruption, published: &MetadataCache, now: Now) -> Result<(), Postponed> {
-        let (mark, image) = published.latest();
+    fn rewrite(&self, corruption: Corruption, metadata_cache: &MetadataCache, now: Now) -> Result<(), Postponed> {
+        let (mark, image) = metadata_cache.latest();
         let plan = self.replica.lock().raft.begin_rewrite(mark.end, mark.appended_at, now);
         let snapshot = match plan {
             Rewrite::FromSnapshot(writer) => {

@@ -25,7 +25,7 @@ const RETRY_MS: u64 = 10_000;
 
 impl Quorum {
     /// Writes a snapshot of the published metadata if one is due, and removes what is covered and old.
-    pub fn snapshot_if_wanted(&self, published: &MetadataCache, failures: &FailureTracker, now: Now) {
+    pub fn snapshot_if_wanted(&self, metadata_cache: &MetadataCache, failures: &FailureTracker, now: Now) {
         let is_due = {
             let replica = self.replica.lock();
             replica.snapshot_wanted && replica.snapshot_retry_at.is_none_or(|at| at <= now.mono)
@@ -35,7 +35,7 @@ impl Quorum {
         }
         // Nobody waits for a snapshot, and the next one may not be due for long.
         let _waiting = wait_in_shortage();
-        let result = self.snapshot(published, now);
+        let result = self.snapshot(metadata_cache, now);
         match result.inspect_err(|error| tracing::error!(%error, "cannot write a metadata snapshot")) {
             Err(error) if !error.is_full() => {
                 failures.record_failure(Operation::WriteMetadataSnapshot, Cause::storage(&error), now.mono);
@@ -47,8 +47,8 @@ impl Quorum {
         }
     }
 
-    fn snapshot(&self, published: &MetadataCache, now: Now) -> Result<(), DiskError> {
-        let (mark, image) = published.latest();
+    fn snapshot(&self, metadata_cache: &MetadataCache, now: Now) -> Result<(), DiskError> {
+        let (mark, image) = metadata_cache.latest();
         let writer = {
             let mut replica = self.replica.lock();
             // The published metadata may still be from an earlier epoch.

@@ -41,7 +41,7 @@ impl ReplicaManager {
     /// # Errors
     /// A partition is in two directories, and nothing shows which one is right.
     pub fn begin(&self, now: Now) -> Result<(), storage::LogDirError> {
-        let image = self.published.image();
+        let image = self.metadata_cache.image();
         let unfinished = self.settle_moves(&image, now);
         self.dirs.settle_doubles(|id| self.assigned(&image, id), || self.random.uuid())?;
         self.set_strays_aside(&image);
@@ -55,7 +55,7 @@ impl ReplicaManager {
     /// Changes the roles of partitions that this node keeps, after a change of the metadata was published. This waits
     /// for no file, because producers may wait for it.
     pub fn apply_role_changes(&self, delta: &Delta, now: Now) {
-        let image = self.published.image();
+        let image = self.metadata_cache.image();
         // First, so that new leaders use the new settings.
         self.reconfigure(&image, delta, now);
         let per_leader = self.fetchers_per_leader(&image);
@@ -68,9 +68,9 @@ impl ReplicaManager {
                 };
                 let before = here.with_assigned_state(PartitionState::clone);
                 self.follower_wakeups.note_term(here.key(), Some(&before), &term, now.mono);
-                let follows = here.apply_state(term);
+                let effects = here.apply_state(term);
                 here.with_assigned_state(|after| self.led.update(here, Some(&before), Some(after)));
-                self.apply_effects(here, follows);
+                self.apply_effects(here, effects);
                 self.fetchers.follow(here, per_leader);
                 self.listener.on_changed(here);
             }
@@ -98,7 +98,7 @@ impl ReplicaManager {
 
     /// Takes up new partitions and deletes those that are gone, after a change of the metadata was published.
     pub fn apply_assignment_changes(&self, delta: &Delta, now: Now) {
-        let image = self.published.image();
+        let image = self.metadata_cache.image();
         // First, because a new topic may have the name of a deleted one.
         for id in delta.topics_deleted.keys() {
             self.remove_schedule(*id);
@@ -118,9 +118,9 @@ impl ReplicaManager {
 
     /// The term of a partition for this node; `None` if it holds no replica.
     fn term(&self, image: &Image, partition: &PartitionImage) -> Option<PartitionState> {
-        let broker = self.published.broker_id();
+        let broker = self.metadata_cache.broker_id();
         let mut term = partition.replicas.contains(&broker).then(|| PartitionState::of(image, partition, broker))?;
-        if self.published.is_replaced(image) {
+        if self.metadata_cache.is_replaced(image) {
             (term.leader, term.is_leader) = (None, false);
         }
         Some(term)
@@ -199,7 +199,8 @@ impl ReplicaManager {
         now: Now,
     ) -> Arc<Partition> {
         let id = TopicPartition::new(&*topic.name, index);
-        let assigned = topic.partitions[&index].directory(self.published.broker_id()).unwrap_or(directory::MIGRATING);
+        let assigned =
+            topic.partitions[&index].directory(self.metadata_cache.broker_id()).unwrap_or(directory::MIGRATING);
         let wanted = self.mover.take_preferred(&id).unwrap_or(assigned);
         let has_others = topic.partitions[&index].replicas.len() > 1;
         let place = self.dirs.place(&id, topic.id, wanted, is_new, has_others);
@@ -222,7 +223,7 @@ impl ReplicaManager {
                 self.placed(&dir, topic.id, index);
             }
             let opener = LogOpener {
-                published: Arc::clone(&self.published),
+                metadata_cache: Arc::clone(&self.metadata_cache),
                 lost_ends: Arc::clone(&self.lost_ends),
                 dir: Arc::clone(&dir),
                 id,
@@ -247,13 +248,13 @@ impl ReplicaManager {
         self.fetchers.forget(partition);
         self.listener.on_removed(partition);
         partition.with_assigned_state(|term| self.led.update(partition, Some(term), None));
-        let Some((deleted, follows)) = partition.delete(self.random.uuid(), code) else {
+        let Some((deleted, effects)) = partition.delete(self.random.uuid(), code) else {
             return self.stalled.note_deletion(partition, code);
         };
         self.lost_ends.remove(partition.key());
         self.cleaner.forget(partition.key());
         self.dir_work.iter().for_each(|work| work.retention.lock().set(partition.key(), None));
-        self.apply_effects(partition, follows);
+        self.apply_effects(partition, effects);
         match deleted {
             Ok(Some(dir)) => self.discard_dir(dir, partition, now),
             Ok(None) => {}
@@ -284,7 +285,7 @@ impl ReplicaManager {
 
     /// What the metadata say of a partition, if it is this node's.
     fn assigned(&self, image: &Image, id: &TopicPartition) -> Option<Assigned> {
-        let (topic, broker) = (image.topics.by_name(&id.topic)?, self.published.broker_id());
+        let (topic, broker) = (image.topics.by_name(&id.topic)?, self.metadata_cache.broker_id());
         let partition = topic.partitions.get(&id.partition).filter(|known| known.replicas.contains(&broker))?;
         Some(Assigned { topic_id: topic.id, directory_id: partition.directory(broker).unwrap_or_default() })
     }
@@ -311,7 +312,7 @@ impl ReplicaManager {
 
     pub(super) fn topic_config(&self, image: &Image, name: &str) -> TopicConfig {
         let overrides = image.configs.topic(name).map(|configs| Overrides::clone(configs)).unwrap_or_default();
-        let mut topic = TopicConfig::new(self.published.config_layers(image), &overrides);
+        let mut topic = TopicConfig::new(self.metadata_cache.config_layers(image), &overrides);
         if name == REMOTE_LOG_METADATA {
             // Ignore its configs and the defaults: a copy cannot be read once its record is deleted.
             (topic.retention_ms, topic.retention_bytes) = (-1, -1);
@@ -321,7 +322,7 @@ impl ReplicaManager {
     }
 
     fn partition_config(&self, image: &Image, id: Uuid, name: &str, now: Now) -> Arc<PartitionConfig> {
-        let layers = self.published.config_layers(image);
+        let layers = self.metadata_cache.config_layers(image);
         let producer_id_expiration_ms = layers.int("producer.id.expiration.ms").into();
         let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
         let topic = self.topic_config(image, name);
@@ -334,21 +335,22 @@ impl ReplicaManager {
     }
 
     pub(crate) fn fetchers_per_leader(&self, image: &Image) -> usize {
-        usize::try_from(self.published.config_layers(image).int("num.replica.fetchers")).unwrap_or(1)
+        usize::try_from(self.metadata_cache.config_layers(image).int("num.replica.fetchers")).unwrap_or(1)
     }
 
     /// The partition's term in `image`, if it has a new leader epoch. A mirror topic's state must not take effect
     /// before that term, or a deposed leader could act on a state that its successor has not seen yet.
     fn next_epoch(&self, image: &Image, partition: &Partition) -> Option<PartitionState> {
         let current = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
-        let term =
-            self.term(image, current).unwrap_or_else(|| PartitionState::of(image, current, self.published.broker_id()));
+        let term = self
+            .term(image, current)
+            .unwrap_or_else(|| PartitionState::of(image, current, self.metadata_cache.broker_id()));
         partition.with_assigned_state(|known| term.epoch > known.epoch).then_some(term)
     }
 
     fn reconfigure(&self, image: &Image, delta: &Delta, now: Now) {
         let changed = &delta.configs_changed;
-        let own_id = self.published.broker_id().0.to_string();
+        let own_id = self.metadata_cache.broker_id().0.to_string();
         let mut brokers = changed.iter().filter(|resource| resource.kind == ResourceType::Broker);
         let topics = if brokers.any(|broker| broker.name.is_empty() || broker.name == own_id) {
             // Its rest may be shorter now.
@@ -366,12 +368,12 @@ impl ReplicaManager {
                 self.urgent.note_config(partition, &config.topic);
                 let is_mirrored = config.topic.mirror.is_some() || partition.config().topic.mirror.is_some();
                 let term = is_mirrored.then(|| self.next_epoch(image, partition)).flatten();
-                let follows = partition.set_config(Arc::clone(&config), term, self.random.u64());
+                let effects = partition.set_config(Arc::clone(&config), term, self.random.u64());
                 if let Some(dir) = partition.dir().filter(|_| becomes_tiered) {
                     // From now on, a restart believes a saved start that is below the first segment.
                     drop(self.log_starts.save(&dir));
                 }
-                self.apply_effects(partition, follows);
+                self.apply_effects(partition, effects);
                 // The partition may now have to sync before it fetches more, or need another connection.
                 self.fetchers.follow(partition, per_leader);
                 self.listener.on_changed(partition);

@@ -171,7 +171,7 @@ impl ReplicaManager {
     /// The current settings of the cleaner.
     #[must_use]
     pub fn cleaner_config(&self) -> CleanerConfig {
-        CleanerConfig::new(self.published.config_layers(&self.published.image()))
+        CleanerConfig::new(self.metadata_cache.config_layers(&self.metadata_cache.image()))
     }
 }
 

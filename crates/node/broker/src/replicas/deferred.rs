@@ -58,7 +58,7 @@ impl ReplicaManager {
         let mut done = Vec::new();
         for partition in changed.into_values().flatten() {
             match partition.take_late() {
-                Some(follows) => done.push((partition, follows)),
+                Some(effects) => done.push((partition, effects)),
                 None => self.stalled.note_change(&partition),
             }
         }
@@ -76,7 +76,7 @@ impl ReplicaManager {
         for (id, (partition, code)) in deleted {
             self.delete(&partition, code, now);
             if !self.stalled.is_in_the_way(&id.topic, id.partition) {
-                let image = self.published.image();
+                let image = self.metadata_cache.image();
                 if let Some(topic) = image.topics.by_name(&id.topic) {
                     is_any_gone = true;
                     self.place_topic(&image, topic, &mut std::iter::once(id.partition), true, now);

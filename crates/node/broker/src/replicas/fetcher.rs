@@ -146,7 +146,7 @@ impl Links {
 
     fn settings(&mut self, replicas: &ReplicaManager) -> FetcherConfig {
         // Read the offset before the image, which is then at least as new.
-        let end = replicas.published.offset();
+        let end = replicas.metadata_cache.offset();
         match self.settings {
             Some((from, settings)) if from == end => settings,
             _ => self.settings.insert((end, FetcherConfig::of(replicas))).1,
@@ -334,7 +334,7 @@ impl ReplicaFetcherManager {
 /// How many workers to run. A node without other brokers has no leader to follow.
 #[must_use]
 pub fn workers(replicas: &ReplicaManager) -> usize {
-    if replicas.published.image().cluster.brokers.len() < 2 {
+    if replicas.metadata_cache.image().cluster.brokers.len() < 2 {
         return 0;
     }
     let mut links = replicas.fetchers.links.lock();

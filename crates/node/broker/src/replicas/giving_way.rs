@@ -47,7 +47,7 @@ impl ReplicaManager {
 
     /// Lets replicas that block their partitions leave their places, and lets others return. Call this regularly.
     pub(crate) fn update_withdrawals(&self, now: Now) {
-        let (image, broker) = (self.published.image(), self.published.broker_id());
+        let (image, broker) = (self.metadata_cache.image(), self.metadata_cache.broker_id());
         let known = |partition: &Partition| {
             image.topics.by_id(partition.topic_id()).and_then(|topic| topic.partitions.get(&partition.index()))
         };
@@ -90,7 +90,7 @@ impl ReplicaManager {
             }
         }
         if self.dirs.online().any(|dir| dir.space.take_refusal()) {
-            let image = self.published.image();
+            let image = self.metadata_cache.image();
             for partition in self.topics.all_partitions().iter().filter(|it| it.should_withdraw(broker, &image)) {
                 leave(partition, "out of disk space or file descriptors");
             }

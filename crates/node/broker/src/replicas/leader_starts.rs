@@ -55,7 +55,7 @@ impl LeaderLogStarts {
             }
             false
         });
-        let (image, broker) = (replicas.published.image(), replicas.published.broker_id());
+        let (image, broker) = (replicas.metadata_cache.image(), replicas.metadata_cache.broker_id());
         let mut by_leader = SortedMap::<BrokerId, Followers>::new();
         for partition in replicas.long_away(now.mono).into_iter().chain(replicas.with_lost_ends()) {
             let topic = image.topics.by_id(partition.topic_id());

@@ -73,26 +73,26 @@ impl LostEnds {
     /// that may be an earlier one.
     pub(super) fn resolution(
         &self,
-        published: &MetadataCache,
+        metadata_cache: &MetadataCache,
         key: PartitionKey,
         epoch: LeaderEpoch,
     ) -> Option<Resolution> {
         let entry = *self.0.lock().get(&key)?;
-        entry.withdrawal.resolution(entry.view(published, key).filter(|view| view.epoch == epoch)?)
+        entry.withdrawal.resolution(entry.view(metadata_cache, key).filter(|view| view.epoch == epoch)?)
     }
 
-    fn advance(&self, published: &MetadataCache, key: PartitionKey) -> Option<Report> {
+    fn advance(&self, metadata_cache: &MetadataCache, key: PartitionKey) -> Option<Report> {
         let mut all = self.0.lock();
         let entry = all.get_mut(&key)?;
-        let view = entry.view(published, key)?;
+        let view = entry.view(metadata_cache, key)?;
         entry.withdrawal.advance(view)
     }
 }
 
 impl Entry {
     /// What the metadata says about this node's replica; `None` if it has none.
-    fn view(&self, published: &MetadataCache, (topic_id, index): PartitionKey) -> Option<ReplicaView> {
-        let (image, broker) = (published.image(), published.broker_id());
+    fn view(&self, metadata_cache: &MetadataCache, (topic_id, index): PartitionKey) -> Option<ReplicaView> {
+        let (image, broker) = (metadata_cache.image(), metadata_cache.broker_id());
         let partition = image.topics.by_id(topic_id)?.partitions.get(&index)?;
         let leadership = match partition.leader {
             None => Leadership::None,
@@ -118,9 +118,9 @@ impl ReplicaManager {
     pub(crate) fn reportable_end(&self, partition: &Partition) -> Option<LogEnd> {
         let key @ (topic_id, index) = partition.key();
         let lost = self.lost_ends.0.lock().get(&key).filter(|entry| entry.withdrawal.is_complete())?.lost;
-        let image = self.published.image();
+        let image = self.metadata_cache.image();
         let superseded = &image.topics.by_id(topic_id)?.partitions.get(&index)?.superseded_replicas;
-        let is_superseded = superseded.contains(&self.published.broker_id());
+        let is_superseded = superseded.contains(&self.metadata_cache.broker_id());
         let (epoch, offset) = partition.dir()?.log_dir.committed_before(&partition.name(), lost);
         let lost_commit = (lost.end < offset && !is_superseded).then_some(LostCommit { epoch, offset });
         let local = LogEnd { lost_commit, ..LogEnd::new(lost.epoch, lost.end) };
@@ -135,7 +135,7 @@ impl ReplicaManager {
     pub(crate) fn is_withdrawal_ignored(&self, partition: &Partition) -> bool {
         let entry = self.lost_ends.0.lock().get(&partition.key()).copied();
         entry.filter(|entry| entry.withdrawal.is_complete()).is_some_and(|entry| {
-            let view = entry.view(&self.published, partition.key());
+            let view = entry.view(&self.metadata_cache, partition.key());
             view.is_some_and(|view| view.is_eligible && entry.withdrawal.resolution(view).is_none())
         })
     }
@@ -169,11 +169,13 @@ impl ReplicaManager {
         for partition in self.with_lost_ends() {
             let (key @ (topic_id, index), Some(dir)) = (partition.key(), partition.dir()) else { continue };
             let epoch = partition.with_assigned_state(|term| term.epoch);
-            match self.lost_ends.advance(&self.published, key) {
+            match self.lost_ends.advance(&self.metadata_cache, key) {
                 Some(Report::Lost) => self.dir_assignments.add(topic_id, index, directory::LOST),
                 Some(Report::RealDirectory) => self.placed(&dir, topic_id, index),
-                None if self.lost_ends.resolution(&self.published, key, epoch).is_some() && partition.open_again() => {
-                    self.fetchers.follow(&partition, self.fetchers_per_leader(&self.published.image()));
+                None if self.lost_ends.resolution(&self.metadata_cache, key, epoch).is_some()
+                    && partition.open_again() =>
+                {
+                    self.fetchers.follow(&partition, self.fetchers_per_leader(&self.metadata_cache.image()));
                     is_any_open = true;
                 }
                 None => {}

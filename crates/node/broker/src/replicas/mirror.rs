@@ -189,7 +189,7 @@ impl MirrorFetcher {
     }
 
     fn load_configs(&mut self, context: &Context<'_>) {
-        let image = context.replicas.published.image();
+        let image = context.replicas.metadata_cache.image();
         let defaults = MirrorConfig::defaults(&image);
         if defaults.map(Arc::as_ptr) != self.configs.0.as_ref().map(Arc::as_ptr) {
             let all = MirrorConfig::all(&image).into_iter().map(|config| (config.name.to_string(), Arc::new(config)));

@@ -267,7 +267,10 @@ impl LogDirMover {
 /// How many bytes all moves together may copy in a second. This can change while they run.
 #[must_use]
 pub fn bytes_per_second(replicas: &ReplicaManager) -> i64 {
-    replicas.published.config_layers(&replicas.published.image()).long("replica.alter.log.dirs.io.max.bytes.per.second")
+    replicas
+        .metadata_cache
+        .config_layers(&replicas.metadata_cache.image())
+        .long("replica.alter.log.dirs.io.max.bytes.per.second")
 }
 
 /// The move that a worker has taken.
@@ -396,8 +399,8 @@ fn advance(
         return Next::Go(Some(work), now.mono);
     }
     let Work { future, place, .. } = work;
-    let (switched, follows) = partition.switch(*future, to, now);
-    replicas.apply_effects(partition, follows);
+    let (switched, effects) = partition.switch(*future, to, now);
+    replicas.apply_effects(partition, effects);
     match switched {
         Switched::Done(old) => {
             tracing::info!(?partition, to = to.name, "moved a partition to another log directory");
@@ -421,11 +424,11 @@ fn advance(
 /// Whether the controller has the expected directory for the partition. If not, the node reports it again.
 fn has_heard(replicas: &ReplicaManager, work: &Work) -> bool {
     let (topic_id, index) = (work.partition.topic_id(), work.partition.index());
-    let image = replicas.published.image();
+    let image = replicas.metadata_cache.image();
     let known = image.topics.by_id(topic_id).and_then(|topic| topic.partitions.get(&index));
     // A deleted partition has no directory.
     if known
-        .and_then(|known| known.directory(replicas.published.broker_id()))
+        .and_then(|known| known.directory(replicas.metadata_cache.broker_id()))
         .is_none_or(|known| known == work.place.id)
     {
         return true;

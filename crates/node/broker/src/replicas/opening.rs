@@ -39,7 +39,7 @@ use crate::{
 
 /// What it takes to open the log of a partition later.
 pub(super) struct LogOpener {
-    pub(super) published: Arc<MetadataCache>,
+    pub(super) metadata_cache: Arc<MetadataCache>,
     pub(super) lost_ends: Arc<LostEnds>,
     pub(super) dir: Arc<DataDir>,
     pub(super) id: TopicPartition,
@@ -53,7 +53,7 @@ impl LogOpener {
     /// Opens the log, and reports what it found to the operator.
     pub(super) fn open(&self, config: &PartitionConfig, term: &PartitionState) -> Result<Log, OpenLogError> {
         let Self { dir, id, .. } = self;
-        let resolution = self.lost_ends.resolution(&self.published, self.key(), term.epoch);
+        let resolution = self.lost_ends.resolution(&self.metadata_cache, self.key(), term.epoch);
         // A leader has to compare its log with the remote store too.
         let remote = config.remote.as_ref().filter(|_| resolution == Some(Resolution::Lead));
         let remote_end = remote.map(|remote| remote.remote_end(self.key()).ok_or(OpenLogError::LostEnd)).transpose()?;
@@ -261,12 +261,12 @@ impl ReplicaManager {
             }
         };
         drop(late);
-        if let Some(follows) = partition.resume(now) {
-            self.apply_effects(&partition, follows);
+        if let Some(effects) = partition.resume(now) {
+            self.apply_effects(&partition, effects);
         }
         if partition.open_again() {
             // It may have a leader to follow.
-            self.fetchers.follow(&partition, self.fetchers_per_leader(&self.published.image()));
+            self.fetchers.follow(&partition, self.fetchers_per_leader(&self.metadata_cache.image()));
         } else if partition.needs_space() {
             // Ask the disk: the last known number may be from before it was full.
             dir.space.is_still_too_little(u64::try_from(dir.disk_bytes().0).unwrap_or(0), now.mono);

@@ -500,15 +500,15 @@ impl Partition {
             this.config.store(Arc::clone(&config));
             // The cleaner reads the config without the lock, and may have cleared its flag before this store.
             this.schedule_all();
-            let follows = term.map_or_else(PartitionEffects::default, |term| state.apply_state(term, this));
-            let State::Open(inner) = state else { return follows };
+            let effects = term.map_or_else(PartitionEffects::default, |term| state.apply_state(term, this));
+            let State::Open(inner) = state else { return effects };
             let headroom = has_state_of_brokers(&this.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });
             inner.set_remote(&config);
             let term = &inner.term;
             let is_moved = inner.role.leader().map(|leader| config.set(leader, &this.topic, term));
             inner.update_mirroring(&config);
-            follows.merge(PartitionEffects {
+            effects.merge(PartitionEffects {
                 needs_sync: inner.has_mirror_work(),
                 ..inner.collect_effects(is_moved == Some(true))
             })
@@ -684,13 +684,13 @@ impl Partition {
             return None;
         }
         let deleted = inner.log.delete(unique);
-        let follows = inner.refuse_all(code);
+        let effects = inner.refuse_all(code);
         // Requests that wait elsewhere still have this partition, and must not take it for one that has failed.
         if !bugs::on("deleted-replica-leads") {
             (inner.term.is_leader, inner.role) =
                 (false, Role::Follower { high_watermark: inner.role.high_watermark() });
         }
-        Some((deleted.map_err(|error| error.to_string()), follows))
+        Some((deleted.map_err(|error| error.to_string()), effects))
     }
 }
 

@@ -141,7 +141,7 @@ impl ReplicaManager {
     /// Applies retention to the logs of a directory that do not wait for the next check. Call this every second.
     pub(crate) fn enforce_urgent_retention(&self, work: &DirQueues, now: Now) {
         // A broker that was cut off is fenced in the metadata that it has missed, until it has caught up.
-        if !self.published.image().cluster.is_active(self.published.broker_id()) {
+        if !self.metadata_cache.image().cluster.is_active(self.metadata_cache.broker_id()) {
             return;
         }
         for topic in self.end_grace_periods(now.mono).into_iter().filter_map(|id| self.topics.by_id(id)) {

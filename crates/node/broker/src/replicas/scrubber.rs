@@ -221,6 +221,6 @@ impl ReplicaManager {
     }
 
     fn scrub_schedule(&self) -> ScrubSchedule {
-        ScrubSchedule::of(&self.published.config_layers(&self.published.image()))
+        ScrubSchedule::of(&self.metadata_cache.config_layers(&self.metadata_cache.image()))
     }
 }

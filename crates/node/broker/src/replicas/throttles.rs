@@ -50,7 +50,7 @@ pub struct ReplicationQuotas {
 
 impl ReplicaManager {
     fn limit(&self, name: &str) -> i64 {
-        self.published.config_layers(&self.published.image()).long(name)
+        self.metadata_cache.config_layers(&self.metadata_cache.image()).long(name)
     }
 
     /// Until when a follower has to wait for records of a throttled partition that this node leads.
@@ -67,7 +67,7 @@ impl ReplicaManager {
     /// Whether what a follower fetches of a partition that this node leads counts towards the limit.
     #[must_use]
     pub fn is_throttled_follower(&self, partition: &Partition, follower: BrokerId) -> bool {
-        let id = self.published.broker_id().0;
+        let id = self.metadata_cache.broker_id().0;
         partition.config().topic.throttled_leaders.contains(partition.index(), id) || partition.is_added(follower)
     }
 
@@ -80,12 +80,12 @@ impl ReplicaManager {
     #[must_use]
     pub fn record_fetched_bytes(&self, partition: &Partition, bytes: u64, now: Monotonic) -> Option<Monotonic> {
         let until = self.throttles.fetched.copied(bytes, self.follower_rate(partition)?, now);
-        until.filter(|_| !partition.is_in_sync(self.published.broker_id()) && partition.lag() != Some(0))
+        until.filter(|_| !partition.is_in_sync(self.metadata_cache.broker_id()) && partition.lag() != Some(0))
     }
 
     /// The limit in bytes per second, if this node's replica of the partition is throttled as a follower.
     pub(super) fn follower_rate(&self, partition: &Partition) -> Option<i64> {
-        let id = self.published.broker_id();
+        let id = self.metadata_cache.broker_id();
         let is_listed = partition.config().topic.throttled_followers.contains(partition.index(), id.0);
         (is_listed || partition.is_added(id)).then(|| self.limit("follower.replication.throttled.rate"))
     }

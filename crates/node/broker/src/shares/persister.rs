@@ -197,15 +197,15 @@ impl StateRequest {
 
     /// Sends the request to the current coordinator. `None` if there is none.
     fn ask(&self, shares: &SharePartitionManager, reach: PersisterContext<'_>, now: Now) -> Option<RequestState> {
-        let image = shares.published.image();
+        let image = shares.metadata_cache.image();
         let Some(topic) = image.topics.by_name(SHARE_GROUP_STATE) else {
-            reach.new_topics.request_topic(shares.published.config_layers(&image), SHARE_GROUP_STATE, None);
+            reach.new_topics.request_topic(shares.metadata_cache.config_layers(&image), SHARE_GROUP_STATE, None);
             return None;
         };
         let count = i32::try_from(topic.partitions.len()).ok()?;
         let index = partition_for(&Str::from(self.key.coordinator_key()), count);
         let leader = topic.partitions.get(&index)?.leader?;
-        if leader == shares.published.broker_id() {
+        if leader == shares.metadata_cache.broker_id() {
             let exists = shares.exists(self.key.topic, self.key.partition);
             let request = Request::Partition { key: self.key.clone(), exists, body: self.body.clone() };
             return Some(RequestState::Own(reach.here.submit_to(index, request, now)));

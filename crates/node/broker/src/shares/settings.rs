@@ -38,9 +38,9 @@ pub enum AutoOffsetReset {
 
 impl ShareGroupConfig {
     /// Reads a group's configs. Numbers are clamped to the broker's limits, which may have changed since they were set.
-    pub(super) fn of(published: &MetadataCache, group: &str) -> Self {
-        let image = published.image();
-        let layers = published.config_layers(&image);
+    pub(super) fn of(metadata_cache: &MetadataCache, group: &str) -> Self {
+        let image = metadata_cache.image();
+        let layers = metadata_cache.config_layers(&image);
         let nothing = Overrides::new();
         let own = image.configs.get(&ConfigResource::new(ResourceType::Group, group));
         let own = own.map_or(&nothing, |own| &**own);

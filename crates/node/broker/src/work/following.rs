@@ -23,8 +23,8 @@ impl Node {
 
     /// Begins to sync a partition that has little to sync. Leaves one with more to the worker `sync`.
     pub(super) fn begin_small_sync(&self, partition: &Arc<Partition>) -> Option<Box<SyncJob>> {
-        let (begun, follows) = partition.begin_small_sync();
-        self.apply_effects(partition, follows);
+        let (begun, effects) = partition.begin_small_sync();
+        self.apply_effects(partition, effects);
         match begun {
             SmallSync::Job(job) => Some(job),
             SmallSync::Large => {
@@ -39,8 +39,8 @@ impl Node {
     /// `None` if everything is synced.
     pub(super) fn begin_sync(&self, partition: &Arc<Partition>, now: Now) -> Option<SyncJob> {
         self.apply_effects(partition, partition.do_mirror_work(now));
-        let (job, follows) = partition.begin_sync();
-        self.apply_effects(partition, follows);
+        let (job, effects) = partition.begin_sync();
+        self.apply_effects(partition, effects);
         job
     }
 
@@ -58,8 +58,8 @@ impl Node {
 
     /// Does what was left because partitions were [stalled](crate::stall). Returns when to do it again.
     pub(super) fn catch_up(&self, now: Now) -> Option<Monotonic> {
-        for (partition, follows) in self.replicas.catch_up() {
-            follows.into_iter().for_each(|follows| self.apply_effects(&partition, follows));
+        for (partition, effects) in self.replicas.catch_up() {
+            effects.into_iter().for_each(|effects| self.apply_effects(&partition, effects));
             self.replicas.fetchers.refresh(&partition, self.replicas.fetchers_per_leader(&self.image()));
             if partition.dir().is_some() {
                 self.mirror_fetchers.on_changed(&partition);
@@ -93,7 +93,7 @@ impl Node {
     pub(super) fn cordon_dirs(&self, now: Now) {
         let image = self.image();
         let is_possible = image.metadata_version().has_cordoned_dirs();
-        let layers = self.published.config_layers(&image);
+        let layers = self.metadata_cache.config_layers(&image);
         let wanted = if is_possible { cordoned_log_dirs(layers, &working_dir()) } else { Ok(Vec::new()) };
         match wanted {
             Ok(paths) => self.replicas.dirs.cordon(&paths),

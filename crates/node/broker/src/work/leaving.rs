@@ -99,7 +99,7 @@ impl Node {
         // The worker `raft` may have stopped last. Apply its commits while the logs are still open.
         self.follow_quorum(now);
         // After the stop, memory no longer has an intact copy of the metadata.
-        self.quorum.repair(&self.published, &self.replicas.failures, now);
+        self.quorum.repair(&self.metadata_cache, &self.replicas.failures, now);
         self.leave_alone(now);
         if let Some(reason) = self.trouble() {
             return Err(CloseError::Append(AppendFailed::Broken(reason)));

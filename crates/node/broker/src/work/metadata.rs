@@ -46,7 +46,7 @@ impl Node {
         self.go_on_starting(committed, now);
         let has_responded = self.talk(now) | self.controller.decide_heartbeats(&self.metrics);
         if self.config.roles.controller {
-            self.controller.notice_deaths(&self.published, &self.outbox, now);
+            self.controller.notice_deaths(&self.metadata_cache, &self.outbox, now);
         }
         let compare_at = self.controller.compare_logs(&self.outbox, now, &self.publisher.waker());
         self.controller.tick(now);
@@ -100,7 +100,7 @@ impl Node {
     fn activate_controller(&self, epoch: LeaderEpoch, now: Now) -> Result<(), AppendFailed> {
         let leading = || Some(self.quorum.status()).filter(|status| status.is_active && status.epoch == epoch);
         let Some(status) = leading() else { return Ok(()) };
-        match self.controller.lead(epoch, &self.published, now) {
+        match self.controller.lead(epoch, &self.metadata_cache, now) {
             // Publish what was committed while there was no controller. A high watermark of a later epoch could cover
             // records of this controller that were truncated.
             Ok(()) => self.show_committed(status.high_watermark, now),
@@ -118,7 +118,7 @@ impl Node {
     fn show_committed(&self, high_watermark: Offset, now: Now) -> Result<(), AppendFailed> {
         let (committed, answerable) = loop {
             let log_start = self.quorum.status().log_start;
-            match self.controller.committed(high_watermark, &self.published) {
+            match self.controller.committed(high_watermark, &self.metadata_cache) {
                 // A snapshot from the leader has replaced the records while they were being read.
                 Err(_) if self.quorum.status().log_start != log_start => {}
                 committed => break committed.map_err(|error| AppendFailed::broken(&error))?,
@@ -126,7 +126,7 @@ impl Node {
         };
         for CommittedMetadata { mark, image, delta } in committed {
             let someone_leaves = delta.brokers_changed.iter().any(|id| image.cluster.is_leaving(*id));
-            self.published.publish(mark, image, &delta);
+            self.metadata_cache.publish(mark, image, &delta);
             self.metrics.unclean_elections.add(delta.unclean_elections);
             if delta.features_changed
                 || delta.configs_changed.iter().any(|changed| changed.kind == ResourceType::Broker)
@@ -146,8 +146,8 @@ impl Node {
                 self.broker.lifecycle.confirm(now.mono);
             }
         }
-        self.publisher.advance(self.published.offset(), high_watermark);
-        self.quorum.note_published(self.published.offset());
+        self.publisher.advance(self.metadata_cache.offset(), high_watermark);
+        self.quorum.note_published(self.metadata_cache.offset());
         self.quorum.ask_for_snapshot();
         answerable.into_iter().for_each(|waiting| waiting.answer());
         Ok(())

@@ -22,7 +22,7 @@ fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&
         mirrors: &node.mirrors,
         generation,
         image: &node.image(),
-        published: &node.published,
+        metadata_cache: &node.metadata_cache,
         channel: node.controller_channel(&Waker::from(Arc::clone(notify)), now),
         controller_waker: &node.publisher.waker(),
         groups: &node.groups,

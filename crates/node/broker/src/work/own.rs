@@ -84,15 +84,15 @@ impl Node {
     pub(super) fn talk(&self, now: Now) -> bool {
         let (mut own, waker, mut is_any) = (self.broker.loopback.lock(), self.publisher.waker(), false);
         loop {
-            let speaker = self.controller_channel(&waker, now);
+            let channel = self.controller_channel(&waker, now);
             self.broker.alter_partition.propose(self.replicas.take_isr_proposals());
-            let mut goes_on = self.talks() && self.broker.step(speaker, &self.image(), &self.replicas.failures);
-            goes_on |= self.may_join() && self.config.roles.controller && self.registrar.step(speaker, &self.image());
+            let mut goes_on = self.talks() && self.broker.step(channel, &self.image(), &self.replicas.failures);
+            goes_on |= self.may_join() && self.config.roles.controller && self.registrar.step(channel, &self.image());
             if let Some(joiner) = self.auto_join.as_ref().filter(|_| self.may_join()) {
-                goes_on |= joiner.step(speaker, self.quorum.voter_change_to_join());
+                goes_on |= joiner.step(channel, self.quorum.voter_change_to_join());
             }
-            for (partition, follows) in self.broker.alter_partition.take_effects() {
-                self.apply_effects(&partition, follows);
+            for (partition, effects) in self.broker.alter_partition.take_effects() {
+                self.apply_effects(&partition, effects);
             }
             goes_on |= self.serve_own(Destination::Controller(self.broker_id), &mut own, &waker, now);
             if !goes_on {

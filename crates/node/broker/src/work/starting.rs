@@ -91,9 +91,9 @@ impl Node {
     }
 
     fn note_loaded(&self) {
-        if !self.published.is_loaded() {
+        if !self.metadata_cache.is_loaded() {
             self.logins.configs.caught_up();
-            self.published.note_loaded();
+            self.metadata_cache.note_loaded();
             *self.start.local_acls.lock() = None;
         }
     }

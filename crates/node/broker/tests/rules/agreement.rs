@@ -69,7 +69,7 @@ fn all_nodes_know_when_a_broker_was_fenced_also_after_a_restart() {
     let controller = cluster.controller().expect("there is one");
     let (dead, other) = ((controller + 1) % 3, (controller + 2) % 3);
     let id = cluster.members[dead].id;
-    let fenced_at = |cluster: &Cluster, at: usize| cluster.node(at).published.fenced_at(id);
+    let fenced_at = |cluster: &Cluster, at: usize| cluster.node(at).metadata_cache.fenced_at(id);
     assert_eq!(fenced_at(&cluster, other), None);
     let killed_at = cluster.now.wall;
     cluster.kill(dead);

@@ -198,7 +198,7 @@ fn a_node_that_starts_without_room_waits_for_some() {
     cluster.start(full);
     pass(&mut cluster, 2 * LONG_MS);
     assert_eq!(cluster.node(full).trouble(), None);
-    assert!(cluster.node(full).published.is_loaded(), "as the active controller, it would refuse the brokers");
+    assert!(cluster.node(full).metadata_cache.is_loaded(), "as the active controller, it would refuse the brokers");
     assert!(cluster.node(full).still_missing().contains("is full"), "{}", cluster.node(full).still_missing());
     cluster.members[full].disk.set_capacity(u64::MAX);
     cluster.until("a cluster of three", is_agreed);

@@ -43,7 +43,7 @@ fn publish(node: &TestNode, record: MetadataRecord) {
     let mut image = Image::clone(&node.node.image());
     let mut delta = Delta::default();
     image.replay(record, &mut delta).expect("a change that is possible");
-    node.node.published.publish(node.node.published.latest().0, image, &delta);
+    node.node.metadata_cache.publish(node.node.metadata_cache.latest().0, image, &delta);
     node.node.apply(&delta, node.now());
 }
 

@@ -125,7 +125,8 @@ impl Host {
         ballast.and_then(|file| file.allocate(BALLAST).and_then(|()| file.sync())).expect("a disk with room");
         let (free, total) = self.disk.space(Path::new("/")).expect("a disk that runs");
         let reserve = self.node.as_ref().map_or(0, |node| {
-            u64::try_from(node.published.config_layers(&node.image()).long("milena.disk.reserve.bytes")).unwrap_or(0)
+            u64::try_from(node.metadata_cache.config_layers(&node.image()).long("milena.disk.reserve.bytes"))
+                .unwrap_or(0)
         });
         let used = total - free;
         self.disk.set_capacity(used + reserve.min(used / 32) * 9 / 10);

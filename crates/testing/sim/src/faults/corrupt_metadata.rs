@@ -48,7 +48,7 @@ impl World {
         if target.disk.unlink(&dir.join(&name)).is_err() {
             return;
         }
-        node.quorum.repair(&node.published, &node.replicas.failures, target.now(self.time_ns));
+        node.quorum.repair(&node.metadata_cache, &node.replicas.failures, target.now(self.time_ns));
         self.hosts[host].has_corrupt_metadata = true;
         self.count("metadata segments deleted while the node runs");
         self.note(format_args!("host {host}: metadata segment {name} deleted"));

@@ -19,8 +19,8 @@ const WARNINGS_MAX: usize = 20;
 impl Decided {
     pub(super) fn log_states(&self, partitions: &[Changed<'_>]) {
         let reason = match &self.reason {
-            DecisionReason::Asked(asker) => {
-                format!("a client sent {}", Api::of(asker.api).map_or("a request", |api| api.name))
+            DecisionReason::Asked(audit) => {
+                format!("a client sent {}", Api::of(audit.api).map_or("a request", |api| api.name))
             }
             DecisionReason::Registers { .. } => "registered a broker".to_owned(),
             DecisionReason::Other(text) => text.to_string(),
@@ -89,7 +89,7 @@ impl Decided {
         warn(what, &returned, entry, reason);
         warn("unclean leader election: the new leaders may be missing records", &unclean, entry, reason);
         // The line about the request has said the same.
-        if !matches!(&self.reason, DecisionReason::Asked(asker) if asker.api == ApiKey::ELECT_LEADERS) {
+        if !matches!(&self.reason, DecisionReason::Asked(audit) if audit.api == ApiKey::ELECT_LEADERS) {
             summarize("partitions have a new leader", &clean, entry, reason);
         }
     }

@@ -143,10 +143,10 @@ impl Authorize<DescribeClusterResponse<'static>> for DescribeClusterRequest {
         if !self.include_cluster_authorized_operations {
             return Authorization::Allowed(self);
         }
-        let (rights, may_describe) = (by.rights.clone(), by.may_cluster(Describe));
+        let (permissions, may_describe) = (by.permissions.clone(), by.may_cluster(Describe));
         let add = move |mut response: DescribeClusterResponse<'static>| {
             let all = if may_describe { response.cluster_authorized_operations } else { 0 };
-            response.cluster_authorized_operations = rights.operations(Resource::CLUSTER, all);
+            response.cluster_authorized_operations = permissions.operations(Resource::CLUSTER, all);
             response
         };
         Authorization::Partial(self, Box::new(add))

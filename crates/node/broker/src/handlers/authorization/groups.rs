@@ -104,9 +104,11 @@ impl Authorize<ListGroupsResponse<'static>> for ListGroupsRequest<'_> {
         if by.is_authorized(Describe, Resource::CLUSTER) {
             return Authorization::Allowed(self);
         }
-        let rights = by.rights.clone();
+        let permissions = by.permissions.clone();
         let add = move |mut response: ListGroupsResponse<'static>| {
-            response.groups.retain(|group| rights.is_authorized(Describe, Resource::group(&group.group_id.to_text())));
+            response
+                .groups
+                .retain(|group| permissions.is_authorized(Describe, Resource::group(&group.group_id.to_text())));
             response
         };
         Authorization::Partial(self, Box::new(add))
@@ -127,8 +129,8 @@ impl Authorize<DeleteGroupsResponse<'static>> for DeleteGroupsRequest<'_> {
 }
 
 /// What the client may do with a group, if it has asked for that.
-fn operations(rights: &Permissions, group: &Str<'_>, all: i32) -> i32 {
-    if all == i32::MIN { all } else { rights.operations(Resource::group(&group.to_text()), all) }
+fn operations(permissions: &Permissions, group: &Str<'_>, all: i32) -> i32 {
+    if all == i32::MIN { all } else { permissions.operations(Resource::group(&group.to_text()), all) }
 }
 
 /// Descriptions of groups, which are refused if they name a topic that the client may not describe. The number is that
@@ -146,12 +148,12 @@ macro_rules! descriptions {
                     authorized_operations: i32::MIN,
                     ..Default::default()
                 });
-                let (refused, rights) = (refused.collect::<Vec<_>>(), by.rights.clone());
+                let (refused, permissions) = (refused.collect::<Vec<_>>(), by.permissions.clone());
                 let add = move |mut response: $module::$response<'static>| {
                     for group in &mut response.groups {
-                        group.authorized_operations = operations(&rights, &group.group_id, group.authorized_operations);
+                        group.authorized_operations = operations(&permissions, &group.group_id, group.authorized_operations);
                         let hidden: fn(&$module::DescribedGroup<'_>, &Permissions) -> Option<&'static str> = $hidden;
-                        if let Some(message) = hidden(group, &rights) {
+                        if let Some(message) = hidden(group, &permissions) {
                             *group = $module::DescribedGroup {
                                 error_code: TOPIC_REFUSED,
                                 error_message: Some(message.into()),
@@ -173,25 +175,25 @@ macro_rules! descriptions {
 const HIDDEN: &str = "The group has described topic(s) that the client is not authorized to describe.";
 const HIDDEN_OF_STREAMS: &str = "The described group uses topics that the client is not authorized to describe.";
 
-fn hides<'a>(rights: &Permissions, mut topics: impl Iterator<Item = &'a Str<'a>>) -> bool {
-    topics.any(|topic| !rights.authorize(Describe, Resource::topic(&topic.to_text())))
+fn hides<'a>(permissions: &Permissions, mut topics: impl Iterator<Item = &'a Str<'a>>) -> bool {
+    topics.any(|topic| !permissions.authorize(Describe, Resource::topic(&topic.to_text())))
 }
 
 descriptions! {
     classic: DescribeGroupsRequest => DescribeGroupsResponse, groups, 6, |_, _| None;
-    consumer: ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, group_ids, 0, |group, rights| {
+    consumer: ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, group_ids, 0, |group, permissions| {
         let assigned = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
-        hides(rights, assigned.flat_map(|of| &of.topic_partitions).map(|topic| &topic.topic_name)).then_some(HIDDEN)
+        hides(permissions, assigned.flat_map(|of| &of.topic_partitions).map(|topic| &topic.topic_name)).then_some(HIDDEN)
     };
-    share: ShareGroupDescribeRequest => ShareGroupDescribeResponse, group_ids, 0, |group, rights| {
+    share: ShareGroupDescribeRequest => ShareGroupDescribeResponse, group_ids, 0, |group, permissions| {
         let assigned = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
-        hides(rights, assigned.map(|topic| &topic.topic_name)).then_some(HIDDEN)
+        hides(permissions, assigned.map(|topic| &topic.topic_name)).then_some(HIDDEN)
     };
-    streams: StreamsGroupDescribeRequest => StreamsGroupDescribeResponse, group_ids, 0, |group, rights| {
+    streams: StreamsGroupDescribeRequest => StreamsGroupDescribeResponse, group_ids, 0, |group, permissions| {
         let parts = || group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
         let internal = parts().flat_map(|of| of.state_changelog_topics.iter().chain(&of.repartition_source_topics));
         let others = parts().flat_map(|of| of.source_topics.iter().chain(&of.repartition_sink_topics));
-        hides(rights, others.chain(internal.map(|topic| &topic.name))).then_some(HIDDEN_OF_STREAMS)
+        hides(permissions, others.chain(internal.map(|topic| &topic.name))).then_some(HIDDEN_OF_STREAMS)
     };
 }
 
@@ -321,14 +323,14 @@ impl Authorize<OffsetFetchResponse<'static>> for OffsetFetchRequest<'_> {
         });
         let refused = refused.collect::<Vec<_>>();
         let of_groups = self.groups.iter_mut().map(|group| refused_topics(group, by)).collect::<Vec<_>>();
-        let rights = by.rights.clone();
+        let permissions = by.permissions.clone();
         let add = move |mut response: OffsetFetchResponse<'static>| {
             for (group, refused) in response.groups.iter_mut().zip(of_groups) {
                 match refused {
                     // The coordinator names each topic, also for versions that send only its id.
-                    None => {
-                        group.topics.retain(|topic| rights.authorize(Describe, Resource::topic(&topic.name.to_text())))
-                    }
+                    None => group
+                        .topics
+                        .retain(|topic| permissions.authorize(Describe, Resource::topic(&topic.name.to_text()))),
                     Some(refused) if group.error_code.is_none() => group.topics.extend(refused),
                     Some(_) => {}
                 }
@@ -368,9 +370,9 @@ impl OneGroup for OffsetFetchRequest<'_> {
             return Authorization::Denied(OffsetFetchResponse { error_code: REFUSED, ..Default::default() });
         }
         let Some(topics) = &mut self.topics else {
-            let rights = by.rights.clone();
+            let permissions = by.permissions.clone();
             let add = move |mut response: OffsetFetchResponse<'static>| {
-                response.topics.retain(|topic| rights.authorize(Describe, Resource::topic(&topic.name.to_text())));
+                response.topics.retain(|topic| permissions.authorize(Describe, Resource::topic(&topic.name.to_text())));
                 response
             };
             return Authorization::Partial(self, Box::new(add));

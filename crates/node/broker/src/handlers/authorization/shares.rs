@@ -209,13 +209,13 @@ impl Authorize<DescribeShareGroupOffsetsResponse<'static>> for DescribeShareGrou
             });
             Some(refused.collect::<Vec<_>>())
         });
-        let (of_groups, rights) = (of_groups.collect::<Vec<_>>(), by.rights.clone());
+        let (of_groups, permissions) = (of_groups.collect::<Vec<_>>(), by.permissions.clone());
         let add = move |mut response: DescribeShareGroupOffsetsResponse<'static>| {
             for (group, refused) in response.groups.iter_mut().zip(of_groups) {
                 match refused {
                     None => group
                         .topics
-                        .retain(|topic| rights.authorize(Describe, Resource::topic(&topic.topic_name.to_text()))),
+                        .retain(|topic| permissions.authorize(Describe, Resource::topic(&topic.topic_name.to_text()))),
                     Some(refused) if group.error_code.is_none() => group.topics.extend(refused),
                     Some(_) => {}
                 }

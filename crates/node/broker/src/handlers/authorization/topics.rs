@@ -52,7 +52,7 @@ impl Authorize<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
             error_message: Some("Authorization failed.".into()),
             ..CreatableTopicResult::default()
         });
-        let (mut refused, rights) = (refused.collect::<Vec<_>>(), by.rights.clone());
+        let (mut refused, permissions) = (refused.collect::<Vec<_>>(), by.permissions.clone());
         let mirrored = take_refused(&mut self.topics, |topic| {
             let mut values =
                 topic.configs.iter().filter(|config| config.name == *TOPIC_CONFIG).flat_map(|it| &it.value);
@@ -66,7 +66,7 @@ impl Authorize<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
         }));
         let add = move |mut response: CreateTopicsResponse<'static>| {
             for topic in response.topics.iter_mut().filter(|topic| topic.error_code.is_none()) {
-                if !rights.is_authorized(DescribeConfigs, Resource::topic(&topic.name.to_text())) {
+                if !permissions.is_authorized(DescribeConfigs, Resource::topic(&topic.name.to_text())) {
                     topic.topic_config_error_code = REFUSED;
                     (topic.configs, topic.num_partitions, topic.replication_factor) = (Some(Vec::new()), -1, -1);
                 }

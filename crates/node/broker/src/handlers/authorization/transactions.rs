@@ -170,10 +170,10 @@ impl Authorize<DescribeTransactionsResponse<'static>> for DescribeTransactionsRe
             transactional_id: id.into_owned(),
             ..TransactionState::default()
         });
-        let (refused, rights) = (refused.collect::<Vec<_>>(), by.rights.clone());
+        let (refused, permissions) = (refused.collect::<Vec<_>>(), by.permissions.clone());
         let add = move |mut response: DescribeTransactionsResponse<'static>| {
             for state in &mut response.transaction_states {
-                state.topics.retain(|topic| rights.authorize(Describe, Resource::topic(&topic.topic.to_text())));
+                state.topics.retain(|topic| permissions.authorize(Describe, Resource::topic(&topic.topic.to_text())));
             }
             response.transaction_states.extend(refused);
             response
@@ -184,10 +184,10 @@ impl Authorize<DescribeTransactionsResponse<'static>> for DescribeTransactionsRe
 
 impl Authorize<ListTransactionsResponse<'static>> for ListTransactionsRequest<'_> {
     fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, ListTransactionsResponse<'static>> {
-        let rights = by.rights.clone();
+        let permissions = by.permissions.clone();
         let add = move |mut response: ListTransactionsResponse<'static>| {
             response.transaction_states.retain(|state| {
-                rights.authorize(Describe, Resource::transactional_id(&state.transactional_id.to_text()))
+                permissions.authorize(Describe, Resource::transactional_id(&state.transactional_id.to_text()))
             });
             response
         };

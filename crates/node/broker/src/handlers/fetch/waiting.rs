@@ -67,7 +67,7 @@ pub(super) struct FetchOperation {
     /// The listener that the request came to.
     pub listener: Arc<str>,
     /// What a consumer may read. A session remembers its partitions, and rights can end.
-    pub rights: Option<Permissions>,
+    pub permissions: Option<Permissions>,
     /// The partitions to look at, each with the number under which `waiter` gets its news.
     pub partitions: Vec<(Slot, FetchPartition)>,
     /// Whether the session has other partitions, which have no news yet.
@@ -101,17 +101,17 @@ pub(super) struct ReadResults {
 }
 
 impl ReadResults {
-    pub(super) fn can_complete(&self, wait: &FetchOperation) -> bool {
-        let is_hopeless = self.readable.is_empty() && !wait.has_unchanged_partitions && !self.is_any_stalled();
-        self.must_respond || self.bytes >= wait.min_bytes || is_hopeless
+    pub(super) fn can_complete(&self, fetch: &FetchOperation) -> bool {
+        let is_hopeless = self.readable.is_empty() && !fetch.has_unchanged_partitions && !self.is_any_stalled();
+        self.must_respond || self.bytes >= fetch.min_bytes || is_hopeless
     }
 
-    pub(super) fn missing_bytes(&self, wait: &FetchOperation) -> i64 {
-        wait.min_bytes - self.bytes
+    pub(super) fn missing_bytes(&self, fetch: &FetchOperation) -> i64 {
+        fetch.min_bytes - self.bytes
     }
 
     fn is_any_stalled(&self) -> bool {
-        self.results.iter().any(|outcome| outcome.is_stalled)
+        self.results.iter().any(|result| result.is_stalled)
     }
 }
 
@@ -183,10 +183,10 @@ impl PartitionResult {
 }
 
 /// Checks that a consumer may read a topic.
-fn check_read(rights: &Permissions, topic: &TopicKey) -> Result<(), ErrorCode> {
+fn check_read(permissions: &Permissions, topic: &TopicKey) -> Result<(), ErrorCode> {
     match topic {
-        TopicKey::Name(name) => rights.check_topic(Operation::Read, name),
-        TopicKey::Id(id) => rights.check_topic_id(Operation::Read, *id),
+        TopicKey::Name(name) => permissions.check_topic(Operation::Read, name),
+        TopicKey::Id(id) => permissions.check_topic_id(Operation::Read, *id),
     }
 }
 
@@ -203,12 +203,12 @@ impl FetchOperation {
     fn find_partition(
         &self,
         replicas: &ReplicaManager,
-        rights: Option<&Permissions>,
+        permissions: Option<&Permissions>,
         FetchPartition { topic, partition, .. }: &FetchPartition,
     ) -> Option<Result<Arc<Partition>, ErrorCode>> {
         let Some(lock_timeout) = self.lock_timeout() else {
-            let allowed = rights.map_or(Ok(()), |rights| check_read(rights, topic));
-            return Some(allowed.and_then(|()| find_partition(replicas, rights, topic, *partition)));
+            let allowed = permissions.map_or(Ok(()), |permissions| check_read(permissions, topic));
+            return Some(allowed.and_then(|()| find_partition(replicas, permissions, topic, *partition)));
         };
         let found = replicas.topics.find_within(topic, *partition, lock_timeout);
         let may_be_used = |held: Arc<Partition>| !held.is_offline() && !held.needs_space();
@@ -220,16 +220,16 @@ impl FetchOperation {
     /// Looks at all partitions.
     ///
     /// # Arguments
-    /// - `listens`: whether to register for news of the partitions.
+    /// - `registers`: whether to register for news of the partitions.
     /// - `read`: reads from one partition.
     pub(super) fn read_partitions(
         &self,
         replicas: &ReplicaManager,
-        listens: bool,
+        registers: bool,
         now: Monotonic,
         read: impl Fn(&Arc<Partition>, &FetchPartition, &ReadRequest) -> Result<ReadInfo, ReadError>,
     ) -> ReadResults {
-        let mut attempt = ReadResults {
+        let mut pass = ReadResults {
             results: Vec::with_capacity(self.partitions.len()),
             bytes: 0,
             must_respond: false,
@@ -239,47 +239,48 @@ impl FetchOperation {
         };
         protocol::visits::add(self.partitions.len());
         let mut left = i64::from(self.max_bytes);
-        let (mut missing, mut room) = (Vec::new(), left);
-        let rights = self.rights.as_ref().map(|rights| rights.refreshed(replicas.published.image(), now));
-        for (at, (slot, wanted)) in self.partitions.iter().enumerate() {
-            let Some(found) = self.find_partition(replicas, rights.as_ref(), wanted) else {
-                attempt.results.push(self.partition_result(Err(ReadError::Stalled)));
+        let (mut downloads, mut remote_budget) = (Vec::new(), left);
+        let permissions =
+            self.permissions.as_ref().map(|permissions| permissions.refreshed(replicas.metadata_cache.image(), now));
+        for (at, (slot, requested)) in self.partitions.iter().enumerate() {
+            let Some(found) = self.find_partition(replicas, permissions.as_ref(), requested) else {
+                pass.results.push(self.partition_result(Err(ReadError::Stalled)));
                 continue;
             };
-            let outcome = match found {
+            let result = match found {
                 Err(code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
-                    attempt.must_respond = true;
+                    pass.must_respond = true;
                     PartitionResult::failed(code, true)
                 }
                 // The partition exists, but its leader is elsewhere or it is out of use: waiting would not help.
                 Err(code @ (ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR)) => {
-                    attempt.must_respond = true;
+                    pass.must_respond = true;
                     PartitionResult::failed(code, false)
                 }
                 Err(code) => PartitionResult::failed(code, true),
                 // Apache Kafka answers a negative limit with the same error.
-                Ok(_) if wanted.max_bytes.min(self.max_bytes) < 0 => {
-                    attempt.must_respond = true;
+                Ok(_) if requested.max_bytes.min(self.max_bytes) < 0 => {
+                    pass.must_respond = true;
                     PartitionResult::failed(ErrorCode::UNKNOWN_SERVER_ERROR, false)
                 }
                 Ok(partition) => {
-                    if let Some(preferred) = self.preferred_read_replica(replicas, &partition, wanted) {
-                        attempt.must_respond = true;
-                        attempt.results.push(preferred);
+                    if let Some(preferred) = self.preferred_read_replica(replicas, &partition, requested) {
+                        pass.must_respond = true;
+                        pass.results.push(preferred);
                         continue;
                     }
                     let request = ReadRequest {
-                        offset: wanted.offset,
-                        max_bytes: i64::from(wanted.max_bytes).min(left),
-                        min_one_batch: attempt.bytes == 0 && !self.is_over_quota,
-                        is_limited_by_quota: self.is_limited_by_quota && left < wanted.max_bytes.into(),
+                        offset: requested.offset,
+                        max_bytes: i64::from(requested.max_bytes).min(left),
+                        min_one_batch: pass.bytes == 0 && !self.is_over_quota,
+                        is_limited_by_quota: self.is_limited_by_quota && left < requested.max_bytes.into(),
                         isolation: self.isolation,
                         follower: self.follower,
                         // Older consumers cannot read from followers.
                         only_from_leader: self.follower.is_some() || self.version < 11,
-                        current_leader_epoch: wanted.current_leader_epoch,
-                        last_fetched_epoch: wanted.last_fetched_epoch,
-                        cleaned_offset: wanted.cleaned_offset,
+                        current_leader_epoch: requested.current_leader_epoch,
+                        last_fetched_epoch: requested.last_fetched_epoch,
+                        cleaned_offset: requested.cleaned_offset,
                         lock_timeout: self.lock_timeout(),
                         at_hole: match self.follower {
                             _ if self.is_repair => HolePolicy::Report,
@@ -289,14 +290,14 @@ impl FetchOperation {
                         },
                     };
                     let registered =
-                        if listens { partition.register_reader(&request, &self.waiter, *slot) } else { Ok(()) };
-                    let mut read = registered.and_then(|()| read(&partition, wanted, &request));
+                        if registers { partition.register_reader(&request, &self.waiter, *slot) } else { Ok(()) };
+                    let mut read = registered.and_then(|()| read(&partition, requested, &request));
                     if matches!(read, Err(ReadError::Stalled)) {
-                        attempt.results.push(self.partition_result(read));
+                        pass.results.push(self.partition_result(read));
                         continue;
                     }
-                    if let Some(wanted) = read.as_mut().ok().and_then(|read| read.download.take()) {
-                        missing.push((wanted, request.max_bytes));
+                    if let Some(requested) = read.as_mut().ok().and_then(|read| read.download.take()) {
+                        downloads.push((requested, request.max_bytes));
                     }
                     let is_repairing = read.as_ref().is_ok_and(|read| read.is_repairing);
                     if is_repairing
@@ -307,45 +308,45 @@ impl FetchOperation {
                     // Limits may have left out records, and some followers have to fetch again to return to the ISR.
                     let again = read
                         .as_ref()
-                        .is_ok_and(|read| is_repairing || read.needs_another_fetch || wanted.offset < read.end);
+                        .is_ok_and(|read| is_repairing || read.needs_another_fetch || requested.offset < read.end);
                     let follower = self.follower.filter(|id| replicas.is_throttled_follower(&partition, *id));
                     if let (Some(follower), Ok(read)) = (follower, &mut read)
                         && read.range.is_some()
                         && let Some(until) = replicas.follower_throttled_until(&partition, follower, now)
                     {
                         // Treat the follower as if it were at the end, so that it waits.
-                        (read.range, read.end) = (None, wanted.offset);
-                        attempt.respond_by = Some(until);
+                        (read.range, read.end) = (None, requested.offset);
+                        pass.respond_by = Some(until);
                     }
-                    let outcome = PartitionResult {
+                    let result = PartitionResult {
                         recheck: again,
                         is_throttled: follower.is_some(),
                         ..self.partition_result(read)
                     };
-                    let bytes = outcome.range.as_ref().map_or(0, |range| range.len as i64);
-                    attempt.bytes += bytes;
+                    let bytes = result.range.as_ref().map_or(0, |range| range.len as i64);
+                    pass.bytes += bytes;
                     left = (left - bytes).max(0);
-                    room -= if outcome.is_remote { bytes } else { 0 };
+                    remote_budget -= if result.is_remote { bytes } else { 0 };
                     // An error of the store waits like a copy, or clients would ask again in a loop.
-                    attempt.must_respond |=
-                        outcome.error != ErrorCode::NONE && !outcome.is_remote || outcome.diverging.epoch >= 0;
+                    pass.must_respond |=
+                        result.error != ErrorCode::NONE && !result.is_remote || result.diverging.epoch >= 0;
                     // A copy never grows.
-                    attempt.must_respond |= outcome.is_remote && outcome.range.is_some();
-                    attempt.awaits_remote |= outcome.is_remote && outcome.range.is_none();
-                    attempt.readable.push((partition, at));
-                    outcome
+                    pass.must_respond |= result.is_remote && result.range.is_some();
+                    pass.awaits_remote |= result.is_remote && result.range.is_none();
+                    pass.readable.push((partition, at));
+                    result
                 }
             };
-            attempt.results.push(outcome);
+            pass.results.push(result);
         }
-        if attempt.is_any_stalled() {
-            attempt.respond_by = Some(now.plus_ms(stall::STALLED_RETRY_MS));
+        if pass.is_any_stalled() {
+            pass.respond_by = Some(now.plus_ms(stall::STALLED_RETRY_MS));
         }
-        replicas.download_remote(missing, room, now);
-        if !attempt.can_complete(self) {
-            self.count_available_bytes(&mut attempt);
+        replicas.download_remote(downloads, remote_budget, now);
+        if !pass.can_complete(self) {
+            self.count_available_bytes(&mut pass);
         }
-        attempt
+        pass
     }
 
     /// Adds the session's partitions that have news.
@@ -367,36 +368,36 @@ impl FetchOperation {
         &self,
         replicas: &ReplicaManager,
         partition: &Partition,
-        wanted: &FetchPartition,
+        requested: &FetchPartition,
     ) -> Option<PartitionResult> {
         let rack = self.rack.as_deref()?;
-        let image = replicas.published.image();
+        let image = replicas.metadata_cache.image();
         let is_near = |id| {
             let broker = image.cluster.broker(id).filter(|broker| broker.rack.as_deref() == Some(rack));
             broker.is_some_and(|broker| !broker.fenced && broker.listener(&self.listener).is_some())
         };
-        let (replica, read) = partition.preferred_replica(wanted.offset, wanted.current_leader_epoch, is_near)?;
+        let (replica, read) = partition.preferred_replica(requested.offset, requested.current_leader_epoch, is_near)?;
         Some(PartitionResult { preferred: replica, ..self.partition_result(Ok(read)) })
     }
 
     /// Counts the available bytes, including those that limits left out.
     ///
     /// Source: Kafka `DelayedFetch.tryComplete`.
-    fn count_available_bytes(&self, attempt: &mut ReadResults) {
+    fn count_available_bytes(&self, pass: &mut ReadResults) {
         let mut bytes = 0;
-        for (partition, at) in &attempt.readable {
-            let ((_, wanted), outcome) = (&self.partitions[*at], &attempt.results[*at]);
+        for (partition, at) in &pass.readable {
+            let ((_, requested), result) = (&self.partitions[*at], &pass.results[*at]);
             // Most waiting readers are at the end. Others wait until a copy in the remote store is open.
-            if wanted.offset >= outcome.end || outcome.is_remote {
+            if requested.offset >= result.end || result.is_remote {
                 continue;
             }
-            let Some(ahead) = partition.bytes_ahead(wanted.offset, self.isolation, self.lock_timeout()) else {
-                attempt.must_respond = true;
+            let Some(ahead) = partition.bytes_ahead(requested.offset, self.isolation, self.lock_timeout()) else {
+                pass.must_respond = true;
                 return;
             };
-            bytes += ahead.min(i64::from(wanted.max_bytes));
+            bytes += ahead.min(i64::from(requested.max_bytes));
         }
-        attempt.bytes = attempt.bytes.max(bytes);
+        pass.bytes = pass.bytes.max(bytes);
     }
 
     fn partition_result(&self, read: Result<ReadInfo, ReadError>) -> PartitionResult {
@@ -458,12 +459,12 @@ impl FetchOperation {
         replicas: &ReplicaManager,
         sessions: &FetchSessionCache,
         metrics: &Metrics,
-        attempt: ReadResults,
+        pass: ReadResults,
         now: Now,
     ) -> Response {
-        let outcomes = attempt.results;
+        let outcomes = pass.results;
         let mut topic = None::<Arc<Topic>>;
-        for (partition, at) in &attempt.readable {
+        for (partition, at) in &pass.readable {
             if topic.as_ref().is_none_or(|topic| topic.id != partition.topic_id()) {
                 topic = replicas.topics.by_id(partition.topic_id());
             }
@@ -480,74 +481,74 @@ impl FetchOperation {
             SessionKind::Sessionless => (0, None),
             SessionKind::Full => {
                 let told = outcomes.iter().map(PartitionResult::session_update);
-                let answered = self.partitions.iter().map(|(_, wanted)| wanted.clone()).zip(told);
+                let answered = self.partitions.iter().map(|(_, requested)| requested.clone()).zip(told);
                 let is_follower = self.follower.is_some();
                 let create = || Session::new(Arc::clone(&self.waiter), self.by_id, is_follower, answered, now.mono);
                 (sessions.open(is_follower, now.mono, create), None)
             }
             SessionKind::Incremental(id) => {
                 let told =
-                    self.partitions.iter().zip(&outcomes).map(|((slot, _), outcome)| (*slot, outcome.session_update()));
+                    self.partitions.iter().zip(&outcomes).map(|((slot, _), result)| (*slot, result.session_update()));
                 // A stalled partition counts as one with an error, so that the next request looks at it again.
                 (id, Some(sessions.with_shard(id, |shard| shard.update(id, told))))
             }
         };
         let (mut responses, mut ranges) = (Vec::<FetchableTopicResponse<'static>>::new(), Vec::new());
         let (mut last_topic, mut leaders) = (None, None::<CurrentLeaders<'_>>);
-        for (i, ((_, wanted), outcome)) in self.partitions.iter().zip(outcomes).enumerate() {
-            if included.as_ref().is_some_and(|included| !included[i] || outcome.is_stalled) {
+        for (i, ((_, requested), result)) in self.partitions.iter().zip(outcomes).enumerate() {
+            if included.as_ref().is_some_and(|included| !included[i] || result.is_stalled) {
                 continue;
             }
-            if last_topic != Some(&wanted.topic) {
-                last_topic = Some(&wanted.topic);
+            if last_topic != Some(&requested.topic) {
+                last_topic = Some(&requested.topic);
                 let mut response = FetchableTopicResponse::default();
-                match &wanted.topic {
+                match &requested.topic {
                     TopicKey::Id(id) => response.topic_id = *id,
                     TopicKey::Name(name) => response.topic = name.to_string().into(),
                 }
                 responses.push(response);
             }
             let records =
-                outcome.range.as_ref().map_or_else(Records::default, |range| Records::Elsewhere(range.len as usize));
+                result.range.as_ref().map_or_else(Records::default, |range| Records::Elsewhere(range.len as usize));
             let mut current_leader = LeaderIdAndEpoch::default();
             if self.version >= 16
-                && matches!(outcome.error, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH)
+                && matches!(result.error, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH)
             {
                 let leaders =
-                    leaders.get_or_insert_with(|| CurrentLeaders::new(replicas.published.image(), &self.listener));
+                    leaders.get_or_insert_with(|| CurrentLeaders::new(replicas.metadata_cache.image(), &self.listener));
                 (current_leader.leader_id, current_leader.leader_epoch) =
-                    leaders.leader_of(&wanted.topic, wanted.partition);
+                    leaders.leader_of(&requested.topic, requested.partition);
             }
             let partition = PartitionData {
-                partition_index: wanted.partition,
-                error_code: match outcome.error {
+                partition_index: requested.partition,
+                error_code: match result.error {
                     ErrorCode::KAFKA_STORAGE_ERROR if self.version <= 5 => ErrorCode::NOT_LEADER_OR_FOLLOWER,
                     error => error,
                 },
-                high_watermark: outcome.high_watermark,
-                last_stable_offset: outcome.last_stable,
-                log_start_offset: outcome.log_start,
-                cleaned_offset: outcome.cleaned_by_all,
-                purged_offset: outcome.purged,
-                is_purged_part_clean: outcome.is_purged_part_clean,
-                hole_end: outcome.hole_end,
-                is_trimmed: outcome.is_trimmed,
-                diverging_epoch: outcome.diverging,
+                high_watermark: result.high_watermark,
+                last_stable_offset: result.last_stable,
+                log_start_offset: result.log_start,
+                cleaned_offset: result.cleaned_by_all,
+                purged_offset: result.purged,
+                is_purged_part_clean: result.is_purged_part_clean,
+                hole_end: result.hole_end,
+                is_trimmed: result.is_trimmed,
+                diverging_epoch: result.diverging,
                 current_leader,
-                preferred_read_replica: outcome.preferred,
-                aborted_transactions: outcome.aborted,
+                preferred_read_replica: result.preferred,
+                aborted_transactions: result.aborted,
                 records: Some(records),
                 ..PartitionData::default()
             };
-            if let Some(range) = outcome.range {
+            if let Some(range) = result.range {
                 if self.follower.is_some() {
                     metrics.replicated_out.add(range.len);
                 }
-                if outcome.is_throttled {
+                if result.is_throttled {
                     _ = replicas.record_sent_bytes(range.len, now.mono);
                 }
-                if outcome.is_remote {
-                    let (copy, offset) = (range.file.path().display(), wanted.offset);
+                if result.is_remote {
+                    let (copy, offset) = (range.file.path().display(), requested.offset);
                     tracing::debug!(%copy, %offset, "sending records from remote storage");
                 }
                 ranges.push(range);
@@ -581,29 +582,29 @@ impl DelayedOperation for DelayedFetch {
     type Output = Response;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, BrokenPromise>> {
-        let Self { fetch: wait, missing_bytes, replicas, sessions, metrics } = self;
-        let due = now.mono >= wait.deadline || wait.waiter.take_ended();
-        if !due && wait.is_waiting && wait.waiter.is_waiting(waker) {
+        let Self { fetch, missing_bytes, replicas, sessions, metrics } = self;
+        let due = now.mono >= fetch.deadline || fetch.waiter.take_ended();
+        if !due && fetch.is_waiting && fetch.waiter.is_waiting(waker) {
             return Poll::Pending;
         }
-        if missing_bytes.take().is_some_and(|bytes| !due && wait.waiter.wait_for(bytes, waker)) {
-            wait.is_waiting = true;
+        if missing_bytes.take().is_some_and(|bytes| !due && fetch.waiter.wait_for(bytes, waker)) {
+            fetch.is_waiting = true;
             return Poll::Pending;
         }
         loop {
-            wait.add_changed_partitions(sessions);
+            fetch.add_changed_partitions(sessions);
             // A session stays registered after this request is answered.
-            let listens = !due || matches!(wait.kind, SessionKind::Incremental(_));
-            let seen = wait.read_partitions(replicas, listens, now.mono, |partition, _, read| partition.read(read));
-            if due || seen.can_complete(wait) {
-                return Poll::Ready(Ok(wait.build_response(replicas, sessions, metrics, seen, now)));
+            let registers = !due || matches!(fetch.kind, SessionKind::Incremental(_));
+            let seen = fetch.read_partitions(replicas, registers, now.mono, |partition, _, read| partition.read(read));
+            if due || seen.can_complete(fetch) {
+                return Poll::Ready(Ok(fetch.build_response(replicas, sessions, metrics, seen, now)));
             }
             if seen.is_any_stalled() {
-                wait.deadline = seen.respond_by.map_or(wait.deadline, |until| until.min(wait.deadline));
+                fetch.deadline = seen.respond_by.map_or(fetch.deadline, |until| until.min(fetch.deadline));
             }
             // If something has happened since that look, there is no wait, but another look.
-            wait.is_waiting = wait.waiter.wait_for(seen.missing_bytes(wait), waker);
-            if wait.is_waiting {
+            fetch.is_waiting = fetch.waiter.wait_for(seen.missing_bytes(fetch), waker);
+            if fetch.is_waiting {
                 return Poll::Pending;
             }
         }

@@ -55,9 +55,9 @@ impl UnknownSchemaIds {
                 .get()
                 .ok_or_else(|| schemas_unavailable(partition, batch, "this node has no schema reader", now))?,
         );
-        let mut doubts = Self { ids, strategies, schemas };
-        doubts.remove_known(partition);
-        Ok((!doubts.ids.is_empty()).then_some(doubts))
+        let mut unknown_schemas = Self { ids, strategies, schemas };
+        unknown_schemas.remove_known(partition);
+        Ok((!unknown_schemas.ids.is_empty()).then_some(unknown_schemas))
     }
 
     fn remove_known(&mut self, partition: &Partition) {
@@ -101,30 +101,34 @@ pub(super) struct BatchAwaitingSchemas {
     pub(super) partition: Arc<Partition>,
     pub(super) batch: Validated<'static>,
     pub(super) guard: Option<storage::VerificationGuard>,
-    pub(super) doubts: UnknownSchemaIds,
+    pub(super) unknown_schemas: UnknownSchemaIds,
     pub(super) _memory: MemoryReservation,
 }
 
 /// The read of `_schemas` that a request waits for.
 pub(super) struct SchemaRefresh {
-    held: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>,
+    awaiting_schemas: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>,
     ticket: PendingResult<Result<(), String>>,
     pub(super) deadline: Monotonic,
 }
 
 impl SchemaRefresh {
-    pub(super) fn begin(node: &Node, held: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>, now: Now) -> Self {
+    pub(super) fn begin(
+        node: &Node,
+        awaiting_schemas: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>,
+        now: Now,
+    ) -> Self {
         let (done, ticket) = promise();
         if let Some(schemas) = node.schemas.get() {
             schemas.refresh(done);
         }
-        Self { held, ticket, deadline: now.mono.plus_ms(REFRESH_TIMEOUT_MS) }
+        Self { awaiting_schemas, ticket, deadline: now.mono.plus_ms(REFRESH_TIMEOUT_MS) }
     }
 
     /// Passes the batches whose ids are known by now to `write`, and returns how the read has ended.
     pub(super) fn poll(
         &mut self,
-        answering: &mut ResponseBuilder,
+        builder: &mut ResponseBuilder,
         write: impl Fn(&BatchAwaitingSchemas, i16) -> Result<AppendInfo, ProduceError>,
         now: Now,
         waker: &Waker,
@@ -134,12 +138,12 @@ impl SchemaRefresh {
             Poll::Ready(Ok(read)) => read,
             Poll::Pending | Poll::Ready(Err(_)) => Err("the read timed out".to_owned()),
         };
-        for (place, mut held) in self.held.drain(..) {
-            let written = held
-                .doubts
-                .check_after_refresh(&held.partition, &held.batch, &read, now)
-                .and_then(|()| write(&held, answering.acks));
-            answering.set_result(place, written, &ResponseBudget::new(RECORD_ERRORS_BYTES));
+        for (position, mut awaiting_schemas) in self.awaiting_schemas.drain(..) {
+            let appended = awaiting_schemas
+                .unknown_schemas
+                .check_after_refresh(&awaiting_schemas.partition, &awaiting_schemas.batch, &read, now)
+                .and_then(|()| write(&awaiting_schemas, builder.acks));
+            builder.set_result(position, appended, &ResponseBudget::new(RECORD_ERRORS_BYTES));
         }
         Poll::Ready(read)
     }

@@ -40,7 +40,7 @@ pub(super) struct UnverifiedBatch {
     batch: Validated<'static>,
     guard: VerificationGuard,
     /// Its schema ids that wait for a read of `_schemas`.
-    pub(super) doubts: Option<UnknownSchemaIds>,
+    pub(super) unknown_schemas: Option<UnknownSchemaIds>,
     _memory: MemoryReservation,
 }
 
@@ -51,23 +51,23 @@ impl UnverifiedBatch {
     /// The batch cannot be written, whatever the coordinator answers.
     pub(super) fn check(
         node: &Node,
-        asks: &ProduceParams<'_>,
+        params: &ProduceParams<'_>,
         partition: &Arc<Partition>,
         batch: &Validated<'_>,
         now: Now,
     ) -> Result<VerificationNeed, ProduceError> {
-        if asks.transactional_id.is_none() {
+        if params.transactional_id.is_none() {
             return Err(ProduceError::Code(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED));
         }
         let header = &batch.header;
-        let (producer, adds) = ((header.producer_id, header.producer_epoch), asks.version >= ADDS_PARTITIONS_SINCE);
+        let (producer, adds) = ((header.producer_id, header.producer_epoch), params.version >= ADDS_PARTITIONS_SINCE);
         let begun = partition.begin_transaction(producer, header.base_sequence, adds, now);
         let guard = begun.map_err(|error| ProduceError::Append { error, log_start: partition.log_start() })?;
         let Some(guard) = guard else { return Ok(VerificationNeed::None(None)) };
-        if !TransactionVerifier::is_needed(&node.published, adds) {
+        if !TransactionVerifier::is_needed(&node.metadata_cache, adds) {
             return Ok(VerificationNeed::None(Some(guard)));
         }
-        if asks.acks == 0 {
+        if params.acks == 0 {
             return Err(ProduceError::Code(ErrorCode::INVALID_REQUIRED_ACKS));
         }
         // Clients retry this error after a while.
@@ -76,8 +76,8 @@ impl UnverifiedBatch {
             .reserve_memory(batch.bytes.len())
             .ok_or(ProduceError::Code(ErrorCode::NOT_ENOUGH_REPLICAS))?;
         let batch = Validated { bytes: batch.bytes.clone().into_owned().into(), ..*batch };
-        let first = Self { partition: Arc::clone(partition), batch, guard, doubts: None, _memory: memory };
-        Ok(VerificationNeed::Required(Box::new(first)))
+        let pending = Self { partition: Arc::clone(partition), batch, guard, unknown_schemas: None, _memory: memory };
+        Ok(VerificationNeed::Required(Box::new(pending)))
     }
 
     /// Writes the batch. The coordinator has to have confirmed the transaction.
@@ -106,7 +106,7 @@ pub(super) enum VerificationNeed {
 
 /// The batches of a request that begin a transaction.
 pub(super) struct TransactionVerification {
-    firsts: Vec<(ResponseIndex, Box<UnverifiedBatch>)>,
+    unverified: Vec<(ResponseIndex, Box<UnverifiedBatch>)>,
     ticket: PendingResult<VerificationResults>,
     pub deadline: Monotonic,
 }
@@ -116,55 +116,58 @@ impl TransactionVerification {
     /// from the same producer as the first one; the others are refused.
     pub(super) fn begin(
         node: &Node,
-        asks: &ProduceParams<'_>,
-        mut firsts: Vec<(ResponseIndex, Box<UnverifiedBatch>)>,
-        answering: &mut ResponseBuilder,
+        params: &ProduceParams<'_>,
+        mut unverified: Vec<(ResponseIndex, Box<UnverifiedBatch>)>,
+        builder: &mut ResponseBuilder,
         now: Now,
     ) -> Option<Self> {
-        let (producer_id, producer_epoch) = firsts.first()?.1.producer();
-        for (place, _) in firsts.extract_if(.., |(_, first)| first.producer() != (producer_id, producer_epoch)) {
-            let refusal = ProduceError::Code(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
-            answering.set_result(place, Err(refusal), &ResponseBudget::new(0));
+        let (producer_id, producer_epoch) = unverified.first()?.1.producer();
+        for (position, _) in
+            unverified.extract_if(.., |(_, pending)| pending.producer() != (producer_id, producer_epoch))
+        {
+            let rejection = ProduceError::Code(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+            builder.set_result(position, Err(rejection), &ResponseBudget::new(0));
         }
-        let partition = |(_, first): &(ResponseIndex, Box<UnverifiedBatch>)| {
-            (first.partition.topic().into(), first.partition.index())
+        let partition = |(_, pending): &(ResponseIndex, Box<UnverifiedBatch>)| {
+            (pending.partition.topic().into(), pending.partition.index())
         };
         let question = VerificationRequest {
-            transactional_id: asks.transactional_id?.clone().into_owned(),
+            transactional_id: params.transactional_id?.clone().into_owned(),
             producer_id,
             producer_epoch,
-            partitions: firsts.iter().map(partition).collect(),
-            adds_partitions: asks.version >= ADDS_PARTITIONS_SINCE,
+            partitions: unverified.iter().map(partition).collect(),
+            adds_partitions: params.version >= ADDS_PARTITIONS_SINCE,
         };
-        let ticket = node.verifier.verify(&node.published, question, now.mono);
+        let ticket = node.verifier.verify(&node.metadata_cache, question, now.mono);
         // The verifier gives up earlier. This deadline matters only if no worker drives the verifier.
-        Some(Self { firsts, ticket, deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS) })
+        Some(Self { unverified, ticket, deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS) })
     }
 
     /// Passes the batches to `write` once the coordinator has confirmed them. `read` is how that of `_schemas` has
     /// ended.
     pub(super) fn poll(
         &mut self,
-        answering: &mut ResponseBuilder,
+        builder: &mut ResponseBuilder,
         version: i16,
         read: &Result<(), String>,
         write: impl Fn(&UnverifiedBatch, i16) -> Result<AppendInfo, ProduceError>,
         now: Now,
         waker: &Waker,
     ) -> Poll<()> {
-        let verdicts = match self.ticket.poll(waker) {
+        let results = match self.ticket.poll(waker) {
             Poll::Pending if now.mono < self.deadline => return Poll::Pending,
-            Poll::Ready(Ok(verdicts)) => verdicts,
-            Poll::Pending | Poll::Ready(Err(BrokenPromise)) => vec![ErrorCode::NETWORK_EXCEPTION; self.firsts.len()],
+            Poll::Ready(Ok(results)) => results,
+            Poll::Pending | Poll::Ready(Err(BrokenPromise)) => {
+                vec![ErrorCode::NETWORK_EXCEPTION; self.unverified.len()]
+            }
         };
-        for ((place, mut first), verdict) in self.firsts.drain(..).zip(verdicts) {
-            let settled = first
-                .doubts
-                .take()
-                .map_or(Ok(()), |mut doubts| doubts.check_after_refresh(&first.partition, &first.batch, read, now));
-            let written = match verdict {
-                ErrorCode::NONE if let Err(refusal) = settled => Err(refusal),
-                ErrorCode::NONE => write(&first, answering.acks).map_err(|refusal| match refusal {
+        for ((position, mut pending), result) in self.unverified.drain(..).zip(results) {
+            let settled = pending.unknown_schemas.take().map_or(Ok(()), |mut unknown_schemas| {
+                unknown_schemas.check_after_refresh(&pending.partition, &pending.batch, read, now)
+            });
+            let appended = match result {
+                ErrorCode::NONE if let Err(rejection) = settled => Err(rejection),
+                ErrorCode::NONE => write(&pending, builder.acks).map_err(|rejection| match rejection {
                     ProduceError::Append { error, .. } if error.is_guard_stale() => ProduceError::Unverified {
                         code: ErrorCode::NOT_ENOUGH_REPLICAS,
                         reason: "a transaction marker arrived while the transaction was being verified".into(),
@@ -173,7 +176,7 @@ impl TransactionVerification {
                 }),
                 code => {
                     if !is_retriable(code) {
-                        first.partition.cancel_verification(first.producer().0, &first.guard);
+                        pending.partition.cancel_verification(pending.producer().0, &pending.guard);
                     }
                     Err(ProduceError::Unverified {
                         code: producer_error(code, version),
@@ -181,7 +184,7 @@ impl TransactionVerification {
                     })
                 }
             };
-            answering.set_result(place, written, &ResponseBudget::new(RECORD_ERRORS_BYTES));
+            builder.set_result(position, appended, &ResponseBudget::new(RECORD_ERRORS_BYTES));
         }
         Poll::Ready(())
     }

@@ -164,7 +164,7 @@ fn own_groups(
             continue;
         }
         let Some(topic) = cx.image.topics.by_name(CONSUMER_OFFSETS) else {
-            cx.new_topics.request_topic(cx.published.config_layers(cx.image), CONSUMER_OFFSETS, None);
+            cx.new_topics.request_topic(cx.metadata_cache.config_layers(cx.image), CONSUMER_OFFSETS, None);
             return Err(fault(MirrorFaultKind::Destination, format!("{CONSUMER_OFFSETS} does not exist here yet")));
         };
         let partition = partition_for(&group.group_id, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));

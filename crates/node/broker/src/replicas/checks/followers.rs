@@ -64,8 +64,8 @@ impl FollowerChecker {
         if std::mem::replace(&mut self.last_check, now).plus_ms(2 * INTERVAL_MS) < now {
             self.responsive_since = now;
         }
-        let image = replicas.published.image();
-        let layers = replicas.published.config_layers(&image);
+        let image = replicas.metadata_cache.image();
+        let layers = replicas.metadata_cache.config_layers(&image);
         let grace_ms = GRACE_MS + config_ms(layers, "replica.fetch.backoff.ms");
         let default_wait_ms = config_ms(layers, "replica.fetch.wait.max.ms");
         let fetches = {

@@ -262,7 +262,7 @@ impl Link {
             let request = self.list_offsets(positions, timestamp, around);
             self.slot.send(request, Request::LocalStarts(asked));
         } else if !self.session.is_empty() {
-            let replica = around.replicas.published.broker_id();
+            let replica = around.replicas.metadata_cache.broker_id();
             let size = self.sizing.as_ref().map_or(around.settings.fetch_size, Sizing::size);
             let request = messages::fetch(self.session.request(), replica, around.broker_epoch, size, &around.settings);
             let asked = around.outbox.send(self.destination, request, around.settings.deadline(now));
@@ -367,9 +367,9 @@ impl Link {
             }
             let Some(asked) = self.session.asked(key).map(|wanted| wanted.position) else { continue };
             let Some(entered) = self.progress.enter(key) else { break };
-            let (fetched, follows) = partition.handle_fetch_response(asked, &messages::answer(data), around.now);
+            let (fetched, effects) = partition.handle_fetch_response(asked, &messages::answer(data), around.now);
             drop(entered);
-            around.replicas.apply_effects(partition, follows);
+            around.replicas.apply_effects(partition, effects);
             self.note(key, asked, fetched, around);
         }
         let LinkContext { replicas, settings, .. } = around;
@@ -483,7 +483,7 @@ impl Link {
             let partition = self.partitions.get(key)?;
             Some((partition.topic().to_owned(), key.1, position.epoch))
         });
-        let replica = around.replicas.published.broker_id();
+        let replica = around.replicas.metadata_cache.broker_id();
         let request = messages::list_offsets(named, replica, timestamp, &around.settings);
         around.outbox.send(self.destination, request, around.settings.deadline(around.now.mono))
     }
@@ -524,8 +524,8 @@ impl Link {
             let fetched = match offsets.of(partition.topic(), partition.index()) {
                 Ok(start) => {
                     let Some(_entered) = self.progress.enter(key) else { break };
-                    let (fetched, follows) = partition.handle_out_of_range(position, start, end, around.now);
-                    around.replicas.apply_effects(partition, follows);
+                    let (fetched, effects) = partition.handle_out_of_range(position, start, end, around.now);
+                    around.replicas.apply_effects(partition, effects);
                     fetched
                 }
                 Err(code) => FetchOutcome::BackOff(PauseReason::Leader(code)),
@@ -555,7 +555,7 @@ impl Link {
                 let partition = self.partitions.get(key)?;
                 Some((partition.topic().to_owned(), key.1, moved.asked.epoch, LeaderEpoch(epoch.0 - 1)))
             });
-            let request = messages::ends_of_epochs(named, around.replicas.published.broker_id());
+            let request = messages::ends_of_epochs(named, around.replicas.metadata_cache.broker_id());
             let deadline = around.settings.deadline(around.now.mono);
             let request = around.outbox.send(self.destination, request, deadline);
             self.slot.send(request, Request::EpochsBefore(starts));

@@ -34,8 +34,8 @@ impl FetcherConfig {
     /// The current settings.
     #[must_use]
     pub fn of(replicas: &ReplicaManager) -> Self {
-        let image = replicas.published.image();
-        let layers = replicas.published.config_layers(&image);
+        let image = replicas.metadata_cache.image();
+        let layers = replicas.metadata_cache.config_layers(&image);
         let ms = |name: &str| u64::try_from(layers.int(name)).unwrap_or(0);
         let limit =
             |name: &str| Limit { bytes: usize::try_from(layers.int(name)).unwrap_or(0), is_fixed: layers.is_set(name) };

@@ -117,8 +117,8 @@ impl Slot {
             return;
         }
         let (Tracked { partition, traffic, .. }, now) = (&*self.tracked, context.now.mono);
-        let (result, follows) = partition.append_mirrored(&self.term, append, context.now);
-        context.replicas.apply_effects(partition, follows);
+        let (result, effects) = partition.append_mirrored(&self.term, append, context.now);
+        context.replicas.apply_effects(partition, effects);
         let local = match result {
             Ok(local) => local,
             Err(NotReady::Changing) => return self.copier.postpone(None, now.plus_ms(RETRY_MS)),

@@ -427,16 +427,16 @@ impl Partition {
             inner.log.remove_outdated();
         }
         // Also after an error: some batches may have been written.
-        let follows =
+        let effects =
             PartitionEffects { needs_sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
         match appended {
-            Ok(_) => (FetchOutcome::Appended(records.len()), follows),
+            Ok(_) => (FetchOutcome::Appended(records.len()), effects),
             Err(error @ (storage::AppendError::OutOfPlace { .. } | storage::AppendError::Malformed(_))) => {
-                (FetchOutcome::BackOff(PauseReason::Damaged(error.to_string())), follows)
+                (FetchOutcome::BackOff(PauseReason::Damaged(error.to_string())), effects)
             }
             Err(error) => {
                 self.failed(inner, error.clone());
-                (FetchOutcome::BackOff(PauseReason::Log(error)), follows)
+                (FetchOutcome::BackOff(PauseReason::Log(error)), effects)
             }
         }
     }

@@ -43,7 +43,7 @@ pub struct Appended {
     pub log_start: Offset,
     /// Whether the batch is committed.
     pub committed: CommitStatus,
-    pub follows: PartitionEffects,
+    pub effects: PartitionEffects,
 }
 
 /// The result of [`Partition::delete_records`].
@@ -138,7 +138,7 @@ impl Partition {
         } else {
             CommitStatus::Done
         };
-        let follows = PartitionEffects {
+        let effects = PartitionEffects {
             needs_sync: leader.wants_sync() || inner.log.sync_due(now.wall),
             high_watermark: moved.then_some(high_watermark),
             fetches_to_wake: inner.waiters.on_append(batch.bytes.len() as i64, moved),
@@ -150,7 +150,7 @@ impl Partition {
             None if batch.header.attributes.timestamp_type() == TimestampType::LogAppendTime => now.wall,
             None => Timestamp::NONE,
         };
-        Ok(Appended { base_offset: appended.offsets.start, log_append_time, log_start, committed, follows })
+        Ok(Appended { base_offset: appended.offsets.start, log_append_time, log_start, committed, effects })
     }
 
     /// Writes a batch that this node built itself, as the leader in `epoch`, and asks for a sync. The first batch of a
@@ -209,7 +209,7 @@ impl Partition {
         let (is_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
         inner.note_cleaned(fetched.replica, request.cleaned_offset);
-        let follows = PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) };
+        let effects = PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
         let (is_awaited, cleaned_by_all) = (inner.needs_another_fetch(request), inner.cleaned_by_all());
         let read = ReadInfo {
@@ -220,7 +220,7 @@ impl Partition {
         };
         drop(inner);
         // The follower's next fetch ends before the new hole.
-        Ok((if self.verify(verification) { read } else { ReadInfo { range: None, ..read } }, follows))
+        Ok((if self.verify(verification) { read } else { ReadInfo { range: None, ..read } }, effects))
     }
 
     /// The follower that a consumer at `offset` should read from, if this node leads in `epoch`, and the other fields
@@ -377,9 +377,9 @@ impl Partition {
             }
             (inner.term.partition_epoch, inner.term.isr) = (*partition_epoch, isr.clone());
         }
-        let follows = inner.collect_effects(is_moved);
+        let effects = inner.collect_effects(is_moved);
         // A leader that is now alone in the ISR may have to sync records that other replicas vouched for before.
-        (PartitionEffects { needs_sync: inner.role.wants_sync(), ..follows }, settled == Settled::Again)
+        (PartitionEffects { needs_sync: inner.role.wants_sync(), ..effects }, settled == Settled::Again)
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) struct Inbox {
     /// Set from the report of a stall until its end.
     stalled_in: Option<Stall>,
     /// The side effects of changes that were made late.
-    follows: Vec<PartitionEffects>,
+    effects: Vec<PartitionEffects>,
 }
 
 impl Inbox {
@@ -150,7 +150,7 @@ impl Partition {
     /// The side effects of the changes that were late; `None` while the partition is still stalled.
     pub(in crate::replicas) fn take_late(&self) -> Option<Vec<PartitionEffects>> {
         drop(self.try_lock(LockTimeout::Short)?);
-        Some(std::mem::take(&mut self.inbox.lock().follows))
+        Some(std::mem::take(&mut self.inbox.lock().effects))
     }
 
     fn up_to_date<'a>(&'a self, state: MutexGuard<'a, State>) -> Locked<'a, State> {
@@ -164,8 +164,8 @@ impl Partition {
                 }
                 std::mem::take(&mut inbox.changes)
             };
-            let follows = changes.into_iter().map(|change| change(self, &mut state)).collect::<Vec<_>>();
-            self.inbox.lock().follows.extend(follows);
+            let effects = changes.into_iter().map(|change| change(self, &mut state)).collect::<Vec<_>>();
+            self.inbox.lock().effects.extend(effects);
         }
         state
     }

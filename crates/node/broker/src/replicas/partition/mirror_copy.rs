@@ -168,31 +168,31 @@ impl Partition {
         if let Err(reason) = checked {
             return (Err(reason), PartitionEffects::default());
         }
-        let (mut follows, mut written) = (PartitionEffects::default(), Ok(()));
+        let (mut effects, mut written) = (PartitionEffects::default(), Ok(()));
         if writes {
             written = guard.write_mirrored(append, now);
             // Also after an error, because some batches may have been written.
-            follows = self.after_mirrored(&mut guard, append, now);
+            effects = self.after_mirrored(&mut guard, append, now);
         }
         // After a restart, followers have to skip to the new start before the high watermark can.
         let limit = if append.restart_at.is_some() { guard.log.end() } else { guard.role.high_watermark() };
         let start = append.source_start.min(limit);
         if written.is_ok() && start > guard.log.start() && guard.log.advance_start(start).is_ok() {
             guard.waiters.mark_changed();
-            follows.log_start_moved = true;
+            effects.log_start_moved = true;
         }
         let result = written.map_err(|error| NotReady::Log(self.failed(&mut guard, error).to_string()));
-        (result.map(|()| guard.local(now)), follows)
+        (result.map(|()| guard.local(now)), effects)
     }
 
     fn after_mirrored(&self, inner: &mut Inner, append: &Append<'_>, now: Now) -> PartitionEffects {
         let end = inner.log.end();
         if end < append.expected_end {
             // The log went back to the base of a batch that straddles its start, and the batch was not written.
-            let follows = inner.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            let effects = inner.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             let leader = self.config.load().leader(&self.topic, &inner.term, &inner.log, inner.role.high_watermark());
             inner.role = Role::Leader(Box::new(leader));
-            return follows;
+            return effects;
         }
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
         let is_moved =

@@ -180,26 +180,26 @@ impl Partition {
     /// Truncates the log or stops its mirror, if that is due. A sync must follow. After a failure, the partition asks
     /// for another sync at its next [`tick`](Self::tick).
     pub(crate) fn do_mirror_work(&self, now: Now) -> PartitionEffects {
-        let mut follows = PartitionEffects::default();
+        let mut effects = PartitionEffects::default();
         if self.config.load().topic.mirror.is_none() {
-            return follows;
+            return effects;
         }
         let mut guard = self.lock_log();
         if !guard.has_mirror_work() {
-            return follows;
+            return effects;
         }
         let inner = &mut *guard;
         if let Some(to) = inner.mirroring.as_ref().and_then(|it| it.cut) {
-            follows = self.truncate_as_leader(inner, to);
+            effects = self.truncate_as_leader(inner, to);
         }
         if inner.must_stop() && !inner.is_restoring_tier_state() {
             let stopped = self.reset_producers(inner, now);
-            follows = follows.merge(inner.after_own_batches(now));
+            effects = effects.merge(inner.after_own_batches(now));
             if let Err(error) = stopped {
                 self.failed(inner, error);
             }
         }
-        follows
+        effects
     }
 
     fn truncate_as_leader(&self, inner: &mut Inner, to: Offset) -> PartitionEffects {
@@ -212,12 +212,12 @@ impl Partition {
         if let Some(mirroring) = &mut inner.mirroring {
             mirroring.cut = None;
         }
-        let follows = inner.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        let effects = inner.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         inner.log.begin_epoch(inner.term.epoch);
         // The old leader state has the followers' positions in the records that are gone.
         let leader = self.config.load().leader(&self.topic, &inner.term, &inner.log, inner.role.high_watermark());
         inner.role = Role::Leader(Box::new(leader));
-        follows
+        effects
     }
 
     fn reset_producers(&self, inner: &mut Inner, now: Now) -> Result<(), storage::AppendError> {

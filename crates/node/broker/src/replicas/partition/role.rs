@@ -165,9 +165,9 @@ impl Inner {
     /// The same after the leader has appended batches on its own initiative, or failed halfway.
     pub(super) fn after_own_batches(&mut self, now: Now) -> PartitionEffects {
         let is_moved = self.role.leader().is_some_and(|leader| leader.appended(self.log.end(), now.mono));
-        let mut follows = self.collect_effects(is_moved);
-        follows.fetches_to_wake.extend(self.waiters.take_all());
-        follows
+        let mut effects = self.collect_effects(is_moved);
+        effects.fetches_to_wake.extend(self.waiters.take_all());
+        effects
     }
 
     fn apply_state(&mut self, term: PartitionState, config: &PartitionConfig, topic: &str) -> PartitionEffects {
@@ -216,12 +216,12 @@ impl Inner {
                 true
             }
         };
-        let mut follows = PartitionEffects { needs_sync: self.role.wants_sync(), ..self.collect_effects(is_moved) };
+        let mut effects = PartitionEffects { needs_sync: self.role.wants_sync(), ..self.collect_effects(is_moved) };
         if is_new_epoch {
             // Waiting fetches look again and find the new epoch.
-            follows.fetches_to_wake.extend(self.waiters.take_all());
+            effects.fetches_to_wake.extend(self.waiters.take_all());
         }
-        follows
+        effects
     }
 }
 
@@ -236,9 +236,9 @@ impl State {
             }
             Self::Open(inner) if term.replaces(&inner.term) => {
                 let config = partition.config.load();
-                let follows = inner.apply_state(term, &config, &partition.topic);
+                let effects = inner.apply_state(term, &config, &partition.topic);
                 inner.update_mirroring(&config);
-                PartitionEffects { needs_sync: follows.needs_sync || inner.has_mirror_work(), ..follows }
+                PartitionEffects { needs_sync: effects.needs_sync || inner.has_mirror_work(), ..effects }
             }
             Self::Open(_) | Self::Failed => PartitionEffects::default(),
         }

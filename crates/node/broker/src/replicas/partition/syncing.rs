@@ -139,9 +139,9 @@ impl Partition {
     pub(super) fn synced(&self, inner: &mut Inner, durable: Result<Offset, AppendError>) -> PartitionEffects {
         match durable {
             Ok(durable) => {
-                let mut follows = inner.advance(durable);
-                follows.needs_sync = !self.is_offline() && self.must_sync_again(inner);
-                follows
+                let mut effects = inner.advance(durable);
+                effects.needs_sync = !self.is_offline() && self.must_sync_again(inner);
+                effects
             }
             Err(error) => {
                 let again = !error.may_pass() && inner.role.wants_sync();

@@ -136,8 +136,8 @@ impl Partition {
                 );
             })
         });
-        let follows = PartitionEffects { needs_sync: true, ..inner.after_own_batches(now) };
-        (follows, aborted.map_err(|error| self.failed(inner, error)))
+        let effects = PartitionEffects { needs_sync: true, ..inner.after_own_batches(now) };
+        (effects, aborted.map_err(|error| self.failed(inner, error)))
     }
 
     /// See [`LogView`].

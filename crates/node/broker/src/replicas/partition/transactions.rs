@@ -155,9 +155,9 @@ impl Partition {
         let (promise, ticket) = promise();
         leader.wait_for_disk(promise);
         // A committed marker may release old records to readers of committed data, so they all look again.
-        let follows = inner.collect_effects(is_moved);
+        let effects = inner.collect_effects(is_moved);
         let woken =
-            inner.waiters.on_append(batch.len() as i64, false).into_iter().chain(follows.fetches_to_wake).collect();
-        Ok((appended.offsets, ticket, PartitionEffects { fetches_to_wake: woken, needs_sync: true, ..follows }))
+            inner.waiters.on_append(batch.len() as i64, false).into_iter().chain(effects.fetches_to_wake).collect();
+        Ok((appended.offsets, ticket, PartitionEffects { fetches_to_wake: woken, needs_sync: true, ..effects }))
     }
 }

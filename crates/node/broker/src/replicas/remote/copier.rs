@@ -190,7 +190,8 @@ impl RemoteLogManager {
         if let Some(limit) = limit {
             copier.quota.spend(size, limit, now.mono);
         }
-        let reserve = replicas.published.config_layers(&replicas.published.image()).long("milena.disk.reserve.bytes");
+        let reserve =
+            replicas.metadata_cache.config_layers(&replicas.metadata_cache.image()).long("milena.disk.reserve.bytes");
         let reserve = u64::try_from(reserve).unwrap_or(0);
         let room = copier.bytes.saturating_add(reserve);
         drop(copier);

@@ -235,7 +235,7 @@ impl RemoteLogManager {
             let cache = self.segment_metadata.lock();
             cache.copies.keys().copied().filter(|key| cache.is_loaded(*key)).collect()
         };
-        let image = replicas.published.image();
+        let image = replicas.metadata_cache.image();
         let is_old = |copy: &Copy| now.wall.0 - copy.changed_at.0 > ABANDONED_MS;
         let mut doomed = Vec::new();
         for key in keys {

@@ -148,7 +148,7 @@ impl RemoteLogManager {
         if self.store.is_none() {
             return Step::Idle;
         }
-        let image = replicas.published.image();
+        let image = replicas.metadata_cache.image();
         let topic = image.topics.by_name(REMOTE_LOG_METADATA);
         let (topic_id, count) = topic.map_or((Uuid::ZERO, 0), |topic| (topic.id, topic.partitions.len()));
         let mut progress = self.progress.lock();
@@ -197,10 +197,10 @@ impl RemoteLogManager {
         key: PartitionKey,
     ) -> bool {
         let count = i32::try_from(cache.loaded.len()).unwrap_or(i32::MAX);
-        let image = replicas.published.image();
+        let image = replicas.metadata_cache.image();
         let topic = image.topics.by_name(REMOTE_LOG_METADATA);
         let partition = topic.and_then(|topic| topic.partitions.get(&metadata_partition(key, count)));
-        partition.is_some_and(|partition| partition.leader == Some(replicas.published.broker_id()))
+        partition.is_some_and(|partition| partition.leader == Some(replicas.metadata_cache.broker_id()))
     }
 
     /// Deletes the records of the metadata topic that are only about copies that are gone, where this node leads it.

@@ -48,8 +48,8 @@ pub(super) struct Limit {
 impl Limit {
     /// `None` if there is no limit.
     pub(super) fn of(replicas: &ReplicaManager, [bytes, count, seconds]: Names) -> Option<Self> {
-        let image = replicas.published.image();
-        let layers = replicas.published.config_layers(&image);
+        let image = replicas.metadata_cache.image();
+        let layers = replicas.metadata_cache.config_layers(&image);
         let [bytes, count, seconds] = [layers.long(bytes), layers.long(count), layers.long(seconds)];
         let window = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
         let memory = window.saturating_mul(u32::try_from(count).unwrap_or(1));

@@ -55,7 +55,8 @@ impl RemoteScrubber {
     pub(crate) fn scrub(&mut self, remote: &RemoteLogManager, replicas: &ReplicaManager, now: Now) -> Step {
         let cx = Context { remote, replicas };
         let Some(store) = &cx.remote.store else { return Step::Done };
-        let schedule = ScrubSchedule::remote(&cx.replicas.published.config_layers(&cx.replicas.published.image()));
+        let schedule =
+            ScrubSchedule::remote(&cx.replicas.metadata_cache.config_layers(&cx.replicas.metadata_cache.image()));
         if std::mem::replace(&mut self.schedule, schedule) != schedule {
             self.pace.reset();
         }

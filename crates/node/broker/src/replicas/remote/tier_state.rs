@@ -93,8 +93,8 @@ impl RemoteLogManager {
         let Some((key, state)) = self.tier_states.lock().wanted.pop_first() else { return false };
         let Some(partition) = replicas.open_partition(key) else { return true };
         let begun = self.end_of_copy(key, &state).and_then(|end| {
-            let follows = partition.apply_tier_state(state.asked, state.log_start, end, now)?;
-            replicas.apply_effects(&partition, follows);
+            let effects = partition.apply_tier_state(state.asked, state.log_start, end, now)?;
+            replicas.apply_effects(&partition, effects);
             Ok(())
         });
         let mut tier_states = self.tier_states.lock();
@@ -104,7 +104,7 @@ impl RemoteLogManager {
                 drop(tier_states);
                 self.abort(replicas, &partition, now);
                 self.show_copied(&partition);
-                let per_leader = replicas.fetchers_per_leader(&replicas.published.image());
+                let per_leader = replicas.fetchers_per_leader(&replicas.metadata_cache.image());
                 replicas.fetchers.follow(&partition, per_leader);
             }
             // The fetcher of a follower asks again, and so does the inspector for a leader.
@@ -136,8 +136,8 @@ impl RemoteLogManager {
     }
 
     fn abort(&self, replicas: &ReplicaManager, partition: &Arc<Partition>, now: Now) {
-        let (follows, aborted) = partition.abort_open_in_copies(now);
-        replicas.apply_effects(partition, follows);
+        let (effects, aborted) = partition.abort_open_in_copies(now);
+        replicas.apply_effects(partition, effects);
         let stuck = &mut self.tier_states.lock().stuck;
         match aborted {
             Ok(()) => _ = stuck.remove(&partition.key()),

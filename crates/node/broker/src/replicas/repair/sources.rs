@@ -34,7 +34,7 @@ pub(super) struct Sources {
 impl Sources {
     /// `None` if the metadata no longer has the partition.
     pub(super) fn of(replicas: &ReplicaManager, partition: &Partition) -> Option<Self> {
-        let (image, own) = (replicas.published.image(), replicas.published.broker_id());
+        let (image, own) = (replicas.metadata_cache.image(), replicas.metadata_cache.broker_id());
         let state = image.topics.by_id(partition.topic_id())?.partitions.get(&partition.index())?;
         let others = state.replicas.iter().copied().filter(|id| *id != own);
         let (mut ids, fenced): (Vec<_>, _) =

@@ -322,7 +322,7 @@ impl Task {
     fn conclude(&self, round: &mut Round, cx: &mut Context<'_>) -> Result<(), Pause> {
         let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
         let is_lost = replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty();
-        if is_lost && !search.awaits_other_discard(cx.replicas.published.broker_id(), repair.has_unverified()) {
+        if is_lost && !search.awaits_other_discard(cx.replicas.metadata_cache.broker_id(), repair.has_unverified()) {
             for discard in &round.discards {
                 let lost = repair.remaining().into_iter().map(|lost| intersection(&lost, discard));
                 for offsets in lost.filter(|offsets| !offsets.is_empty()) {
@@ -337,12 +337,12 @@ impl Task {
             return Ok(());
         }
         if let Some((source, log_start)) = search.trimmed().filter(|_| self.sources.fenced.is_empty()) {
-            if let Some(follows) = self.partition.accept_trim(log_start) {
+            if let Some(effects) = self.partition.accept_trim(log_start) {
                 tracing::warn!(
                     partition = ?self.partition, %source, %log_start,
                     "missing records had been deleted on another replica; advanced the log start offset"
                 );
-                cx.replicas.apply_effects(&self.partition, follows);
+                cx.replicas.apply_effects(&self.partition, effects);
                 round.attempt = None;
                 return Ok(());
             }
@@ -382,9 +382,9 @@ impl Task {
         let repairs = &replicas.repairs;
         let group = repair.write(&mut |bytes| (cx.pay)(&repairs.pace, bytes, f64::MAX));
         let group = group.map_err(|error| self.pause_after(error))?;
-        let (retired, follows) = partition.install_repair(repair, group).ok_or(Pause::Failed)?;
+        let (retired, effects) = partition.install_repair(repair, group).ok_or(Pause::Failed)?;
         retired.into_iter().for_each(|retired| replicas.discard(retired, cx.now));
-        replicas.apply_effects(partition, follows);
+        replicas.apply_effects(partition, effects);
 
         for offsets in repair.given_up() {
             repairs.discarded_offsets.add(offsets.end.0.abs_diff(offsets.start.0));

@@ -55,7 +55,7 @@ impl ReplicaManager {
     /// Starts the schedule of a topic that this broker sees for the first time, at startup unless `is_new`.
     pub(in crate::replicas) fn start_schedule(&self, image: &Image, topic: &TopicImage, is_new: bool, now: Monotonic) {
         let (policy, broker) =
-            (RetentionPolicy::of(&self.topic_config(image, &topic.name)), self.published.broker_id());
+            (RetentionPolicy::of(&self.topic_config(image, &topic.name)), self.metadata_cache.broker_id());
         // A broker that was cut off may learn of a topic only after it has records and its configs have changed.
         let is_late = topic.partitions.values().any(|one| one.replicas.contains(&broker) && !one.isr.contains(&broker));
         let mut schedule = RetentionSchedule::new(if is_new && !is_late {

@@ -168,7 +168,7 @@ impl Track {
     /// the image that a request has for its rights.
     fn change(&self, changes: &[(&str, i16, &str)], mut at: impl FnMut(&'static str, &Arc<Image>)) {
         let node = &self.node.node;
-        let (mark, before) = node.published.latest();
+        let (mark, before) = node.metadata_cache.latest();
         for (name, version, request) in changes {
             let sent = self.send("root", api(name), (*version, Way::Broker), request, &before);
             assert!(matches!(sent, Exchange::Waiting(_)), "{name} changes something");
@@ -182,7 +182,7 @@ impl Track {
             at(moment, &before);
         }
         // One step of a worker publishes the image and lets the replicas follow, so the test does the first half.
-        node.published.publish(mark, Image::clone(&decided), &Delta::default());
+        node.metadata_cache.publish(mark, Image::clone(&decided), &Delta::default());
         at("published", &node.image());
         at("published after the check", &before);
         self.node.work();
