@@ -20,14 +20,12 @@ use std::{
     time::Duration,
 };
 
-use broker::{
-    node::{CloseError, Node, OpenError},
-    random::Random,
-};
+use broker::node::{CloseError, Node, OpenError};
 use metadata::config::{ServerConfig, server::Machine};
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp, Uuid};
 use rustix::time::{ClockId, clock_gettime};
+use server_common::random::Random;
 use storage::Disk;
 use tokio::{
     runtime::{Builder, Runtime},
@@ -388,7 +386,7 @@ impl Server {
         let controllers = controllers.into_iter().map(|listener| listener.listen(&node.config));
         let controllers = controllers.collect::<Result<Vec<_>, _>>()?;
         if node.config.http_listener.is_some() {
-            broker::metrics::Stopwatch::use_clock(|| Monotonic(monotonic()));
+            server_common::metrics::Stopwatch::use_clock(|| Monotonic(monotonic()));
         }
         let threads = Threads::start(&node, clock)?;
         let shared = Arc::new(Shared {

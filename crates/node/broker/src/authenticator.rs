@@ -37,10 +37,9 @@ use security::{
     Mechanism, Principal,
     sasl::{self, Admitted, Refusal, Server, Step},
 };
-
-use crate::{
-    answer::{Answer, DelayedOperation, DelayedResponse, Reply, RequestInfo, ResponseBody, ResponseFrame},
+use server_common::{
     request::Peer,
+    response::{Answer, DelayedOperation, DelayedResponse, Reply, RequestInfo, ResponseBody, ResponseFrame},
 };
 
 mod configs;

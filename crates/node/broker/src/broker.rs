@@ -8,9 +8,9 @@
 //! | [`lifecycle`] | BrokerRegistration, BrokerHeartbeat |
 //! | [`producer_ids`] | AllocateProducerIds |
 //! | [`assignments`] | AssignReplicasToDirs |
-//! | [`crate::auto_topic_creation`] | CreateTopics |
+//! | [`server_common::auto_topic_creation`] | CreateTopics |
 //! | [`alter_partition`] | AlterPartition |
-//! | [`crate::forwarding`] | Envelope |
+//! | [`server_common::forwarding`] | Envelope |
 //!
 //! The worker `errands` handles requests from one broker to another where both are this node.
 //!
@@ -21,8 +21,7 @@ use std::{sync::Arc, task::Waker};
 use metadata::Image;
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
-
-use crate::{
+use server_common::{
     auto_topic_creation::AutoTopicCreationManager, controller_channel::ControllerChannel, failures::FailureTracker,
     forwarding::ForwardingManager, outbox::LoopbackRequest,
 };

@@ -34,17 +34,17 @@ use protocol::{
     stored::metadata::NoOpRecord,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
+use server_common::{
+    logging::{AuditContext, STATE},
+    metadata_cache::{CommittedMetadata, MetadataCache, MetadataPosition},
+    metrics::{Histogram, Stopwatch},
+    random::Random,
+    response::{Reply, promise},
+};
 
 pub use self::lines::DecisionReason;
 use self::lines::{Decided, Touched};
-use crate::{
-    answer::{Reply, promise},
-    logging::{AuditContext, STATE},
-    metrics::{Histogram, Stopwatch},
-    published::{CommittedMetadata, MetadataCache, MetadataPosition},
-    quorum::{AppendFailed, LoadError, Quorum, replay_batch},
-    random::Random,
-};
+use crate::quorum::{AppendFailed, LoadError, Quorum, replay_batch};
 
 /// The response to a decision that is too large: Kafka's response to one of more than 10,000 records.
 const TOO_LARGE: (ErrorCode, &str) = (

@@ -32,22 +32,24 @@ use protocol::{
     },
     types::Now,
 };
+use server_common::{
+    forwarding,
+    logging::truncate,
+    request::{
+        FORWARDED_APIS, ListenerType, Peer, Permissions, RequestContext, SERVED_APIS, is_served, served_versions,
+    },
+    response::{Answer, Reply, RequestInfo, ResponseBody, ResponseBudget},
+};
 
 use crate::{
-    answer::{Answer, Reply, RequestInfo, ResponseBody, ResponseBudget},
     authenticator::Authenticator,
     controller::{Decision, NotController},
-    forwarding,
     handlers::{
         self as h,
         authorization::{Authorization, Authorize, check, handle_authorized},
     },
     loggers::REQUESTS,
-    logging::truncate,
     node::Node,
-    request::{
-        FORWARDED_APIS, ListenerType, Peer, Permissions, RequestContext, SERVED_APIS, is_served, served_versions,
-    },
 };
 
 mod metering;
@@ -60,7 +62,7 @@ pub use metering::{expects_no_response, partial_throttled_until, record_handler_
 use startup::NotLoaded;
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
-/// [names](crate::request::Outdated) that client.
+/// [names](server_common::request::Outdated) that client.
 pub const OUTDATED: &str = "unsupported API version";
 
 /// Handles one request of a connection. On a listener with logins, its `authenticator` sees the request first.

@@ -1,7 +1,7 @@
 //! One handler per API, each a plain function in a file of its own.
 //!
 //! A handler gets the node, the request and its context, and the time. It answers at once or returns a
-//! [`Wait`](crate::answer::Wait). It may lock a partition, never two, and holds no lock when it returns. Its header
+//! [`Wait`](server_common::response::Wait). It may lock a partition, never two, and holds no lock when it returns. Its header
 //! says which versions it serves, how it behaves where Apache Kafka's documentation is silent, and what is still
 //! missing.
 
@@ -10,12 +10,11 @@ use std::sync::Arc;
 use ::metadata::Image;
 use protocol::{ErrorCode, types::BrokerId};
 use replication::fetch_session::TopicKey;
+use server_common::{disk_lock::LockTimeout, request::Permissions};
 
 use crate::{
     node::Node,
     replicas::{ReplicaManager, partition::Partition},
-    request::Permissions,
-    stall::LockTimeout,
 };
 
 /// The partition that a request names, if its topic is the one that `permissions` know by that name or id. The replicas

@@ -47,36 +47,19 @@
 //! | `dispatch` | all above | from a frame to its handler | `handle` of both |
 //! | `work` | all above | what a node does by itself: start, stop, sync, talk to the controller | `BrokerServer`, `BrokerMetadataPublisher`, `KafkaScheduler` |
 
-pub mod answer;
 pub mod authenticator;
-pub mod auto_topic_creation;
 pub mod broker;
 pub mod controller;
-pub mod controller_channel;
 pub mod coordinators;
 pub mod dispatch;
-pub mod failures;
 pub mod format;
-pub mod forwarding;
 pub mod handlers;
 pub mod loggers;
-pub mod logging;
-pub mod metrics;
 pub mod mirrors;
 pub mod node;
-pub mod notify;
-pub mod outbox;
-pub mod pace;
 pub mod pipeline;
-pub mod published;
 pub mod quorum;
-pub mod quotas;
-pub mod random;
 pub mod replicas;
-pub mod request;
-pub mod request_slot;
 pub mod shares;
 pub mod sources;
-pub mod stall;
-pub mod telemetry;
 pub mod work;

@@ -35,6 +35,10 @@ use protocol::{
     status::{Bounded, MirrorFault, MirrorFaultKind, SyncFault, SyncStatus, SyncTask},
     types::{Monotonic, Now},
 };
+use server_common::{
+    auto_topic_creation::AutoTopicCreationManager, controller_channel::ControllerChannel, logging::truncate,
+    metadata_cache::MetadataCache, notify::Notify, outbox::RawResponse, throttle::Step,
+};
 
 use self::{
     acls::AclsRound,
@@ -44,14 +48,7 @@ use self::{
     transitions::Transitions,
 };
 use crate::{
-    auto_topic_creation::AutoTopicCreationManager,
-    controller_channel::ControllerChannel,
     coordinators::groups::GroupCoordinatorService,
-    logging::truncate,
-    notify::Notify,
-    outbox::RawResponse,
-    pace::Step,
-    published::MetadataCache,
     sources::{SourceClient, SourceRequest, Target},
 };
 

@@ -20,10 +20,20 @@ use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::status::StatusReport;
 use protocol::types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch};
 use security::node_key::{NodeIdentity, NodeKey};
+use server_common::{
+    client_metrics::ClientMetricsManager,
+    client_quotas::ClientQuotaManager,
+    metadata_cache::MetadataCache,
+    metrics::Metrics,
+    notify::Notify,
+    outbox::{Destination, Outbox, Purpose},
+    random::Random,
+    request::{Authorizer, OutdatedClients, Principal},
+    response::{Promise, ResponseBudget},
+};
 use storage::{Disk, DiskError, LogDirError};
 
 use crate::{
-    answer::{Promise, ResponseBudget},
     authenticator::Logins,
     broker::{
         ControllerClients,
@@ -44,14 +54,8 @@ use crate::{
         verify::TransactionVerifier,
     },
     loggers::Loggers,
-    metrics::Metrics,
     mirrors::MirrorTasks,
-    notify::Notify,
-    outbox::{Destination, Outbox, Purpose},
-    published::MetadataCache,
     quorum::{self, AppendFailed, LoadError, Quorum},
-    quotas::ClientQuotaManager,
-    random::Random,
     replicas::{
         ReplicaManager,
         log_dirs::LogDirs,
@@ -59,9 +63,7 @@ use crate::{
         partition::{Partition, PartitionEffects},
         remote::RemoteLogManager,
     },
-    request::{Authorizer, OutdatedClients, Principal},
     shares::SharePartitionManager,
-    telemetry::ClientMetricsManager,
 };
 
 mod last_stop;

@@ -20,8 +20,7 @@ use protocol::{
     api::ApiKey,
     types::{Monotonic, Now},
 };
-
-use crate::answer::{Answer, DelayedResponse, ResponseFrame};
+use server_common::response::{Answer, DelayedResponse, ResponseFrame};
 
 /// Once the answers that are ready have this many bytes, they are sent before another request starts. Otherwise a
 /// client that does not read could fill the memory with small requests.

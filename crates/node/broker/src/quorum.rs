@@ -32,12 +32,11 @@ use protocol::{
 use raft::{
     Input, ProposeError, Raft, VoterChange, VoterChangeError, message::Token, snapshot::Retention, start::SyncMark,
 };
+use server_common::{notify::Notify, outbox::Outbox, response::Promise};
 use storage::{
     Log, SyncJob, SyncScope,
     disk::{Disk, DiskError, DiskFile, wait_in_shortage},
 };
-
-use crate::{answer::Promise, notify::Notify, outbox::Outbox};
 
 mod addresses;
 mod checks;
@@ -137,7 +136,7 @@ struct Replica {
 /// This node's replica of the metadata log.
 pub struct Quorum {
     /// How long the elections took in which this node has asked for votes.
-    pub election_times: crate::metrics::Histogram,
+    pub election_times: server_common::metrics::Histogram,
     replica: Mutex<Replica>,
     /// Lock this before `replica`.
     exchange: Mutex<Exchange>,

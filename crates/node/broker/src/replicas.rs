@@ -19,9 +19,8 @@ use metadata::config::ServerConfig;
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp, Uuid};
 use replication::remote_log::PartitionKey;
+use server_common::{disk_lock::LockTimeout, failures::FailureTracker, metadata_cache::MetadataCache, random::Random};
 use storage::DeletedDir;
-
-use crate::{failures::FailureTracker, published::MetadataCache, random::Random, stall::LockTimeout};
 
 mod assigned;
 mod calls;

@@ -33,8 +33,9 @@ use replication::{
     share_partition::Acknowledgement,
     share_session::{Key, Member, ShareSessions},
 };
+use server_common::{metadata_cache::MetadataCache, notify::Notify, response::PendingResult};
 
-use crate::{answer::PendingResult, notify::Notify, published::MetadataCache, replicas::ReplicaManager};
+use crate::replicas::ReplicaManager;
 
 mod alarms;
 pub mod dropped;
@@ -116,7 +117,7 @@ impl SharePartitionManager {
     /// Asks the coordinator of a share partition. The ticket always gets a response, if only that there is no
     /// coordinator.
     pub fn ask(&self, key: SharePartitionKey, body: Body, now: Now) -> PendingResult<Response> {
-        let (promise, ticket) = crate::answer::promise();
+        let (promise, ticket) = server_common::response::promise();
         self.send(key, body, Recipient::Promise(promise), now);
         ticket
     }

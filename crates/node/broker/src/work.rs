@@ -9,14 +9,16 @@
 //!
 //! Source: Kafka's `KafkaScheduler` and its users.
 
+pub use server_common::throttle::{Step, ThrottleFn, Throttler};
+
 use std::fmt;
 
 use protocol::types::{Monotonic, Now};
+use server_common::notify::Notify;
 
 use crate::{
     mirrors::{MirrorManager, OffsetCopier},
     node::Node,
-    notify::Notify,
     replicas::{
         checks::{DirectoryChecker, FollowerChecker, LogChecker},
         cleaner, fetcher, mirror, mover,
@@ -43,8 +45,6 @@ mod syncing;
 mod tests;
 
 use own::LoopbackWorker;
-
-pub use crate::pace::{Step, ThrottleFn, Throttler};
 
 /// How long to wait before asking again for the topic of the remote store, if it cannot be created.
 const NEW_TOPIC_REST_MS: u64 = 5_000;

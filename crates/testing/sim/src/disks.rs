@@ -4,16 +4,14 @@
 
 use std::sync::Arc;
 
-use broker::{
-    random::Random,
-    replicas::log_dirs::{DataDir, LogDirs},
-};
+use broker::replicas::log_dirs::{DataDir, LogDirs};
 use metadata::Image;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, TopicPartition, Uuid},
 };
 use raft::{ElectionState, QUORUM_STATE_FILE};
+use server_common::random::Random;
 use storage::{
     Holding, Log, LogConfig,
     disk::{Disk, FaultDisk, read_file},

@@ -7,8 +7,8 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use broker::outbox::{Destination, NoResponse, NodeApiVersions, Outbox, OutgoingRequest, RawResponse};
 use protocol::{api::FRAME_SIZE_LEN, types::Monotonic};
+use server_common::outbox::{Destination, NoResponse, NodeApiVersions, Outbox, OutgoingRequest, RawResponse};
 
 use crate::{
     host::Look,

@@ -17,13 +17,15 @@ use std::{
 use broker::{
     dispatch::{dispatch, throttled_until},
     node::Node,
-    outbox::{Destination, NoResponse},
     pipeline::Pipeline,
-    request::{Peer, Principal},
 };
 use protocol::{
     api::FRAME_SIZE_LEN,
     types::{Monotonic, Now},
+};
+use server_common::{
+    outbox::{Destination, NoResponse},
+    request::{Peer, Principal},
 };
 
 use crate::{

@@ -14,13 +14,13 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
-use broker::outbox::Destination;
 use fastrand::Rng;
 use protocol::{
     api::{self, FRAME_SIZE_LEN},
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Uuid},
 };
+use server_common::outbox::Destination;
 use storage::disk::wait_in_shortage;
 
 use crate::{

@@ -2,14 +2,12 @@
 
 use std::sync::{Arc, Weak};
 
-use broker::{
-    node::Node,
-    outbox::{Destination, Purpose},
-};
+use broker::node::Node;
 use client::ClusterOptions;
 use metadata::config::value::Address;
 use security::{Credentials, Mechanism};
 use server::{net::certificates::Certificates, runtime::Server};
+use server_common::outbox::{Destination, Purpose};
 
 /// Each call uses the node's current credentials and certificates.
 #[derive(Clone)]

@@ -6,10 +6,6 @@ use std::{
     sync::Arc,
 };
 
-use broker::{
-    answer::Reply,
-    request::{Peer, Permissions},
-};
 use client::ClusterOptions;
 use metadata::{
     authorizer::{self, Asker, Operation, Resource},
@@ -23,6 +19,10 @@ use security::{
     sasl::{Admitted, TokenError},
 };
 use server::runtime::Clock;
+use server_common::{
+    request::{Peer, Permissions},
+    response::Reply,
+};
 use web::{Authenticated, SaslLogin, TokenCheck};
 
 use super::connector::Connector;

@@ -2,10 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use broker::{answer::Promise, node::Schemas};
+use broker::node::Schemas;
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use registry::{Options, Registry};
 use server::runtime::Server;
+use server_common::response::Promise;
 
 use super::connector::Connector;
 
@@ -21,7 +22,7 @@ pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry 
     let connect = move || {
         let mut options = connector.as_node()?;
         options.connect.node = Some(identity.clone());
-        broker::request::REGISTRY.clone_into(&mut options.connect.client_id);
+        server_common::request::REGISTRY.clone_into(&mut options.connect.client_id);
         Ok(options)
     };
     let registry = Registry::new(connect, Options::default());

@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 
-use broker::request;
 use protocol::{
     api::ApiKey,
     registry::{self, MessageKind},
     schema::Versions,
 };
+use server_common::request;
 
 use super::list;
 

@@ -3,9 +3,9 @@
 //!
 //! Source: Kafka `RequestMetrics`, `QuorumControllerMetrics`, `KafkaRaftMetrics`, `TransactionStateManager`.
 
-use broker::metrics::{Histogram, Times};
 use http::metrics::Writer;
 use protocol::{api::Api, types::Monotonic};
+use server_common::metrics::{Histogram, Times};
 
 use crate::net::{Shared, request_times::STEPS};
 

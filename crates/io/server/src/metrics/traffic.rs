@@ -6,12 +6,9 @@
 
 use std::sync::Arc;
 
-use broker::{
-    metrics::{Counter, TopicMetrics},
-    node::Node,
-    replicas::topics::Topic,
-};
+use broker::{node::Node, replicas::topics::Topic};
 use http::metrics::Writer;
+use server_common::metrics::{Counter, TopicMetrics};
 
 /// A counter of [`TopicMetrics`]: its name after `kafka_server_brokertopicmetrics_`, and what it counts.
 type Of = (&'static str, &'static str, fn(&TopicMetrics) -> &Counter);

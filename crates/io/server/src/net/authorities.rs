@@ -2,15 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use broker::{
-    answer::{Reply, promise},
-    authenticator,
-};
+use broker::authenticator;
 use identity::{Kerberos, KeySet};
 use metadata::config::{BrokerLayers, ServerConfig};
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 use security::sasl::{self, Call, Failure, Question, Validator};
+use server_common::response::{Reply, promise};
 use tokio::{runtime::Runtime, sync::Semaphore};
 
 /// The most logins that wait for keys, and as many for Kerberos.

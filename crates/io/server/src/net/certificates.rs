@@ -21,7 +21,6 @@ use std::{
     },
 };
 
-use broker::outbox::Destination;
 pub(crate) use metadata::config::server::{HTTP, WEB};
 use metadata::config::{
     BrokerLayers, Overrides, ServerConfig,
@@ -36,6 +35,7 @@ use protocol::{
     types::Timestamp,
 };
 use security::ssl::{ClientAuth, SslConfig, SslConfigError};
+use server_common::outbox::Destination;
 use tls::{Acceptor, Connector, ListFile, ServerConfigs, Stamps, TlsError, rustls::pki_types::CertificateDer};
 
 use super::{

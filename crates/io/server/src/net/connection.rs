@@ -41,12 +41,11 @@ use super::{
     unauthenticated::{Handle, LoginMemory},
 };
 use broker::{
-    answer::Answer,
     authenticator::{self, Authenticator, FAILED, LOGIN_MS, NO_LOGIN},
     dispatch::{OUTDATED, expects_no_response, receive, record_handler_time, throttled_until},
     pipeline::Pipeline,
-    request::Peer,
 };
+use server_common::{request::Peer, response::Answer};
 
 mod encrypted;
 mod intake;

@@ -10,9 +10,9 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use broker::published::ConnectionLimits;
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
+use server_common::metadata_cache::ConnectionLimits;
 
 use super::unauthenticated::{Handle, Unauthenticated};
 

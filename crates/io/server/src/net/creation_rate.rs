@@ -4,10 +4,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use broker::pace::TokenBucket;
 use metadata::image::quotas::QuotaType;
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
+use server_common::throttle::TokenBucket;
 use tokio::{net::TcpStream, sync::Semaphore};
 
 use super::Shared;

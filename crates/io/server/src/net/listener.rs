@@ -10,6 +10,7 @@ use std::{
 };
 
 use metadata::config::{BrokerLayers, ServerConfig};
+use server_common::{request::Peer, throttle::TokenBucket};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -24,7 +25,6 @@ use super::{
     socket_buffers,
     unauthenticated::{Handle, LoginMemory},
 };
-use broker::{pace::TokenBucket, request::Peer};
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
 /// kernel's one-second retries.

@@ -18,12 +18,12 @@ use std::{
     os::fd::BorrowedFd,
 };
 
-use broker::answer::ResponseFrame;
 use rustix::{
     fs::{Advice, fadvise, sendfile},
     io::{Errno, ReadWriteFlags, pread, preadv2, retry_on_intr},
     net::{SendAncillaryBuffer, SendFlags, sendmsg},
 };
+use server_common::response::ResponseFrame;
 use storage::{
     blocking,
     disk::{FileRange, read_exact},

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use broker::{
-    node::Node,
-    outbox::{Destination, Purpose},
-};
+use broker::node::Node;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     status::PeerFailure,
     types::Monotonic,
 };
+use server_common::outbox::{Destination, Purpose};
 use tokio::task::JoinHandle;
 
 use super::{

@@ -1,4 +1,4 @@
-//! Connections to other nodes. They send the requests in the [`Outbox`](broker::outbox::Outbox), and return the
+//! Connections to other nodes. They send the requests in the [`Outbox`](server_common::outbox::Outbox), and return the
 //! responses to it.
 //!
 //! Each [`Link`] serves one [`Destination`], and [`run`] starts a link for every destination that has requests. A link
@@ -22,12 +22,7 @@ use std::{
     time::Duration,
 };
 
-use broker::{
-    metrics::Channel,
-    node::Node,
-    outbox::{Destination, NoResponse, NodeApiVersions, OutgoingRequest, Purpose, RawResponse},
-    replicas::fetcher,
-};
+use broker::{node::Node, replicas::fetcher};
 use metadata::config::BrokerLayers;
 use protocol::{
     api::{self, Api, ApiKey, NextFrame},
@@ -40,6 +35,10 @@ use security::{
     Credentials,
     login::{Login, LoginError, Next},
     sasl::Mechanism,
+};
+use server_common::{
+    metrics::Channel,
+    outbox::{Destination, NoResponse, NodeApiVersions, OutgoingRequest, Purpose, RawResponse},
 };
 use tls::HandshakeFailure;
 use tokio::{

@@ -4,7 +4,6 @@
 
 use std::collections::VecDeque;
 
-use broker::{answer::ResponseFrame, metrics::Histogram};
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
@@ -12,6 +11,7 @@ use protocol::{
     sorted::SortedMap,
     types::Monotonic,
 };
+use server_common::{metrics::Histogram, response::ResponseFrame};
 
 /// The steps of a request, as Kafka's metrics name them, and all of them together.
 pub const STEPS: [(&str, &str); 6] = [

@@ -5,10 +5,7 @@
 
 use std::{future::poll_fn, mem, sync::Arc, task::Poll, time::Duration};
 
-use broker::{
-    node::Node,
-    outbox::{Destination, PendingResponse, Purpose, RawResponse},
-};
+use broker::node::Node;
 use protocol::{
     ErrorCode,
     messages::describe_configs::DescribeConfigsRequest,
@@ -16,6 +13,7 @@ use protocol::{
     status::{NodeStatus, Sections, StatusReport},
     types::{BrokerId, Monotonic, Now},
 };
+use server_common::outbox::{Destination, PendingResponse, Purpose, RawResponse};
 
 use super::{certificates::Certificates, peer_probes::PeerProber, peers::Failures};
 use crate::runtime::Clock;

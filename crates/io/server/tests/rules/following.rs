@@ -2,10 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
-use broker::{
-    format::{self, Formatter, InitialVoters},
-    notify::Notify,
-};
+use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::value::{Address, Voter};
 use milena_server::runtime::Server;
 use protocol::{
@@ -13,6 +10,7 @@ use protocol::{
     messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
     types::BrokerId,
 };
+use server_common::notify::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use broker::notify::Notify;
 use protocol::{
     ErrorCode,
     messages::{
@@ -16,6 +15,7 @@ use protocol::{
     otlp,
     types::Offset,
 };
+use server_common::notify::Notify;
 use testkit::wait::assert_eventually;
 
 use crate::{

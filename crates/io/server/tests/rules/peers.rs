@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use broker::outbox::Destination;
 use milena_server::{net::peers::Link, runtime::Clock};
 use protocol::{
     ErrorCode,
@@ -17,6 +16,7 @@ use protocol::{
     },
     types::Uuid,
 };
+use server_common::outbox::Destination;
 
 use crate::server::TestServer;
 

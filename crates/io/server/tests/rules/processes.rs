@@ -9,10 +9,7 @@ use std::{
     time::Duration,
 };
 
-use broker::{
-    format::{self, Formatter, InitialVoters},
-    notify::Notify,
-};
+use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::value::{Address, Voter};
 use milena_server::runtime::{Clock, Server, new_uuid};
 use protocol::{
@@ -24,6 +21,7 @@ use protocol::{
     },
     types::Monotonic,
 };
+use server_common::notify::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 use testkit::process::Process;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use broker::notify::Notify;
 use protocol::{
     ErrorCode,
     messages::{api_versions::ApiVersionsRequest, produce::ProduceRequest},
 };
+use server_common::notify::Notify;
 use testkit::wait::assert_eventually;
 
 use crate::{

@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use broker::notify::Notify;
 use milena_server::runtime::Server;
 use protocol::{
     ErrorCode,
@@ -20,6 +19,7 @@ use protocol::{
     },
 };
 use security::ssl::SslConfig;
+use server_common::notify::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 use testkit::wait::assert_eventually;

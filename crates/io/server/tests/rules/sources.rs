@@ -7,11 +7,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use broker::{
-    notify::Notify,
-    outbox::{RawResponse, SourceId},
-    sources::{SourceClient, Target},
-};
+use broker::sources::{SourceClient, Target};
 use metadata::{
     image::Configs,
     mirror::{MirrorConfig, config_name},
@@ -29,6 +25,10 @@ use protocol::{
     types::Monotonic,
 };
 use security::sasl::scram::Hash;
+use server_common::{
+    notify::Notify,
+    outbox::{RawResponse, SourceId},
+};
 use testkit::wait::assert_eventually;
 
 use crate::{requests::CLUSTER, server::TestServer};

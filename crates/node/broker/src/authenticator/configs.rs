@@ -19,8 +19,7 @@ use metadata::{
     },
 };
 use parking_lot::Mutex;
-
-use crate::published::MetadataCache;
+use server_common::metadata_cache::MetadataCache;
 
 /// What only the driver can do, because it reads files.
 pub trait Driver: Send + Sync {

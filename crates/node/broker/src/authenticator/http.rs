@@ -8,9 +8,9 @@ use security::{
     jwt::{NameClaim, Set},
     sasl::{self, Admitted, Step, TokenError, Validator},
 };
+use server_common::{request::Peer, response::Reply};
 
 use super::Logins;
-use crate::{answer::Reply, request::Peer};
 
 impl Logins {
     /// The listeners whose credentials for one of these mechanisms are valid over HTTP.

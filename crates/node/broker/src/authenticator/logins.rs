@@ -27,15 +27,15 @@ use security::{
         scram::{self, Hash, Keys},
     },
 };
+use server_common::{
+    logging::{truncate, truncate_to},
+    metadata_cache::MetadataCache,
+    outbox::Destination,
+    request::{LogLimit, Peer},
+    response::Reply,
+};
 
 use super::{FRAME_MAX, SecurityConfigs, tokens::TokenCache};
-use crate::{
-    answer::Reply,
-    logging::{truncate, truncate_to},
-    outbox::Destination,
-    published::MetadataCache,
-    request::{LogLimit, Peer},
-};
 
 /// A reason may name a URL, a keytab, and two principals.
 const REASON_MAX: usize = 800;

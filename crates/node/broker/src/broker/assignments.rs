@@ -11,8 +11,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Uuid},
 };
-
-use crate::{
+use server_common::{
     controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
     request_slot::{RequestError, RequestSlot},

@@ -15,14 +15,14 @@ use protocol::{
     types::{BrokerId, Monotonic, Uuid},
 };
 use replication::isr::{Proposal, Verdict};
-
-use crate::{
+use server_common::{
     controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
     outbox::{NoResponse, RawResponse},
-    replicas::partition::{Partition, PartitionEffects},
     request_slot::{RequestError, RequestSlot},
 };
+
+use crate::replicas::partition::{Partition, PartitionEffects};
 
 /// The most partitions in one request.
 const PARTITIONS_MAX: usize = 10_000;

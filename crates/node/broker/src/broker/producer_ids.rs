@@ -10,12 +10,11 @@ use protocol::{
     messages::allocate_producer_ids::AllocateProducerIdsRequest,
     types::{Monotonic, ProducerId},
 };
-
-use crate::{
-    answer::{Promise, Reply, promise},
+use server_common::{
     controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
     request_slot::{RequestError, RequestSlot},
+    response::{Promise, Reply, promise},
 };
 
 /// A producer id, or the reason why there is none.

@@ -30,13 +30,13 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, Offset},
 };
-
-use super::QuorumController;
-use crate::{
+use server_common::{
+    metadata_cache::MetadataCache,
     outbox::{Destination, NoResponse, Outbox, Purpose},
-    published::MetadataCache,
     request_slot::RequestSlot,
 };
+
+use super::QuorumController;
 
 /// How long a broker may take to answer.
 const ANSWER_MS: u64 = 1000;

@@ -19,14 +19,14 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now},
 };
+use server_common::{
+    metadata_cache::MetadataCache,
+    metrics::Metrics,
+    response::{BrokenPromise, DelayedOperation, PendingResult, Promise, Reply, promise},
+};
 
 use super::{NotController, QuorumController};
-use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Promise, Reply, promise},
-    metrics::Metrics,
-    published::MetadataCache,
-    quorum::Quorum,
-};
+use crate::quorum::Quorum;
 
 /// The longest that a heartbeat waits for the controller's decision.
 const INTERIM_AFTER_MS: u64 = 500;

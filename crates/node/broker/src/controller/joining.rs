@@ -17,8 +17,7 @@ use protocol::{
     types::Monotonic,
 };
 use raft::{ReplicaKey, Voter, VoterChange};
-
-use crate::{controller_channel::ControllerChannel, request_slot::RequestSlot};
+use server_common::{controller_channel::ControllerChannel, request_slot::RequestSlot};
 
 /// How long to wait before asking again: this node may have to catch up, or another change may be in progress.
 const RETRY_MS: u64 = 1000;

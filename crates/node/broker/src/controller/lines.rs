@@ -17,9 +17,9 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, Uuid},
 };
+use server_common::logging::AuditContext;
 
 use super::DecisionOutcome;
-use crate::logging::AuditContext;
 
 mod audit;
 mod state;

@@ -10,8 +10,7 @@ use protocol::{
     messages::controller_registration::{self, ControllerRegistrationRequest},
     types::{Monotonic, Uuid},
 };
-
-use crate::{controller_channel::ControllerChannel, request_slot::RequestSlot};
+use server_common::{controller_channel::ControllerChannel, request_slot::RequestSlot};
 
 /// See the [module](self).
 #[derive(Debug)]

@@ -15,12 +15,12 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, OffsetRange, Timestamp},
 };
-
-use super::QuorumController;
-use crate::{
+use server_common::{
     outbox::{Destination, NoResponse, Outbox, Purpose, RawResponse},
     request_slot::RequestSlot,
 };
+
+use super::QuorumController;
 
 /// How many logs to ask for at once. A broker that was killed opens them one after the other.
 const LOGS_MAX: usize = 200;

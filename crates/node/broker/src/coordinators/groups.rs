@@ -14,6 +14,13 @@ use protocol::{
     records::Compression,
     types::{Now, Str, Uuid},
 };
+use server_common::{
+    logging::AuditContext,
+    metadata_cache::MetadataCache,
+    random::Random,
+    request::{Permissions, RequestContext},
+    response::{PendingResult, Reply, ResponseBudget},
+};
 use storage::VerificationGuard;
 
 use super::{
@@ -21,14 +28,7 @@ use super::{
     metadata::Current,
     static_config, waits,
 };
-use crate::{
-    answer::{PendingResult, Reply, ResponseBudget},
-    logging::AuditContext,
-    published::MetadataCache,
-    random::Random,
-    replicas::ReplicaManager,
-    request::{Permissions, RequestContext},
-};
+use crate::replicas::ReplicaManager;
 
 impl CoordinatorKind for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;

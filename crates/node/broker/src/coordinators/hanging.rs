@@ -20,15 +20,15 @@ use protocol::{
     sorted::SortedSet,
     types::{Monotonic, ProducerId},
 };
-
-use crate::{
+use server_common::{
+    metadata_cache::MetadataCache,
     notify::Notify,
     outbox::{Destination, Outbox, PendingResponse, Purpose},
-    published::MetadataCache,
-    replicas::{
-        ReplicaManager,
-        partition::{OpenTransaction, Partition},
-    },
+};
+
+use crate::replicas::{
+    ReplicaManager,
+    partition::{OpenTransaction, Partition},
 };
 
 const ANSWER_MS: u64 = 30_000;

@@ -12,17 +12,13 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Monotonic, Now, Offset, ProducerEpoch, ProducerId},
 };
+use server_common::{logging::AuditContext, metrics::CoordinatorMetrics, response::Promise};
 use storage::VerificationGuard;
 
 use super::{host::CoordinatorKind, lines::EventLog};
-use crate::{
-    answer::Promise,
-    logging::AuditContext,
-    metrics::CoordinatorMetrics,
-    replicas::{
-        ReplicaManager,
-        partition::{MarkerResult, Partition, TransactionEnd},
-    },
+use crate::replicas::{
+    ReplicaManager,
+    partition::{MarkerResult, Partition, TransactionEnd},
 };
 
 /// See the [module](self).

@@ -7,8 +7,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Offset},
 };
-
-use crate::{
+use server_common::{
     logging::{AuditContext, Change, STATE, join_bounded, truncate},
     request::LogLimit,
 };

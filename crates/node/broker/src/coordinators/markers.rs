@@ -32,13 +32,13 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch, ProducerId},
 };
-
-use super::host::CoordinatorRuntime;
-use crate::{
+use server_common::{
+    metadata_cache::MetadataCache,
     notify::Notify,
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    published::MetadataCache,
 };
+
+use super::host::CoordinatorRuntime;
 
 /// How long to wait for a response. Leaders report a marker that was not committed in time, after the same time.
 const ANSWER_MS: u64 = 60_000;

@@ -18,8 +18,9 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Now, Offset, Timestamp, Uuid},
 };
+use server_common::{metadata_cache::MetadataCache, request::Permissions};
 
-use crate::{published::MetadataCache, replicas::ReplicaManager, request::Permissions};
+use crate::replicas::ReplicaManager;
 
 /// Gives group coordinators the current metadata.
 #[derive(Debug)]

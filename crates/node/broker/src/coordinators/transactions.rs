@@ -10,14 +10,13 @@ use protocol::{
     ErrorCode,
     types::{Monotonic, Now, ProducerEpoch, Str},
 };
+use server_common::{logging::AuditContext, metadata_cache::MetadataCache, outbox::Outbox, response::PendingResult};
 
 use super::{
     host::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
     markers::MarkerSender,
 };
-use crate::{
-    answer::PendingResult, logging::AuditContext, outbox::Outbox, published::MetadataCache, replicas::ReplicaManager,
-};
+use crate::replicas::ReplicaManager;
 
 /// The feature levels in the current metadata.
 #[derive(Debug)]

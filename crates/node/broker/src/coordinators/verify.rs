@@ -38,12 +38,11 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Monotonic, ProducerEpoch, ProducerId, Str},
 };
-
-use crate::{
-    answer::{PendingResult, Promise, promise},
+use server_common::{
+    metadata_cache::MetadataCache,
     notify::Notify,
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    published::MetadataCache,
+    response::{PendingResult, Promise, promise},
 };
 
 /// How many connections to a transaction coordinator there are. There are several because

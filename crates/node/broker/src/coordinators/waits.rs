@@ -4,8 +4,7 @@ use std::task::{Poll, Waker};
 
 use coordinator::group::Response;
 use protocol::types::{Monotonic, Now};
-
-use crate::answer::{BrokenPromise, DelayedOperation, PendingResult, Reply};
+use server_common::response::{BrokenPromise, DelayedOperation, PendingResult, Reply};
 
 /// A reply with the ticket's response, converted by `answer`.
 pub(super) fn mapped<R: Send + 'static>(

@@ -18,13 +18,13 @@ use protocol::{
     messages::produce::ProduceRequest,
     types::{Monotonic, Now, Str},
 };
-
-use crate::{
-    answer::{Answer, ResponseFrame},
-    node::Node,
-    quotas::Reservation,
+use server_common::{
+    client_quotas::Reservation,
     request::{Peer, Permissions, RequestContext},
+    response::{Answer, ResponseFrame},
 };
+
+use crate::node::Node;
 
 /// Applies the quotas to the answer of a request.
 pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer, now: Monotonic) -> Answer {

@@ -27,15 +27,17 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::{Monotonic, Now, Str},
 };
-
-use crate::{
-    answer::{BrokenPromise, DelayedOperation, Reply},
+use server_common::{
     forwarding::{ForwardedResponse, build_envelope},
-    handlers::mirror_configs::{self, DENIED, OWN_SOURCE, SET},
     logging::truncate_to,
-    node::Node,
     outbox::Outbox,
     request::RequestContext,
+    response::{BrokenPromise, DelayedOperation, Reply},
+};
+
+use crate::{
+    handlers::mirror_configs::{self, DENIED, OWN_SOURCE, SET},
+    node::Node,
     sources::{self, SourceClient, SourceRequest, Target},
 };
 

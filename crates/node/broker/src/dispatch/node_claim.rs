@@ -11,13 +11,12 @@ use protocol::{
     types::{BrokerId, Now, Uuid},
 };
 use security::node_key::NodeIdentity;
-
-use crate::{
-    authenticator::FAILED,
-    node::Node,
+use server_common::{
     outbox::{Destination, Purpose},
     request::{Origin, Peer, Permissions},
 };
+
+use crate::{authenticator::FAILED, node::Node};
 
 /// Runs before each request. An error is the reason to close the connection.
 pub(super) fn check(

@@ -9,12 +9,12 @@ use protocol::{
     messages::create_topics::CreateTopicsRequest,
     types::Monotonic,
 };
-
-use crate::{
-    answer::Answer,
-    node::Node,
+use server_common::{
     request::{REGISTRY, RequestContext},
+    response::Answer,
 };
+
+use crate::node::Node;
 
 /// Records the outcome of a CreateTopics request, if a node's registry has sent it to this broker.
 pub(super) fn track_creation(node: &Node, cx: &RequestContext<'_>, answer: Answer, now: Monotonic) -> Answer {

@@ -15,12 +15,9 @@ use protocol::{
     api::{Api, ApiKey},
     types::{LeaderEpoch, Now},
 };
+use server_common::request::{Authorizer, Peer, Permissions};
 
-use crate::{
-    node::Node,
-    quorum::replay_batch,
-    request::{Authorizer, Peer, Permissions},
-};
+use crate::{node::Node, quorum::replay_batch};
 
 /// Why a request cannot be served before the metadata is loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

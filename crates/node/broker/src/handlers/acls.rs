@@ -14,13 +14,12 @@ use protocol::{
     sorted::SortedMap,
     types::Now,
 };
-
-use crate::{
-    answer::{Reply, ResponseBudget},
-    controller::Decision,
-    node::Node,
+use server_common::{
     request::RequestContext,
+    response::{Reply, ResponseBudget},
 };
+
+use crate::{controller::Decision, node::Node};
 
 const DISABLED: &str = "this broker has no authorizer, so there are no ACLs";
 

@@ -17,8 +17,9 @@ use protocol::{
     sorted::SortedSet,
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers AddOffsetsToTxn.
 pub fn handle(

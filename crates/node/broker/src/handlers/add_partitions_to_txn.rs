@@ -22,13 +22,12 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, ProducerEpoch, Str},
 };
-
-use crate::{
-    answer::{PendingResult, Reply, promise},
-    coordinators::waits::Gather,
-    node::Node,
+use server_common::{
     request::RequestContext,
+    response::{PendingResult, Reply, promise},
 };
+
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// One transaction of the request, kept to make its part of the answer.
 struct Asked {

@@ -6,8 +6,9 @@ use protocol::{
     messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers AllocateProducerIds.
 pub fn handle(

@@ -6,8 +6,9 @@ use protocol::{
     messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers AlterPartition.
 pub fn handle(

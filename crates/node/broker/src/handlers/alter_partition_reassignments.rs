@@ -10,8 +10,9 @@ use protocol::{
     },
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
+use crate::{controller::Decision, node::Node};
 
 /// Answers AlterPartitionReassignments.
 pub fn handle(

@@ -27,14 +27,16 @@ use protocol::{
     types::{Now, TopicPartition},
 };
 use replication::fetch_session::TopicKey;
+use server_common::{
+    logging::{Change, join_bounded},
+    request::RequestContext,
+    response::Reply,
+};
 use storage::LogDir;
 
 use crate::{
-    answer::Reply,
-    logging::{Change, join_bounded},
     node::Node,
     replicas::{log_dirs::DataDir, partition::Partition},
-    request::RequestContext,
 };
 
 /// Answers AlterReplicaLogDirs.

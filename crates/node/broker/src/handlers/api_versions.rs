@@ -19,12 +19,12 @@ use protocol::{
     },
     types::{Now, Str},
 };
-
-use crate::{
-    answer::Reply,
-    node::Node,
+use server_common::{
     request::{RequestContext, SERVED_APIS, is_served, served_versions},
+    response::Reply,
 };
+
+use crate::node::Node;
 
 /// Answers ApiVersions.
 pub fn handle(
@@ -46,11 +46,11 @@ pub fn handle(
     cx.peer.connected.get_or_init(|| {
         let client_id = cx.client_id.as_ref().map(Str::to_text).unwrap_or_default();
         let names = [client_id, request.client_software_name.to_text(), request.client_software_version.to_text()];
-        node.metrics.connections.add(crate::metrics::Client {
+        node.metrics.connections.add(server_common::metrics::Client {
             principal: cx.peer.principal.clone(),
             host: cx.peer.address.ip(),
             listener: cx.peer.listener.clone(),
-            names: names.map(|name| crate::metrics::Client::shortened(&name)),
+            names: names.map(|name| server_common::metrics::Client::shortened(&name)),
         })
     });
     // As in Apache Kafka, controllers go by `unstable.api.versions.enable`, and brokers by

@@ -6,8 +6,9 @@ use protocol::{
     messages::assign_replicas_to_dirs::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers AssignReplicasToDirs.
 pub fn handle(

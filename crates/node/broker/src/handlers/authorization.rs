@@ -24,11 +24,7 @@ use protocol::{
     types::{Str, Uuid},
 };
 
-use crate::{
-    answer::Reply,
-    node::Node,
-    request::{Permissions, RequestContext},
-};
+use crate::node::Node;
 
 mod cluster;
 mod groups;
@@ -215,4 +211,8 @@ macro_rules! open {
     )*};
 }
 
+use server_common::{
+    request::{Permissions, RequestContext},
+    response::Reply,
+};
 use {open, whole};

@@ -7,8 +7,9 @@ use protocol::{
     messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers BrokerHeartbeat.
 pub fn handle(

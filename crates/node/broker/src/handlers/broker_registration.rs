@@ -7,8 +7,9 @@ use protocol::{
     messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::DecisionReason, node::Node, request::RequestContext};
+use crate::{controller::DecisionReason, node::Node};
 
 /// Answers BrokerRegistration.
 pub fn handle(

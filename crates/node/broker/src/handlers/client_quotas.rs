@@ -17,8 +17,9 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, Str},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
+use crate::{controller::Decision, node::Node};
 
 /// How a part of an entity is matched.
 const EXACT: i8 = 0;

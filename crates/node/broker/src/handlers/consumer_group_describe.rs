@@ -7,9 +7,10 @@ use protocol::{
     messages::consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
 use super::consumer_group_heartbeat::are_offered;
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers ConsumerGroupDescribe.
 pub fn handle(

@@ -10,8 +10,9 @@ use protocol::{
     messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Whether this broker offers consumer groups.
 pub(super) fn are_offered(node: &Node) -> bool {

@@ -6,8 +6,9 @@ use protocol::{
     messages::controller_registration::{ControllerRegistrationRequest, ControllerRegistrationResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers ControllerRegistration.
 pub fn handle(

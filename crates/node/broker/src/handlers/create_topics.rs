@@ -11,13 +11,12 @@ use protocol::{
     messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse},
     types::Now,
 };
-
-use crate::{
-    answer::Reply,
-    controller::Decision,
-    node::Node,
+use server_common::{
     request::{REGISTRY, RequestContext},
+    response::Reply,
 };
+
+use crate::{controller::Decision, node::Node};
 
 /// Answers CreateTopics.
 pub fn handle(

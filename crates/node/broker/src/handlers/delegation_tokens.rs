@@ -27,12 +27,14 @@ use protocol::{
     types::{Now, Str, Timestamp},
 };
 use security::delegation::hmac;
+use server_common::{
+    request::{Principal, RequestContext},
+    response::Reply,
+};
 
 use crate::{
-    answer::Reply,
     controller::{Decision, NotController},
     node::Node,
-    request::{Principal, RequestContext},
 };
 
 const NOT_ALLOWED: ErrorCode = ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;

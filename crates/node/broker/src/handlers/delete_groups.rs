@@ -14,13 +14,11 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, Str},
 };
+use server_common::{logging::AuditContext, request::RequestContext, response::Reply};
 
 use crate::{
-    answer::Reply,
     coordinators::waits::{Gather, all},
-    logging::AuditContext,
     node::Node,
-    request::RequestContext,
 };
 
 /// Answers DeleteGroups. A group named twice is deleted once.

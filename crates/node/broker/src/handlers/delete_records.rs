@@ -26,17 +26,19 @@ use protocol::{
     types::{Monotonic, Now, Offset},
 };
 use replication::fetch_session::TopicKey;
+use server_common::{
+    logging::{Change, join_bounded},
+    request::RequestContext,
+    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
+};
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
     coordinators::waits::Gather,
-    logging::{Change, join_bounded},
     node::Node,
     replicas::{
         log_dirs::DataDir,
         partition::{CommitStatus, DeletedRecords},
     },
-    request::RequestContext,
 };
 
 /// Answers DeleteRecords.

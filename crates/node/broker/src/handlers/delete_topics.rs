@@ -12,8 +12,9 @@ use protocol::{
     messages::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
+use crate::{controller::Decision, node::Node};
 
 /// From this version on clients know TOPIC_DELETION_DISABLED.
 pub(super) const DISABLED_SINCE: i16 = 3;

@@ -16,8 +16,9 @@ use protocol::{
     status::legacy,
     types::{BrokerId, Now},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;

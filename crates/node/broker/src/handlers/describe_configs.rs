@@ -24,12 +24,12 @@ use protocol::{
     status::{Sections, legacy},
     types::{Now, Str},
 };
-
-use crate::{
-    answer::{EncodedList, Reply, ResponseBudget},
-    node::Node,
+use server_common::{
     request::RequestContext,
+    response::{EncodedList, Reply, ResponseBudget},
 };
+
+use crate::node::Node;
 
 mod status;
 

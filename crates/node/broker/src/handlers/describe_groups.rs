@@ -7,8 +7,9 @@ use protocol::{
     messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers DescribeGroups.
 pub fn handle(

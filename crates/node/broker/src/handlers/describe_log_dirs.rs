@@ -17,8 +17,9 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Now, Str},
 };
+use server_common::{disk_lock::LockTimeout, request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, replicas::partition::Partition, request::RequestContext, stall::LockTimeout};
+use crate::{node::Node, replicas::partition::Partition};
 
 /// By directory and topic.
 type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>;

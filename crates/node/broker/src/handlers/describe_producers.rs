@@ -9,12 +9,12 @@ use protocol::{
     types::{Now, Offset},
 };
 use replication::fetch_session::TopicKey;
-
-use crate::{
-    answer::{Reply, ResponseBudget},
-    node::Node,
+use server_common::{
     request::RequestContext,
+    response::{Reply, ResponseBudget},
 };
+
+use crate::node::Node;
 
 /// Answers DescribeProducers.
 pub fn handle(

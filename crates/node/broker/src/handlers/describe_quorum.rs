@@ -11,8 +11,9 @@ use protocol::{
     },
     types::{Now, Uuid},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
+use crate::{controller::Decision, node::Node};
 
 /// Answers DescribeQuorum.
 pub fn handle(

@@ -21,8 +21,9 @@ use protocol::{
     },
     types::{BrokerId, Now},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers DescribeTopicPartitions.
 pub fn handle(

@@ -9,8 +9,9 @@ use protocol::{
     },
     types::{Now, Str},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers DescribeTransactions.
 pub fn handle(

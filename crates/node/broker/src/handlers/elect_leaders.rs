@@ -8,8 +8,9 @@ use protocol::{
     messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
+use crate::{controller::Decision, node::Node};
 
 /// Answers ElectLeaders.
 pub fn handle(

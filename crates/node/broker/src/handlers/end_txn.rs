@@ -15,8 +15,9 @@ use protocol::{
     messages::end_txn::{EndTxnRequest, EndTxnResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers EndTxn.
 pub fn handle(node: &Node, cx: &RequestContext<'_>, request: EndTxnRequest<'_>, now: Now) -> Reply<EndTxnResponse> {

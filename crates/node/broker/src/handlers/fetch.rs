@@ -39,12 +39,14 @@ use replication::{
     fetch_session::{Fetch, FetchPartition, SessionRequest, TopicKey},
     isr::{Fetched, NO_BROKER_EPOCH},
 };
+use server_common::{
+    request::{Permissions, RequestContext},
+    response::{Reply, WithFileRanges},
+};
 
 use crate::{
-    answer::{Reply, WithFileRanges},
     node::Node,
     replicas::partition::{Isolation, broker_standing},
-    request::{Permissions, RequestContext},
 };
 
 mod waiting;

@@ -17,8 +17,9 @@ use protocol::{
     messages::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse},
     types::{BrokerId, Now, Str},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;

@@ -7,8 +7,9 @@ use protocol::{
     messages::heartbeat::{HeartbeatRequest, HeartbeatResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers Heartbeat.
 pub fn handle(

@@ -20,8 +20,9 @@ use protocol::{
     messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
     types::{Now, ProducerEpoch, ProducerId},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// An answer without a producer.
 pub(super) fn refused(error_code: ErrorCode) -> InitProducerIdResponse {

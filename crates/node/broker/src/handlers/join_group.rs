@@ -8,8 +8,9 @@ use protocol::{
     messages::join_group::{JoinGroupRequest, JoinGroupResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers JoinGroup.
 pub fn handle(

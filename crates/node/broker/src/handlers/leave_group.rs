@@ -7,8 +7,9 @@ use protocol::{
     messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers LeaveGroup.
 pub fn handle(

@@ -9,9 +9,10 @@ use protocol::{
     messages::list_config_resources::{ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
 use super::loggers::BROKER_LOGGER;
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

@@ -10,8 +10,9 @@ use protocol::{
     messages::list_groups::{ListGroupsRequest, ListGroupsResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers ListGroups.
 pub fn handle(

@@ -45,16 +45,18 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Str, Timestamp},
 };
 use replication::fetch_session::TopicKey;
+use server_common::{
+    disk_lock::LockTimeout,
+    request::{Permissions, RequestContext},
+    response::{BrokenPromise, DelayedOperation, Reply},
+};
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, Reply},
     node::Node,
     replicas::{
         ReplicaManager,
         partition::{FetchWaiter, Isolation, Partition},
     },
-    request::{Permissions, RequestContext},
-    stall::LockTimeout,
 };
 
 /// The replica id of a client that inspects logs instead of consuming them.

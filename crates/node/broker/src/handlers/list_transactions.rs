@@ -16,8 +16,9 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, Str},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// States that Kafka has only in memory. They are valid filters, but match no transaction.
 const NEVER_SEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];

@@ -14,12 +14,11 @@ use protocol::{
     sorted::SortedSet,
     types::Str,
 };
+use server_common::{logging::Change, request::RequestContext};
 
 use crate::{
     loggers::{LEVELS, Loggers, ROOT},
-    logging::Change,
     node::Node,
-    request::RequestContext,
 };
 
 pub(crate) const BROKER_LOGGER: i8 = 8;

@@ -36,13 +36,13 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, Monotonic, Now, Str, Uuid},
 };
-
-use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
-    node::Node,
-    published::MetadataCache,
+use server_common::{
+    metadata_cache::MetadataCache,
     request::{Permissions, RequestContext},
+    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
 };
+
+use crate::node::Node;
 
 /// How long an answer waits for new topics.
 const NEW_TOPICS_MS: u64 = 1000;

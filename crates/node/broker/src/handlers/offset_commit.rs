@@ -7,8 +7,9 @@ use protocol::{
     messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers OffsetCommit.
 pub fn handle(

@@ -14,8 +14,9 @@ use protocol::{
     },
     types::{LeaderEpoch, Now, Offset, Str},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers OffsetFetch.
 pub fn handle(

@@ -12,8 +12,9 @@ use protocol::{
     types::Now,
 };
 use replication::fetch_session::TopicKey;
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers OffsetForLeaderEpoch.
 pub fn handle(

@@ -23,8 +23,9 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, Now, Str},
 };
+use server_common::request::RequestContext;
 
-use crate::{node::Node, replicas::log_dirs::working_dir, request::RequestContext};
+use crate::{node::Node, replicas::log_dirs::working_dir};
 
 const CORDONED: &str = "cordoned.log.dirs";
 

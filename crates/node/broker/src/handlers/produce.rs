@@ -54,18 +54,20 @@ use protocol::{
     types::{Monotonic, Now, Offset, Str},
 };
 use replication::fetch_session::TopicKey;
+use server_common::{
+    metrics::Metrics,
+    request::{Permissions, RequestContext},
+    response::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget, Throttled},
+};
 use storage::VerificationGuard;
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget, Throttled},
     handlers::leaders::CurrentLeaders,
-    metrics::Metrics,
     node::Node,
     replicas::{
         ReplicaManager,
         partition::{AppendError, CommitStatus, Partition},
     },
-    request::{Permissions, RequestContext},
 };
 
 mod schema_ids;

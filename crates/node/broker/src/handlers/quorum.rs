@@ -17,13 +17,12 @@ use protocol::{
     types::Now,
 };
 use raft::message::{Answer, Response};
-
-use crate::{
-    answer::{Reply, WithFileRanges},
-    node::Node,
-    quorum::messages::RequestOrigin,
+use server_common::{
     request::{Peer, RequestContext},
+    response::{Reply, WithFileRanges},
 };
+
+use crate::{node::Node, quorum::messages::RequestOrigin};
 
 macro_rules! handlers {
     ($($(#[$doc:meta])* $name:ident: $request:ident => $response:ident, $read:ident, $write:expr;)*) => {$(

@@ -22,16 +22,14 @@ use protocol::{
 use raft::{Endpoint, KRAFT_VERSIONS, ReplicaKey, Voter, VoterChange, VoterChangeError};
 
 use security::Mechanism;
-
-use crate::{
-    answer::Reply,
-    controller::Decision,
+use server_common::{
     logging::{AuditContext, Change, ids},
-    node::Node,
     outbox::Destination,
-    quorum::Quorum,
     request::RequestContext,
+    response::Reply,
 };
+
+use crate::{controller::Decision, node::Node, quorum::Quorum};
 
 type Refusal = (ErrorCode, String);
 

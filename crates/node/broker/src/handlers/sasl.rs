@@ -9,8 +9,9 @@ use protocol::{
     },
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers SaslHandshake.
 pub fn handshake(

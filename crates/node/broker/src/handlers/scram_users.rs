@@ -15,8 +15,9 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
+use crate::{controller::Decision, node::Node};
 
 /// Answers DescribeUserScramCredentials.
 pub fn describe(

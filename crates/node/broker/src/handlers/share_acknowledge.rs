@@ -23,13 +23,15 @@ use replication::{
     share_partition::Acknowledgement,
     share_session::{FINAL_EPOCH, Key, Member},
 };
+use server_common::{
+    metadata_cache::MetadataCache,
+    request::RequestContext,
+    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
+};
 
 use super::leaders::CurrentLeaders;
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
     node::Node,
-    published::MetadataCache,
-    request::RequestContext,
     shares::{AcknowledgeResult, SharePartitionManager, settings::ShareGroupConfig},
 };
 

@@ -30,6 +30,12 @@ use replication::{
     share_partition::{Acknowledgement, Acquired, Wanted},
     share_session::{FINAL_EPOCH, Fetch, INITIAL_EPOCH, Key, Member, SessionError},
 };
+use server_common::{
+    metadata_cache::MetadataCache,
+    metrics::Metrics,
+    request::{Permissions, RequestContext},
+    response::{BrokenPromise, DelayedOperation, Reply, WithFileRanges},
+};
 use storage::disk::FileRange;
 
 use super::{
@@ -37,12 +43,8 @@ use super::{
     share_acknowledge::{Acknowledged, end_session, member},
 };
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, Reply, WithFileRanges},
-    metrics::Metrics,
     node::Node,
-    published::MetadataCache,
     replicas::{ReplicaManager, partition::FetchWaiter},
-    request::{Permissions, RequestContext},
     shares::{SharePartitionManager, settings::ShareGroupConfig, share_partition::AcquireResult},
 };
 

@@ -37,15 +37,17 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Str, Timestamp, Uuid},
 };
 use replication::{fetch_session::TopicKey, share_session::Key};
+use server_common::{
+    logging::{Change, join_bounded},
+    outbox::{Destination, PendingResponse, Purpose},
+    request::RequestContext,
+    response::{BrokenPromise, DelayedOperation, Reply},
+};
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, Reply},
     coordinators::waits::{Gather, all},
-    logging::{Change, join_bounded},
     node::Node,
-    outbox::{Destination, PendingResponse, Purpose},
     replicas::partition::Isolation,
-    request::RequestContext,
 };
 
 /// How long another broker has to say where its logs end.

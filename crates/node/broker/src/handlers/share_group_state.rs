@@ -18,8 +18,9 @@ use protocol::{
     },
     types::{Now, Str, Uuid},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Asks the coordinators of share partitions. `answer` gets their responses by topic.
 fn ask<R: Send + 'static>(

@@ -6,9 +6,10 @@ use protocol::{
     messages::streams_group_describe::{DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
 use super::streams_group_heartbeat::are_offered;
-use crate::{answer::Reply, coordinators::waits::Gather, node::Node, request::RequestContext};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers StreamsGroupDescribe.
 pub fn handle(

@@ -11,8 +11,9 @@ use protocol::{
     messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Topology},
     types::{Now, Str},
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// The status for topics of the application that do not exist yet.
 const MISSING_INTERNAL_TOPICS: i8 = 3;

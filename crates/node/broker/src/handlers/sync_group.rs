@@ -7,8 +7,9 @@ use protocol::{
     messages::sync_group::{SyncGroupRequest, SyncGroupResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, node::Node, request::RequestContext};
+use crate::node::Node;
 
 /// Answers SyncGroup.
 pub fn handle(

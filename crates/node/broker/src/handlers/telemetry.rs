@@ -14,14 +14,14 @@ use protocol::{
     records::compression::{CompressionType, DecompressError, decompress},
     types::{Monotonic, Now, Str, Uuid},
 };
-
-use crate::{
-    answer::Reply,
+use server_common::{
+    client_metrics::{ClientInstance, EffectiveSubscription, Push},
     metrics::Client,
-    node::Node,
     request::RequestContext,
-    telemetry::{ClientInstance, EffectiveSubscription, Push},
+    response::Reply,
 };
+
+use crate::node::Node;
 
 /// zstd, lz4, gzip and snappy.
 const CODECS: [i8; 4] = [4, 3, 1, 2];

@@ -25,10 +25,13 @@ use protocol::{
     types::{Monotonic, Now, Str},
 };
 use replication::fetch_session::TopicKey;
+use server_common::{
+    request::RequestContext,
+    response::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget},
+};
 use storage::VerificationGuard;
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget},
     coordinators::{
         groups::{GroupClient, GroupCoordinatorService},
         verify::{
@@ -36,7 +39,6 @@ use crate::{
         },
     },
     node::Node,
-    request::RequestContext,
 };
 
 /// From this version on, the transaction's coordinator adds the partition when it is asked.

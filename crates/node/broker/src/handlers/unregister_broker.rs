@@ -6,8 +6,9 @@ use protocol::{
     messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
     types::Now,
 };
+use server_common::{request::RequestContext, response::Reply};
 
-use crate::{answer::Reply, controller::Decision, node::Node, request::RequestContext};
+use crate::{controller::Decision, node::Node};
 
 /// Answers UnregisterBroker.
 pub fn handle(

@@ -19,17 +19,19 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use raft::{KRAFT_VERSIONS, VoterChange, VoterChangeError};
+use server_common::{
+    logging::{AuditContext, Change, PendingChanges},
+    request::RequestContext,
+    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
+};
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Reply},
     controller::{Decision, NotController},
-    logging::{AuditContext, Change, PendingChanges},
     node::Node,
     quorum::{
         Quorum,
         voters::{AddVoterError, VoterProbe},
     },
-    request::RequestContext,
 };
 
 type Response = Decision<UpdateFeaturesResponse<'static>>;

@@ -24,14 +24,16 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, ProducerId, Str},
 };
 use replication::fetch_session::TopicKey;
+use server_common::{
+    disk_lock::LockTimeout,
+    logging::{Change, PendingChanges, ids},
+    request::{Permissions, RequestContext},
+    response::{BrokenPromise, DelayedOperation, Reply},
+};
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, Reply},
-    logging::{Change, PendingChanges, ids},
     node::Node,
     replicas::partition::{MarkerResult, TransactionEnd},
-    request::{Permissions, RequestContext},
-    stall::LockTimeout,
 };
 
 /// How long a marker may take to be committed. Kafka's `request.timeout.ms`.

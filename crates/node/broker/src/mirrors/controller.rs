@@ -16,13 +16,13 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::Str,
 };
-
-use super::{MirrorContext, fault};
-use crate::{
+use server_common::{
     logging::truncate,
     outbox::{NoResponse, RawResponse},
     request_slot::RequestSlot,
 };
+
+use super::{MirrorContext, fault};
 
 /// The most topics or ACLs in one request.
 pub(super) const BATCH_MAX: usize = 500;

@@ -9,9 +9,9 @@ use protocol::{
     status::{MirrorPartitionStatus, MirrorStatus, Sections, StatusReport, legacy},
     types::{BrokerId, Monotonic},
 };
+use server_common::outbox::{Destination, PendingResponse, Purpose, RawResponse};
 
 use super::MirrorContext;
-use crate::outbox::{Destination, PendingResponse, Purpose, RawResponse};
 
 const TIMEOUT_MS: u64 = 2_000;
 

@@ -28,6 +28,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, SyncFault, SyncTask},
     types::{Monotonic, Offset},
 };
+use server_common::response::PendingResult;
 
 use self::reader::{BrokerReader, SourceOffsets};
 use super::{
@@ -36,10 +37,7 @@ use super::{
     require_cluster_id,
     rounds::{Round, Scope},
 };
-use crate::{
-    answer::PendingResult,
-    sources::{self, SourceRequest, Target},
-};
+use crate::sources::{self, SourceRequest, Target};
 
 mod reader;
 

@@ -8,9 +8,10 @@ use protocol::{
     status::{Bounded, MirrorFault, SyncFault, SyncTask},
     types::Monotonic,
 };
+use server_common::logging::STATE;
 
 use super::MirrorContext;
-use crate::{logging::STATE, sources::SourceClient};
+use crate::sources::SourceClient;
 
 /// From the start of a round to the start of the next one.
 const INTERVAL_MS: u64 = 5_000;

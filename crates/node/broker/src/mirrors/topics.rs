@@ -22,6 +22,10 @@ use protocol::{
     sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind, SyncFault, SyncTask},
 };
+use server_common::{
+    logging::{STATE, join_bounded, truncate},
+    outbox::RawResponse,
+};
 
 use self::plan::{Local, SourceTopic};
 use super::{
@@ -30,11 +34,7 @@ use super::{
     fault, fault_of,
     rounds::{Round, Scope},
 };
-use crate::{
-    logging::{STATE, join_bounded, truncate},
-    outbox::RawResponse,
-    sources::{self, SourceRequest, Target},
-};
+use crate::sources::{self, SourceRequest, Target};
 
 mod configs;
 mod plan;

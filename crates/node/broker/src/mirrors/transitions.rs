@@ -13,6 +13,7 @@ use metadata::{
 use protocol::{
     messages::incremental_alter_configs::AlterConfigsResource, sorted::SortedMap, status::SyncFault, types::Monotonic,
 };
+use server_common::logging::STATE;
 
 use super::{
     MirrorContext,
@@ -20,7 +21,6 @@ use super::{
     elapsed_ms, fault_of,
     leaders::LeaderPoll,
 };
-use crate::logging::STATE;
 
 /// The pause between polls grows with the time since the last change, because a diverged topic may wait for days.
 const PAUSE_MIN_MS: u64 = 50;

@@ -16,8 +16,9 @@ use protocol::types::Monotonic;
 use replication::fetch_session::{
     Fetch, FetchPartition, FetchSessions, Session, SessionError, SessionRequest, TopicKey,
 };
+use server_common::random::Random;
 
-use crate::{random::Random, replicas::partition::FetchWaiter};
+use crate::replicas::partition::FetchWaiter;
 
 type Sessions = FetchSessions<Arc<FetchWaiter>>;
 

@@ -5,12 +5,10 @@ use protocol::{
     ErrorCode,
     types::{BrokerId, Monotonic},
 };
+use server_common::outbox::{Destination, NoResponse};
 
 use super::Node;
-use crate::{
-    outbox::{Destination, NoResponse},
-    quorum::contacts::Contact,
-};
+use crate::quorum::contacts::Contact;
 
 fn nodes(ids: &[BrokerId]) -> String {
     ids.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(" and ")

@@ -5,9 +5,9 @@ use std::fmt;
 
 use protocol::{ErrorCode, types::BrokerId};
 use raft::message::Response;
+use server_common::outbox::NoResponse;
 
 use super::messages::LocalReplica;
-use crate::outbox::NoResponse;
 
 /// The result of a request to another controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,6 +17,10 @@ use raft::{
     Effect, Input, Snapshot, SnapshotId,
     message::{Answer, Peer, Request, RequestId, Response, Token},
 };
+use server_common::{
+    outbox::{Destination, NoResponse, PendingResponse},
+    response::{PendingResult, promise},
+};
 use storage::{
     DiskError,
     disk::{FileRange, Open, salvage_file, wait_in_shortage},
@@ -25,10 +29,6 @@ use storage::{
 use super::{
     AppendFailed, LoadError, Quorum, QuorumEvent, Replica, comparison::Comparison, contacts::Contact,
     load::SNAPSHOT_BYTES_MAX, messages::refused, reads::ReadFailure, sync_mark::SyncMarkFile,
-};
-use crate::{
-    answer::{PendingResult, promise},
-    outbox::{Destination, NoResponse, PendingResponse},
 };
 
 /// The maximum size of the log or snapshot data in one response: Kafka's defaults of

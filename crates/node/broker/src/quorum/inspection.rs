@@ -13,6 +13,7 @@ use raft::{
     salvage::intact_len,
     start::{DurableState, StartError, StaticVoters, Stored},
 };
+use server_common::metadata_cache::MetadataPosition;
 use storage::{Checkpoint, LogDir, disk::Disk, files, log_dir::RawTail};
 
 use super::{
@@ -22,7 +23,6 @@ use super::{
     marks::{self, read_optional},
     sync_mark,
 };
-use crate::published::MetadataPosition;
 
 /// The content of the metadata log's directory.
 pub(super) struct Inspection {

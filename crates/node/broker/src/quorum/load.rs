@@ -26,6 +26,11 @@ use raft::{
     snapshot::Retention,
     start::{RecoveryReason, StartError, StartMode, Stored, SyncMark, decide_start},
 };
+use server_common::{
+    metadata_cache::{CommittedMetadata, MetadataCache, MetadataPosition},
+    notify::Notify,
+    outbox::Outbox,
+};
 use storage::{
     Checkpoint, DiskError, Log, LogConfig, LogDir,
     disk::{Disk, replace_file, salvage_file},
@@ -35,11 +40,6 @@ use storage::{
 use super::{
     AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, checks::Checked, inspection::Inspection, marks,
     messages::LocalReplica, sync_mark::SyncMarkFile,
-};
-use crate::{
-    notify::Notify,
-    outbox::Outbox,
-    published::{CommittedMetadata, MetadataCache, MetadataPosition},
 };
 
 /// The largest snapshot that is read.

@@ -25,8 +25,7 @@ use raft::{
     Endpoint,
     message::{Answer, Request, Response},
 };
-
-use crate::outbox::{Destination, NoResponse, Outbox, PendingResponse, RawResponse};
+use server_common::outbox::{Destination, NoResponse, Outbox, PendingResponse, RawResponse};
 
 pub mod elections;
 pub mod fetches;

@@ -9,6 +9,10 @@
 
 use protocol::types::{Monotonic, Now, Offset};
 use raft::{Input, QUORUM_STATE_FILE, Rewrite, SnapshotId};
+use server_common::{
+    failures::{Cause, FailureTracker, Operation},
+    metadata_cache::MetadataCache,
+};
 use storage::{
     DiskError,
     disk::{replace_file, wait_in_shortage},
@@ -21,10 +25,6 @@ use super::{
     load::list_snapshots,
     marks,
     reads::{Corruption, ReadFailure},
-};
-use crate::{
-    failures::{Cause, FailureTracker, Operation},
-    published::MetadataCache,
 };
 
 /// The interval of the periodic check, and of further attempts at a repair.

@@ -12,13 +12,13 @@ use protocol::{
     types::{Now, Offset},
 };
 use raft::{Input, Snapshot, SnapshotId, SnapshotWriter, snapshot::SnapshotFile};
+use server_common::{
+    failures::{Cause, FailureTracker, Operation},
+    metadata_cache::MetadataCache,
+};
 use storage::disk::{DiskError, salvage_file, wait_in_shortage, write_file};
 
 use super::{AppendFailed, Quorum, reads::Corruption};
-use crate::{
-    failures::{Cause, FailureTracker, Operation},
-    published::MetadataCache,
-};
 
 /// How long to wait before retrying a failed snapshot.
 const RETRY_MS: u64 = 10_000;

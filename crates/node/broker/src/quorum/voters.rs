@@ -23,12 +23,12 @@ use protocol::{
     types::{BrokerId, Monotonic, Now, Offset},
 };
 use raft::{Endpoint, ReplicaKey, RollCall, Voter, VoterChange, VoterChangeError, message::Request};
+use server_common::{
+    outbox::{Destination, PendingResponse},
+    response::{BrokenPromise, DelayedOperation, PendingResult, Promise, promise},
+};
 
 use super::{Quorum, Replica, contacts::Contact};
-use crate::{
-    answer::{BrokenPromise, DelayedOperation, PendingResult, Promise, promise},
-    outbox::{Destination, PendingResponse},
-};
 
 /// A change in the log, with the promise to keep once it is committed.
 pub(super) struct PendingVoterChange {

@@ -25,6 +25,7 @@ use protocol::{
     ErrorCode,
     types::{Now, TopicPartition, Uuid},
 };
+use server_common::disk_lock::LockTimeout;
 use storage::{Assigned, Holding, UnfinishedMove};
 
 use super::{
@@ -33,7 +34,6 @@ use super::{
     partition::{OpenLog, Partition, PartitionConfig, PartitionState},
     topics::Topic,
 };
-use crate::stall::LockTimeout;
 
 impl ReplicaManager {
     /// Takes up the partitions of this node when it starts.

@@ -22,14 +22,14 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Uuid},
 };
+use server_common::{
+    disk_lock::LockTimeout,
+    notify::Notify,
+    throttle::{Step, ThrottleFn, Throttler},
+};
 use storage::{Checkpoint, CleanError, CleanJob, CleanLimits};
 
-use crate::{
-    notify::Notify,
-    pace::{Step, ThrottleFn, Throttler},
-    replicas::{ReplicaManager, log_dirs::DataDir, partition::Partition},
-    stall::LockTimeout,
-};
+use crate::replicas::{ReplicaManager, log_dirs::DataDir, partition::Partition};
 
 mod selection;
 

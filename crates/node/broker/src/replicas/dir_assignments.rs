@@ -2,8 +2,7 @@
 
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Uuid};
-
-use crate::notify::Notify;
+use server_common::notify::Notify;
 
 /// The directories of partitions, by topic id and partition index.
 type Dirs = SortedMap<(Uuid, i32), Uuid>;

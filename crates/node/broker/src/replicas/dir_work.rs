@@ -5,13 +5,13 @@ use std::{path::Path, sync::Arc};
 
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp};
+use server_common::{disk_lock::LockTimeout, notify::Notify};
 use storage::{Checkpoint, DeletedDir, RetiredSegments, SpaceLevel};
 
 use super::{
     ReplicaManager, changes::Task, log_dirs::DataDir, partition::Partition, ranking::Ranking, sync_queue::SyncQueue,
     trash::Trash,
 };
-use crate::{notify::Notify, stall::LockTimeout};
 
 /// The queues of one log directory. They are not part of [`DataDir`], because queued partitions refer to that.
 #[derive(Debug)]

@@ -32,16 +32,16 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, Offset, Uuid},
 };
+use server_common::{
+    metrics::Counter,
+    notify::{NAP, Notify},
+    outbox::Outbox,
+    throttle::Step,
+};
 
 use super::{
     ReplicaManager,
     partition::{Partition, following::FetchSource},
-};
-use crate::{
-    metrics::Counter,
-    notify::{NAP, Notify},
-    outbox::Outbox,
-    pace::Step,
 };
 
 mod link;

@@ -15,12 +15,12 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp},
 };
+use server_common::{
+    disk_lock::LockTimeout,
+    outbox::{Destination, Outbox, PendingResponse, Purpose},
+};
 
 use super::{ReplicaManager, partition::Partition};
-use crate::{
-    outbox::{Destination, Outbox, PendingResponse, Purpose},
-    stall::LockTimeout,
-};
 
 /// The timestamp that asks for the start of a log.
 const EARLIEST: Timestamp = Timestamp(-2);

@@ -40,6 +40,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Monotonic, TopicPartition, Uuid},
 };
+use server_common::{
+    failures::{Cause, FailureTracker, Operation},
+    random::Random,
+};
 use storage::{
     Assigned, Checkpoint, DeletedDir, Disk, DiskError, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties,
     SpaceLevel, SpaceStatus,
@@ -47,11 +51,7 @@ use storage::{
     log_dir::{self, read_meta_properties},
 };
 
-use crate::{
-    failures::{Cause, FailureTracker, Operation},
-    random::Random,
-    replicas::{changes::Changes, space::SpaceWatch},
-};
+use crate::replicas::{changes::Changes, space::SpaceWatch};
 
 /// With this much free space, a directory has room for a new partition, however much others have. It is one segment.
 const ROOM_BYTES: u64 = 1 << 30;

@@ -14,16 +14,16 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use protocol::ErrorCode;
+use server_common::{
+    notify::Notify,
+    response::{PendingResult, Promise, promise},
+};
 use storage::{Checkpoint, disk::wait_in_shortage};
 
-use crate::{
-    answer::{PendingResult, Promise, promise},
-    notify::Notify,
-    replicas::{
-        fetcher::ReplicaFetcherManager,
-        log_dirs::{DataDir, LogDirs},
-        partition::Partition,
-    },
+use crate::replicas::{
+    fetcher::ReplicaFetcherManager,
+    log_dirs::{DataDir, LogDirs},
+    partition::Partition,
 };
 
 /// The requests and followers that wait for the checkpoint of a log directory.

@@ -18,10 +18,10 @@ use replication::{
     lost_end::{Leadership, ReplicaView, Report, Resolution, Withdrawal},
     remote_log::PartitionKey,
 };
+use server_common::{disk_lock::LockTimeout, metadata_cache::MetadataCache};
 use storage::LostEnd;
 
 use super::{ReplicaManager, partition::Partition};
-use crate::{published::MetadataCache, stall::LockTimeout};
 
 /// See the [module](self). No other lock is taken while this one is held.
 #[derive(Debug, Default)]

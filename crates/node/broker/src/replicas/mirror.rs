@@ -25,13 +25,13 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Now, Uuid},
 };
-
-use super::{PartitionListener, ReplicaManager, partition::Partition};
-use crate::{
+use server_common::{
     notify::Notify,
     outbox::Outbox,
-    pace::{Step, TokenBucket},
+    throttle::{Step, TokenBucket},
 };
+
+use super::{PartitionListener, ReplicaManager, partition::Partition};
 
 mod fault_log;
 mod fetch_size;

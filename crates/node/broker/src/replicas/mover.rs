@@ -34,16 +34,16 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now, Offset, TopicPartition, Uuid},
 };
+use server_common::{
+    notify::Notify,
+    throttle::{Step, Throttler},
+};
 use storage::{AppendError, CopyError, FutureLog, OpenError, ReadError, StoppedLog};
 
-use crate::{
-    notify::Notify,
-    pace::{Step, Throttler},
-    replicas::{
-        ReplicaManager,
-        log_dirs::DataDir,
-        partition::{Partition, moving::Switched},
-    },
+use crate::replicas::{
+    ReplicaManager,
+    log_dirs::DataDir,
+    partition::{Partition, moving::Switched},
 };
 
 /// The most to copy in one step.

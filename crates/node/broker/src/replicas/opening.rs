@@ -25,16 +25,14 @@ use protocol::{
     types::{LeaderEpoch, Now, Offset, Timestamp, TopicPartition, Uuid},
 };
 use replication::{lost_end::Resolution, remote_log::PartitionKey};
+use server_common::metadata_cache::MetadataCache;
 use storage::{Log, LogConfig, OpenError, OpenWarning};
 
-use crate::{
-    published::MetadataCache,
-    replicas::{
-        ReplicaManager,
-        log_dirs::DataDir,
-        lost_ends::LostEnds,
-        partition::{OpenLogError, Partition, PartitionConfig, PartitionState},
-    },
+use crate::replicas::{
+    ReplicaManager,
+    log_dirs::DataDir,
+    lost_ends::LostEnds,
+    partition::{OpenLogError, Partition, PartitionConfig, PartitionState},
 };
 
 /// What it takes to open the log of a partition later.

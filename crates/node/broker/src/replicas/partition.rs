@@ -32,16 +32,14 @@ use protocol::{
     ErrorCode, bugs,
     types::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
 };
+use server_common::disk_lock::{DiskLock, LockTimeout};
 use storage::{
     Checkpoint, DeletedDir, Log, LogConfig, RetiredSegments, StoppedLog, SyncScope,
     disk::wait_in_shortage,
     producer_state::{Producer, SequenceError},
 };
 
-use crate::{
-    replicas::{log_dirs::DataDir, remote_log::RemoteLog},
-    stall::{DiskLock, LockTimeout},
-};
+use crate::replicas::{log_dirs::DataDir, remote_log::RemoteLog};
 
 mod cleaning;
 mod config;

@@ -44,10 +44,10 @@ use protocol::{
     types::{Monotonic, Offset, Timestamp, Uuid},
 };
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadata_partition};
+use server_common::notify::Notify;
 use storage::{Disk, disk::OpenFileLimits};
 
 use super::{ReplicaManager, partition::Partition};
-use crate::notify::Notify;
 
 pub mod activity;
 pub(crate) mod copier;

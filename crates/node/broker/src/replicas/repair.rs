@@ -16,15 +16,15 @@ use protocol::{
     types::{Monotonic, Now, Offset, OffsetRange, TopicPartition},
 };
 use replication::remote_log::PartitionKey;
-use storage::{Damage, Flaw};
-
-use super::{ReplicaManager, partition::Partition};
-use crate::{
+use server_common::{
     metrics::Counter,
     notify::Notify,
     outbox::Outbox,
-    pace::{Step, ThrottleFn, Throttler},
+    throttle::{Step, ThrottleFn, Throttler},
 };
+use storage::{Damage, Flaw};
+
+use super::{ReplicaManager, partition::Partition};
 
 mod relapses;
 mod sources;

@@ -22,9 +22,9 @@ use protocol::{
     types::{Monotonic, Now, Uuid},
 };
 use replication::remote_log::PartitionKey;
+use server_common::disk_lock::LockTimeout;
 
 use super::{ReplicaManager, changes::Task, dir_work::DirQueues, partition::Partition};
-use crate::stall::LockTimeout;
 
 mod grace;
 

@@ -10,13 +10,10 @@ use protocol::{
     status::ScrubStatus,
     types::{Monotonic, Now, Offset},
 };
+use server_common::{metrics::Counter, throttle::Throttler};
 use storage::{LogDir, ScrubCursor, files};
 
-use crate::{
-    metrics::Counter,
-    pace::Throttler,
-    replicas::{ReplicaManager, partition::Partition},
-};
+use crate::replicas::{ReplicaManager, partition::Partition};
 
 mod pass;
 pub(super) mod progress;

@@ -3,9 +3,9 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use parking_lot::Mutex;
+use server_common::notify::Notify;
 
 use super::partition::Partition;
-use crate::notify::Notify;
 
 /// Partitions whose logs need a sync, each at most once.
 #[derive(Debug, Default)]

@@ -13,9 +13,9 @@
 
 use parking_lot::Mutex;
 use protocol::types::{BrokerId, Monotonic};
+use server_common::throttle::TokenBucket;
 
 use super::{ReplicaManager, partition::Partition};
-use crate::pace::TokenBucket;
 
 /// The longest pause before the next check, because a limit may have been raised.
 const REST_MS_MAX: u64 = 1000;

@@ -22,8 +22,9 @@ use protocol::{
     visits,
 };
 use replication::fetch_session::TopicKey;
+use server_common::{disk_lock::LockTimeout, metrics::TopicMetrics};
 
-use crate::{metrics::TopicMetrics, replicas::partition::Partition, stall::LockTimeout};
+use crate::replicas::partition::Partition;
 
 type Map<K, V> = IndexMap<K, V, foldhash::fast::FixedState>;
 

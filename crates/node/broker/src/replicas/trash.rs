@@ -9,9 +9,8 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now},
 };
+use server_common::notify::Notify;
 use storage::{DeletedDir, RetiredSegments};
-
-use crate::notify::Notify;
 
 /// Files that are overdue by this much go at once. On a busy disk, freeing them bit by bit is slower than the writers.
 const BEHIND_MS: u64 = 1000;

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use protocol::types::Monotonic;
 use replication::share_partition::{Write, delivery::ARCHIVED};
+use server_common::{logging::truncate, request::LogLimit};
 
 use super::share_partition::LeaderSharePartition;
-use crate::{logging::truncate, request::LogLimit};
 
 /// See the [module](self).
 #[derive(Debug)]

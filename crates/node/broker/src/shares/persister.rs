@@ -21,14 +21,14 @@ use protocol::{
     },
     types::{LeaderEpoch, Monotonic, Now, Offset, Str},
 };
+use server_common::{
+    auto_topic_creation::AutoTopicCreationManager,
+    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
+    response::{PendingResult, Promise},
+};
 
 use super::{SharePartitionManager, share_partition::LeaderSharePartition};
-use crate::{
-    answer::{PendingResult, Promise},
-    auto_topic_creation::AutoTopicCreationManager,
-    coordinators::host::CoordinatorRuntime,
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-};
+use crate::coordinators::host::CoordinatorRuntime;
 
 /// When to give up and answer the caller with an error.
 const RETRY_TIMEOUT_MS: u64 = 30_000;

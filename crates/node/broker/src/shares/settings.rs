@@ -8,11 +8,9 @@ use metadata::{
 };
 use protocol::types::{Now, Offset, Timestamp};
 use replication::share_partition::Limits;
+use server_common::metadata_cache::MetadataCache;
 
-use crate::{
-    published::MetadataCache,
-    replicas::partition::{Isolation, Partition},
-};
+use crate::replicas::partition::{Isolation, Partition};
 
 /// The effective configs of a share group.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -13,16 +13,14 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset},
 };
 use replication::share_partition::{Acknowledgement, Acquired, LogBatch, SharePartition, Wanted, Write, WriteNumber};
+use server_common::response::{PendingResult, Promise, promise};
 use storage::{
     disk::{FileRange, read_exact},
     txn_index::AbortedTxn,
 };
 
 use super::{AcknowledgeResult, settings::ShareGroupConfig};
-use crate::{
-    answer::{PendingResult, Promise, promise},
-    replicas::partition::{Isolation, Partition, ReadError, ReadRequest},
-};
+use crate::replicas::partition::{Isolation, Partition, ReadError, ReadRequest};
 
 /// How often one fetch continues further on in the log when it finds no record that the member may acquire.
 const SKIPS_MAX: usize = 16;

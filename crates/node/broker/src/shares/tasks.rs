@@ -12,12 +12,10 @@ use coordinator::{
 };
 use metadata::topic_name::SHARE_GROUP_STATE;
 use protocol::types::{Monotonic, Now, Offset, Str};
+use server_common::response::{DelayedOperation, PendingResult, Reply};
 
 use super::{SharePartitionManager, persister::PersisterContext};
-use crate::{
-    answer::{DelayedOperation, PendingResult, Reply},
-    coordinators::{groups::GroupCoordinatorService, host::CoordinatorEffect, waits::Gather},
-};
+use crate::coordinators::{groups::GroupCoordinatorService, host::CoordinatorEffect, waits::Gather};
 
 /// A task that takes several steps.
 pub(super) type Task = Box<dyn DelayedOperation<Output = ()> + Send>;

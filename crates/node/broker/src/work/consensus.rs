@@ -6,9 +6,10 @@
 //! Source: Kafka `KafkaRaftClientDriver`, `BrokerLifecycleManager`.
 
 use protocol::types::{Monotonic, Now};
+use server_common::outbox::Destination;
 
 use super::{Step, ThrottleFn, Worker, syncing::Stage};
-use crate::{node::Node, outbox::Destination};
+use crate::node::Node;
 
 impl Node {
     /// Runs Raft's timers, handles responses of other replicas, and sends heartbeats.

@@ -6,12 +6,12 @@
 
 use metadata::{Delta, config::ResourceType};
 use protocol::types::{LeaderEpoch, Now, Offset};
+use server_common::metadata_cache::CommittedMetadata;
 
 use super::Step;
 use crate::{
     controller::ControllerStartError,
     node::Node,
-    published::CommittedMetadata,
     quorum::{AppendFailed, QuorumEvent},
 };
 

@@ -3,12 +3,12 @@
 use std::{cell::Cell, sync::Arc, task::Waker};
 
 use protocol::types::Now;
+use server_common::notify::Notify;
 
 use super::{Step, ThrottleFn, Worker};
 use crate::{
     mirrors::{MirrorContext, MirrorManager, MirrorTasks, OffsetCopier},
     node::Node,
-    notify::Notify,
     replicas::remote_log::RemoteLog,
 };
 

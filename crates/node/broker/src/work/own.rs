@@ -10,15 +10,14 @@ use protocol::{
     api,
     types::{Monotonic, Now},
 };
+use server_common::{
+    controller_channel::ControllerChannel,
+    outbox::{Destination, LoopbackRequest, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse},
+    response::Answer,
+};
 
 use super::{Step, ThrottleFn, Worker};
-use crate::{
-    answer::Answer,
-    controller_channel::ControllerChannel,
-    dispatch,
-    node::Node,
-    outbox::{Destination, LoopbackRequest, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse},
-};
+use crate::{dispatch, node::Node};
 
 /// Handles a request of this node to itself. `None` if it is answered.
 fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now) -> Option<LoopbackRequest> {

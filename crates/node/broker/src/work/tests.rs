@@ -22,16 +22,18 @@ use protocol::{
     stored::metadata::ConfigRecord,
     types::{BrokerId, Monotonic, Now, Offset, Timestamp, Uuid},
 };
+use server_common::{
+    random::Random,
+    request::Peer,
+    response::{Answer, Reply},
+};
 use storage::disk::FaultDisk;
 
 use super::LIST;
 use crate::{
-    answer::{Answer, Reply},
     dispatch::dispatch,
     format::{self, Formatter, InitialVoters},
     node::Node,
-    random::Random,
-    request::Peer,
 };
 
 const NOW: Now = Now { mono: Monotonic(0), wall: Timestamp(1_700_000_000_000) };

@@ -1,6 +1,5 @@
 //! Configs: what is described, where a value comes from, and what may be changed.
 
-use broker::answer::ResponseBudget;
 use protocol::{
     ErrorCode,
     messages::{
@@ -14,6 +13,7 @@ use protocol::{
         list_config_resources::ListConfigResourcesRequest,
     },
 };
+use server_common::response::ResponseBudget;
 
 use crate::node::{Got, TestNode};
 

@@ -11,7 +11,6 @@
 
 use std::time::Duration;
 
-use broker::request::{SERVED_APIS, is_served};
 use protocol::{
     ErrorCode, Writer,
     api::{Api, FRAME_SIZE_LEN, RequestHeader},
@@ -26,6 +25,7 @@ use protocol::{
     schema::{FieldSchema, Kind, Reflect, Scalar, Struct},
     types::Uuid,
 };
+use server_common::request::{SERVED_APIS, is_served};
 
 use crate::{
     batches::sequenced,

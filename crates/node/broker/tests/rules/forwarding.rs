@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use broker::{answer::Answer, dispatch::dispatch, request::Peer};
+use broker::dispatch::dispatch;
 use protocol::{
     Encode, ErrorCode,
     api::{self, Request},
@@ -14,6 +14,7 @@ use protocol::{
     },
     stored::{self, principal::DefaultPrincipalData},
 };
+use server_common::{request::Peer, response::Answer};
 
 use crate::cluster::{Cluster, is_agreed};
 

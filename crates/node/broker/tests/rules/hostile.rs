@@ -1,14 +1,14 @@
 //! Bytes that nobody sends by mistake: whatever comes, there is an answer or an end, and nothing breaks.
 
-use broker::{
-    random::Random,
-    request::{ListenerType, SERVED_APIS, is_served},
-};
 use protocol::{
     Encode, ErrorCode,
     api::{APIS, ApiKey, Request},
     messages as m,
     records::{Compression, CompressionType},
+};
+use server_common::{
+    random::Random,
+    request::{ListenerType, SERVED_APIS, is_served},
 };
 
 use crate::{

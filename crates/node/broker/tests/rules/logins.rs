@@ -2,12 +2,7 @@
 
 use std::{net::SocketAddr, task::Waker};
 
-use broker::{
-    answer::{Answer, ResponseFrame},
-    authenticator::Authenticator,
-    dispatch::receive,
-    request::Peer,
-};
+use broker::{authenticator::Authenticator, dispatch::receive};
 use protocol::{
     ErrorCode,
     api::{self, FRAME_SIZE_LEN},
@@ -18,6 +13,10 @@ use protocol::{
 use security::{
     Credentials, Mechanism,
     login::{Login, Next},
+};
+use server_common::{
+    request::Peer,
+    response::{Answer, ResponseFrame},
 };
 
 use crate::{node::TestNode, requests::decode_frame};

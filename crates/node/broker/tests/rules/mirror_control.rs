@@ -1,9 +1,5 @@
 //! Who may change mirrors, and what a broker does before the controller sees the change.
 
-use broker::{
-    outbox::{Destination, NoResponse},
-    request::{Peer, Principal, REGISTRY},
-};
 use metadata::mirror::{MirrorConfig, TOPIC_CONFIG, config_name};
 use protocol::{
     ErrorCode,
@@ -16,6 +12,10 @@ use protocol::{
     },
     status::{Sections, StatusReport, legacy},
     types::BrokerId,
+};
+use server_common::{
+    outbox::{Destination, NoResponse},
+    request::{Peer, Principal, REGISTRY},
 };
 
 use crate::{logged::logged, node::TestNode, requests::CLUSTER, rights::AUTHORIZER};

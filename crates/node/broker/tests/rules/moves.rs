@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use broker::{answer::Answer, dispatch::dispatch, request::Peer};
+use broker::dispatch::dispatch;
 use protocol::{
     ErrorCode,
     api::FRAME_SIZE_LEN,
@@ -20,6 +20,7 @@ use protocol::{
     },
     types::{BrokerId, Uuid},
 };
+use server_common::{request::Peer, response::Answer};
 use storage::{
     Disk,
     disk::{FaultDisk, FaultRule},

@@ -15,10 +15,8 @@ use std::{
 };
 
 use broker::{
-    answer::{Answer, DelayedResponse, ResponseFrame},
     dispatch::{dispatch, record_handler_time},
     node::{Node, OpenError},
-    request::{Peer, Principal},
     work::{LIST, Step, Worker},
 };
 use protocol::{
@@ -33,6 +31,10 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now, Timestamp, Uuid},
     visits,
+};
+use server_common::{
+    request::{Peer, Principal},
+    response::{Answer, DelayedResponse, ResponseFrame},
 };
 use storage::{Disk, disk::FaultDisk};
 

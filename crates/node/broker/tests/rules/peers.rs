@@ -3,8 +3,8 @@
 
 use std::task::{Poll, Waker};
 
-use broker::outbox::{Destination, Purpose};
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use server_common::outbox::{Destination, Purpose};
 
 use crate::node::TestNode;
 

@@ -5,7 +5,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use broker::{answer::Answer, dispatch::dispatch, outbox::Destination, request::Peer};
+use broker::dispatch::dispatch;
 use protocol::{
     ErrorCode, api,
     messages::{
@@ -14,6 +14,7 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch, Uuid},
 };
+use server_common::{outbox::Destination, request::Peer, response::Answer};
 use storage::disk::Disk;
 
 use crate::{

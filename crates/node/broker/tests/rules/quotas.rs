@@ -1,6 +1,6 @@
 //! Quotas: which one counts, how long a client waits, and that nodes never do.
 
-use broker::{answer::Answer, dispatch::throttled_until};
+use broker::dispatch::throttled_until;
 use protocol::{
     ErrorCode,
     messages::{
@@ -14,6 +14,7 @@ use protocol::{
         produce::ProduceRequest,
     },
 };
+use server_common::response::Answer;
 
 use crate::{
     batches::{batch, values},

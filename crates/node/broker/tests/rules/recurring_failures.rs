@@ -1,6 +1,6 @@
 //! A node reports what it keeps failing to do, until the cause is fixed.
 
-use broker::{node::Node, request::REGISTRY};
+use broker::node::Node;
 use protocol::{
     ErrorCode,
     messages::{
@@ -10,6 +10,7 @@ use protocol::{
     status::{FailedOperation, RecurringFailure},
     types::Now,
 };
+use server_common::request::REGISTRY;
 use storage::disk::FaultRule;
 
 use crate::{

@@ -2,10 +2,7 @@
 
 use std::sync::LazyLock;
 
-use broker::{
-    format::{self, Formatter, InitialVoters},
-    random::Random,
-};
+use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::{ServerConfig, properties::Properties};
 use protocol::{
     Decode, ErrorCode,
@@ -23,6 +20,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, Offset, Str, Timestamp, Uuid},
 };
+use server_common::random::Random;
 
 /// When a node starts for the first time.
 pub(crate) const START: Now = Now { mono: Monotonic(0), wall: Timestamp(1_700_000_000_000) };

@@ -4,11 +4,12 @@
 //! groups, ACLs and transactional IDs. Both play the scenarios of `scale/scenarios.txt`. In each, the request handler
 //! and every worker are measured separately, and none may do more than twice the work on the larger node.
 
-use broker::{request::SERVED_APIS, work::LIST};
+use broker::work::LIST;
 use protocol::{
     api::{Api, request_frame},
     sorted::{SortedMap, SortedSet},
 };
+use server_common::request::SERVED_APIS;
 
 use self::{meter::Work, node::MeteredNode};
 use crate::{

@@ -3,7 +3,6 @@
 
 use std::{path::Path, task::Waker};
 
-use broker::outbox::{NodeApiVersions, OutgoingRequest, RawResponse};
 use protocol::{
     ErrorCode, Writer,
     api::{self, RequestHeader},
@@ -22,6 +21,7 @@ use protocol::{
     records::{BatchBuilder, Compression},
     types::{Offset, ProducerEpoch, ProducerId},
 };
+use server_common::outbox::{NodeApiVersions, OutgoingRequest, RawResponse};
 use storage::Disk;
 
 use crate::{

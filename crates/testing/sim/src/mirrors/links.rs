@@ -5,12 +5,12 @@
 
 use std::{collections::VecDeque, sync::Arc, task::Waker};
 
-use broker::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId};
 use protocol::{
     api::FRAME_SIZE_LEN,
     sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind},
 };
+use server_common::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId};
 
 use super::{A, B, Event, MS, Regions, SECOND, Side, other};
 use crate::settings::pick;

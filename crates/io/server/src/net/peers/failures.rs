@@ -1,15 +1,13 @@
 //! Why new connections to other nodes fail. The log says each reason once, and tools can ask for it.
 
-use broker::{
-    node::Node,
-    outbox::{Destination, Purpose},
-};
+use broker::node::Node;
 use parking_lot::Mutex;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     status::{ConnectCause, ConnectStage, PeerFailure},
     types::{BrokerId, Monotonic},
 };
+use server_common::outbox::{Destination, Purpose};
 
 use crate::net::certificates::listener_of;
 

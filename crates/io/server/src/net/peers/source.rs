@@ -13,10 +13,7 @@ use std::{
     sync::Arc,
 };
 
-use broker::{
-    node::Node,
-    outbox::{Destination, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId},
-};
+use broker::node::Node;
 use protocol::{
     api::{self, ApiKey, FRAME_SIZE_LEN, NextFrame},
     messages::api_versions::ApiVersionsRequest,
@@ -24,6 +21,9 @@ use protocol::{
     types::Monotonic,
 };
 use security::Credentials;
+use server_common::outbox::{
+    Destination, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId,
+};
 use tokio::{
     io::AsyncWriteExt,
     net::TcpStream,

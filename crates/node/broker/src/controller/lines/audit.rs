@@ -8,9 +8,9 @@ use metadata::{
 };
 use protocol::{api::ApiKey, types::Uuid};
 use security::{sasl::scram::Hash, secret};
+use server_common::logging::{Change, ids, join_bounded, truncate};
 
 use super::{Changed, Decided, target};
-use crate::logging::{Change, ids, join_bounded, truncate};
 
 impl Decided {
     pub(super) fn changes(&self, api: ApiKey, partitions: &[Changed<'_>]) -> Vec<Change> {

@@ -6,9 +6,9 @@ use protocol::{
     api::{Api, ApiKey},
     types::BrokerId,
 };
+use server_common::logging::{ENTRIES_MAX, STATE, ids, join_bounded, join_first, truncate};
 
 use super::{Changed, Decided, DecisionReason, target};
-use crate::logging::{ENTRIES_MAX, STATE, ids, join_bounded, join_first, truncate};
 
 /// How many partitions a line about an ordinary change names.
 const EXAMPLES: usize = 10;

@@ -44,9 +44,9 @@ use protocol::{
         update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse},
     },
 };
+use server_common::response::EncodedList;
 
 use super::{Authorization, AuthorizationContext, Authorize, open, whole};
-use crate::answer::EncodedList;
 
 const REFUSED: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 

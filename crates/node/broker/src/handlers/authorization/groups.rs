@@ -36,9 +36,9 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch, Offset, Str, Uuid},
 };
+use server_common::request::Permissions;
 
 use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused, whole};
-use crate::request::Permissions;
 
 const REFUSED: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
 const TOPIC_REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;

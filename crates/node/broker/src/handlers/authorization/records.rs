@@ -23,9 +23,9 @@ use protocol::{
     },
     types::{BrokerId, Offset},
 };
+use server_common::response::{Throttled, WithFileRanges};
 
 use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused};
-use crate::answer::{Throttled, WithFileRanges};
 
 const REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 

@@ -28,9 +28,9 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, Uuid},
 };
+use server_common::response::WithFileRanges;
 
 use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused};
-use crate::answer::WithFileRanges;
 
 const REFUSED: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
 const TOPIC_REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;

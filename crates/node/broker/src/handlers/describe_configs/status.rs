@@ -14,8 +14,9 @@ use protocol::{
     },
     types::{BrokerId, Monotonic, TopicPartition},
 };
+use server_common::client_quotas::Usage;
 
-use crate::{node::Node, quotas::Usage};
+use crate::node::Node;
 
 /// The most clients, quotas or uncompacted logs in a status.
 const ROWS_MAX: usize = 5000;

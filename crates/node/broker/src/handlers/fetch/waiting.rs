@@ -19,20 +19,22 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 use replication::fetch_session::{FetchPartition, Session, Slot, Told, TopicKey};
+use server_common::{
+    disk_lock::{self, LockTimeout},
+    metrics::Metrics,
+    request::Permissions,
+    response::{BrokenPromise, DelayedOperation, WithFileRanges},
+};
 use storage::{disk::FileRange, txn_index::AbortedTxn};
 
 use crate::{
-    answer::{BrokenPromise, DelayedOperation, WithFileRanges},
     handlers::{find_partition, leaders::CurrentLeaders},
-    metrics::Metrics,
     node::FetchSessionCache,
     replicas::{
         ReplicaManager,
         partition::{FetchWaiter, HolePolicy, Isolation, Partition, ReadError, ReadInfo, ReadRequest},
         topics::Topic,
     },
-    request::Permissions,
-    stall::{self, LockTimeout},
 };
 
 pub(super) type Response = WithFileRanges<FetchResponse<'static>>;
@@ -340,7 +342,7 @@ impl FetchOperation {
             pass.results.push(result);
         }
         if pass.is_any_stalled() {
-            pass.respond_by = Some(now.plus_ms(stall::STALLED_RETRY_MS));
+            pass.respond_by = Some(now.plus_ms(disk_lock::STALLED_RETRY_MS));
         }
         replicas.download_remote(downloads, remote_budget, now);
         if !pass.can_complete(self) {

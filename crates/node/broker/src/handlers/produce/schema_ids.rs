@@ -14,10 +14,10 @@ use protocol::{
     },
     types::{Monotonic, Now},
 };
+use server_common::response::{PendingResult, ResponseBudget, promise};
 
 use super::{AppendInfo, ProduceError, ResponseBuilder, ResponseIndex};
 use crate::{
-    answer::{PendingResult, ResponseBudget, promise},
     coordinators::verify::MemoryReservation,
     node::{Node, Schemas},
     replicas::partition::{Partition, PartitionConfig},

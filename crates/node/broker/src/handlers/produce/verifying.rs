@@ -13,6 +13,10 @@ use protocol::{
     records::Validated,
     types::{Monotonic, Now, ProducerEpoch, ProducerId},
 };
+use server_common::{
+    metrics::Metrics,
+    response::{BrokenPromise, PendingResult, ResponseBudget},
+};
 use storage::VerificationGuard;
 
 use super::{
@@ -20,11 +24,9 @@ use super::{
     schema_ids::{RECORD_ERRORS_BYTES, UnknownSchemaIds},
 };
 use crate::{
-    answer::{BrokenPromise, PendingResult, ResponseBudget},
     coordinators::verify::{
         MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS, VerificationRequest, VerificationResults,
     },
-    metrics::Metrics,
     node::Node,
     replicas::{ReplicaManager, partition::Partition},
 };

@@ -21,10 +21,10 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::{BrokerId, Offset, Str},
 };
+use server_common::outbox::RawResponse;
 
 use crate::{
     mirrors::{MirrorContext, fault, fault_of, rounds::Scope},
-    outbox::RawResponse,
     sources::{self, SourceClient, SourceRequest, Target},
 };
 

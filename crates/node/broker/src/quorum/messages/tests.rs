@@ -10,9 +10,9 @@ use raft::{
     ReplicaKey, SnapshotId, Voter,
     message::{Fetch, FetchSnapshot, Vote},
 };
+use server_common::outbox::NodeApiVersions;
 
 use super::*;
-use crate::outbox::NodeApiVersions;
 
 const LEADER: BrokerId = BrokerId(1);
 const EPOCH: LeaderEpoch = LeaderEpoch(7);

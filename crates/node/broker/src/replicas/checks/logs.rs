@@ -13,13 +13,11 @@ use protocol::{
     types::{Monotonic, Offset, TopicPartition},
     visits,
 };
+use server_common::disk_lock::LockTimeout;
 use storage::DiskError;
 
 use super::permissions;
-use crate::{
-    replicas::{ReplicaManager, partition::Partition},
-    stall::LockTimeout,
-};
+use crate::replicas::{ReplicaManager, partition::Partition};
 
 /// The cost of a file system call. Skipping a partition costs 1.
 const CALL_COST: usize = 20;

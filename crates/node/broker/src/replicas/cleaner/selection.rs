@@ -6,13 +6,11 @@
 use std::sync::Arc;
 
 use protocol::types::{Now, Timestamp};
+use server_common::disk_lock::LockTimeout;
 use storage::{Cleanable, SpaceLevel};
 
 use super::{Key, LogCleaner, TooLarge, usable_bytes};
-use crate::{
-    replicas::{ReplicaManager, changes::Task, partition::Partition, ranking::Ranking},
-    stall::LockTimeout,
-};
+use crate::replicas::{ReplicaManager, changes::Task, partition::Partition, ranking::Ranking};
 
 /// The last assessments. Ratios are stored as bits, which sort like the ratios because none is negative.
 #[derive(Debug, Default)]

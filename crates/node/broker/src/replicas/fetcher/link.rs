@@ -27,6 +27,11 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 use replication::follower::{Position, fetch_size::Response, session::FetchSession};
+use server_common::{
+    failures::{Cause, Operation},
+    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
+    request_slot::RequestSlot,
+};
 use storage::AppendError;
 
 use super::{
@@ -37,18 +42,13 @@ use super::{
     sizing::Sizing,
     traffic::Traffic,
 };
-use crate::{
-    failures::{Cause, Operation},
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    replicas::{
-        ReplicaManager,
-        partition::{
-            Partition,
-            following::{FetchOutcome, NextFetch, PauseReason},
-        },
-        remote_log::TierState,
+use crate::replicas::{
+    ReplicaManager,
+    partition::{
+        Partition,
+        following::{FetchOutcome, NextFetch, PauseReason},
     },
-    request_slot::RequestSlot,
+    remote_log::TierState,
 };
 
 /// Partitions that have changed: `Some` if they use this link from now on, `None` if they no longer do.

@@ -26,6 +26,10 @@ use replication::{
     },
     mirror::{Append, Need, Query},
 };
+use server_common::{
+    outbox::{RawResponse, SourceId},
+    throttle::TokenBucket,
+};
 
 use super::{
     Context, Key,
@@ -36,11 +40,7 @@ use super::{
     slot::{Slot, Slots},
     status::Heartbeat,
 };
-use crate::{
-    outbox::{RawResponse, SourceId},
-    pace::TokenBucket,
-    sources::{SourceClient, SourceRequest, Target, decode, rejected},
-};
+use crate::sources::{SourceClient, SourceRequest, Target, decode, rejected};
 
 mod queries;
 

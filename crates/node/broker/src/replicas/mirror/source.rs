@@ -9,6 +9,7 @@ use protocol::{
     status::MirrorFaultKind,
     types::{BrokerId, Monotonic},
 };
+use server_common::throttle::TokenBucket;
 
 use super::{
     Context, Key, Tracked,
@@ -18,7 +19,6 @@ use super::{
     slot::{Slot, Slots},
 };
 use crate::{
-    pace::TokenBucket,
     replicas::partition::MirrorTerm,
     sources::{SourceClient, Target},
 };

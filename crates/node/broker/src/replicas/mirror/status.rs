@@ -12,12 +12,10 @@ use protocol::{
     types::{Monotonic, Offset},
 };
 use replication::mirror::Progress;
+use server_common::metrics::Counter;
 
 use super::{MirrorFetcherManager, Tracked};
-use crate::{
-    metrics::Counter,
-    replicas::partition::{MirrorReadiness, MirrorTerm},
-};
+use crate::replicas::partition::{MirrorReadiness, MirrorTerm};
 
 /// After this long without a response, facts about the source are unknown.
 const MAX_AGE_MS: u64 = 15_000;

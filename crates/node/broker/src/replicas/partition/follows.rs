@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use protocol::{ErrorCode, types::Offset};
+use server_common::response::Promise;
 
 use super::FetchWaiter;
-use crate::answer::Promise;
 
 /// The promise to a Produce request that waits until its records are committed.
 pub type CommitPromise = Promise<Result<(), ErrorCode>>;

@@ -15,14 +15,14 @@ use replication::{
     isr::{FetchRefused, FetchState, Fetched, Proposal, Settled, Standing, Verdict},
     leader::Leader,
 };
+use server_common::{
+    disk_lock::LockTimeout,
+    response::{PendingResult, promise},
+};
 use storage::{AppendOrigin, VerificationGuard};
 
 use super::{AppendError, CommitPromise, Partition, PartitionEffects, ReadError, ReadInfo, ReadRequest, Role, State};
-use crate::{
-    answer::{PendingResult, promise},
-    replicas::{changes::Task, log_dirs::DataDir},
-    stall::LockTimeout,
-};
+use crate::replicas::{changes::Task, log_dirs::DataDir};
 
 /// Whether a batch is committed.
 pub enum CommitStatus {

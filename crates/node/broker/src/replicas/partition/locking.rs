@@ -1,7 +1,7 @@
 //! The lock of a partition, and changes that cannot wait for it.
 //!
 //! The lock is held while a log is written or recovered, which can take any time. The threads that send heartbeats and
-//! that sync the journal serve all partitions, so they leave their changes with one that is [stalled](crate::stall).
+//! that sync the journal serve all partitions, so they leave their changes with one that is [stalled](server_common::disk_lock).
 //! The next holder of the lock applies them first. So the delay is invisible, except that their side effects
 //! wait for [`Replicas::catch_up`](crate::replicas::Replicas).
 //!
@@ -13,9 +13,10 @@ use std::{
 };
 
 use parking_lot::{MappedMutexGuard, MutexGuard};
+use server_common::disk_lock::LockTimeout;
 
 use super::{Inner, Partition, PartitionEffects, PartitionState, State};
-use crate::{replicas::log_dirs::Stall, stall::LockTimeout};
+use crate::replicas::log_dirs::Stall;
 
 type Change = Box<dyn FnOnce(&Partition, &mut State) -> PartitionEffects + Send>;
 

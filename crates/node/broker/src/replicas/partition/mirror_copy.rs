@@ -12,9 +12,9 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset},
 };
 use replication::mirror::{Append, Local};
+use server_common::disk_lock::LockTimeout;
 
 use super::{Inner, Isolation, MirrorReadiness, Partition, PartitionEffects, ReadRequest, Role};
-use crate::stall::LockTimeout;
 
 /// The state and the leader epoch in which this node leads a mirror partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,6 +11,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Offset, Timestamp},
 };
 use replication::fetch_session::Slot;
+use server_common::disk_lock::LockTimeout;
 use storage::{
     Scrub, TimestampOffset, WalkError,
     disk::{FileRange, read_exact},
@@ -18,10 +19,7 @@ use storage::{
 };
 
 use super::{FetchWaiter, Inner, Partition, Role, locking::Locked};
-use crate::{
-    replicas::remote_log::{Download, TimestampLookup},
-    stall::LockTimeout,
-};
+use crate::replicas::remote_log::{Download, TimestampLookup};
 
 /// Which records a reader may see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -9,10 +9,11 @@
 use std::sync::atomic::Ordering;
 
 use protocol::types::{Now, Offset};
+use server_common::disk_lock::LockTimeout;
 use storage::{AppendError, DiskError, SmallSync, SyncJob, SyncScope};
 
 use super::{Inner, Partition, PartitionEffects};
-use crate::{replicas::changes::Task, stall::LockTimeout};
+use crate::replicas::changes::Task;
 
 impl Partition {
     /// Whether records need a sync before they count.

@@ -9,10 +9,11 @@ use protocol::{
     types::{LeaderEpoch, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{PartitionKey, Retention, Segment};
+use server_common::disk_lock::LockTimeout;
 use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
 use super::{AppendError, Inner, Partition, PartitionConfig, PartitionEffects, ReadError, Role};
-use crate::{replicas::log_dirs::DataDir, stall::LockTimeout};
+use crate::replicas::log_dirs::DataDir;
 
 /// What retention of a tiered log depends on.
 pub(crate) struct RetentionView {

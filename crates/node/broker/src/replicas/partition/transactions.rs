@@ -13,10 +13,10 @@ use protocol::{
     stored::{control::EndTxnMarker, prefixed},
     types::{LeaderEpoch, Now, Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp},
 };
+use server_common::response::{PendingResult, promise};
 use storage::{AppendOrigin, VerificationGuard};
 
 use super::{AppendError, Inner, Partition, PartitionEffects};
-use crate::answer::{PendingResult, promise};
 
 /// Resolves once a marker is committed and on the disk.
 pub type MarkerResult = PendingResult<Result<(), ErrorCode>>;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use parking_lot::Mutex;
+use server_common::metrics::Counter;
 
 use super::store::StoreError;
-use crate::metrics::Counter;
 
 /// What can fail, the gravest first.
 #[derive(Clone, Copy, Debug)]

@@ -23,6 +23,10 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use replication::remote_log::{Copy, PartitionKey, Record, State};
+use server_common::{
+    response::{BrokenPromise, PendingResult},
+    throttle::Step,
+};
 use storage::{DiskError, SealedSegment};
 
 use super::{
@@ -32,11 +36,7 @@ use super::{
     store::{RemoteStore, SegmentName, StoreError, checksums},
     turns::Scheduler,
 };
-use crate::{
-    answer::{BrokenPromise, PendingResult},
-    pace::Step,
-    replicas::{ReplicaManager, partition::Partition},
-};
+use crate::replicas::{ReplicaManager, partition::Partition};
 
 /// The config with the number of workers.
 pub(crate) const COPIER_THREADS: &str = "remote.log.manager.copier.thread.pool.size";

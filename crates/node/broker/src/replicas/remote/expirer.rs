@@ -23,17 +23,14 @@ use protocol::{
     types::{Monotonic, Now, Uuid},
 };
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
+use server_common::{response::PendingResult, throttle::Step};
 use storage::Checkpoint;
 
 use super::{RemoteLogManager, activity::Cause, store::SegmentName, turns::Scheduler};
-use crate::{
-    answer::PendingResult,
-    pace::Step,
-    replicas::{
-        ReplicaManager,
-        log_dirs::DataDir,
-        partition::{Partition, RetentionView},
-    },
+use crate::replicas::{
+    ReplicaManager,
+    log_dirs::DataDir,
+    partition::{Partition, RetentionView},
 };
 
 /// The config with the number of workers.

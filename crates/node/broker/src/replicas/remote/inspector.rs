@@ -14,6 +14,7 @@ use protocol::{
     types::{Monotonic, Now, Offset, Timestamp},
 };
 use replication::remote_log::{Copies, PartitionKey, State};
+use server_common::throttle::Step;
 use storage::Obstacle;
 
 use super::{
@@ -25,10 +26,7 @@ use super::{
     turns::Scheduler,
     verifier::Verifications,
 };
-use crate::{
-    pace::Step,
-    replicas::{ReplicaManager, partition::Partition},
-};
+use crate::replicas::{ReplicaManager, partition::Partition};
 
 /// A look that takes longer is slow.
 const SLOW_MS: u64 = 10_000;

@@ -23,14 +23,14 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Timestamp, Uuid},
 };
 use replication::remote_log::{Copies, PartitionKey, Record, metadata_partition};
+use server_common::{
+    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
+    response::{PendingResult, Promise, promise},
+    throttle::Step,
+};
 
 use super::{RemoteLogManager, RemoteLogMetadataCache, activity::Cause};
-use crate::{
-    answer::{PendingResult, Promise, promise},
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    pace::Step,
-    replicas::ReplicaManager,
-};
+use crate::replicas::ReplicaManager;
 
 /// How long a fetch may wait for new records.
 const WAIT_MS: u64 = 5_000;

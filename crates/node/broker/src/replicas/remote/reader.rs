@@ -20,6 +20,7 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{Epochs, PartitionKey, State};
+use server_common::throttle::Step;
 use storage::{FileRange, LogRead, RemoteSegment, RemoteSegmentError, disk::read_exact, txn_index::AbortedTxn};
 
 use super::{
@@ -28,13 +29,10 @@ use super::{
     store::{RemoteStore, SegmentName, StoreError},
     unreadable::Attempt,
 };
-use crate::{
-    pace::Step,
-    replicas::{
-        ReplicaManager,
-        partition::{Isolation, LogView, Partition, ReadError, ReadInfo, ReadRequest},
-        remote_log::{Download, TimestampLookup},
-    },
+use crate::replicas::{
+    ReplicaManager,
+    partition::{Isolation, LogView, Partition, ReadError, ReadInfo, ReadRequest},
+    remote_log::{Download, TimestampLookup},
 };
 
 /// The config with the number of workers.

@@ -10,6 +10,7 @@ use std::{collections::VecDeque, slice};
 
 use protocol::types::{Monotonic, Now, Offset, OffsetRange};
 use replication::remote_log::PartitionKey;
+use server_common::throttle::{Step, Throttler};
 use storage::{RemoteSegment, Verification, VerifyCursor, files};
 
 use super::{
@@ -18,12 +19,9 @@ use super::{
     store::{RemoteStore, SegmentName, StoreError},
     unreadable::Attempt,
 };
-use crate::{
-    pace::{Step, Throttler},
-    replicas::{
-        ReplicaManager,
-        scrubber::{progress::ScrubProgress, schedule::ScrubSchedule},
-    },
+use crate::replicas::{
+    ReplicaManager,
+    scrubber::{progress::ScrubProgress, schedule::ScrubSchedule},
 };
 
 /// Several downloads, because a step discards the unused part of its last one.

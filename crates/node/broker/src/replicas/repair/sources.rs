@@ -8,13 +8,11 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Offset},
 };
 use replication::repair::{Compaction, Epochs, Response, Source};
+use server_common::outbox::{Destination, PendingResponse, Purpose};
 use storage::{AbortEvidence, epochs::EpochCheck, txn_index::AbortedTxn};
 
 use super::Context;
-use crate::{
-    outbox::{Destination, PendingResponse, Purpose},
-    replicas::{ReplicaManager, partition::Partition, remote_log::RepairRead},
-};
+use crate::replicas::{ReplicaManager, partition::Partition, remote_log::RepairRead};
 
 /// The size of one response, unless its first batch is larger.
 const FETCH_BYTES: u32 = 1 << 20;

@@ -465,7 +465,8 @@ impl Task {
 }
 
 fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]) {
-    let offsets = crate::logging::join_bounded(missing.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
+    let offsets =
+        server_common::logging::join_bounded(missing.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
     match state {
         RepairState::Lost => tracing::error!(
             ?partition,
@@ -473,7 +474,7 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
             "no intact copy of some records is left; restore them from a backup and restart the broker, or run `milena topic discard-lost`"
         ),
         RepairState::Waiting { brokers, remote_store } => {
-            let brokers = crate::logging::join_bounded(brokers.iter().map(ToString::to_string));
+            let brokers = server_common::logging::join_bounded(brokers.iter().map(ToString::to_string));
             tracing::warn!(?partition, offsets, brokers, remote_store, "a repair is waiting for other copies");
         }
         RepairState::NeedsSpace => tracing::warn!(?partition, "a repair is waiting for free disk space"),

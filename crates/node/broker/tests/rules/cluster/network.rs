@@ -10,16 +10,16 @@ use std::{
     task::{Poll, Waker},
 };
 
-use broker::{
-    answer::{Answer, DelayedResponse, ResponseFrame},
-    dispatch::dispatch,
-    notify::Notify,
-    outbox::{Destination, NoResponse, NodeApiVersions, RawResponse},
-    request::Peer,
-};
+use broker::dispatch::dispatch;
 use protocol::{
     Decode, Encode,
     api::{self, Request},
+};
+use server_common::{
+    notify::Notify,
+    outbox::{Destination, NoResponse, NodeApiVersions, RawResponse},
+    request::Peer,
+    response::{Answer, DelayedResponse, ResponseFrame},
 };
 
 use super::{Cluster, Member, port};

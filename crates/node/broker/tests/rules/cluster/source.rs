@@ -1,11 +1,11 @@
 //! A second cluster of one node, as the source of mirrors. Every address of a source leads to it.
 
-use broker::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse};
 use protocol::{
     Writer,
     api::{self, APIS, ApiKey},
     messages::api_versions::{ApiVersion, ApiVersionsResponse},
 };
+use server_common::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse};
 
 use super::{Cluster, is_agreed};
 

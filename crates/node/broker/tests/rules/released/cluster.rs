@@ -3,7 +3,7 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use broker::{answer::Answer, authenticator::Authenticator, dispatch::receive, node::Node, request::Peer};
+use broker::{authenticator::Authenticator, dispatch::receive, node::Node};
 use protocol::{
     ErrorCode,
     api::{self, FRAME_SIZE_LEN},
@@ -21,6 +21,7 @@ use security::{
     login::{Login, Next},
     sasl::scram::Hash,
 };
+use server_common::{request::Peer, response::Answer};
 
 use super::{LATER, counted, unpacked, unpacked_in};
 use crate::{

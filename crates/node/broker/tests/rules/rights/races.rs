@@ -12,11 +12,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use broker::{
-    answer::Answer,
-    dispatch::dispatch_with_image,
-    request::{FORWARDED_APIS, Peer, Principal, SERVED_APIS},
-};
+use broker::dispatch::dispatch_with_image;
 use metadata::{Delta, Image};
 use protocol::{
     ErrorCode,
@@ -25,6 +21,10 @@ use protocol::{
     registry,
     schema::Kind,
     types::{Now, Uuid},
+};
+use server_common::{
+    request::{FORWARDED_APIS, Peer, Principal, SERVED_APIS},
+    response::Answer,
 };
 
 use super::{

@@ -3,10 +3,8 @@
 use std::net::SocketAddr;
 
 use broker::{
-    answer::Answer,
     authenticator::Authenticator,
     dispatch::{dispatch, receive},
-    request::{Peer, Principal},
 };
 use metadata::authorizer::{CLUSTER, Operation, ResourceKind};
 use protocol::{
@@ -14,6 +12,10 @@ use protocol::{
     api::FRAME_SIZE_LEN,
     messages::create_acls::{AclCreation, CreateAclsRequest},
     types::Uuid,
+};
+use server_common::{
+    request::{Peer, Principal},
+    response::Answer,
 };
 
 use super::{

@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use broker::request::{ListenerType, SERVED_APIS};
 use metadata::authorizer::{CLUSTER, Operation, ResourceKind};
 use protocol::{
     api::{self, Api, RequestHeader, ResponseHeader},
@@ -12,6 +11,7 @@ use protocol::{
     schema::MessageSchema,
     types::Uuid,
 };
+use server_common::request::{ListenerType, SERVED_APIS};
 
 use super::{ALLOW, AUTHORIZER, LITERAL, messages};
 use crate::node::{Got, TestNode};

@@ -10,10 +10,8 @@ use std::{
 };
 
 use broker::{
-    answer::{Answer, ResponseFrame},
     dispatch::dispatch,
     node::Node,
-    request::{Peer, Principal, is_served},
     work::{LIST, Step, Worker},
 };
 use protocol::{
@@ -21,6 +19,10 @@ use protocol::{
     messages::join_group::JoinGroupRequest,
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Timestamp, Uuid},
+};
+use server_common::{
+    request::{Peer, Principal, is_served},
+    response::{Answer, ResponseFrame},
 };
 use storage::Disk;
 

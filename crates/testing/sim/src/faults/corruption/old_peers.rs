@@ -1,6 +1,5 @@
 //! A source that sends no tagged fields in its responses to repairs, like Apache Kafka and earlier releases.
 
-use broker::outbox::{Destination, Purpose};
 use protocol::{
     ErrorCode,
     api::{self, Api, ApiKey, FRAME_SIZE_LEN},
@@ -8,6 +7,7 @@ use protocol::{
     messages::fetch::FetchRequest,
     types::Offset,
 };
+use server_common::outbox::{Destination, Purpose};
 
 use crate::world::World;
 

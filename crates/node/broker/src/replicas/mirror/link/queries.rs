@@ -11,12 +11,10 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Timestamp, Uuid},
 };
 use replication::mirror::{Need, Query};
+use server_common::outbox::RawResponse;
 
 use super::{Key, Link, Shared, messages, take_partition, unreachable};
-use crate::{
-    outbox::RawResponse,
-    sources::{SourceRequest, decode, rejected},
-};
+use crate::sources::{SourceRequest, decode, rejected};
 
 /// Long enough for a source to read from its remote storage.
 const ALONE_WAIT_MS: i32 = 500;

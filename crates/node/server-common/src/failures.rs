@@ -31,7 +31,7 @@ const MESSAGE_CHARS_MAX: usize = 300;
 
 /// Something that a node has to do.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Operation {
+pub enum Operation {
     CreateInternalTopic(String),
     LoadCoordinator(TopicPartition),
     AllocateProducerIds,
@@ -79,7 +79,7 @@ impl Operation {
 
 /// Why an attempt failed.
 #[derive(Debug)]
-pub(crate) struct Cause {
+pub struct Cause {
     error: ErrorCode,
     message: Option<String>,
     /// The requested replication factor, if the cluster had fewer brokers than that.
@@ -87,11 +87,11 @@ pub(crate) struct Cause {
 }
 
 impl Cause {
-    pub(crate) fn new(error: ErrorCode, message: &impl ToString) -> Self {
+    pub fn new(error: ErrorCode, message: &impl ToString) -> Self {
         Self { message: Some(message.to_string().chars().take(MESSAGE_CHARS_MAX).collect()), ..error.into() }
     }
 
-    pub(crate) fn storage(error: &impl ToString) -> Self {
+    pub fn storage(error: &impl ToString) -> Self {
         Self::new(ErrorCode::KAFKA_STORAGE_ERROR, error)
     }
 }
@@ -177,7 +177,7 @@ fn replication_factor_config(topic: &str) -> Option<&'static str> {
 pub struct FailureTracker(Mutex<SortedMap<Operation, Streak>>);
 
 impl FailureTracker {
-    pub(crate) fn record_failure(&self, operation: Operation, cause: Cause, now: Monotonic) {
+    pub fn record_failure(&self, operation: Operation, cause: Cause, now: Monotonic) {
         let mut streaks = self.0.lock();
         streaks.retain(|operation, streak| !streak.is_expired(operation, now));
         if let Some(streak) = streaks.get_mut(&operation) {
@@ -188,18 +188,13 @@ impl FailureTracker {
     }
 
     /// Records that an operation has succeeded, or is no longer needed.
-    pub(crate) fn clear(&self, operation: &Operation) {
+    pub fn clear(&self, operation: &Operation) {
         self.0.lock().remove(operation);
     }
 
     /// Records an attempt to create an internal topic. `excessive_factor` is the requested replication factor, if the
     /// cluster has fewer brokers than that.
-    pub(crate) fn record_creation(
-        &self,
-        result: &CreatableTopicResult<'_>,
-        excessive_factor: Option<i16>,
-        now: Monotonic,
-    ) {
+    pub fn record_creation(&self, result: &CreatableTopicResult<'_>, excessive_factor: Option<i16>, now: Monotonic) {
         let operation = Operation::CreateInternalTopic(result.name.to_string());
         match result.error_code {
             ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS => self.clear(&operation),

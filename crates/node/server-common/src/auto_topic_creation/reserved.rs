@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 
 /// The compiled patterns of the mirrors that are not stopped, and the cluster defaults that they come from.
 #[derive(Default)]
-pub(crate) struct ReservedNames(Mutex<(Arc<Configs>, Vec<MirrorConfig>)>);
+pub struct ReservedNames(Mutex<(Arc<Configs>, Vec<MirrorConfig>)>);
 
 impl ReservedNames {
     /// The mirror that will create `topic` if its source has one.
-    pub(crate) fn mirror_of(&self, image: &Image, topic: &str) -> Option<Arc<str>> {
+    pub fn mirror_of(&self, image: &Image, topic: &str) -> Option<Arc<str>> {
         let defaults = MirrorConfig::defaults(image)?;
         let (compiled_from, mirrors) = &mut *self.0.lock();
         if !Arc::ptr_eq(compiled_from, defaults) {

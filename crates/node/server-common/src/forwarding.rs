@@ -5,7 +5,7 @@
 //! the broker sends them again, to the next one. The first attempt may have succeeded all the same: as with Apache
 //! Kafka, a client can get TOPIC_ALREADY_EXISTS for the topic it has just created.
 //!
-//! On the other side, the active controller unwraps the request with [`parse_envelope`]. [`dispatch`](crate::dispatch) connects
+//! On the other side, the active controller unwraps the request with [`parse_envelope`]. `dispatch` connects
 //! both sides to the handlers.
 //!
 //! Source: KIP-590; Kafka `ForwardingManager`, `NodeToControllerRequestThread`, `EnvelopeUtils`.
@@ -29,10 +29,10 @@ use protocol::{
 
 use super::controller_channel::ControllerChannel;
 use crate::{
-    answer::{PendingResult, Promise, Reply, RequestInfo, ResponseBody, ResponseFrame, promise},
     outbox::{NoResponse, RawResponse},
     request::{Principal, RequestContext},
     request_slot::RequestSlot,
+    response::{PendingResult, Promise, Reply, RequestInfo, ResponseBody, ResponseFrame, promise},
 };
 
 const LOG_TARGET: &str = "milena_broker::broker::forwarding";
@@ -130,7 +130,7 @@ impl std::fmt::Debug for ForwardingManager {
 }
 
 impl ForwardingManager {
-    pub(crate) fn new(waker: Waker) -> Self {
+    pub fn new(waker: Waker) -> Self {
         Self { requests: Mutex::default(), waker }
     }
 
@@ -152,7 +152,7 @@ impl ForwardingManager {
         Some(ticket)
     }
 
-    pub(crate) fn step(&self, channel: ControllerChannel<'_>) -> bool {
+    pub fn step(&self, channel: ControllerChannel<'_>) -> bool {
         let requests = &mut *self.requests.lock();
         let (mut index, mut has_answer) = (0, false);
         while let Some(request) = requests.get_mut(index) {
@@ -178,7 +178,7 @@ impl ForwardingManager {
         has_answer
     }
 
-    pub(crate) fn retry_at(&self) -> Option<Monotonic> {
+    pub fn retry_at(&self) -> Option<Monotonic> {
         let requests = self.requests.lock();
         let is_full = requests.iter().filter(|request| request.slot.is_in_flight()).count() >= UNDER_WAY_MAX;
         requests
@@ -191,7 +191,7 @@ impl ForwardingManager {
 
 impl ForwardingManager {
     /// Forwards a client's request to the active controller, which may be this node.
-    pub(crate) fn forward<Q>(
+    pub fn forward<Q>(
         &self,
         cx: &RequestContext<'_>,
         request: &Q,
@@ -205,7 +205,7 @@ impl ForwardingManager {
     }
 
     /// The same for a `request` that is in its `envelope` already.
-    pub(crate) fn send<Q>(
+    pub fn send<Q>(
         &self,
         envelope: EnvelopeRequest<'static>,
         request: &Q,
@@ -231,7 +231,7 @@ impl ForwardingManager {
 }
 
 /// The response to a forwarded request.
-pub(crate) enum ForwardedResponse<R> {
+pub enum ForwardedResponse<R> {
     /// The controller's response: a frame without its size, with the client's correlation id and version.
     RawResponse(Vec<u8>),
     Refused(R),
@@ -252,7 +252,7 @@ impl<R: ResponseBody> ResponseBody for ForwardedResponse<R> {
 }
 
 /// Puts a client's request into an Envelope. `frame` comes without its size.
-pub(crate) fn build_envelope(frame: Vec<u8>, principal: &Principal, address: IpAddr) -> EnvelopeRequest<'static> {
+pub fn build_envelope(frame: Vec<u8>, principal: &Principal, address: IpAddr) -> EnvelopeRequest<'static> {
     let Principal { kind, name, by_token } = principal;
     let principal =
         DefaultPrincipalData { r#type: (&**kind).into(), name: (&**name).into(), token_authenticated: *by_token };
@@ -275,7 +275,7 @@ const PRINCIPAL_VERSION: i16 = 0;
 ///
 /// # Errors
 /// The error code to answer with. The enclosed request is not checked.
-pub(crate) fn parse_envelope(envelope: &EnvelopeRequest<'_>) -> Result<(Principal, SocketAddr), ErrorCode> {
+pub fn parse_envelope(envelope: &EnvelopeRequest<'_>) -> Result<(Principal, SocketAddr), ErrorCode> {
     let unknown = ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE;
     let principal = envelope.request_principal.as_deref().unwrap_or_default();
     let (version, principal) = stored::split_prefix(principal).map_err(|_| unknown)?;
@@ -296,7 +296,7 @@ pub(crate) fn parse_envelope(envelope: &EnvelopeRequest<'_>) -> Result<(Principa
 }
 
 /// Wraps the response to a client's request for the way back. It is `None` if this node is not the active controller.
-pub(crate) fn envelope_response<R: ResponseBody>(response: Option<R>, to: RequestInfo) -> EnvelopeResponse<'static> {
+pub fn envelope_response<R: ResponseBody>(response: Option<R>, to: RequestInfo) -> EnvelopeResponse<'static> {
     let failed = |error_code| EnvelopeResponse { response_data: None, error_code };
     let Some(response) = response else { return failed(ErrorCode::NOT_CONTROLLER) };
     let framed = response.into_frame(to).map_err(|error| error.to_string());

@@ -8,7 +8,7 @@ use parking_lot::{Condvar, Mutex};
 use protocol::types::Monotonic;
 
 /// The longest a thread sleeps without being woken.
-pub(crate) const NAP: Duration = Duration::from_secs(1);
+pub const NAP: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 struct Rung {

@@ -6,7 +6,7 @@ use metadata::image::quotas::{Entity, QuotaType};
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
 
-use crate::pace::TokenBucket;
+use crate::throttle::TokenBucket;
 
 /// What is shown covers the running period, and the one before.
 const PERIOD_MS: u64 = 30_000;
@@ -131,7 +131,7 @@ impl Meter {
     }
 
     /// What its clients may use before they are in debt, and the limit. A debt is negative.
-    pub(crate) fn balance(&self, now: Monotonic) -> (f64, f64) {
+    pub fn balance(&self, now: Monotonic) -> (f64, f64) {
         let state = &mut *self.state.lock();
         (state.bucket.fill(state.limit, self.burst, now), state.limit)
     }
@@ -142,7 +142,7 @@ impl Meter {
     }
 
     /// Counts what a client has used, without a wait.
-    pub(crate) fn count(&self, amount: f64, now: Monotonic) {
+    pub fn count(&self, amount: f64, now: Monotonic) {
         self.state.lock().take(amount, self.burst, now);
     }
 
@@ -180,7 +180,7 @@ impl Meter {
 
     /// Until when a client that has just sent a request must wait, for at most `window`. The time that the request
     /// takes is only known after its response, so each request pays for those before it.
-    pub(crate) fn throttle(&self, window: Duration, now: Monotonic) -> Monotonic {
+    pub fn throttle(&self, window: Duration, now: Monotonic) -> Monotonic {
         let state = &mut *self.state.lock();
         state.bucket.fill(state.limit, self.burst, now);
         now + state.bucket.wait(state.limit).min(window)
@@ -209,10 +209,10 @@ impl Meter {
 
 /// A part of a meter's debt that is not used yet. It is given back when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Reservation(Arc<Meter>, f64);
+pub struct Reservation(Arc<Meter>, f64);
 
 impl Reservation {
-    pub(crate) fn new(meter: Arc<Meter>, amount: f64) -> Self {
+    pub fn new(meter: Arc<Meter>, amount: f64) -> Self {
         meter.state.lock().bucket.take(amount);
         Self(meter, amount)
     }

@@ -30,12 +30,12 @@ use protocol::{
     types::{BrokerId, Monotonic},
 };
 
-use crate::answer::{PendingResult, Promise, promise};
+use crate::response::{PendingResult, Promise, promise};
 
-mod own;
+mod loopback;
 mod source;
 
-pub(crate) use own::LoopbackRequest;
+pub use loopback::LoopbackRequest;
 pub use source::{SourceConnection, SourceEndpoint, SourceId};
 
 /// How many requests may wait for one destination. Each part of a broker has one in flight, so it never gets near this

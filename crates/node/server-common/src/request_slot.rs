@@ -10,11 +10,11 @@ use crate::{
 };
 
 /// The delay before a retry, unless a slot has its own.
-pub(crate) const RETRY_MS: u64 = 100;
+pub const RETRY_MS: u64 = 100;
 
 /// Why a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RequestError {
+pub enum RequestError {
     #[error("{0}")]
     Rejected(ErrorCode),
     #[error(transparent)]
@@ -23,14 +23,14 @@ pub(crate) enum RequestError {
 
 impl RequestError {
     /// Turns the top-level error code of a response into a result.
-    pub(crate) fn check(code: ErrorCode) -> Result<(), Self> {
+    pub fn check(code: ErrorCode) -> Result<(), Self> {
         if code.is_none() { Ok(()) } else { Err(Self::Rejected(code)) }
     }
 }
 
 /// At most one request in flight, with the `T` that its owner needs to handle the response.
 #[derive(Debug)]
-pub(crate) struct RequestSlot<T = ()> {
+pub struct RequestSlot<T = ()> {
     in_flight: Option<(PendingResponse, T)>,
     retry_at: Option<Monotonic>,
     backoff: ExponentialBackoff,
@@ -45,35 +45,35 @@ impl<T> Default for RequestSlot<T> {
 
 impl<T> RequestSlot<T> {
     #[must_use]
-    pub(crate) fn new(backoff: ExponentialBackoff) -> Self {
+    pub fn new(backoff: ExponentialBackoff) -> Self {
         Self { in_flight: None, retry_at: None, backoff, last_error: None }
     }
 
     #[must_use]
-    pub(crate) fn is_in_flight(&self) -> bool {
+    pub fn is_in_flight(&self) -> bool {
         self.in_flight.is_some()
     }
 
     /// Whether no request is in flight, and no backoff lasts.
     #[must_use]
-    pub(crate) fn is_ready(&self, now: Monotonic) -> bool {
+    pub fn is_ready(&self, now: Monotonic) -> bool {
         !self.is_in_flight() && self.retry_at.is_none_or(|at| at <= now)
     }
 
     /// Whether the last request failed.
     #[must_use]
-    pub(crate) fn is_failing(&self) -> bool {
+    pub fn is_failing(&self) -> bool {
         self.last_error.is_some()
     }
 
     /// Keeps a request that was just sent.
-    pub(crate) fn send(&mut self, pending: PendingResponse, context: T) {
+    pub fn send(&mut self, pending: PendingResponse, context: T) {
         assert!(!self.is_in_flight(), "a slot has one request in flight");
         (self.in_flight, self.retry_at) = (Some((pending, context)), None);
     }
 
     /// Takes the response, or the reason why there is none. Until then, its arrival wakes `waker`.
-    pub(crate) fn poll(&mut self, now: Monotonic, waker: &Waker) -> Option<(Result<RawResponse, NoResponse>, T)> {
+    pub fn poll(&mut self, now: Monotonic, waker: &Waker) -> Option<(Result<RawResponse, NoResponse>, T)> {
         let Poll::Ready(response) = self.in_flight.as_mut()?.0.poll(now, waker) else { return None };
         Some((response, self.in_flight.take()?.1))
     }
@@ -84,13 +84,13 @@ impl<T> RequestSlot<T> {
     }
 
     /// Delays the next request.
-    pub(crate) fn back_off(&mut self, now: Monotonic) {
+    pub fn back_off(&mut self, now: Monotonic) {
         self.retry_at = Some(now.plus_ms(self.backoff.next_ms()));
     }
 
     /// Records the result of a request, backs off after a failure, and reports rejections to `failures`. Returns the
     /// error if it differs from the last one, so that the caller logs each cause once.
-    pub(crate) fn record(
+    pub fn record(
         &mut self,
         result: Result<(), RequestError>,
         (failures, operation): (&FailureTracker, Operation),
@@ -112,7 +112,7 @@ impl<T> RequestSlot<T> {
 
     /// When the request in flight times out or else, if the owner has more to send, when the backoff ends.
     #[must_use]
-    pub(crate) fn next_deadline(&self, has_work: bool) -> Option<Monotonic> {
+    pub fn next_deadline(&self, has_work: bool) -> Option<Monotonic> {
         self.in_flight.as_ref().map(|(pending, _)| pending.deadline()).or(self.retry_at.filter(|_| has_work))
     }
 }

@@ -21,7 +21,7 @@ use protocol::{
     types::{Monotonic, Offset, Uuid},
 };
 
-use crate::published::MetadataCache;
+use crate::metadata_cache::MetadataCache;
 
 /// The most clients whose pushes a broker keeps, and the most memory for them.
 const PUSHES_MAX: usize = 16_384;
@@ -32,11 +32,11 @@ const SHOWN_MS_MIN: u64 = 60_000;
 
 /// What a client has to push.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EffectiveSubscription {
+pub struct EffectiveSubscription {
     /// It changes with the rest.
-    pub(crate) id: i32,
-    pub(crate) metrics: Vec<String>,
-    pub(crate) interval_ms: i32,
+    pub id: i32,
+    pub metrics: Vec<String>,
+    pub interval_ms: i32,
 }
 
 /// The last push of a client.
@@ -47,7 +47,7 @@ pub struct Push {
     pub user: Arc<str>,
     pub points: Vec<Point>,
     pub at: Monotonic,
-    pub(crate) interval_ms: u64,
+    pub interval_ms: u64,
 }
 
 impl Push {
@@ -114,7 +114,7 @@ impl ClientMetricsManager {
     }
 
     /// The metrics of all subscriptions that match a client, at the shortest of their intervals.
-    pub(crate) fn wanted(&self, metadata_cache: &MetadataCache, client: &[String; 6]) -> EffectiveSubscription {
+    pub fn wanted(&self, metadata_cache: &MetadataCache, client: &[String; 6]) -> EffectiveSubscription {
         let (mut metrics, mut interval_ms) = (SortedSet::new(), None::<i32>);
         for subscription in
             self.subscriptions(metadata_cache).iter().filter(|subscription| subscription.matches(client))
@@ -130,7 +130,7 @@ impl ClientMetricsManager {
     }
 
     /// Counts points that are not kept.
-    pub(crate) fn drop_points(&self, count: usize) {
+    pub fn drop_points(&self, count: usize) {
         self.dropped.fetch_add(count as u64, Relaxed);
     }
 
@@ -154,17 +154,17 @@ impl ClientMetricsManager {
 }
 
 /// A client that has asked what to push, on its connection. Its push goes with it.
-pub(crate) struct ClientInstance {
+pub struct ClientInstance {
     telemetry: Arc<ClientMetricsManager>,
     number: u64,
-    pub(crate) id: Uuid,
+    pub id: Uuid,
     /// The subscription for which the rest holds.
-    pub(crate) subscription: i32,
+    pub subscription: i32,
     /// When it last got an answer to its question, or last pushed.
-    pub(crate) heard_at: Option<Monotonic>,
+    pub heard_at: Option<Monotonic>,
     /// Whether it has pushed since its question. The first push may come at once.
-    pub(crate) has_pushed: bool,
-    pub(crate) has_ended: bool,
+    pub has_pushed: bool,
+    pub has_ended: bool,
 }
 
 /// Leaves out the other clients.
@@ -175,13 +175,13 @@ impl std::fmt::Debug for ClientInstance {
 }
 
 impl ClientInstance {
-    pub(crate) fn new(telemetry: &Arc<ClientMetricsManager>, id: Uuid, subscription: i32) -> Self {
+    pub fn new(telemetry: &Arc<ClientMetricsManager>, id: Uuid, subscription: i32) -> Self {
         let (telemetry, number) = (Arc::clone(telemetry), telemetry.instances.fetch_add(1, Relaxed));
         Self { telemetry, number, id, subscription, heard_at: None, has_pushed: false, has_ended: false }
     }
 
     /// Replaces its last push, if there is room.
-    pub(crate) fn keep(&self, push: Push) {
+    pub fn keep(&self, push: Push) {
         let (pushes, bytes) = (&mut *self.telemetry.pushes.lock(), push.bytes());
         pushes.remove(self.number);
         let fits = |pushes: &Pushes| pushes.all.len() < PUSHES_MAX && pushes.bytes + bytes <= BYTES_MAX;

@@ -56,7 +56,7 @@ impl ResponseFrame {
     }
 
     /// Raises its throttle time to `wait`, if it has one. Returns the longer of the two.
-    pub(crate) fn throttle(&mut self, to: RequestInfo, wait: Duration) -> Duration {
+    pub fn throttle(&mut self, to: RequestInfo, wait: Duration) -> Duration {
         let ms = i32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX);
         let named = self.raise_throttle_time(to, ms).and_then(|ms| u64::try_from(ms).ok());
         wait.max(Duration::from_millis(named.unwrap_or(0)))

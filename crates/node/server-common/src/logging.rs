@@ -19,14 +19,14 @@ pub const STATE: &str = "milena_broker::state";
 const CHARS_MAX: usize = 300;
 
 /// The most entries of a list in a line.
-pub(crate) const ENTRIES_MAX: usize = 50;
+pub const ENTRIES_MAX: usize = 50;
 
 /// The start of a text that a client may have chosen.
-pub(crate) fn truncate(text: &str) -> String {
+pub fn truncate(text: &str) -> String {
     truncate_to(text, CHARS_MAX)
 }
 
-pub(crate) fn truncate_to(text: &str, chars: usize) -> String {
+pub fn truncate_to(text: &str, chars: usize) -> String {
     match text.char_indices().nth(chars) {
         Some((end, _)) => format!("{}… ({} bytes)", &text[..end], text.len()),
         None => text.to_owned(),
@@ -34,19 +34,19 @@ pub(crate) fn truncate_to(text: &str, chars: usize) -> String {
 }
 
 /// The first `most` entries, and how many follow.
-pub(crate) fn join_first(entries: impl ExactSizeIterator<Item = String>, most: usize) -> String {
+pub fn join_first(entries: impl ExactSizeIterator<Item = String>, most: usize) -> String {
     let more = entries.len().saturating_sub(most);
     let more = (more > 0).then(|| format!("and {more} more"));
     entries.take(most).chain(more).collect::<Vec<_>>().join("; ")
 }
 
 /// As many entries as a line takes, and how many follow.
-pub(crate) fn join_bounded(entries: impl ExactSizeIterator<Item = String>) -> String {
+pub fn join_bounded(entries: impl ExactSizeIterator<Item = String>) -> String {
     join_first(entries, ENTRIES_MAX)
 }
 
 /// Ids with commas between them, or `none`.
-pub(crate) fn ids(ids: impl IntoIterator<Item: fmt::Display>) -> String {
+pub fn ids(ids: impl IntoIterator<Item: fmt::Display>) -> String {
     let ids = ids.into_iter().map(|id| id.to_string()).collect::<Vec<_>>();
     if ids.is_empty() { "none".to_owned() } else { truncate(&ids.join(",")) }
 }
@@ -64,7 +64,7 @@ pub struct AuditContext {
 
 /// One thing that a request has changed.
 #[derive(Clone, Debug)]
-pub(crate) struct Change {
+pub struct Change {
     /// The message of the line, such as `deleted a topic`.
     what: &'static str,
     /// The kind and the name of what has changed, such as `topic orders`.
@@ -75,33 +75,33 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    pub(crate) fn of(what: &'static str, kind: &str, name: impl fmt::Display) -> Self {
+    pub fn of(what: &'static str, kind: &str, name: impl fmt::Display) -> Self {
         Self { what, resource: format!("{kind} {}", truncate(&name.to_string())), config: None, old: None, new: None }
     }
 
-    pub(crate) fn config(self, name: &str) -> Self {
+    pub fn config(self, name: &str) -> Self {
         Self { config: Some(truncate(name)), ..self }
     }
 
-    pub(crate) fn old_value(self, old: impl Into<Option<String>>) -> Self {
+    pub fn old_value(self, old: impl Into<Option<String>>) -> Self {
         Self { old: old.into(), ..self }
     }
 
-    pub(crate) fn new_value(self, new: impl Into<Option<String>>) -> Self {
+    pub fn new_value(self, new: impl Into<Option<String>>) -> Self {
         Self { new: new.into(), ..self }
     }
 }
 
 impl AuditContext {
     /// Logs a change that is done.
-    pub(crate) fn log_change(&self, change: &Change) {
+    pub fn log_change(&self, change: &Change) {
         let Change { what, resource, config, old, new } = change;
         let (principal, address, client_id) = self.fields();
         tracing::info!(target: AUDIT, resource, config, old, new, principal, address, client_id, "{what}");
     }
 
     /// Logs a change whose end this node will not see. No other node knows which client requested it.
-    pub(crate) fn log_unconfirmed(&self, change: &Change) {
+    pub fn log_unconfirmed(&self, change: &Change) {
         let Change { what, resource, config, old, new } = change;
         let (principal, address, client_id) = self.fields();
         tracing::warn!(
@@ -129,7 +129,7 @@ impl AuditContext {
     }
 
     /// Notes changes that have begun.
-    pub(crate) fn begin(self, changes: Vec<Change>) -> PendingChanges {
+    pub fn begin(self, changes: Vec<Change>) -> PendingChanges {
         PendingChanges { audit: self, changes }
     }
 }
@@ -137,20 +137,20 @@ impl AuditContext {
 /// Changes that have begun. They go on if the client leaves or the wait for them fails, so dropping this logs them as
 /// not confirmed.
 #[derive(Debug)]
-pub(crate) struct PendingChanges {
+pub struct PendingChanges {
     audit: AuditContext,
     changes: Vec<Change>,
 }
 
 impl PendingChanges {
     /// Logs that all of them are done.
-    pub(crate) fn done(mut self) {
+    pub fn done(mut self) {
         let changes = std::mem::take(&mut self.changes);
         self.ended_with(&changes);
     }
 
     /// Logs what is done. The rest was refused.
-    pub(crate) fn ended_with(mut self, done: &[Change]) {
+    pub fn ended_with(mut self, done: &[Change]) {
         self.changes.clear();
         done.iter().for_each(|change| self.audit.log_change(change));
     }

@@ -27,12 +27,12 @@ use protocol::{
 use self::{failures::Failures, reserved::ReservedNames};
 use super::{controller_channel::ControllerChannel, forwarding::build_envelope};
 use crate::{
-    answer::{PendingResult, Promise, promise},
     failures::{FailureTracker, has_brokers_for},
     logging::{AuditContext, Change},
     outbox::{NoResponse, RawResponse},
     request::{LogLimit, Principal},
     request_slot::RequestSlot,
+    response::{PendingResult, Promise, promise},
 };
 
 pub mod failures;
@@ -116,7 +116,7 @@ pub struct AutoTopicCreationManager {
     waker: Waker,
     /// Clients ask for a topic again and again while it cannot be created.
     log_limit: LogLimit,
-    pub(crate) reserved: ReservedNames,
+    pub reserved: ReservedNames,
 }
 
 impl fmt::Debug for AutoTopicCreationManager {
@@ -126,7 +126,7 @@ impl fmt::Debug for AutoTopicCreationManager {
 }
 
 impl AutoTopicCreationManager {
-    pub(crate) fn new(waker: Waker) -> Self {
+    pub fn new(waker: Waker) -> Self {
         let log_limit = LogLimit::per_minute(|topic, count| {
             tracing::info!(target: LOG_TARGET, topic, count, "suppressed log messages that exceeded the per-minute limit");
         });
@@ -207,11 +207,11 @@ impl AutoTopicCreationManager {
         }
     }
 
-    pub(crate) fn retry_at(&self) -> Option<Monotonic> {
+    pub fn retry_at(&self) -> Option<Monotonic> {
         self.state.lock().slot.next_deadline(false)
     }
 
-    pub(crate) fn step(&self, channel: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
+    pub fn step(&self, channel: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
         self.log_limit.tick(channel.now());
         let answer = channel.poll_response(&mut state.slot);

@@ -21,11 +21,13 @@ use protocol::{
 };
 use storage::disk::FileRange;
 
+mod budget;
 mod fields;
-mod room;
 
+pub use budget::{EncodedList, ResponseBudget};
 pub use fields::ErrorCounts;
-pub use room::{EncodedList, ResponseBudget};
+
+const LOG_TARGET: &str = "milena_broker::answer";
 
 /// A handler's answer.
 pub enum Reply<R> {
@@ -147,7 +149,7 @@ pub trait DelayedOperation {
     fn deadline(&self) -> Option<Monotonic>;
 
     /// Whether the request has nothing left to append to a log. Then the client's next Produce may start; see
-    /// [`pipeline`](crate::pipeline).
+    /// `pipeline`.
     fn has_appended_all(&self) -> bool {
         false
     }
@@ -189,7 +191,7 @@ impl<R> Promise<R> {
     }
 
     /// Whether the ticket was dropped.
-    pub(crate) fn is_abandoned(&self) -> bool {
+    pub fn is_abandoned(&self) -> bool {
         Arc::strong_count(&self.0) == 1
     }
 
@@ -276,7 +278,7 @@ impl ResponseFrame {
     }
 
     /// The bytes of the frame, with those of the ranges.
-    pub(crate) fn len(&self) -> u64 {
+    pub fn len(&self) -> u64 {
         self.bytes.len() as u64 + self.ranges.iter().map(|(_, range)| range.len).sum::<u64>()
     }
 
@@ -426,7 +428,7 @@ impl<R: ResponseBody> DelayedResponse for EncodingResponse<R> {
 
 fn encode_frame<R: ResponseBody>(body: R, request: RequestInfo) -> Result<ResponseFrame, &'static str> {
     body.into_frame(request).map_err(|error| {
-        tracing::error!(api = request.api.name, version = request.version, %error, "cannot encode a response");
+        tracing::error!(target: LOG_TARGET, api = request.api.name, version = request.version, %error, "cannot encode a response");
         "cannot encode a response"
     })
 }
@@ -460,7 +462,7 @@ impl<F: FnOnce(&mut ResponseFrame, Monotonic) + Send> DelayedResponse for Modifi
 
 impl Answer {
     /// Calls `change` with the response once it is there, and with the time.
-    pub(crate) fn modify_frame(
+    pub fn modify_frame(
         self,
         now: Monotonic,
         change: impl FnOnce(&mut ResponseFrame, Monotonic) + Send + 'static,

@@ -25,21 +25,21 @@ use protocol::{
 use security::node_key::NodeIdentity;
 
 use crate::{
-    answer::{RequestInfo, ResponseBudget},
+    client_metrics::ClientInstance,
+    client_quotas::{ClientQuotaManager, Meter, QuotaState},
     logging::{AuditContext, truncate},
+    metadata_cache::MetadataCache,
     metrics::{ConnectionRegistration, SoftwareRegistration},
-    published::MetadataCache,
-    quotas::{ClientQuotaManager, Meter, QuotaState},
-    telemetry::ClientInstance,
+    response::{RequestInfo, ResponseBudget},
 };
 
 mod authorizer;
 mod log_limit;
-mod outdated;
+mod outdated_clients;
 
 pub use authorizer::{Authorizer, Permissions};
 pub use log_limit::LogLimit;
-pub use outdated::OutdatedClients;
+pub use outdated_clients::OutdatedClients;
 pub use security::Principal;
 
 /// The client id of the schema registry in a node.
@@ -47,7 +47,7 @@ pub const REGISTRY: &str = "milena-registry";
 
 /// Whether a connection comes from a node of the cluster.
 #[derive(Debug, Default)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// It has sent no request yet.
     #[default]
     Unknown,
@@ -74,11 +74,11 @@ pub struct Peer {
     /// The program at the other end, once it has said its name.
     pub software: OnceLock<Arc<SoftwareRegistration>>,
     /// Its place in the list of connections.
-    pub(crate) connected: OnceLock<Arc<ConnectionRegistration>>,
-    pub(crate) origin: Origin,
-    pub(crate) quota_state: RefCell<QuotaState>,
+    pub connected: OnceLock<Arc<ConnectionRegistration>>,
+    pub origin: Origin,
+    pub quota_state: RefCell<QuotaState>,
     /// Who it is for the metrics that it pushes.
-    pub(crate) instance: RefCell<Option<ClientInstance>>,
+    pub instance: RefCell<Option<ClientInstance>>,
     /// Whether its last Fetch was that of a follower.
     pub is_follower: Cell<bool>,
     /// Whether its current Produce must fail instead of waiting for a stalled disk, because request memory is short.
@@ -114,7 +114,7 @@ impl Peer {
     }
 
     /// Notes who the client is.
-    pub(crate) fn set_principal(&mut self, principal: Principal) {
+    pub fn set_principal(&mut self, principal: Principal) {
         (self.principal, self.names) = (Arc::new(principal), OnceLock::new());
         self.quota_state.get_mut().log_in();
         if let Some(connected) = self.connected.get() {
@@ -123,12 +123,12 @@ impl Peer {
     }
 
     /// From now on, ACLs, quotas and logs see this client instead of the node that opened the connection.
-    pub(crate) fn act_for(&mut self, principal: Principal, host: IpAddr) {
+    pub fn act_for(&mut self, principal: Principal, host: IpAddr) {
         (self.address, self.host, self.origin) = (SocketAddr::new(host, 0), OnceLock::new(), Origin::Delegated);
         self.set_principal(principal);
     }
 
-    /// Until when its last request [mutes](crate::pipeline::Pipeline::mute) the connection.
+    /// Until when its last request mutes the connection.
     pub fn take_muted_until(&mut self) -> Monotonic {
         std::mem::take(&mut self.quota_state.get_mut().muted_until)
     }
@@ -140,7 +140,7 @@ impl Peer {
     }
 
     /// Whether it acts for an HTTP client, or will once it has authenticated.
-    pub(crate) fn is_delegated(&self) -> bool {
+    pub fn is_delegated(&self) -> bool {
         match &self.origin {
             Origin::Claimed(claim) => claim.0.on_behalf_of.is_some(),
             origin => matches!(origin, Origin::Delegated),
@@ -225,7 +225,7 @@ impl RequestContext<'_> {
     }
 
     /// The sender, as the log names it beside a change.
-    pub(crate) fn audit_context(&self) -> AuditContext {
+    pub fn audit_context(&self) -> AuditContext {
         AuditContext {
             principal: (!self.is_loopback).then(|| Arc::clone(&self.peer.principal)),
             address: self.peer.address,
@@ -235,7 +235,7 @@ impl RequestContext<'_> {
     }
 
     /// The meter of the sender, if a quota of this type counts for its request.
-    pub(crate) fn quota_meter(&self, quotas: &ClientQuotaManager, of: QuotaType, now: Monotonic) -> Option<Arc<Meter>> {
+    pub fn quota_meter(&self, quotas: &ClientQuotaManager, of: QuotaType, now: Monotonic) -> Option<Arc<Meter>> {
         if !quotas.has_any() || self.is_quota_exempt() {
             return None;
         }
@@ -245,7 +245,7 @@ impl RequestContext<'_> {
 
     /// How many bytes a consumer's quota lets it fetch now: what is left, but at least its share of a second. `None`
     /// if it has yet to wait for a debt.
-    pub(crate) fn fetch_bytes_max(&self, quotas: &ClientQuotaManager, most: i32, now: Monotonic) -> Option<i32> {
+    pub fn fetch_bytes_max(&self, quotas: &ClientQuotaManager, most: i32, now: Monotonic) -> Option<i32> {
         let Some(meter) = self.quota_meter(quotas, QuotaType::Fetch, now) else { return Some(most) };
         let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.quota_state.borrow_mut());
         let paid_at = now.plus_ms((-balance / limit * 1000.0).min(i32::MAX.into()) as u64);
@@ -257,7 +257,7 @@ impl RequestContext<'_> {
     }
 
     /// The metadata to answer from: those that the sender's rights follow from.
-    pub(crate) fn image(&self, metadata_cache: &MetadataCache) -> Arc<Image> {
+    pub fn image(&self, metadata_cache: &MetadataCache) -> Arc<Image> {
         self.permissions.as_ref().map_or_else(|| metadata_cache.image(), |permissions| Arc::clone(permissions.image()))
     }
 

@@ -8,13 +8,13 @@ use std::{
 use protocol::{api, types::Now};
 
 use super::{NoResponse, Outbox, RawResponse};
-use crate::answer::{DelayedResponse, ResponseFrame};
+use crate::response::{DelayedResponse, ResponseFrame};
 
 /// A request of this node to itself that has no response yet.
-pub(crate) struct LoopbackRequest {
-    pub(crate) correlation_id: i32,
-    pub(crate) version: i16,
-    pub(crate) answer: Box<dyn DelayedResponse>,
+pub struct LoopbackRequest {
+    pub correlation_id: i32,
+    pub version: i16,
+    pub answer: Box<dyn DelayedResponse>,
 }
 
 impl fmt::Debug for LoopbackRequest {
@@ -25,7 +25,7 @@ impl fmt::Debug for LoopbackRequest {
 
 impl LoopbackRequest {
     /// Hands the response to the caller, if it is ready.
-    pub(crate) fn end(&mut self, outbox: &Outbox, now: Now, waker: &Waker) -> bool {
+    pub fn end(&mut self, outbox: &Outbox, now: Now, waker: &Waker) -> bool {
         let Poll::Ready(answer) = self.answer.poll(now, waker) else { return false };
         let answer = answer.map_err(|_| NoResponse::Disconnected);
         outbox.complete(self.correlation_id, answer.and_then(|response| RawResponse::own(response, self.version)));
@@ -35,7 +35,7 @@ impl LoopbackRequest {
 
 impl RawResponse {
     /// Encodes a response of this node to itself.
-    pub(crate) fn own(response: ResponseFrame, version: i16) -> Result<Self, NoResponse> {
+    pub fn own(response: ResponseFrame, version: i16) -> Result<Self, NoResponse> {
         let bytes = response.into_bytes().map_err(|_| NoResponse::Unreadable)?;
         Ok(Self::new(bytes, api::FRAME_SIZE_LEN, version))
     }

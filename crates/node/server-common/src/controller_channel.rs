@@ -20,45 +20,45 @@ const REQUEST_TIMEOUT_MS: u64 = 30_000;
 
 /// What a part needs to send requests to the controller.
 #[derive(Clone, Copy)]
-pub(crate) struct ControllerChannel<'a> {
-    pub(crate) outbox: &'a Outbox,
+pub struct ControllerChannel<'a> {
+    pub outbox: &'a Outbox,
     /// `None` while no controller is known.
-    pub(crate) controller: Option<BrokerId>,
-    pub(crate) id: BrokerId,
+    pub controller: Option<BrokerId>,
+    pub id: BrokerId,
     /// The epoch of this broker's registration; -1 before it has registered.
-    pub(crate) epoch: i64,
+    pub epoch: i64,
     /// The offset of the last metadata record that this broker has applied.
-    pub(crate) applied: Offset,
-    pub(crate) now: Monotonic,
+    pub applied: Offset,
+    pub now: Monotonic,
     /// Wakes the worker that talks to the controller when a response arrives.
-    pub(crate) waker: &'a Waker,
+    pub waker: &'a Waker,
 }
 
 impl ControllerChannel<'_> {
-    pub(crate) fn now(&self) -> Monotonic {
+    pub fn now(&self) -> Monotonic {
         self.now
     }
 
     /// Whether another node is the active controller.
-    pub(crate) fn is_remote(&self) -> bool {
+    pub fn is_remote(&self) -> bool {
         self.controller.is_some_and(|controller| controller != self.id)
     }
 
     /// Sends a request to the controller. `None` if none is known.
-    pub(crate) fn send<R: Request<'static> + Encode + Send + 'static>(&self, request: R) -> Option<PendingResponse> {
+    pub fn send<R: Request<'static> + Encode + Send + 'static>(&self, request: R) -> Option<PendingResponse> {
         self.send_to(Destination::Controller, request)
     }
 
     /// Like [`send`](Self::send), for changes of the voters. They have a connection of their own, because ISR changes
     /// cannot wait for them.
-    pub(crate) fn send_voter_change<R: Request<'static> + Encode + Send + 'static>(
+    pub fn send_voter_change<R: Request<'static> + Encode + Send + 'static>(
         &self,
         request: R,
     ) -> Option<PendingResponse> {
         self.send_to(Destination::Voters, request)
     }
 
-    pub(crate) fn send_to<R: Request<'static> + Encode + Send + 'static>(
+    pub fn send_to<R: Request<'static> + Encode + Send + 'static>(
         &self,
         destination: fn(BrokerId) -> Destination,
         request: R,
@@ -70,7 +70,7 @@ impl ControllerChannel<'_> {
 
     /// Takes the response, if it has arrived. Once another node is the controller, the old request counts as
     /// disconnected: a dead machine does not close its connections.
-    pub(crate) fn poll_response<T>(&self, slot: &mut RequestSlot<T>) -> Option<(Result<RawResponse, NoResponse>, T)> {
+    pub fn poll_response<T>(&self, slot: &mut RequestSlot<T>) -> Option<(Result<RawResponse, NoResponse>, T)> {
         slot.poll(self.now, self.waker).or_else(|| {
             let controller = self.controller?;
             let context =

@@ -63,18 +63,18 @@ impl Authorizer {
     }
 
     /// Logs how many denials of the last second were not logged.
-    pub(crate) fn tick(&self, now: Monotonic) {
+    pub fn tick(&self, now: Monotonic) {
         self.log_limit.tick(now);
     }
 
     /// Records the sender of a rejected election request for the [advice](Self::advice). Returns whether it is new.
-    pub(crate) fn note_rejected_voter(&self, peer: &Peer) -> bool {
+    pub fn note_rejected_voter(&self, peer: &Peer) -> bool {
         let mut voters = self.voters.lock();
         voters.len() < VOTERS_MAX && voters.insert(printable(&peer.names().principal))
     }
 
     /// What to add to `super.users`, if a voter is missing there.
-    pub(crate) fn advice(&self) -> Option<String> {
+    pub fn advice(&self) -> Option<String> {
         let voters = self.voters.lock().iter().cloned().collect::<Vec<_>>();
         let line = self.super_users.iter().chain(&voters).map(String::as_str).collect::<Vec<_>>().join(";");
         let caution = match voters.contains(&Principal::anonymous().to_string()) {

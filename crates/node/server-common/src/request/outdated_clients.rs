@@ -11,6 +11,8 @@ use protocol::{
 
 use super::Peer;
 
+const LOG_TARGET: &str = "milena_broker::request::outdated";
+
 /// How many clients are logged at most.
 const CLIENTS_MAX: usize = 1000;
 
@@ -23,7 +25,7 @@ pub struct OutdatedClients(Mutex<SortedSet<(String, ApiKey)>>);
 
 impl OutdatedClients {
     /// Logs a client, unless it was logged before for the same API.
-    pub(crate) fn report(&self, peer: &Peer, header: &RequestHeader<'_>, api: &Api, served: &RangeInclusive<i16>) {
+    pub fn report(&self, peer: &Peer, header: &RequestHeader<'_>, api: &Api, served: &RangeInclusive<i16>) {
         let id = header.client_id.as_ref().map(|id| id.to_text());
         let client: String = id.as_deref().unwrap_or_default().chars().take(CLIENT_ID_MAX).collect();
         let mut named = self.0.lock();
@@ -34,6 +36,7 @@ impl OutdatedClients {
         let (address, version) = (peer.address.ip(), header.api_version);
         let served = format!("{} to {}", served.start(), served.end());
         tracing::warn!(
+            target: LOG_TARGET,
             client,
             %address,
             api = api.name,

@@ -1,7 +1,7 @@
 //! Keeps clients within their quotas. The metadata say which quota counts; a [`Meter`] says how much of it is used.
 //!
 //! A client above its quota is in debt. Its answer names the time until the debt is paid, and its connection starts no
-//! request before then. [`dispatch`](crate::dispatch) does both.
+//! request before then. `dispatch` does both.
 //!
 //! A connection keeps its meters until the quotas or its client id change. While the cluster has no quotas, a request
 //! only reads one number.
@@ -17,12 +17,13 @@ use metadata::{
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Monotonic};
 
-use crate::{logging::truncate, pace::TokenBucket, published::MetadataCache};
+use crate::{logging::truncate, metadata_cache::MetadataCache, throttle::TokenBucket};
 
 mod meter;
 
-pub(crate) use meter::Reservation;
-pub use meter::{Key, Meter, Usage};
+pub use meter::{Key, Meter, Reservation, Usage};
+
+const LOG_TARGET: &str = "milena_broker::quotas";
 
 /// The most meters of a node. Beyond that, the new client ids of a user share one.
 const METERS_MAX: usize = 100_000;
@@ -38,23 +39,23 @@ const LINES_PER_SECOND: f64 = 10.0;
 
 /// What a connection has to do with quotas.
 #[derive(Debug, Default)]
-pub(crate) struct QuotaState {
+pub struct QuotaState {
     /// The quotas and the client id that `meters` are for.
     epoch: u64,
     client_id: Vec<u8>,
     /// By type. The outer `None` is for one that was not looked up.
     meters: [Option<Option<Arc<Meter>>>; 4],
     /// The meter that gets the time of the last request.
-    pub(crate) timed: Option<Arc<Meter>>,
+    pub timed: Option<Arc<Meter>>,
     /// Until when the last request mutes the connection, whenever it is answered.
-    pub(crate) muted_until: Monotonic,
+    pub muted_until: Monotonic,
     /// When its first Produce may start at the latest.
-    pub(crate) first_produce_at: Option<Monotonic>,
+    pub first_produce_at: Option<Monotonic>,
     /// The bytes of that request while it waits, so that later connections wait behind it.
-    pub(crate) reserved: Option<Reservation>,
+    pub reserved: Option<Reservation>,
     /// Set while its fetches read nothing: the end of the debt that the first of them has met. Then it is its turn,
     /// however much others have read since.
-    pub(crate) turn_at: Option<Monotonic>,
+    pub turn_at: Option<Monotonic>,
 }
 
 impl QuotaState {
@@ -126,7 +127,7 @@ impl ClientQuotaManager {
     }
 
     /// The meter of a connection, if a quota of this type counts for it.
-    pub(crate) fn meter(
+    pub fn meter(
         &self,
         tenant: &mut QuotaState,
         of: QuotaType,
@@ -173,7 +174,7 @@ impl ClientQuotaManager {
     }
 
     /// Counts what a client has used. Returns until when it has to wait.
-    pub(crate) fn charge(&self, meter: &Meter, amount: f64, now: Monotonic) -> Option<Monotonic> {
+    pub fn charge(&self, meter: &Meter, amount: f64, now: Monotonic) -> Option<Monotonic> {
         let (wait, is_news) = meter.charge(amount, self.window, now);
         if is_news {
             self.log(meter, wait, now);
@@ -187,6 +188,7 @@ impl ClientQuotaManager {
         }
         let (Key { of, user, client_id, address }, (entity, limit)) = (&meter.key, meter.quota());
         tracing::info!(
+            target: LOG_TARGET,
             user = user.as_deref(),
             client_id = client_id.as_deref(),
             address = address.as_deref(),

@@ -3,6 +3,8 @@
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Monotonic};
 
+const LOG_TARGET: &str = "milena_broker::request::log_limit";
+
 /// The most lines in a second, for one client and for all.
 const LINES_MAX: (u32, u32) = (10, 100);
 
@@ -44,9 +46,9 @@ pub struct LogLimit {
 
 impl Default for LogLimit {
     fn default() -> Self {
-        Self::new(|client, count| {
-            tracing::info!(client, count, "suppressed log messages that exceeded the per-second limit")
-        })
+        Self::new(
+            |client, count| tracing::info!(target: LOG_TARGET, client, count, "suppressed log messages that exceeded the per-second limit"),
+        )
     }
 }
 
@@ -56,7 +58,7 @@ impl LogLimit {
     }
 
     /// A limit for things that repeat slowly, but for hours, such as the rebalances of a group. It counts by minutes.
-    pub(crate) fn per_minute(report: Report) -> Self {
+    pub fn per_minute(report: Report) -> Self {
         Self { window_ns: 60 * SECOND_NS, total_max: 1000, ..Self::new(report) }
     }
 

@@ -221,7 +221,7 @@ impl MetadataCache {
     }
 
     /// Notes that the image [is loaded](Self::is_loaded). It stays so.
-    pub(crate) fn note_loaded(&self) {
+    pub fn note_loaded(&self) {
         self.is_loaded.store(true, Ordering::Release);
     }
 

@@ -37,7 +37,7 @@ use parking_lot::{Mutex, MutexGuard};
 use storage::blocking::{self, ThreadId};
 
 /// When to look again at something that was stalled.
-pub(crate) const STALLED_RETRY_MS: u64 = 10;
+pub const STALLED_RETRY_MS: u64 = 10;
 
 /// The shortest and longest interval at which a waiter checks who holds the lock.
 const HOLDER_CHECKS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
@@ -66,7 +66,7 @@ impl LockTimeout {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct DiskLock<T> {
+pub struct DiskLock<T> {
     mutex: Mutex<T>,
     /// The longest wait that has timed out since the lock was last taken. Later callers skip that wait.
     exhausted: AtomicU8,
@@ -75,16 +75,16 @@ pub(crate) struct DiskLock<T> {
 }
 
 impl<T> DiskLock<T> {
-    pub(crate) fn new(value: T) -> Self {
+    pub fn new(value: T) -> Self {
         Self { mutex: Mutex::new(value), exhausted: AtomicU8::new(0), holder: AtomicI32::new(0) }
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
+    pub fn lock(&self) -> MutexGuard<'_, T> {
         self.taken(self.wait(Duration::MAX).expect("there is no timeout"))
     }
 
     /// The lock; `None` if it is stalled.
-    pub(crate) fn try_lock(&self, timeout: LockTimeout) -> Option<MutexGuard<'_, T>> {
+    pub fn try_lock(&self, timeout: LockTimeout) -> Option<MutexGuard<'_, T>> {
         let guard = self.wait(if self.has_exhausted(timeout) { Duration::ZERO } else { timeout.duration() });
         if guard.is_none() {
             self.exhausted.fetch_max(timeout as u8, Ordering::Relaxed);
@@ -93,7 +93,7 @@ impl<T> DiskLock<T> {
     }
 
     /// Whether a thread has waited that long since the lock was last taken.
-    pub(crate) fn has_exhausted(&self, timeout: LockTimeout) -> bool {
+    pub fn has_exhausted(&self, timeout: LockTimeout) -> bool {
         self.exhausted.load(Ordering::Relaxed) >= timeout as u8
     }
 
