@@ -22,6 +22,7 @@ const CRATES: &[(&str, &str)] = &[
     ("pure/budget", ""),
     ("pure/schema", "budget"),
     ("node/server-common", "protocol security storage metadata"),
+    ("node/quorum", "protocol security storage raft metadata server-common"),
     ("node/broker", "protocol security storage raft replication metadata coordinator node/"),
     ("io/storage", "protocol"),
     ("io/objects", "storage"),

@@ -9,7 +9,6 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use broker::format::{self, FormatError, Formatter, InitialVoters};
 use clap::Args;
 use client::{ClusterOptions, admin::NewTopic, cluster::Topic, escape::for_shell};
 use metadata::config::{
@@ -19,6 +18,7 @@ use metadata::config::{
     value::{Address, parse_address},
 };
 use protocol::types::{BrokerId, Timestamp};
+use quorum::{FormatError, Formatter, InitialVoters};
 use server::runtime::{self, Server};
 use storage::{OsDisk, log_dir::read_meta_properties};
 use tracing_subscriber::filter::LevelFilter;
@@ -282,7 +282,7 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     if command.restore {
         let found = restore::find(&config, None)?;
         let brokers = [BrokerId(config.node_id)];
-        restore::format(&config, &found, &brokers, InitialVoters::Standalone, format::default_records())?;
+        restore::format(&config, &found, &brokers, InitialVoters::Standalone, quorum::default_records())?;
         command.say(&restore::report(&found));
     } else {
         format_if_new(&config).map_err(|error| needs.explain(error))?;
@@ -311,9 +311,9 @@ fn format_if_new(config: &ServerConfig) -> Result<()> {
         let wanted = Formatter {
             cluster_id: &cluster_id,
             voters: InitialVoters::Standalone,
-            records: format::default_records(),
+            records: quorum::default_records(),
         };
-        format::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now).map(|_| ())
+        quorum::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now).map(|_| ())
     };
     prepare().with_context(|| format!("cannot prepare {}", config.metadata_log_dir))
 }

@@ -3,10 +3,10 @@
 use std::{collections::BTreeSet, path::PathBuf};
 
 use anyhow::{Result, bail};
-use broker::format::{self, Formatted, Formatter, InitialVoters, VoterSet};
 use clap::Args;
 use metadata::{MetadataRecord, MetadataVersion, config::ServerConfig, controller::features};
 use protocol::{sorted::SortedMap, types::BrokerId};
+use quorum::{Formatted, Formatter, InitialVoters, VoterSet};
 use server::runtime;
 use storage::OsDisk;
 
@@ -102,7 +102,7 @@ pub(crate) fn run(command: &Format) -> Result<()> {
     }
     let wanted = Formatter { cluster_id: &command.cluster_id, voters, records };
     let now = runtime::Clock::start().now().wall;
-    let done = format::format(&OsDisk, &config, &wanted, command.ignore_formatted, &mut runtime::new_uuid, now)?;
+    let done = quorum::format(&OsDisk, &config, &wanted, command.ignore_formatted, &mut runtime::new_uuid, now)?;
     for (dir, formatted) in done {
         crate::terminal::to_stdout(&match formatted {
             Formatted::Now => format!("Formatted {dir} for cluster {}\n", command.cluster_id),
@@ -207,7 +207,7 @@ fn records(command: &Format) -> Result<Vec<MetadataRecord>> {
             .filter(|version| *version <= MetadataVersion::LATEST)
             .ok_or_else(|| Usage(format!("--release-version {release}: supported releases are {}", releases())))?,
     };
-    format::records_of(version, &levels).map_err(|error| Usage(error.to_string()).into())
+    quorum::records_of(version, &levels).map_err(|error| Usage(error.to_string()).into())
 }
 
 /// From the first release to the last, as `3.3-IV3 to 4.3-IV0`.

@@ -3,12 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use broker::{
-    format::{self, Formatter, InitialVoters},
-    replicas::remote::store::restore::{AbortedTransaction, Restorable, RestorableTopic},
-};
+use broker::replicas::remote::store::restore::{AbortedTransaction, Restorable, RestorableTopic};
 use metadata::{MetadataRecord, config::ServerConfig};
 use protocol::types::BrokerId;
+use quorum::{Formatter, InitialVoters};
 use server::runtime;
 use storage::{OsDisk, log_dir::read_meta_properties};
 
@@ -65,7 +63,7 @@ pub(super) fn format(
     }
     records.extend(found.records(brokers, now));
     let wanted = Formatter { cluster_id: &found.cluster_id, voters, records };
-    format::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now)?;
+    quorum::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now)?;
     Ok(())
 }
 

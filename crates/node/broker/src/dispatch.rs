@@ -32,6 +32,7 @@ use protocol::{
     },
     types::Now,
 };
+use quorum::{Decision, NotController};
 use server_common::{
     forwarding,
     logging::truncate,
@@ -43,7 +44,6 @@ use server_common::{
 
 use crate::{
     authenticator::Authenticator,
-    controller::{Decision, NotController},
     handlers::{
         self as h,
         authorization::{Authorization, Authorize, check, handle_authorized},

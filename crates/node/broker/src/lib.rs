@@ -49,16 +49,13 @@
 
 pub mod authenticator;
 pub mod broker;
-pub mod controller;
 pub mod coordinators;
 pub mod dispatch;
-pub mod format;
 pub mod handlers;
 pub mod loggers;
 pub mod mirrors;
 pub mod node;
 pub mod pipeline;
-pub mod quorum;
 pub mod replicas;
 pub mod shares;
 pub mod sources;

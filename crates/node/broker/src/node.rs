@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::status::StatusReport;
 use protocol::types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch};
+use quorum::{AppendFailed, AutoJoin, ControllerStartError, LoadError, Quorum, QuorumController, RegistrationManager};
 use security::node_key::{NodeIdentity, NodeKey};
 use server_common::{
     client_metrics::ClientMetricsManager,
@@ -39,11 +40,6 @@ use crate::{
         ControllerClients,
         membership::{self, BrokerLifecycleManager},
     },
-    controller::{
-        ControllerStartError, QuorumController,
-        joining::AutoJoin,
-        registrar::{self, RegistrationManager},
-    },
     coordinators::{
         compression_config,
         groups::{self, GroupCoordinatorService},
@@ -55,7 +51,6 @@ use crate::{
     },
     loggers::Loggers,
     mirrors::MirrorTasks,
-    quorum::{self, AppendFailed, LoadError, Quorum},
     replicas::{
         ReplicaManager,
         log_dirs::LogDirs,
@@ -250,7 +245,7 @@ impl Node {
 
         let cluster_id = dirs.metadata().log_dir.meta().cluster_id.clone();
         let quorum = Arc::new(loaded.quorum);
-        let registration = registrar::controller_registration(&config, incarnation);
+        let registration = quorum::controller_registration(&config, incarnation);
         let controller = QuorumController::new(
             Arc::clone(&quorum),
             &config,

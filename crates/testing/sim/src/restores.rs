@@ -12,10 +12,7 @@
 
 use std::path::Path;
 
-use broker::{
-    format::{Formatter, InitialVoters, default_records, format},
-    replicas::remote::store::restore::{Restorable, RestoreError, SequentialReader},
-};
+use broker::replicas::remote::store::restore::{Restorable, RestoreError, SequentialReader};
 use fastrand::Rng;
 use metadata::{
     MetadataRecord,
@@ -28,6 +25,7 @@ use protocol::{
     stored::metadata::ConfigRecord,
     types::{BrokerId, Uuid},
 };
+use quorum::{Formatter, InitialVoters, default_records, format};
 use storage::disk::FaultDisk;
 
 use crate::{

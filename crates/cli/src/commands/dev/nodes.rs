@@ -24,10 +24,10 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use broker::format::{self, Formatter, InitialVoters};
 use client::{ClusterOptions, cluster::Topic};
 use metadata::config::{server::DevNode, value::Address};
 use protocol::types::{BrokerId, Uuid};
+use quorum::{Formatter, InitialVoters};
 use server::{
     net::Listener,
     runtime::{self, StartError},
@@ -261,7 +261,7 @@ fn prepare(
         let found = restore::find(&configs[0], None)?;
         let brokers = nodes.iter().map(|node| BrokerId(node.id())).collect::<Vec<_>>();
         for config in &configs {
-            restore::format(config, &found, &brokers, InitialVoters::Elsewhere, format::default_records())?;
+            restore::format(config, &found, &brokers, InitialVoters::Elsewhere, quorum::default_records())?;
         }
         command.say(&restore::report(&found));
         return Ok((nodes, found.cluster_id));
@@ -270,8 +270,8 @@ fn prepare(
     let now = runtime::Clock::start().now().wall;
     for config in &configs {
         let what =
-            Formatter { cluster_id: &cluster_id, voters: InitialVoters::Elsewhere, records: format::default_records() };
-        format::format(&OsDisk, config, &what, true, &mut runtime::new_uuid, now)
+            Formatter { cluster_id: &cluster_id, voters: InitialVoters::Elsewhere, records: quorum::default_records() };
+        quorum::format(&OsDisk, config, &what, true, &mut runtime::new_uuid, now)
             .with_context(|| format!("cannot prepare {}", config.metadata_log_dir))?;
     }
     Ok((nodes, cluster_id))

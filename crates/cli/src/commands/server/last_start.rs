@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use broker::{node::OpenError, quorum::check_voters};
+use broker::node::OpenError;
 use metadata::config::ServerConfig;
+use quorum::check_voters;
 use server::runtime::StartError;
 use storage::OsDisk;
 

@@ -7,12 +7,12 @@
 use std::{fs, io, path::Path};
 
 use anyhow::Result;
-use broker::format::{self, Formatter, InitialVoters, VoterSet};
 use metadata::{
     config::{BrokerLayers, ServerConfig, properties::Properties},
     controller::scram_users,
 };
 use protocol::types::Str;
+use quorum::{Formatter, InitialVoters, VoterSet};
 use rustix::{fs::Access, io::Errno};
 use security::sasl::scram::{Keys, ROUNDS_MIN};
 use server::runtime;
@@ -121,7 +121,7 @@ impl Plan {
         if self.empty.is_empty() {
             return Ok(());
         }
-        let mut records = format::default_records();
+        let mut records = quorum::default_records();
         for user in &wanted.scram_users {
             let salt = tools::user::new_salt()?;
             let salted = user.hash.salt(user.password.reveal(), &salt, ROUNDS_MIN);
@@ -129,7 +129,7 @@ impl Plan {
             records.push(scram_users::record(&Str::from(user.name.clone()), user.hash, &keys));
         }
         let format = Formatter { cluster_id: &self.cluster_id, voters: self.voters, records };
-        format::format(&OsDisk, config, &format, true, &mut runtime::new_uuid, runtime::Clock::start().now().wall)?;
+        quorum::format(&OsDisk, config, &format, true, &mut runtime::new_uuid, runtime::Clock::start().now().wall)?;
         tracing::info!(cluster = self.cluster_id, dirs = self.empty.join(", "), "formatted");
         Ok(())
     }

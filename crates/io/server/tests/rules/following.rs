@@ -2,7 +2,6 @@
 
 use std::{path::Path, time::Duration};
 
-use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::value::{Address, Voter};
 use milena_server::runtime::Server;
 use protocol::{
@@ -10,6 +9,7 @@ use protocol::{
     messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
     types::BrokerId,
 };
+use quorum::{Formatter, InitialVoters};
 use server_common::notify::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
@@ -37,8 +37,8 @@ fn servers_follow_each_other_over_their_connections() {
         config.quorum_bootstrap_servers.clear();
         config.quorum_voters = [1, 2, 3].map(voter).to_vec();
         let format =
-            Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
-        format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
+            Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: quorum::default_records() };
+        quorum::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
         Server::start(config).expect("a server starts")
     });
     let servers = servers.map(|mut server| {

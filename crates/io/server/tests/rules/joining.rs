@@ -2,8 +2,8 @@
 
 use std::{net::SocketAddr, thread::yield_now};
 
-use broker::format::{self, Formatter, InitialVoters};
 use milena_server::runtime::Server;
+use quorum::{Formatter, InitialVoters};
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 
@@ -27,8 +27,8 @@ fn told(id: &'static str, cluster_id: &str, address: SocketAddr) -> String {
             ("controller.quorum.bootstrap.servers", address.clone().leak()),
         ],
     ));
-    let format = Formatter { cluster_id, voters: InitialVoters::Elsewhere, records: format::default_records() };
-    format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
+    let format = Formatter { cluster_id, voters: InitialVoters::Elsewhere, records: quorum::default_records() };
+    quorum::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
     let server = Server::start(config).expect("a server starts");
     let told = loop {
         let told = server.node().still_missing();

@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 
-use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::value::{Address, Voter};
 use milena_server::runtime::{Clock, Server, new_uuid};
 use protocol::{
@@ -21,6 +20,7 @@ use protocol::{
     },
     types::Monotonic,
 };
+use quorum::{Formatter, InitialVoters};
 use server_common::notify::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
@@ -55,8 +55,8 @@ fn runs_a_node() {
     let voters = (1..).zip(ports.chunks(2)).map(|(id, ports)| Voter { id, address: address(ports[1]) });
     config.quorum_voters = voters.collect();
     let format =
-        Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
-    format::format(&OsDisk, &config, &format, true, &mut new_uuid, START.wall).expect("it can be formatted");
+        Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: quorum::default_records() };
+    quorum::format(&OsDisk, &config, &format, true, &mut new_uuid, START.wall).expect("it can be formatted");
     let mut server = Server::start(config).expect("a server starts");
     // Whatever happens to the test, nothing is left of it.
     server.stop_at_end_of(std::io::stdin()).expect("a thread");

@@ -6,7 +6,6 @@ use std::{
     sync::Arc,
 };
 
-use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::{BrokerLayers, ResourceType, ServerConfig, properties::Properties, resolved::Resolved};
 use milena_server::runtime::Server;
 use protocol::{
@@ -20,6 +19,7 @@ use protocol::{
     stored::metadata::ConfigRecord,
     types::BrokerId,
 };
+use quorum::{Formatter, InitialVoters};
 use security::{
     Credentials, Mechanism,
     login::{Login, Next},
@@ -130,9 +130,9 @@ impl Cluster {
     fn start(&self, id: i32) -> Server {
         let config = self.config(id);
         let format =
-            Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
+            Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: quorum::default_records() };
         if !self.dir.path().join(id.to_string()).exists() {
-            format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).unwrap();
+            quorum::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).unwrap();
         }
         Server::start(config).unwrap()
     }
@@ -640,10 +640,10 @@ fn a_plugin_that_apache_kafka_has_left_in_the_metadata_stops_the_start() {
     let cluster = Cluster::new(1, "PLAINTEXT", "PLAINTEXT", "");
     let name = "listener.name.clients.plain.sasl.server.callback.handler.class";
     let (resource_type, value) = (ResourceType::Broker.code(), Some("com.example.Hashes".into()));
-    let mut records = format::default_records();
+    let mut records = quorum::default_records();
     records.push(ConfigRecord { resource_type, resource_name: "1".into(), name: name.into(), value }.into());
     let format = Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records };
-    format::format(&OsDisk, &cluster.config(1), &format, true, &mut new_id, START.wall).unwrap();
+    quorum::format(&OsDisk, &cluster.config(1), &format, true, &mut new_id, START.wall).unwrap();
     let mut server = cluster.start(1);
     let error = server.open().unwrap_err().to_string();
     assert!(error.contains(name), "{error}");

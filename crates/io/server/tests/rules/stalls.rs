@@ -8,10 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use broker::{
-    format::{self, Formatter, InitialVoters},
-    node::Node,
-};
+use broker::node::Node;
 use metadata::config::{
     ServerConfig,
     value::{Address, Voter},
@@ -29,6 +26,7 @@ use protocol::{
     },
     types::{BrokerId, Offset},
 };
+use quorum::{Formatter, InitialVoters};
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 use testkit::wait::assert_eventually;
@@ -103,8 +101,8 @@ impl Nodes {
             let voter = |id| Voter { id, address: Address { host: host(id), port: port + 1 } };
             config.quorum_voters = (1..=count).map(voter).collect();
             let format =
-                Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: format::default_records() };
-            format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
+                Formatter { cluster_id: CLUSTER, voters: InitialVoters::Elsewhere, records: quorum::default_records() };
+            quorum::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
             config
         };
         let configs = (1..).zip(&dirs).map(configure).collect();

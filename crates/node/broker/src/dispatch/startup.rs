@@ -15,9 +15,10 @@ use protocol::{
     api::{Api, ApiKey},
     types::{LeaderEpoch, Now},
 };
+use quorum::replay_batch;
 use server_common::request::{Authorizer, Peer, Permissions};
 
-use crate::{node::Node, quorum::replay_batch};
+use crate::node::Node;
 
 /// Why a request cannot be served before the metadata is loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

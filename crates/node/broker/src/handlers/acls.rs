@@ -14,12 +14,13 @@ use protocol::{
     sorted::SortedMap,
     types::Now,
 };
+use quorum::Decision;
 use server_common::{
     request::RequestContext,
     response::{Reply, ResponseBudget},
 };
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 const DISABLED: &str = "this broker has no authorizer, so there are no ACLs";
 

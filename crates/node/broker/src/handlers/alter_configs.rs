@@ -7,9 +7,10 @@ use protocol::{
     messages::alter_configs::{AlterConfigsRequest, AlterConfigsResponse},
     types::Now,
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// Answers AlterConfigs.
 pub fn handle(

@@ -10,9 +10,10 @@ use protocol::{
     },
     types::Now,
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// Answers AlterPartitionReassignments.
 pub fn handle(

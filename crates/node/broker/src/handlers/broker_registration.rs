@@ -7,9 +7,10 @@ use protocol::{
     messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse},
     types::Now,
 };
+use quorum::DecisionReason;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::DecisionReason, node::Node};
+use crate::node::Node;
 
 /// Answers BrokerRegistration.
 pub fn handle(

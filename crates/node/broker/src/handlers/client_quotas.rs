@@ -17,9 +17,10 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, Str},
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// How a part of an entity is matched.
 const EXACT: i8 = 0;

@@ -11,12 +11,13 @@ use protocol::{
     messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse},
     types::Now,
 };
+use quorum::Decision;
 use server_common::{
     request::{REGISTRY, RequestContext},
     response::Reply,
 };
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// Answers CreateTopics.
 pub fn handle(

@@ -26,16 +26,14 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, Str, Timestamp},
 };
+use quorum::{Decision, NotController};
 use security::delegation::hmac;
 use server_common::{
     request::{Principal, RequestContext},
     response::Reply,
 };
 
-use crate::{
-    controller::{Decision, NotController},
-    node::Node,
-};
+use crate::node::Node;
 
 const NOT_ALLOWED: ErrorCode = ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
 

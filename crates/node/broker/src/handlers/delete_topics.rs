@@ -12,9 +12,10 @@ use protocol::{
     messages::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse},
     types::Now,
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// From this version on clients know TOPIC_DELETION_DISABLED.
 pub(super) const DISABLED_SINCE: i16 = 3;

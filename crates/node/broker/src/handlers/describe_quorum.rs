@@ -11,9 +11,10 @@ use protocol::{
     },
     types::{Now, Uuid},
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// Answers DescribeQuorum.
 pub fn handle(

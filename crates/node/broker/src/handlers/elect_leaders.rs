@@ -8,9 +8,10 @@ use protocol::{
     messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse},
     types::Now,
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// Answers ElectLeaders.
 pub fn handle(

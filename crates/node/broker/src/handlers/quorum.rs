@@ -1,7 +1,7 @@
 //! Requests between replicas of the metadata log, on controller listeners: Vote (key 52), BeginQuorumEpoch (53),
 //! EndQuorumEpoch (54), Fetch (1) of `__cluster_metadata`, FetchSnapshot (59) and UpdateRaftVoter (82).
 //!
-//! The rules are raft's; [`messages`](crate::quorum::messages) translates.
+//! The rules are raft's; [`messages`](quorum) translates.
 
 use protocol::{
     ErrorCode,
@@ -16,13 +16,14 @@ use protocol::{
     },
     types::Now,
 };
+use quorum::RequestOrigin;
 use raft::message::{Answer, Response};
 use server_common::{
     request::{Peer, RequestContext},
     response::{Reply, WithFileRanges},
 };
 
-use crate::{node::Node, quorum::messages::RequestOrigin};
+use crate::node::Node;
 
 macro_rules! handlers {
     ($($(#[$doc:meta])* $name:ident: $request:ident => $response:ident, $read:ident, $write:expr;)*) => {$(

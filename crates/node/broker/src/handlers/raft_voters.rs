@@ -21,6 +21,7 @@ use protocol::{
 };
 use raft::{Endpoint, KRAFT_VERSIONS, ReplicaKey, Voter, VoterChange, VoterChangeError};
 
+use quorum::{Decision, Quorum};
 use security::Mechanism;
 use server_common::{
     logging::{AuditContext, Change, ids},
@@ -29,7 +30,7 @@ use server_common::{
     response::Reply,
 };
 
-use crate::{controller::Decision, node::Node, quorum::Quorum};
+use crate::node::Node;
 
 type Refusal = (ErrorCode, String);
 

@@ -15,9 +15,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::Now,
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// Answers DescribeUserScramCredentials.
 pub fn describe(

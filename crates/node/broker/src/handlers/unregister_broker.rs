@@ -6,9 +6,10 @@ use protocol::{
     messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
     types::Now,
 };
+use quorum::Decision;
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{controller::Decision, node::Node};
+use crate::node::Node;
 
 /// Answers UnregisterBroker.
 pub fn handle(

@@ -18,6 +18,7 @@ use protocol::{
     messages::update_features::{UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse},
     types::{Monotonic, Now},
 };
+use quorum::{AddVoterError, Decision, NotController, Quorum, VoterProbe};
 use raft::{KRAFT_VERSIONS, VoterChange, VoterChangeError};
 use server_common::{
     logging::{AuditContext, Change, PendingChanges},
@@ -25,14 +26,7 @@ use server_common::{
     response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
 };
 
-use crate::{
-    controller::{Decision, NotController},
-    node::Node,
-    quorum::{
-        Quorum,
-        voters::{AddVoterError, VoterProbe},
-    },
-};
+use crate::node::Node;
 
 type Response = Decision<UpdateFeaturesResponse<'static>>;
 

@@ -5,10 +5,10 @@ use protocol::{
     ErrorCode,
     types::{BrokerId, Monotonic},
 };
+use quorum::Contact;
 use server_common::outbox::{Destination, NoResponse};
 
 use super::Node;
-use crate::quorum::contacts::Contact;
 
 fn nodes(ids: &[BrokerId]) -> String {
     ids.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(" and ")

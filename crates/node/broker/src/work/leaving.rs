@@ -17,11 +17,11 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now},
 };
+use quorum::AppendFailed;
 use storage::{DiskError, StoppedLog};
 
 use crate::{
     node::{CloseError, Leaving, Node},
-    quorum::AppendFailed,
     replicas::log_dirs::DataDir,
 };
 

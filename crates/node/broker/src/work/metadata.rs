@@ -6,14 +6,11 @@
 
 use metadata::{Delta, config::ResourceType};
 use protocol::types::{LeaderEpoch, Now, Offset};
+use quorum::{AppendFailed, ControllerStartError, QuorumEvent};
 use server_common::metadata_cache::CommittedMetadata;
 
 use super::Step;
-use crate::{
-    controller::ControllerStartError,
-    node::Node,
-    quorum::{AppendFailed, QuorumEvent},
-};
+use crate::node::Node;
 
 impl Node {
     /// Does the work of `raft` and `metadata` until none is left, while these workers do not run.

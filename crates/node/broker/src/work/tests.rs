@@ -22,6 +22,7 @@ use protocol::{
     stored::metadata::ConfigRecord,
     types::{BrokerId, Monotonic, Now, Offset, Timestamp, Uuid},
 };
+use quorum::{Formatter, InitialVoters};
 use server_common::{
     random::Random,
     request::Peer,
@@ -30,11 +31,7 @@ use server_common::{
 use storage::disk::FaultDisk;
 
 use super::LIST;
-use crate::{
-    dispatch::dispatch,
-    format::{self, Formatter, InitialVoters},
-    node::Node,
-};
+use crate::{dispatch::dispatch, node::Node};
 
 const NOW: Now = Now { mono: Monotonic(0), wall: Timestamp(1_700_000_000_000) };
 
@@ -89,9 +86,9 @@ fn formatted() -> FaultDisk {
     let format = Formatter {
         cluster_id: "bmFtZSBvZiBhIGNsdXN0ZQ",
         voters: InitialVoters::Standalone,
-        records: format::default_records(),
+        records: quorum::default_records(),
     };
-    format::format(&disk, &config(), &format, true, &mut || random.uuid(), NOW.wall).expect("it can be formatted");
+    quorum::format(&disk, &config(), &format, true, &mut || random.uuid(), NOW.wall).expect("it can be formatted");
     disk
 }
 

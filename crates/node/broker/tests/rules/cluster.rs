@@ -9,7 +9,6 @@ mod source;
 use std::{path::Path, sync::Arc};
 
 use broker::{
-    format::{self, Formatter, InitialVoters},
     node::Node,
     work::{LIST, Step, Worker},
 };
@@ -25,6 +24,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Monotonic, Now, Offset, Timestamp},
 };
+use quorum::{Formatter, InitialVoters};
 use storage::disk::{Disk, FaultDisk, MountedDisk};
 
 pub(crate) use network::Asked;
@@ -98,7 +98,7 @@ impl Cluster {
     pub(crate) fn of_level(level: MetadataVersion, count: i32, settings: &[(&'static str, &'static str)]) -> Self {
         let voters = (1..=count).map(voter).collect::<Vec<_>>();
         let mut cluster = Self::empty();
-        cluster.formatted = format::records_of(level, &SortedMap::new()).expect("they fit together");
+        cluster.formatted = quorum::records_of(level, &SortedMap::new()).expect("they fit together");
         (1..=count).for_each(|id| cluster.add(id, settings, &voters, false));
         (0..count as usize).for_each(|at| cluster.start(at));
         cluster
@@ -150,7 +150,7 @@ impl Cluster {
             calls: Vec::new(),
             answers: Vec::new(),
             last: 0,
-            formatted: format::default_records(),
+            formatted: quorum::default_records(),
             id: CLUSTER,
             source: None,
         }
@@ -190,7 +190,7 @@ impl Cluster {
 
     fn format(&self, disk: &FaultDisk, config: &ServerConfig, voters: InitialVoters) {
         let format = Formatter { cluster_id: self.id, voters, records: self.formatted.clone() };
-        format::format(disk, config, &format, true, &mut crate::requests::new_id, START.wall)
+        quorum::format(disk, config, &format, true, &mut crate::requests::new_id, START.wall)
             .expect("it can be formatted");
     }
 

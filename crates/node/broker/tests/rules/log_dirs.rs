@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use broker::format::FormatError;
 use protocol::{
     ErrorCode,
     messages::{
@@ -14,6 +13,7 @@ use protocol::{
     },
     types::{BrokerId, Now, Offset, Str},
 };
+use quorum::FormatError;
 use storage::{
     Disk,
     disk::{FaultDisk, FaultRule, read_file, write_file},
@@ -340,7 +340,7 @@ fn a_partition_that_somebody_moved_by_hand_is_led_from_where_it_is() {
 
 #[test]
 fn what_is_formatted_is_left_alone_and_that_of_another_cluster_refused() {
-    use broker::format::{Formatted, Formatter, InitialVoters, default_records, format};
+    use quorum::{Formatted, Formatter, InitialVoters, default_records, format};
     let disk = FaultDisk::new(1);
     let run = |dirs: &'static str, cluster_id: &str, ignore: bool| {
         let config = config(&Settings::from([("log.dirs", dirs)]));

@@ -2,7 +2,6 @@
 
 use std::sync::LazyLock;
 
-use broker::format::{self, Formatter, InitialVoters};
 use metadata::config::{ServerConfig, properties::Properties};
 use protocol::{
     Decode, ErrorCode,
@@ -20,6 +19,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, Offset, Str, Timestamp, Uuid},
 };
+use quorum::{Formatter, InitialVoters};
 use server_common::random::Random;
 
 /// When a node starts for the first time.
@@ -73,8 +73,8 @@ pub(crate) fn format_dirs(disk: &dyn storage::Disk, config: &ServerConfig) {
 
 /// The same in a cluster with another ID.
 pub(crate) fn format_dirs_of(cluster_id: &'static str, disk: &dyn storage::Disk, config: &ServerConfig) {
-    let format = Formatter { cluster_id, voters: InitialVoters::Standalone, records: format::default_records() };
-    format::format(disk, config, &format, true, &mut new_id, START.wall).expect("empty directories can be formatted");
+    let format = Formatter { cluster_id, voters: InitialVoters::Standalone, records: quorum::default_records() };
+    quorum::format(disk, config, &format, true, &mut new_id, START.wall).expect("empty directories can be formatted");
 }
 
 /// The answer in a frame, with its size. It lives as long as the test.

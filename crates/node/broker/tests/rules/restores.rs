@@ -3,10 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use broker::{
-    format::{self, Formatter, InitialVoters},
-    replicas::remote::store::restore::{AbortedTransaction, Restorable, SequentialReader},
-};
+use broker::replicas::remote::store::restore::{AbortedTransaction, Restorable, SequentialReader};
 use metadata::config::server::RemoteLayout;
 use protocol::{
     ErrorCode, bugs,
@@ -53,6 +50,7 @@ pub(crate) enum Step {
 }
 
 use Step::{Abort, Commit, Plain, Write};
+use quorum::{Formatter, InitialVoters};
 
 /// The last copy ends inside a transaction of producer 1. That of producer 2 has its marker in a later copy.
 pub(crate) const CUT: [Step; 8] = [
@@ -171,9 +169,9 @@ fn format_restored(node: TestNode, dir: &'static str) -> (FaultDisk, Settings, N
     settings.insert("log.dirs", dir);
     let (found, brokers) = (find(&disk), [BrokerId(1)]);
     found.write(&disk, Path::new(dir), brokers[0], &brokers, now.wall).expect("a good disk");
-    let records = [format::default_records(), found.records(&brokers, now.wall)].concat();
+    let records = [quorum::default_records(), found.records(&brokers, now.wall)].concat();
     let format = Formatter { cluster_id: &found.cluster_id, voters: InitialVoters::Standalone, records };
-    format::format(&disk, &config(&settings), &format, false, &mut new_id, now.wall).expect("a new directory");
+    quorum::format(&disk, &config(&settings), &format, false, &mut new_id, now.wall).expect("a new directory");
     (disk, settings, now)
 }
 

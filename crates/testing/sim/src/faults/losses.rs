@@ -14,8 +14,8 @@
 
 use std::sync::Arc;
 
-use broker::format::{Formatter, InitialVoters, default_records, format};
 use protocol::types::{BrokerId, Timestamp, Uuid};
+use quorum::{Formatter, InitialVoters, default_records, format};
 use storage::disk::FaultDisk;
 
 use super::{Death, World, pick};

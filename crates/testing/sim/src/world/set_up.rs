@@ -1,7 +1,6 @@
 //! The beginning of a run and its end, when nothing goes wrong: the node is formatted, topics and clients are made; and
 //! when everybody has been answered, everything is asked for once more, over a kill and a power cut.
 
-use broker::format::{Formatter, InitialVoters, default_records, format};
 use fastrand::Rng;
 use protocol::{
     Decode, Encode, ErrorCode,
@@ -14,6 +13,7 @@ use protocol::{
     sorted::SortedMap,
     types::Uuid,
 };
+use quorum::{Formatter, InitialVoters, default_records, format};
 
 use super::{Event, Participant, World};
 use crate::{

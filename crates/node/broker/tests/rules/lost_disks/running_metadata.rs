@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use broker::quorum::Quorum;
 use protocol::{
     ErrorCode,
     messages::{
@@ -12,6 +11,7 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch, Offset},
 };
+use quorum::Quorum;
 use raft::{QUORUM_STATE_FILE, Snapshot, SnapshotId};
 use storage::{
     disk::{Disk, FaultDisk, Open, read_file, write_file},

@@ -1,7 +1,7 @@
 //! Looks for corruption that no other node has run into yet.
 //!
 //! A cheap periodic check finds deleted and truncated files, and verifies new batches and `quorum-state`. The
-//! [scrubber](crate::replicas::scrubber) reads everything else.
+//! scrubber reads everything else.
 
 use std::ops::Range;
 
@@ -14,6 +14,8 @@ use super::{
     load::{QUORUM_STATE_BYTES_MAX, list_snapshots},
     reads::{Corruption, ReadFailure, shows_corruption},
 };
+
+const LOG_TARGET: &str = "milena_broker::quorum::checks";
 
 /// The most that is read at a time, because appends wait meanwhile.
 const READ_BYTES: u32 = 256 << 10;
@@ -87,7 +89,7 @@ impl Quorum {
 
     /// Verifies about `budget` more bytes of the snapshot and the log. Returns how many it has read, and whether it has
     /// reached the end. The next call then starts over.
-    pub(crate) fn scrub(&self, budget: u64) -> (u64, bool) {
+    pub fn scrub(&self, budget: u64) -> (u64, bool) {
         let cursor = self.scrub_cursor.lock().take().unwrap_or(MetadataCursor::START);
         let (bytes, next) = self.scrub_from(cursor, budget);
         let is_done = next.is_none();
@@ -105,7 +107,7 @@ impl Quorum {
             }
         };
         let snapshots = list_snapshots(&*self.disk, &self.dir).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot scrub the metadata snapshots");
+            tracing::warn!(target: LOG_TARGET, %error, "cannot scrub the metadata snapshots");
             Vec::new()
         });
         let Some(id) = snapshots.into_iter().find(|id| *id >= from && (*id > from || position != u64::MAX)) else {

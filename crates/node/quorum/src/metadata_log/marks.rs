@@ -30,6 +30,8 @@ use storage::{
 
 use super::{Quorum, Replica};
 
+const LOG_TARGET: &str = "milena_broker::quorum::marks";
+
 /// Far more than the addresses of all voters take.
 const RECOVERING_BYTES_MAX: u64 = 1 << 20;
 
@@ -142,14 +144,14 @@ impl Quorum {
         let file = replica.committed_file.as_ref().map(Arc::clone);
         let file = file.map_or_else(|| self.disk.open(&self.dir.join(files::COMMITTED), Open::OrCreate), Ok);
         if let Err(error) = file.and_then(|file| write_committed(&**replica.committed_file.insert(file), end, epoch)) {
-            tracing::debug!(%error, "cannot save the metadata log's committed offset");
+            tracing::debug!(target: LOG_TARGET, %error, "cannot save the metadata log's committed offset");
         }
     }
 
     /// Keeps later starts from founding the cluster. If that fails, they ask again.
     pub(super) fn mark_refused(&self) {
         if let Err(error) = replace_file(&*self.disk, &self.dir.join(files::REFUSED), b"") {
-            tracing::warn!(%error, "cannot record that this cluster already exists");
+            tracing::warn!(target: LOG_TARGET, %error, "cannot record that this cluster already exists");
         }
     }
 
@@ -157,24 +159,24 @@ impl Quorum {
     pub(super) fn mark_wholly_read(&self) {
         let file = self.disk.open(&self.dir.join(files::RECOVERING), Open::Empty);
         if let Err(error) = file.and_then(|file| file.sync()) {
-            tracing::warn!(%error, "cannot record that this controller has read the whole metadata log");
+            tracing::warn!(target: LOG_TARGET, %error, "cannot record that this controller has read the whole metadata log");
         }
     }
 
     /// Deletes the salvage. If that fails, the next start does it.
     pub(super) fn mark_repaired(&self) {
-        tracing::info!("repaired the metadata log");
+        tracing::info!(target: LOG_TARGET, "repaired the metadata log");
         self.mark_committed(&mut self.replica.lock());
         if let Err(error) = remove(&*self.disk, &self.dir, files::SALVAGE) {
-            tracing::warn!(%error, "cannot delete the corrupt part of the metadata log");
+            tracing::warn!(target: LOG_TARGET, %error, "cannot delete the corrupt part of the metadata log");
         }
     }
 
     /// Lets this replica count at its next start, too. If that fails, the next start recovers again.
     pub(super) fn mark_recovered(&self) {
-        tracing::info!("this controller caught up with the other voters and can now vote");
+        tracing::info!(target: LOG_TARGET, "this controller caught up with the other voters and can now vote");
         if let Err(error) = remove(&*self.disk, &self.dir, files::RECOVERING) {
-            tracing::warn!(%error, "this controller will wait for all other voters again at its next startup");
+            tracing::warn!(target: LOG_TARGET, %error, "this controller will wait for all other voters again at its next startup");
         }
     }
 }

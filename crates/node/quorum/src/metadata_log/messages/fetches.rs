@@ -16,7 +16,7 @@ use raft::{
 };
 
 use super::{LocalReplica, RequestOrigin, leader_id, only, refused};
-use crate::quorum::Quorum;
+use crate::metadata_log::Quorum;
 
 /// The maximum size of one response: Kafka's default of `controller.quorum.fetch.max.bytes` and
 /// `controller.quorum.fetch.snapshot.max.bytes`.

@@ -27,9 +27,9 @@ use raft::{
 };
 use server_common::outbox::{Destination, NoResponse, Outbox, PendingResponse, RawResponse};
 
-pub mod elections;
-pub mod fetches;
-pub mod updates;
+pub(crate) mod elections;
+pub(crate) mod fetches;
+pub(crate) mod updates;
 
 #[cfg(test)]
 mod tests;

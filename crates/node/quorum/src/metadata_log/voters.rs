@@ -30,6 +30,8 @@ use server_common::{
 
 use super::{Quorum, Replica, contacts::Contact};
 
+const LOG_TARGET: &str = "milena_broker::quorum::voters";
+
 /// A change in the log, with the promise to keep once it is committed.
 pub(super) struct PendingVoterChange {
     end: Offset,
@@ -38,7 +40,7 @@ pub(super) struct PendingVoterChange {
 
 /// Why a node cannot become a voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AddVoterError {
+pub enum AddVoterError {
     /// The rules forbid it, or do not allow it yet.
     Refused(VoterChangeError),
     /// The node does not answer at the address that it is supposed to listen on.
@@ -51,7 +53,7 @@ pub(crate) enum AddVoterError {
 
 impl AddVoterError {
     /// The error code for Kafka's clients.
-    pub(crate) fn code(&self) -> ErrorCode {
+    pub fn code(&self) -> ErrorCode {
         match self {
             Self::Refused(error) => error.code(),
             Self::Unreachable { .. } => ErrorCode::REQUEST_TIMED_OUT,
@@ -77,7 +79,7 @@ impl From<VoterChangeError> for AddVoterError {
 }
 
 /// A request that finds out whether a future voter can be reached.
-pub(crate) struct VoterProbe {
+pub struct VoterProbe {
     quorum: Arc<Quorum>,
     voter: Voter,
     address: String,
@@ -87,7 +89,7 @@ pub(crate) struct VoterProbe {
 
 impl VoterProbe {
     /// The node that is asked.
-    pub(crate) fn id(&self) -> BrokerId {
+    pub fn id(&self) -> BrokerId {
         self.voter.key.id
     }
 }
@@ -121,7 +123,7 @@ impl Drop for VoterProbe {
 const ROLL_CALL_POLL_MS: u64 = 10;
 
 /// Finds out whether the quorum can do without a voter.
-pub(crate) struct RemovalCheck {
+pub struct RemovalCheck {
     quorum: Arc<Quorum>,
     voter: ReplicaKey,
     roll_call: RollCall,
@@ -149,7 +151,7 @@ impl DelayedOperation for RemovalCheck {
 
 impl Quorum {
     /// Waits until a majority of the voters without `voter` has shown that it runs, and has the whole log.
-    pub(crate) fn call_roll(self: &Arc<Self>, voter: ReplicaKey, now: Now) -> RemovalCheck {
+    pub fn call_roll(self: &Arc<Self>, voter: ReplicaKey, now: Now) -> RemovalCheck {
         let (mut exchange, mut effects) = (self.exchange.lock(), Vec::new());
         let roll_call = self.replica.lock().raft.roll_call(now, &mut effects);
         self.follow_effects(&mut exchange, effects, now);
@@ -161,7 +163,7 @@ impl Quorum {
     ///
     /// # Errors
     /// The node cannot become a voter, whatever its address.
-    pub(crate) fn greet(self: &Arc<Self>, voter: Voter, at: Endpoint, now: Now) -> Result<VoterProbe, AddVoterError> {
+    pub fn greet(self: &Arc<Self>, voter: Voter, at: Endpoint, now: Now) -> Result<VoterProbe, AddVoterError> {
         let request = self.replica.lock().raft.may_add(now, &voter)?;
         self.send_greeting(voter, at, request, now)
     }
@@ -170,7 +172,7 @@ impl Quorum {
     ///
     /// # Errors
     /// `kraft.version` cannot rise, whatever their addresses.
-    pub(crate) fn greet_untried(self: &Arc<Self>, now: Now) -> Result<Vec<VoterProbe>, AddVoterError> {
+    pub fn greet_untried(self: &Arc<Self>, now: Now) -> Result<Vec<VoterProbe>, AddVoterError> {
         let untried = self.replica.lock().raft.may_upgrade(now)?;
         let greet = |(voter, request): (Voter, Request)| {
             let at = voter.endpoints.iter().find(|endpoint| endpoint.name == self.here.listener).cloned();
@@ -207,7 +209,7 @@ impl Quorum {
     ///
     /// # Errors
     /// Nothing has changed.
-    pub(crate) fn change_voters(
+    pub fn change_voters(
         &self,
         change: VoterChange,
         now: Now,
@@ -229,7 +231,7 @@ impl Quorum {
             let end = replica.raft.change_voters(now, change, &mut effects)?;
             replica.changing = Some(PendingVoterChange { end, promise });
         }
-        tracing::info!(what, "changing the voters of the metadata quorum");
+        tracing::info!(target: LOG_TARGET, what, "changing the voters of the metadata quorum");
         self.follow_effects(&mut exchange, effects, now);
         Ok(ticket)
     }

@@ -42,9 +42,9 @@ use server_common::{
     response::{Reply, promise},
 };
 
-pub use self::lines::DecisionReason;
-use self::lines::{Decided, Touched};
-use crate::quorum::{AppendFailed, LoadError, Quorum, replay_batch};
+use crate::metadata_log::{AppendFailed, LoadError, Quorum, replay_batch};
+
+const LOG_TARGET: &str = "milena_broker::controller";
 
 /// The response to a decision that is too large: Kafka's response to one of more than 10,000 records.
 const TOO_LARGE: (ErrorCode, &str) = (
@@ -63,7 +63,7 @@ pub struct NotController;
 
 impl NotController {
     /// The response for a client that has sent its request to this node itself.
-    pub(crate) fn refuse<Q: Refuse>(request: &Q) -> Q::Response {
+    pub fn refuse<Q: Refuse>(request: &Q) -> Q::Response {
         request.refuse(ErrorCode::NOT_CONTROLLER, "This node is not the active controller.")
     }
 }
@@ -90,10 +90,10 @@ enum DecisionOutcome {
 type Waiting = Box<dyn FnOnce(DecisionOutcome) + Send>;
 
 /// A request that waited, and can be answered now.
-pub(crate) struct CompletedRequest(Waiting);
+pub struct CompletedRequest(Waiting);
 
 impl CompletedRequest {
-    pub(crate) fn answer(self) {
+    pub fn answer(self) {
         self.0(DecisionOutcome::Committed);
     }
 }
@@ -199,12 +199,15 @@ impl Active {
             let changes = self.doubt_changed(quorum, id, "is not receiving metadata updates", now)?;
             match self.controller.is_doubted(id) {
                 true => tracing::warn!(
+                    target: LOG_TARGET,
                     broker = %id,
                     changes,
                     "a broker is not receiving metadata updates, possibly because its disk is full; moving \
                      leadership to other brokers"
                 ),
-                false => tracing::info!(broker = %id, changes, "a broker is receiving metadata updates again"),
+                false => {
+                    tracing::info!(target: LOG_TARGET, broker = %id, changes, "a broker is receiving metadata updates again")
+                }
             }
         }
         Ok(())
@@ -259,7 +262,7 @@ impl std::error::Error for ControllerStartError {}
 pub struct QuorumController {
     active: Mutex<Option<Active>>,
     heartbeats: Arc<heartbeats::Heartbeats>,
-    pub(crate) admission: admission::Admission,
+    pub admission: admission::Admission,
     quorum: Arc<Quorum>,
     random: Random,
     node_id: i32,
@@ -267,7 +270,7 @@ pub struct QuorumController {
     unstable_features: bool,
     producer_ids_per_block: i64,
     /// Detects brokers whose processes are dead.
-    pub(crate) failure_detector: failure_detector::FailureDetector,
+    pub failure_detector: failure_detector::FailureDetector,
     /// How long requests wait for their turn, and how long it takes to decide on them and to append that.
     pub queue_times: Histogram,
     pub processing_times: Histogram,
@@ -320,7 +323,7 @@ impl QuorumController {
     ///
     /// # Errors
     /// The controller stays inactive.
-    pub(crate) fn lead(
+    pub fn lead(
         &self,
         epoch: LeaderEpoch,
         metadata_cache: &MetadataCache,
@@ -374,7 +377,7 @@ impl QuorumController {
     }
 
     /// Becomes inactive, because this node no longer leads. Clients that wait have to ask the next controller.
-    pub(crate) fn resign(&self, epoch: LeaderEpoch) {
+    pub fn resign(&self, epoch: LeaderEpoch) {
         let Some(active) = self.lock_active().take_if(|active| active.epoch <= epoch) else {
             let what = "this node was elected, but did not become the active controller: a majority of the voters \
                  must be running and have free disk space";
@@ -496,7 +499,7 @@ impl QuorumController {
 
     /// Does what is due without a request, if this node leads: fences brokers that have been silent for too long, and
     /// elects leaders. Call this after deciding on the heartbeats that arrived before `now`.
-    pub(crate) fn tick(&self, now: Now) {
+    pub fn tick(&self, now: Now) {
         let mut locked = self.lock_active();
         let Some(active) = &mut *locked else { return };
         self.heartbeats.extend(&mut active.sessions);
@@ -508,6 +511,7 @@ impl QuorumController {
         let due = active.controller.next_due(&active.sessions, &active.timetable);
         if now.mono >= due.plus_ms(PAUSE_MS) {
             tracing::warn!(
+                target: LOG_TARGET,
                 "this process was paused; restarting the session timeout of brokers whose heartbeats it \
                  may have missed"
             );
@@ -525,7 +529,9 @@ impl QuorumController {
                 Due::Unclean => "unclean.leader.election.enable is true",
                 Due::Time | Due::Sweep => "periodic check",
             };
-            done = active.append(&self.quorum, outcome, reason.into(), now).map(|due| tracing::debug!("{due}"));
+            done = active
+                .append(&self.quorum, outcome, reason.into(), now)
+                .map(|due| tracing::debug!(target: LOG_TARGET, "{due}"));
         }
         match done {
             // If this node no longer leads, the next leader will decide.
@@ -561,10 +567,10 @@ impl QuorumController {
         active.controller.note_refusing(id, refuses);
         match active.doubt_changed(&self.quorum, id, "refuses connections", now) {
             Ok(changes) if refuses => {
-                tracing::warn!(broker = %id, changes, "a broker process died; moving leadership to other brokers");
+                tracing::warn!(target: LOG_TARGET, broker = %id, changes, "a broker process died; moving leadership to other brokers");
             }
             Ok(changes) => {
-                tracing::warn!(broker = %id, changes, "a broker that refused connections is reachable again")
+                tracing::warn!(target: LOG_TARGET, broker = %id, changes, "a broker that refused connections is reachable again")
             }
             Err(AppendFailed::NotLeader) => {}
             Err(error) => {
@@ -596,7 +602,7 @@ impl QuorumController {
     }
 
     /// When to call [`tick`](Self::tick) next, if no heartbeat arrives earlier. `None` while another node leads.
-    pub(crate) fn due(&self) -> Option<Monotonic> {
+    pub fn due(&self) -> Option<Monotonic> {
         let locked = self.lock_active();
         locked.as_ref().map(|active| active.controller.next_due(&active.sessions, &active.timetable))
     }
@@ -606,7 +612,7 @@ impl QuorumController {
     ///
     /// # Errors
     /// The log cannot be read.
-    pub(crate) fn committed(
+    pub fn committed(
         &self,
         high_watermark: Offset,
         metadata_cache: &MetadataCache,
@@ -626,9 +632,13 @@ impl QuorumController {
 }
 
 mod admission;
+pub(crate) mod auto_join;
+mod event_log;
 mod failure_detector;
 mod heartbeats;
-pub mod joining;
-mod lines;
-pub mod registrar;
+pub(crate) mod registration;
 mod unclean_recovery;
+
+pub use event_log::DecisionReason;
+
+use event_log::{Decided, Touched};

@@ -183,7 +183,7 @@ impl QuorumController {
     ///
     /// # Returns
     /// When to call this again, unless `waker` is woken earlier.
-    pub(crate) fn compare_logs(&self, outbox: &Outbox, now: Now, waker: &Waker) -> Option<Monotonic> {
+    pub fn compare_logs(&self, outbox: &Outbox, now: Now, waker: &Waker) -> Option<Monotonic> {
         let mut locked = self.lock_active();
         let active = locked.as_mut()?;
         let known = active.inquiries.listen(&mut active.controller, now.mono, waker);

@@ -9,13 +9,13 @@ const PERMITS: usize = 1024;
 
 /// Counts the requests that are inside their handlers.
 #[derive(Debug, Default)]
-pub(crate) struct Admission(AtomicUsize);
+pub struct Admission(AtomicUsize);
 
 /// Counts one request until it is dropped.
-pub(crate) struct Permit<'a>(&'a AtomicUsize);
+pub struct Permit<'a>(&'a AtomicUsize);
 
 impl Admission {
-    pub(crate) fn try_acquire(&self) -> Option<Permit<'_>> {
+    pub fn try_acquire(&self) -> Option<Permit<'_>> {
         let (taken, permit) = (self.0.fetch_add(1, Ordering::Relaxed), Permit(&self.0));
         (taken < PERMITS).then_some(permit)
     }

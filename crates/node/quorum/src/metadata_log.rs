@@ -8,7 +8,7 @@
 //! ```
 //!
 //! While one sync is running, any number of batches gather for the next, so thousands of decisions cost a handful of
-//! syncs. All other input to raft goes through [`exchange`]: requests and responses of other replicas, elections,
+//! syncs. All other input to raft goes through [`raft_client`]: requests and responses of other replicas, elections,
 //! syncs. It writes `quorum-state` without the lock that an append waits for.
 //!
 //! Events that concern the rest of the node are [`QuorumEvent`]. The thread `metadata` takes them, in order.
@@ -16,7 +16,7 @@
 //! All [`reads`] are verified, and a running node repairs corrupt files with a [`rewrite`].
 //!
 //! An append that fails leaves the controller ahead of the log, and the node can no longer do its work: it stops and
-//! says why ([`Quorum::trouble`]). A full disk is no such failure: see [`room`]. Neither is a shortage of descriptors.
+//! says why ([`Quorum::trouble`]). A full disk is no such failure: see [`disk_space`]. Neither is a shortage of descriptors.
 //! What raft has decided cannot be refused, so it waits for the end of one ([`wait_in_shortage`]).
 //!
 //! Source: Kafka `KafkaRaftClient`, `KafkaRaftLog`.
@@ -40,33 +40,33 @@ use storage::{
 
 mod addresses;
 mod checks;
-mod commits;
+mod commit_latency;
 mod comparison;
-mod configured;
-pub mod contacts;
-mod exchange;
+pub(crate) mod contacts;
+mod disk_space;
 mod inspection;
 mod load;
 mod load_error;
 mod marks;
-pub mod messages;
+pub(crate) mod messages;
+mod raft_client;
 mod reads;
 mod rewrite;
-mod room;
 mod snapshots;
+mod static_voters;
 mod sync_mark;
 pub(crate) mod voters;
 
-use commits::Commits;
-use exchange::Exchange;
+use commit_latency::Commits;
 use messages::LocalReplica;
+use raft_client::Exchange;
 
-pub use configured::check_voters;
-pub use exchange::RaftResponse;
-
-pub(crate) use load::replay_batch;
-pub use load::{LoadedQuorum, load_quorum};
+pub use load::{load_quorum, replay_batch};
 pub use load_error::LoadError;
+pub(crate) use raft_client::RaftResponse;
+pub use static_voters::check_voters;
+
+const LOG_TARGET: &str = "milena_broker::quorum";
 
 /// The state of the quorum, for metrics.
 #[derive(Clone, Copy, Debug)]
@@ -179,7 +179,7 @@ pub enum AppendFailed {
 }
 
 impl AppendFailed {
-    pub(crate) fn broken(error: &dyn std::fmt::Display) -> Self {
+    pub fn broken(error: &dyn std::fmt::Display) -> Self {
         Self::Broken(error.to_string())
     }
 }
@@ -215,10 +215,10 @@ impl Quorum {
     }
 
     /// Acts on a failed append: the node stops, unless the failure may pass.
-    pub(crate) fn failed(&self, error: AppendFailed) {
+    pub fn failed(&self, error: AppendFailed) {
         let reason = match error {
             AppendFailed::NoRoom => {
-                tracing::error!("rejected a metadata change: the disk is full, including the reserve");
+                tracing::error!(target: LOG_TARGET, "rejected a metadata change: the disk is full, including the reserve");
                 // So that another node can take over the decisions, if there is one.
                 return self.wake();
             }
@@ -226,7 +226,7 @@ impl Quorum {
             error => error.to_string(),
         };
         self.trouble.lock().get_or_insert_with(|| {
-            tracing::error!(reason, "the metadata log failed");
+            tracing::error!(target: LOG_TARGET, reason, "the metadata log failed");
             format!("the metadata log failed: {reason}")
         });
     }
@@ -272,7 +272,7 @@ impl Quorum {
     }
 
     /// Takes the result of a sync. Returns whether all of it succeeded.
-    pub(crate) fn end_commit(&self, job: &SyncJob, result: Result<(), DiskError>, now: Now) -> bool {
+    pub fn end_commit(&self, job: &SyncJob, result: Result<(), DiskError>, now: Now) -> bool {
         let mut exchange = self.exchange.lock();
         // Before another thread can truncate the log.
         let (durable, is_done) = {
@@ -302,7 +302,7 @@ impl Quorum {
     }
 
     /// Runs the timers of raft that are due, and takes the responses of other replicas.
-    pub(crate) fn tick(&self, now: Now) {
+    pub fn tick(&self, now: Now) {
         let mut exchange = self.exchange.lock();
         self.give_way(&mut exchange, now);
         self.hear_answers(&mut exchange, now);
@@ -319,30 +319,30 @@ impl Quorum {
 
     /// Gives up the leadership, if this node has it, and stands for election again after
     /// `controller.quorum.election.timeout.ms`.
-    pub(crate) fn resign(&self, now: Now) {
+    pub fn resign(&self, now: Now) {
         let epoch = self.status().epoch;
         self.step(&mut self.exchange.lock(), Input::Resign { epoch }, now);
     }
 
     /// Gives up the leadership for good, and informs the other voters.
-    pub(crate) fn say_farewell(&self, now: Now) {
+    pub fn say_farewell(&self, now: Now) {
         self.step(&mut self.exchange.lock(), Input::Shutdown, now);
     }
 
     /// Whether all other voters know that this node no longer leads.
     #[must_use]
-    pub(crate) fn has_said_farewell(&self) -> bool {
+    pub fn has_said_farewell(&self) -> bool {
         !self.replica.lock().raft.is_taking_leave()
     }
 
     /// The events since the last call, in order.
     #[must_use = "others have to hear it"]
-    pub(crate) fn take_events(&self) -> Vec<QuorumEvent> {
+    pub fn take_events(&self) -> Vec<QuorumEvent> {
         std::mem::take(&mut self.replica.lock().news)
     }
 
     /// Wakes the worker that commits, because something was appended.
-    pub(crate) fn wake(&self) {
+    pub fn wake(&self) {
         self.work.notify_one();
     }
 
@@ -353,7 +353,7 @@ impl Quorum {
     }
 
     /// A waker that notifies [`notify`](Self::notify).
-    pub(crate) fn waker(&self) -> Waker {
+    pub fn waker(&self) -> Waker {
         Arc::clone(&self.work).into()
     }
 
@@ -364,7 +364,7 @@ impl Quorum {
     }
 
     /// Wakes the worker that writes snapshots, if one is due. Call this after publishing what is committed.
-    pub(crate) fn ask_for_snapshot(&self) {
+    pub fn ask_for_snapshot(&self) {
         if self.replica.lock().snapshot_wanted {
             self.snapshots.notify_one();
         }
@@ -442,7 +442,7 @@ impl Quorum {
     }
 
     /// The change that brings this node closer to being a voter: see [`Raft::voter_change_to_join`].
-    pub(crate) fn voter_change_to_join(&self) -> Option<VoterChange> {
+    pub fn voter_change_to_join(&self) -> Option<VoterChange> {
         self.replica.lock().raft.wish()
     }
 
@@ -450,12 +450,12 @@ impl Quorum {
     ///
     /// # Errors
     /// The reason why it cannot.
-    pub(crate) fn may_upgrade(&self, now: Now) -> Result<(), VoterChangeError> {
+    pub fn may_upgrade(&self, now: Now) -> Result<(), VoterChangeError> {
         self.replica.lock().raft.may_upgrade(now).map(drop)
     }
 
     /// See [`Raft::depends_on`].
-    pub(crate) fn depends_on(&self, ids: &[BrokerId], now: Now) -> Option<Vec<BrokerId>> {
+    pub fn depends_on(&self, ids: &[BrokerId], now: Now) -> Option<Vec<BrokerId>> {
         self.replica.lock().raft.depends_on(now, ids)
     }
 
@@ -470,7 +470,7 @@ impl Quorum {
     ///
     /// # Errors
     /// The stop is not clean.
-    pub(crate) fn stop(&self, now: Now) -> Result<storage::StoppedLog, AppendFailed> {
+    pub fn stop(&self, now: Now) -> Result<storage::StoppedLog, AppendFailed> {
         let mut exchange = self.exchange.lock();
         self.step(&mut exchange, Input::Shutdown, now);
         let mut replica = self.replica.lock();

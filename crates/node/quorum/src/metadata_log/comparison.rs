@@ -28,6 +28,8 @@ use raft::{
 
 use super::{AppendFailed, LoadError, Quorum, load::load_snapshot, marks, replay_batch};
 
+const LOG_TARGET: &str = "milena_broker::quorum::comparison";
+
 /// A fetch of this node's last batch, which goes before the fetch that raft has asked for.
 #[derive(Debug)]
 pub(super) struct Comparison {
@@ -60,6 +62,7 @@ impl Quorum {
         // If the log cannot be read, the snapshot is the way to mend it.
         let known = self.committed_registrations().unwrap_or_else(|error| {
             tracing::warn!(
+                target: LOG_TARGET,
                 %error,
                 "cannot read the local metadata; skipping the comparison with the leader's snapshot"
             );

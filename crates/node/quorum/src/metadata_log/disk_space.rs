@@ -25,7 +25,9 @@ use storage::{
     files,
 };
 
-use super::{Quorum, Replica, exchange::Exchange};
+use super::{Quorum, Replica, raft_client::Exchange};
+
+const LOG_TARGET: &str = "milena_broker::quorum::room";
 
 /// The space that is held for `quorum-state`.
 const SPARE_BYTES: u64 = 64 << 10;
@@ -54,12 +56,12 @@ impl Replica {
 
 impl Quorum {
     /// Says so if the disk has too little space for a start.
-    pub(crate) fn why_no_room(&self) -> Option<String> {
+    pub fn why_no_room(&self) -> Option<String> {
         let is_short = self.disk.space(&self.dir).is_ok_and(|(free, _)| free < SPARE_BYTES);
         (is_short || !self.replica.lock().log.has_room_to_cut(0)).then(|| self.advice_for_room())
     }
 
-    pub(crate) fn advice_for_room(&self) -> String {
+    pub fn advice_for_room(&self) -> String {
         let dir = self.dir.display();
         format!(
             "the disk of {dir} is full, including the reserve; free at least 1 MiB, or inodes if `df -i` shows none \
@@ -84,11 +86,12 @@ impl Quorum {
         let lagged = std::mem::replace(&mut self.replica.lock().lags_for_room, !has_room);
         match (lagged, has_room) {
             (false, false) => tracing::error!(
+                target: LOG_TARGET,
                 dir = %self.dir.display(),
                 "the disk is full: this node cannot store metadata or count toward a majority of the voters until \
                  space is freed"
             ),
-            (true, true) => tracing::info!("disk space is available for metadata again"),
+            (true, true) => tracing::info!(target: LOG_TARGET, "disk space is available for metadata again"),
             _ => {}
         }
         if !has_room {
@@ -104,7 +107,7 @@ impl Quorum {
             (std::mem::take(&mut replica.gives_way), replica.raft.epoch())
         };
         if gives_way && !self.is_alone() {
-            tracing::warn!("the disk is full: another controller must take over");
+            tracing::warn!(target: LOG_TARGET, "the disk is full: another controller must take over");
             self.step(exchange, Input::Resign { epoch }, now);
         }
         exchange.has_spare = exchange.has_spare || self.hold_spare();

@@ -42,6 +42,8 @@ use super::{
     messages::LocalReplica, sync_mark::SyncMarkFile,
 };
 
+const LOG_TARGET: &str = "milena_broker::quorum::load";
+
 /// The largest snapshot that is read.
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 4 << 30;
 
@@ -119,6 +121,7 @@ pub fn load_quorum(
     let (configured, named) = (ids(&static_voters(config)), ids(control.voters()));
     if !configured.is_empty() && configured != named && !raft_config.is_recovering {
         tracing::warn!(
+            target: LOG_TARGET,
             ?configured,
             ?named,
             "the voters in the metadata log differ from controller.quorum.voters, which would apply again if this \
@@ -214,27 +217,29 @@ fn raft_config(dir: &LogDir, config: &ServerConfig) -> Config {
 fn log_start(found: &Inspection, mode: StartMode) {
     let end = found.control.next_offset();
     for (file, reason) in &found.corrupt_snapshots {
-        tracing::error!(file = %file.display(), reason, "ignoring a corrupt metadata snapshot");
+        tracing::error!(target: LOG_TARGET, file = %file.display(), reason, "ignoring a corrupt metadata snapshot");
     }
     if let Some((file, position)) = found.tail.locate(found.intact.0) {
-        tracing::warn!(file = %file.display(), position, "the metadata log has an incomplete or invalid batch");
+        tracing::warn!(target: LOG_TARGET, file = %file.display(), position, "the metadata log has an incomplete or invalid batch");
     }
     if let Some((_, synced)) = mode.repair_until {
         tracing::error!(
+            target: LOG_TARGET,
             %end,
             %synced,
             "synced records of the metadata log are corrupt or missing; fetching them from the controllers. Check this disk"
         );
     } else if mode.discards && found.has_salvage() {
         let file = found.dir.join(files::DISCARDED);
-        tracing::warn!(%end, saved_in = %file.display(), "discarding the end of the metadata log, which may have been committed");
+        tracing::warn!(target: LOG_TARGET, %end, saved_in = %file.display(), "discarding the end of the metadata log, which may have been committed");
     }
     if found.state.election == Stored::Corrupt && mode.recovery.is_none() {
         let file = found.dir.join(QUORUM_STATE_FILE);
-        tracing::error!(file = %file.display(), "replacing a corrupt file. Check this disk");
+        tracing::error!(target: LOG_TARGET, file = %file.display(), "replacing a corrupt file. Check this disk");
     }
     if mode.cannot_accept_loss {
         tracing::error!(
+            target: LOG_TARGET,
             "milena.committed was deleted, but this node cannot accept the loss: the lost records list the other \
              voters, so it would form a second quorum. See docs/guides/data-recovery.md#corrupt-metadata"
         );
@@ -247,7 +252,7 @@ fn log_start(found: &Inspection, mode: StartMode) {
             RecoveryReason::EmptyDisk => "started with an empty disk",
             RecoveryReason::Unfinished => "is still recovering",
         };
-        tracing::info!("this controller {reason}, so it cannot vote until all other voters have responded");
+        tracing::info!(target: LOG_TARGET, "this controller {reason}, so it cannot vote until all other voters have responded");
     }
 }
 
@@ -275,7 +280,7 @@ fn open_intact_log(
     dir.truncate_raw_tail(&partition(), &found.tail, len, end)?;
     let (mut log, warnings) = open_log(dir, config, snapshot_end, now).map_err(LoadError::Log)?;
     for warning in warnings {
-        tracing::warn!(%warning, "opened the metadata log");
+        tracing::warn!(target: LOG_TARGET, %warning, "opened the metadata log");
     }
     // Also if the snapshot came from the leader, and this node stopped before it had truncated its own log.
     if end == snapshot_end && (log.end() != end || found.state.has_invalid_tail) {
@@ -445,7 +450,7 @@ impl Quorum {
     ///
     /// # Errors
     /// The log cannot be read.
-    pub(crate) fn with_logged_access(&self, mut image: Image, from: Offset) -> Result<Image, LoadError> {
+    pub fn with_logged_access(&self, mut image: Image, from: Offset) -> Result<Image, LoadError> {
         let mut replay = |_, record: MetadataRecord| match &record {
             MetadataRecord::Config(config) if config.resource_type != ResourceType::Broker.code() => Ok(()),
             MetadataRecord::Config(_)
@@ -501,7 +506,7 @@ impl Quorum {
 }
 
 /// Calls `replay` with the metadata records of a batch, from offset `covered` on.
-pub(crate) fn replay_batch(
+pub fn replay_batch(
     replay: &mut dyn FnMut(Offset, MetadataRecord) -> Result<(), ReplayError>,
     batch: &RecordBatch<'_>,
     covered: Offset,

@@ -27,6 +27,8 @@ use super::{
     reads::{Corruption, ReadFailure},
 };
 
+const LOG_TARGET: &str = "milena_broker::quorum::rewrite";
+
 /// The interval of the periodic check, and of further attempts at a repair.
 const CHECK_MS: u64 = 5000;
 
@@ -48,7 +50,7 @@ impl Quorum {
     pub(super) fn note_failure(&self, replica: &mut Replica, failure: &ReadFailure) {
         if let (ReadFailure::Corrupt(corruption), None) = (failure, replica.corruption) {
             let dir = self.dir.display();
-            tracing::error!(%dir, %corruption, "found corrupt metadata; rewriting it from memory. Check this disk");
+            tracing::error!(target: LOG_TARGET, %dir, %corruption, "found corrupt metadata; rewriting it from memory. Check this disk");
             (replica.corruption, replica.is_rewrite_due) = (Some(*corruption), true);
             self.snapshots.notify_one();
         }
@@ -61,7 +63,7 @@ impl Quorum {
     }
 
     /// Frees the batches that are published, unless a rewrite may need them.
-    pub(crate) fn note_published(&self, offset: Offset) {
+    pub fn note_published(&self, offset: Offset) {
         let mut replica = self.replica.lock();
         if replica.corruption.is_none() {
             replica.raft.note_applied(offset);
@@ -69,12 +71,7 @@ impl Quorum {
     }
 
     /// Checks the files and repairs them, if either is due. Returns when to call again.
-    pub(crate) fn repair_if_due(
-        &self,
-        metadata_cache: &MetadataCache,
-        failures: &FailureTracker,
-        now: Now,
-    ) -> Monotonic {
+    pub fn repair_if_due(&self, metadata_cache: &MetadataCache, failures: &FailureTracker, now: Now) -> Monotonic {
         let later = now.mono.plus_ms(CHECK_MS);
         let due = *self.checked.lock().due.get_or_insert(later);
         if now.mono < due && !self.replica.lock().is_rewrite_due {
@@ -105,7 +102,7 @@ impl Quorum {
         match repaired.and_then(|()| corruption.map_or(Ok(()), |found| self.rewrite(found, metadata_cache, now))) {
             Ok(()) => failures.clear(&Operation::WriteMetadataSnapshot),
             Err(reason) => {
-                tracing::error!(%reason, "cannot repair the metadata log yet; keep this node running");
+                tracing::error!(target: LOG_TARGET, %reason, "cannot repair the metadata log yet; keep this node running");
                 let cause = Cause::storage(&format!("cannot repair corrupt metadata: {reason}"));
                 failures.record_failure(Operation::WriteMetadataSnapshot, cause, now.mono);
             }
@@ -134,7 +131,7 @@ impl Quorum {
         if let Some(text) = exchange.election.as_ref().filter(|_| is_election_corrupt) {
             let path = self.dir.join(QUORUM_STATE_FILE);
             self.with_reserve(|| replace_file(disk, &path, text))?;
-            tracing::error!(file = %path.display(), "rewrote a corrupt or missing file from memory. Check this disk");
+            tracing::error!(target: LOG_TARGET, file = %path.display(), "rewrote a corrupt or missing file from memory. Check this disk");
         }
         Ok(())
     }
@@ -165,7 +162,7 @@ impl Quorum {
         }
         self.disk.sync_dir(&self.dir)?;
         self.replica.lock().corruption = None;
-        tracing::info!(log_start = %mark.end, "repaired the metadata log");
+        tracing::info!(target: LOG_TARGET, log_start = %mark.end, "repaired the metadata log");
         Ok(())
     }
 

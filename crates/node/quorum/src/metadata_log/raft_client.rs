@@ -31,6 +31,8 @@ use super::{
     load::SNAPSHOT_BYTES_MAX, messages::refused, reads::ReadFailure, sync_mark::SyncMarkFile,
 };
 
+const LOG_TARGET: &str = "milena_broker::quorum::exchange";
+
 /// The maximum size of the log or snapshot data in one response: Kafka's defaults of
 /// `controller.quorum.fetch.max.bytes` and `controller.quorum.fetch.snapshot.max.bytes`.
 const ANSWER_BYTES: u32 = 1 << 20;
@@ -77,7 +79,7 @@ pub(super) struct Exchange {
 
 impl Quorum {
     /// Takes a request of another replica. The ticket resolves to the response.
-    pub(crate) fn ask(&self, request: Request, now: Now) -> PendingResult<RaftResponse> {
+    pub fn ask(&self, request: Request, now: Now) -> PendingResult<RaftResponse> {
         let mut exchange = self.exchange.lock();
         exchange.last_token += 1;
         let token = Token(exchange.last_token);
@@ -92,6 +94,7 @@ impl Quorum {
                 && !std::mem::replace(&mut exchange.has_met_other_quorum, true)
             {
                 tracing::error!(
+                    target: LOG_TARGET,
                     other_leader = leader.0,
                     "this node is the only voter, but another quorum has the same cluster ID and lists a previous disk \
                      of this node as a voter. If this node was formatted with --standalone again, it is serving a \
@@ -109,7 +112,7 @@ impl Quorum {
     }
 
     /// When another replica last answered, whatever it said.
-    pub(crate) fn heard_at(&self) -> Monotonic {
+    pub fn heard_at(&self) -> Monotonic {
         self.exchange.lock().heard_at
     }
 
@@ -161,7 +164,7 @@ impl Quorum {
                 }
                 Err(NoResponse::Refused) => Input::Refused { id },
                 Err(error) => {
-                    tracing::debug!(%error, ?request, "another metadata replica is not responding");
+                    tracing::debug!(target: LOG_TARGET, %error, ?request, "another metadata replica is not responding");
                     Input::Unanswered { id }
                 }
             };
@@ -247,7 +250,7 @@ impl Quorum {
     }
 
     fn truncate(&self, exchange: &mut Exchange, to: Offset) -> Result<(), AppendFailed> {
-        tracing::warn!(%to, "truncating uncommitted records from the metadata log");
+        tracing::warn!(target: LOG_TARGET, %to, "truncating uncommitted records from the metadata log");
         // First, or a start would take the truncation for a loss.
         let marked = self.replica.lock().marked;
         self.mark_synced(exchange, marked.min(to))?;
@@ -342,7 +345,7 @@ impl Quorum {
             Err(error) => {
                 // Corruption is logged once, not for every request until it is repaired.
                 if !matches!(error, ReadFailure::Corrupt(_)) {
-                    tracing::warn!(%error, "cannot read the metadata that another replica requested");
+                    tracing::warn!(target: LOG_TARGET, %error, "cannot read the metadata that another replica requested");
                 }
                 let error = match response.answer {
                     Answer::Part { .. } => ErrorCode::SNAPSHOT_NOT_FOUND,
@@ -369,7 +372,7 @@ impl Quorum {
         let snapshot = match Snapshot::read(&bytes) {
             Ok(snapshot) => snapshot,
             Err(error) => {
-                tracing::error!(file = %part.display(), %error, "received a corrupt metadata snapshot; fetching it again");
+                tracing::error!(target: LOG_TARGET, file = %part.display(), %error, "received a corrupt metadata snapshot; fetching it again");
                 self.replica.lock().raft.discard_download(now);
                 return Ok(Vec::new());
             }
@@ -394,7 +397,7 @@ impl Quorum {
         installed.map_err(|error| AppendFailed::broken(&error))?;
         drop(replica);
         self.mark_synced(exchange, id.end_offset)?;
-        tracing::info!(file = %path.display(), "replacing the local metadata with the leader's snapshot");
+        tracing::info!(target: LOG_TARGET, file = %path.display(), "replacing the local metadata with the leader's snapshot");
         Ok(effects)
     }
 }

@@ -56,7 +56,7 @@ impl Quorum {
 
     /// Where to send a node requests about the voters. Includes nodes that are [about to become voters](Self::greet).
     #[must_use]
-    pub(crate) fn address_of_voter(&self, id: BrokerId) -> Option<(String, u16)> {
+    pub fn address_of_voter(&self, id: BrokerId) -> Option<(String, u16)> {
         let greeted = self.greeted.lock().get(&id).cloned();
         greeted.or_else(|| self.address_of(id))
     }

@@ -192,7 +192,7 @@ fn address(broker: &BrokerRegistration, listener: &str) -> Option<(String, u16)>
 
 /// Detects brokers whose processes are dead. See the [module](self).
 #[derive(Debug)]
-pub(crate) struct FailureDetector {
+pub struct FailureDetector {
     /// The listener that brokers use among themselves.
     listener: String,
     state: Mutex<State>,
@@ -230,7 +230,7 @@ impl FailureDetector {
     }
 
     /// When the next question or the deadline of an answer is due.
-    pub(crate) fn due(&self) -> Option<Monotonic> {
+    pub fn due(&self) -> Option<Monotonic> {
         let state = self.state.lock();
         let known = state.brokers.values().filter(|known| known.probe.is_in_flight() || known.is_in_question());
         known.map(|known| known.probe.next_deadline(false).unwrap_or(known.ask_at)).min()
@@ -239,7 +239,7 @@ impl FailureDetector {
 
 impl QuorumController {
     /// Asks brokers that may be dead, and moves leadership away from those that are.
-    pub(crate) fn notice_deaths(&self, metadata_cache: &MetadataCache, outbox: &Outbox, now: Now) {
+    pub fn notice_deaths(&self, metadata_cache: &MetadataCache, outbox: &Outbox, now: Now) {
         let (waker, (mark, image)) = (self.quorum.waker(), metadata_cache.latest());
         // Every closing connection locks `state`, so it is never held while waiting for the controller.
         let (is_active, mut refusing, mut vacated) = (self.is_active(), Vec::new(), Vec::new());
@@ -293,7 +293,7 @@ impl QuorumController {
     /// Handles a process that wants to register as a broker that is registered already. Asks whether that broker is
     /// alive, unless the new process could not take its place anyway. If its heartbeats come over a connection that is
     /// still open, it is alive.
-    pub(crate) fn notice_claim(&self, claim: &BrokerRegistrationRequest<'_>, image: &Image, now: Monotonic) {
+    pub fn notice_claim(&self, claim: &BrokerRegistrationRequest<'_>, image: &Image, now: Monotonic) {
         let id = claim.broker_id;
         let Some(former) = image.cluster.broker(id).filter(|former| former.incarnation_id != claim.incarnation_id)
         else {

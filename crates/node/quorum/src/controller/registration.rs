@@ -12,6 +12,8 @@ use protocol::{
 };
 use server_common::{controller_channel::ControllerChannel, request_slot::RequestSlot};
 
+const LOG_TARGET: &str = "milena_broker::controller::registrar";
+
 /// See the [module](self).
 #[derive(Debug)]
 pub struct RegistrationManager {
@@ -49,14 +51,14 @@ impl RegistrationManager {
 
     /// Asks the active controller for the registration, unless the metadata have it. Returns whether a response has
     /// arrived.
-    pub(crate) fn step(&self, channel: ControllerChannel<'_>, image: &Image) -> bool {
+    pub fn step(&self, channel: ControllerChannel<'_>, image: &Image) -> bool {
         let slot = &mut *self.slot.lock();
         let answer = channel.poll_response(slot);
         let has_answer = answer.is_some();
         if let Some((answer, ())) = answer {
             let code = answer.and_then(|answer| Ok(answer.read::<ControllerRegistrationRequest<'_>>()?.error_code));
             if code != Ok(ErrorCode::NONE) {
-                tracing::debug!(?code, "failed to register this controller with the active controller");
+                tracing::debug!(target: LOG_TARGET, ?code, "failed to register this controller with the active controller");
             }
             // The metadata show the registration a little later.
             slot.back_off(channel.now());
@@ -73,14 +75,14 @@ impl RegistrationManager {
     }
 
     /// When to call [`step`](Self::step), if nothing happens earlier.
-    pub(crate) fn retry_at(&self, now: Monotonic) -> Option<Monotonic> {
+    pub fn retry_at(&self, now: Monotonic) -> Option<Monotonic> {
         let slot = self.slot.lock();
         slot.next_deadline(!slot.is_ready(now))
     }
 }
 
 /// The registration of this node's controller.
-pub(crate) fn controller_registration(config: &ServerConfig, incarnation_id: Uuid) -> ControllerRegistration {
+pub fn controller_registration(config: &ServerConfig, incarnation_id: Uuid) -> ControllerRegistration {
     let listeners = config.advertised_controller_listeners.iter().map(|listener| metadata::image::Listener {
         name: listener.name.clone(),
         host: listener.host.clone(),

@@ -17,7 +17,7 @@ use storage::{
     files,
 };
 
-use super::{AppendFailed, Quorum, exchange::Exchange, marks};
+use super::{AppendFailed, Quorum, marks, raft_client::Exchange};
 
 const VERSION: u8 = 1;
 const HAS_OTHER_VOTERS: u8 = 1;

@@ -18,11 +18,13 @@ use storage::{Checkpoint, LogDir, disk::Disk, files, log_dir::RawTail};
 
 use super::{
     LoadError,
-    configured::Configured,
     load::{QUORUM_STATE_BYTES_MAX, SNAPSHOT_BYTES_MAX, list_snapshots, partition, read_snapshot, static_voters},
     marks::{self, read_optional},
+    static_voters::Configured,
     sync_mark,
 };
+
+const LOG_TARGET: &str = "milena_broker::quorum::inspection";
 
 /// The content of the metadata log's directory.
 pub(super) struct Inspection {
@@ -124,7 +126,7 @@ impl Inspection {
         let may_found_cluster = config.roles.controller && control.next_offset() == Offset::ZERO;
         let bootstrap = match read_bootstrap(log_dir) {
             Err(error @ LoadError::Content { .. }) if !may_found_cluster => {
-                tracing::warn!(%error, "ignoring a corrupt file that only a new cluster needs");
+                tracing::warn!(target: LOG_TARGET, %error, "ignoring a corrupt file that only a new cluster needs");
                 Vec::new()
             }
             read => read?,

@@ -20,6 +20,8 @@ use storage::{
 
 use super::{LoadError, load::QUORUM_STATE_BYTES_MAX, marks};
 
+const LOG_TARGET: &str = "milena_broker::quorum::configured";
+
 /// Far more than the ids of all voters take.
 const CONFIRMATION_BYTES_MAX: u64 = 4096;
 
@@ -82,7 +84,7 @@ impl Configured {
         });
         let file = self.dir.join(files::VOTERS);
         if let Err(error) = written.and_then(|()| if disk.size(&file).is_ok() { disk.unlink(&file) } else { Ok(()) }) {
-            tracing::warn!(%error, "cannot save the configured voters");
+            tracing::warn!(target: LOG_TARGET, %error, "cannot save the configured voters");
         }
     }
 }

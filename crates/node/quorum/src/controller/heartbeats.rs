@@ -26,7 +26,7 @@ use server_common::{
 };
 
 use super::{NotController, QuorumController};
-use crate::quorum::Quorum;
+use crate::metadata_log::Quorum;
 
 /// The longest that a heartbeat waits for the controller's decision.
 const INTERIM_AFTER_MS: u64 = 500;
@@ -121,7 +121,7 @@ impl DelayedOperation for PendingHeartbeat {
 
 impl QuorumController {
     /// Queues a heartbeat. Never takes the controller's lock.
-    pub(crate) fn receive_heartbeat(
+    pub fn receive_heartbeat(
         &self,
         request: BrokerHeartbeatRequest,
         from: SocketAddr,
@@ -150,7 +150,7 @@ impl QuorumController {
     }
 
     /// Decides on the queued heartbeats. Returns whether there were any.
-    pub(crate) fn decide_heartbeats(&self, metrics: &Metrics) -> bool {
+    pub fn decide_heartbeats(&self, metrics: &Metrics) -> bool {
         let queued = std::mem::take(&mut *self.heartbeats.queued.lock());
         let is_any = !queued.is_empty();
         for ((id, epoch), Queued { request, from, received_at, is_disconnected, decision }) in queued {

@@ -20,6 +20,8 @@ use storage::disk::{DiskError, salvage_file, wait_in_shortage, write_file};
 
 use super::{AppendFailed, Quorum, reads::Corruption};
 
+const LOG_TARGET: &str = "milena_broker::quorum::snapshots";
+
 /// How long to wait before retrying a failed snapshot.
 const RETRY_MS: u64 = 10_000;
 
@@ -36,7 +38,9 @@ impl Quorum {
         // Nobody waits for a snapshot, and the next one may not be due for long.
         let _waiting = wait_in_shortage();
         let result = self.snapshot(metadata_cache, now);
-        match result.inspect_err(|error| tracing::error!(%error, "cannot write a metadata snapshot")) {
+        match result
+            .inspect_err(|error| tracing::error!(target: LOG_TARGET, %error, "cannot write a metadata snapshot"))
+        {
             Err(error) if !error.is_full() => {
                 failures.record_failure(Operation::WriteMetadataSnapshot, Cause::storage(&error), now.mono);
                 // Without a retry, the failure would be reported long after its cause is fixed.
@@ -68,8 +72,13 @@ impl Quorum {
         let level = image.metadata_version();
         for record in image.to_records() {
             let value = record.encode(level);
-            writer
-                .append(value.inspect_err(|error| tracing::error!(%error, "cannot create a metadata snapshot")).ok()?);
+            writer.append(
+                value
+                    .inspect_err(
+                        |error| tracing::error!(target: LOG_TARGET, %error, "cannot create a metadata snapshot"),
+                    )
+                    .ok()?,
+            );
         }
         Some(writer.finish())
     }
@@ -87,7 +96,7 @@ impl Quorum {
         }
         self.disk.rename(&part, &path)?;
         self.disk.sync_dir(&self.dir)?;
-        tracing::info!(file = %path.display(), bytes = bytes.len(), "wrote a metadata snapshot");
+        tracing::info!(target: LOG_TARGET, file = %path.display(), bytes = bytes.len(), "wrote a metadata snapshot");
         Ok(())
     }
 

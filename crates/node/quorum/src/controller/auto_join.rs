@@ -19,6 +19,8 @@ use protocol::{
 use raft::{ReplicaKey, Voter, VoterChange};
 use server_common::{controller_channel::ControllerChannel, request_slot::RequestSlot};
 
+const LOG_TARGET: &str = "milena_broker::controller::joining";
+
 /// How long to wait before asking again: this node may have to catch up, or another change may be in progress.
 const RETRY_MS: u64 = 1000;
 
@@ -62,7 +64,7 @@ impl AutoJoin {
 
     /// Asks for the change that this controller needs to become a voter; `None` if it is one. Returns whether a
     /// response has arrived.
-    pub(crate) fn step(&self, channel: ControllerChannel<'_>, wish: Option<VoterChange>) -> bool {
+    pub fn step(&self, channel: ControllerChannel<'_>, wish: Option<VoterChange>) -> bool {
         let slot = &mut *self.slot.lock();
         let answer = channel.poll_response(slot);
         let has_answer = answer.is_some();
@@ -72,7 +74,7 @@ impl AutoJoin {
                 false => Ok(answer.read::<RemoveRaftVoterRequest<'_>>()?.error_code),
             });
             if code != Ok(ErrorCode::NONE) {
-                tracing::info!(?code, "this controller is not a voter yet; retrying");
+                tracing::info!(target: LOG_TARGET, ?code, "this controller is not a voter yet; retrying");
             }
             slot.back_off(channel.now());
         }
@@ -89,7 +91,7 @@ impl AutoJoin {
     }
 
     /// When to call [`step`](Self::step), if nothing happens earlier.
-    pub(crate) fn retry_at(&self, now: Monotonic) -> Option<Monotonic> {
+    pub fn retry_at(&self, now: Monotonic) -> Option<Monotonic> {
         let slot = self.slot.lock();
         slot.next_deadline(!slot.is_ready(now))
     }
