@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use broker::replicas::remote::store::restore::{AbortedTransaction, Restorable, RestorableTopic};
+use broker::remote::store::restore::{AbortedTransaction, Restorable, RestorableTopic};
 use metadata::{MetadataRecord, config::ServerConfig};
 use protocol::types::BrokerId;
 use quorum::{Formatter, InitialVoters};

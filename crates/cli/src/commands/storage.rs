@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use broker::replicas::remote::store::check::{Differences, Inventory, StoredSegment};
+use broker::remote::store::check::{Differences, Inventory, StoredSegment};
 use clap::{Args, Subcommand};
 use client::{
     Admin, Consumer,

@@ -50,13 +50,13 @@ use crate::{
         verify::TransactionVerifier,
     },
     loggers::Loggers,
+    mirror_fetcher::MirrorFetcherManager,
     mirrors::MirrorTasks,
+    remote::RemoteLogManager,
     replicas::{
         ReplicaManager,
         log_dirs::LogDirs,
-        mirror::MirrorFetcherManager,
         partition::{Partition, PartitionEffects},
-        remote::RemoteLogManager,
     },
     shares::SharePartitionManager,
 };

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! This module knows storage, the published metadata and the outbox, but no node, handler or socket. It sends requests
-//! only to other replicas: [`fetcher`] and [`repair`] fetch their records, and [`remote`] reads and writes the remote
-//! log metadata. Only [`mirror`] fetches from other clusters. What other parts have to act on is returned, or kept
+//! only to other replicas: [`fetcher`] and [`repair`] fetch their records, and [`crate::remote`] reads and writes the remote
+//! log metadata. Only [`crate::mirror_fetcher`] fetches from other clusters. What other parts have to act on is returned, or kept
 //! until they ask: where replicas are ([`dir_assignments`]), and which directories have failed.
 //!
 //! Source: Kafka `ReplicaManager`, `LogManager`.
@@ -38,12 +38,10 @@ mod led;
 pub mod log_dirs;
 pub mod log_starts;
 mod lost_ends;
-pub mod mirror;
 pub mod mover;
 mod opening;
 pub mod partition;
 mod ranking;
-pub mod remote;
 pub mod remote_log;
 pub mod repair;
 mod retention;
@@ -136,7 +134,7 @@ pub struct ReplicaManager {
     lost_ends: Arc<LostEnds>,
     /// Logs whose retention does not wait for the next check.
     urgent: UrgentRetention,
-    random: Arc<Random>,
+    pub(crate) random: Arc<Random>,
     clock: Mutex<RetentionClock>,
 }
 

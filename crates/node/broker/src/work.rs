@@ -17,12 +17,13 @@ use protocol::types::{Monotonic, Now};
 use server_common::notify::Notify;
 
 use crate::{
+    mirror_fetcher,
     mirrors::{MirrorManager, OffsetCopier},
     node::Node,
+    remote::{copier, expirer, reader, scrubber::RemoteScrubber},
     replicas::{
         checks::{DirectoryChecker, FollowerChecker, LogChecker},
-        cleaner, fetcher, mirror, mover,
-        remote::{copier, expirer, reader, scrubber::RemoteScrubber},
+        cleaner, fetcher, mover,
         remote_log::RemoteLog,
         repair::Repairer,
     },
@@ -36,7 +37,7 @@ mod following;
 mod leaving;
 mod logs;
 mod metadata;
-mod mirroring;
+mod mirrors;
 mod opener;
 mod own;
 mod starting;
@@ -233,20 +234,20 @@ pub const LIST: &[Work] = &[
     Work {
         name: "mirror-fetcher",
         workers: |node| node.mirror_fetchers.workers(&node.image()),
-        new: |index| Box::new(mirror::MirrorFetcher::new(index)),
+        new: |index| Box::new(mirror_fetcher::MirrorFetcher::new(index)),
         notify: |node, index| node.mirror_fetchers.notify(index),
     },
     // Copies the topics and ACLs of mirrors and completes their state transitions, on one broker of the cluster.
     Work {
         name: "mirror-manager",
-        workers: mirroring::workers,
+        workers: mirrors::workers,
         new: |_| Box::<MirrorManager>::default(),
         notify: |node, _| &node.mirrors.manager_notify,
     },
     // Copies the committed offsets of mirrored groups.
     Work {
         name: "mirror-offsets",
-        workers: mirroring::workers,
+        workers: mirrors::workers,
         new: |_| Box::<OffsetCopier>::default(),
         notify: |node, _| &node.mirrors.offsets_notify,
     },
@@ -440,7 +441,7 @@ fn fetch(node: &Node, now: Now) -> Step {
     fetcher::step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now)
 }
 
-impl Worker for mirror::MirrorFetcher {
+impl Worker for mirror_fetcher::MirrorFetcher {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         self.copy(&node.mirror_fetchers, &node.replicas, &node.outbox, now)
     }

@@ -12,7 +12,7 @@
 
 use std::path::Path;
 
-use broker::replicas::remote::store::restore::{Restorable, RestoreError, SequentialReader};
+use broker::remote::store::restore::{Restorable, RestoreError, SequentialReader};
 use fastrand::Rng;
 use metadata::{
     MetadataRecord,

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use broker::replicas::remote::store::restore::{RestoreStage, StoreReader};
+use broker::remote::store::restore::{RestoreStage, StoreReader};
 use storage::DiskError;
 
 /// How many things are read at once. Each takes a connection, and up to 2 MiB of the cache of an object store.

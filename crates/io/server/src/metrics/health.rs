@@ -4,7 +4,7 @@ use std::sync::Weak;
 
 use broker::{
     node::Node,
-    replicas::remote::forecast::{StoreFailure, describe_forecast},
+    remote::forecast::{StoreFailure, describe_forecast},
 };
 use http::{Request, Response, Status};
 use protocol::types::Monotonic;

@@ -202,7 +202,7 @@ impl ReplicaFetcherManager {
     /// # Arguments
     /// - `per_leader`: how many connections there may be to each leader, for either kind of partition:
     ///   `num.replica.fetchers`.
-    pub(super) fn follow(&self, partition: &Arc<Partition>, per_leader: usize) {
+    pub(crate) fn follow(&self, partition: &Arc<Partition>, per_leader: usize) {
         self.link(&mut self.links.lock(), partition, Some(per_leader));
     }
 

@@ -70,7 +70,7 @@ use waiter::Waiters;
 pub use config::PartitionConfig;
 pub use follows::{CommitPromise, PartitionEffects};
 pub use leading::{Appended, CommitStatus, DeletedRecords, broker_standing};
-pub(super) use mirror_copy::{MirrorTerm, NotReady};
+pub(crate) use mirror_copy::{MirrorTerm, NotReady};
 pub use mirroring::MirrorReadiness;
 pub use reading::{HolePolicy, Isolation, ReadError, ReadInfo, ReadRequest};
 pub use role::PartitionState;

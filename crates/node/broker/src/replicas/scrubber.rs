@@ -16,8 +16,8 @@ use storage::{LogDir, ScrubCursor, files};
 use crate::replicas::{ReplicaManager, partition::Partition};
 
 mod pass;
-pub(super) mod progress;
-pub(super) mod schedule;
+pub(crate) mod progress;
+pub(crate) mod schedule;
 
 use pass::Pass;
 use progress::ScrubProgress;
@@ -209,7 +209,7 @@ impl ReplicaManager {
     }
 
     /// Scrubs the rest of one segment at once. Returns whether it is damaged.
-    pub(super) fn scrub_segment(&self, partition: &Partition, from: ScrubCursor) -> bool {
+    pub(crate) fn scrub_segment(&self, partition: &Partition, from: ScrubCursor) -> bool {
         let Some(mut scrub) = partition.scrub(Some(from)) else { return false };
         scrub.run(u64::MAX);
         partition.scrubbed(&scrub);

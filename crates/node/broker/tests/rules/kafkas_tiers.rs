@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use broker::replicas::remote::store::check::Inventory;
+use broker::remote::store::check::Inventory;
 use protocol::{
     ErrorCode,
     messages::fetch::{FetchRequest, PartitionData},

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use broker::replicas::remote::store::restore::{AbortedTransaction, Restorable, SequentialReader};
+use broker::remote::store::restore::{AbortedTransaction, Restorable, SequentialReader};
 use metadata::config::server::RemoteLayout;
 use protocol::{
     ErrorCode, bugs,

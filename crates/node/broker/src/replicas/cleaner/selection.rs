@@ -39,7 +39,7 @@ impl Candidates {
 
 impl LogCleaner {
     /// Frees what is known about a deleted replica.
-    pub(in crate::replicas) fn forget(&self, key: Key) {
+    pub(crate) fn forget(&self, key: Key) {
         let mut state = self.state.lock();
         state.candidates.set(key, None);
         state.uncleanable.remove(&key);
@@ -47,7 +47,7 @@ impl LogCleaner {
     }
 
     /// Whether the next selection considers a log even if it is unchanged, or has a reason not to.
-    pub(in crate::replicas) fn is_candidate(&self, key: Key, now: Timestamp) -> bool {
+    pub(crate) fn is_candidate(&self, key: Key, now: Timestamp) -> bool {
         let state = self.state.lock();
         let Candidates { due, deadlines, .. } = &state.candidates;
         let is_excluded = state.last_run.is_none() || state.uncleanable.contains_key(&key);

@@ -93,7 +93,7 @@ impl Partition {
     }
 
     /// Whether the log has any segment, even an empty one.
-    pub(in crate::replicas) fn has_segments(&self) -> bool {
+    pub(crate) fn has_segments(&self) -> bool {
         self.lock_log().log.active_segment().is_some()
     }
 

@@ -50,7 +50,7 @@ pub struct PartitionConfig {
 impl PartitionConfig {
     /// Combines a topic's configuration with settings of the broker.
     #[must_use]
-    pub(in crate::replicas) fn new(
+    pub(crate) fn new(
         topic: TopicConfig,
         retention: RetentionSchedule,
         grace_clock: Arc<GraceClock>,
@@ -90,7 +90,7 @@ impl PartitionConfig {
     }
 
     /// Whether a grace period delays a part of the configured retention.
-    pub(in crate::replicas) fn is_in_grace_period(&self, now: Monotonic) -> bool {
+    pub(crate) fn is_in_grace_period(&self, now: Monotonic) -> bool {
         self.retention.is_delayed(self.grace_clock.at(now))
     }
 

@@ -239,11 +239,11 @@ impl Partition {
     }
 
     /// See [`FetchSource::is_busy`].
-    pub(in crate::replicas) fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.is_busy.load(Ordering::Relaxed)
     }
 
-    pub(in crate::replicas) fn set_busy(&self, is_busy: bool) {
+    pub(crate) fn set_busy(&self, is_busy: bool) {
         self.is_busy.store(is_busy, Ordering::Relaxed);
     }
 
@@ -267,7 +267,7 @@ impl Partition {
     }
 
     /// Notes that a checkpoint has this start of the log. Returns `false` if the start has moved on meanwhile.
-    pub(in crate::replicas) fn start_is_saved(&self, start: Offset) -> bool {
+    pub(crate) fn start_is_saved(&self, start: Offset) -> bool {
         let mut inner = self.lock_log();
         inner.saved_start = inner.saved_start.map(|_| start).filter(|start| *start < inner.log.start());
         inner.saved_start.is_none()
@@ -343,7 +343,7 @@ impl Partition {
     ///
     /// # Errors
     /// Why it cannot, for the log.
-    pub(in crate::replicas) fn apply_tier_state(
+    pub(crate) fn apply_tier_state(
         &self,
         asked: Option<Position>,
         start: Offset,
@@ -461,12 +461,7 @@ impl Partition {
     }
 
     /// Takes over the start of the leader's log, for a replica that [does not fetch](Self::is_withdrawn).
-    pub(in crate::replicas) fn take_start(
-        &self,
-        leader_start: Offset,
-        epoch: LeaderEpoch,
-        now: Now,
-    ) -> PartitionEffects {
+    pub(crate) fn take_start(&self, leader_start: Offset, epoch: LeaderEpoch, now: Now) -> PartitionEffects {
         let mut guard = self.lock_log();
         let inner = &mut *guard;
         if !matches!(inner.role, Role::Follower { .. }) || inner.term.epoch != epoch || !self.is_withdrawn() {
@@ -481,7 +476,7 @@ impl Partition {
 
     /// Takes over the log start that an in-sync replica has reported to a repair. A leader can lag too, if it was
     /// elected before it heard of a trim. `None` if the start has not moved.
-    pub(in crate::replicas) fn accept_trim(&self, log_start: Offset) -> Option<PartitionEffects> {
+    pub(crate) fn accept_trim(&self, log_start: Offset) -> Option<PartitionEffects> {
         self.lock_log().follow_start(log_start)
     }
 

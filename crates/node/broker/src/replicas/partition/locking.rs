@@ -149,7 +149,7 @@ impl Partition {
     }
 
     /// The side effects of the changes that were late; `None` while the partition is still stalled.
-    pub(in crate::replicas) fn take_late(&self) -> Option<Vec<PartitionEffects>> {
+    pub(crate) fn take_late(&self) -> Option<Vec<PartitionEffects>> {
         drop(self.try_lock(LockTimeout::Short)?);
         Some(std::mem::take(&mut self.inbox.lock().effects))
     }

@@ -1,6 +1,6 @@
 //! What the leader of a mirror partition does with the batches of its source.
 //!
-//! The [mirror fetcher](crate::replicas::mirror) decides without the lock. A decision counts only if the topic's state,
+//! The [mirror fetcher](crate::mirror_fetcher) decides without the lock. A decision counts only if the topic's state,
 //! the leader epoch and the log's end are still the ones that it was based on.
 
 use std::{sync::Arc, time::Duration};
@@ -18,14 +18,14 @@ use super::{Inner, Isolation, MirrorReadiness, Partition, PartitionEffects, Read
 
 /// The state and the leader epoch in which this node leads a mirror partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::replicas) struct MirrorTerm {
-    pub(in crate::replicas) mirror: Arc<TopicMirror>,
-    pub(in crate::replicas) epoch: LeaderEpoch,
+pub(crate) struct MirrorTerm {
+    pub(crate) mirror: Arc<TopicMirror>,
+    pub(crate) epoch: LeaderEpoch,
 }
 
 /// Why a partition takes no records from its source at the moment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(in crate::replicas) enum NotReady {
+pub(crate) enum NotReady {
     /// Resolves by itself, so it is not reported.
     #[error("the partition is changing its state")]
     Changing,
@@ -91,13 +91,13 @@ impl Inner {
 
 impl Partition {
     /// `None` unless the metadata say that this node leads the partition of a mirror topic. Waits for no disk.
-    pub(in crate::replicas) fn mirror_term(&self) -> Option<MirrorTerm> {
+    pub(crate) fn mirror_term(&self) -> Option<MirrorTerm> {
         let mirror = self.config.load().topic.mirror.clone()?;
         self.with_assigned_state(|term| term.is_leader.then_some(MirrorTerm { mirror, epoch: term.epoch }))
     }
 
     /// The readiness with the high watermark. `None` also while the partition is stalled.
-    pub(in crate::replicas) fn mirror_position(&self) -> Option<(MirrorReadiness, Offset)> {
+    pub(crate) fn mirror_position(&self) -> Option<(MirrorReadiness, Offset)> {
         let inner = self.is_open().then(|| self.try_lock_log(LockTimeout::Long))??;
         Some((inner.mirror_readiness()?, inner.role.high_watermark()))
     }
@@ -106,12 +106,7 @@ impl Partition {
     ///
     /// # Arguments
     /// - `needs_replicas`: whether a comparison is pointless unless records can be appended afterwards.
-    pub(in crate::replicas) fn begin_mirroring(
-        &self,
-        term: &MirrorTerm,
-        needs_replicas: bool,
-        now: Now,
-    ) -> Result<Local, NotReady> {
+    pub(crate) fn begin_mirroring(&self, term: &MirrorTerm, needs_replicas: bool, now: Now) -> Result<Local, NotReady> {
         if !self.open() {
             return Err(NotReady::Offline);
         }
@@ -128,7 +123,7 @@ impl Partition {
     }
 
     /// The batch that contains `offset`, or the next one, committed or not.
-    pub(in crate::replicas) fn batch_from(&self, offset: Offset, now: Monotonic) -> Result<Option<Vec<u8>>, NotReady> {
+    pub(crate) fn batch_from(&self, offset: Offset, now: Monotonic) -> Result<Option<Vec<u8>>, NotReady> {
         let failed = |error: &dyn std::fmt::Display| NotReady::Log(format!("cannot read offset {offset}: {error}"));
         let request = ReadRequest {
             offset,
@@ -149,7 +144,7 @@ impl Partition {
     }
 
     /// Appends the source's batches, and follows its log start.
-    pub(in crate::replicas) fn append_mirrored(
+    pub(crate) fn append_mirrored(
         &self,
         term: &MirrorTerm,
         append: &Append<'_>,

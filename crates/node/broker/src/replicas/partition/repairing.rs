@@ -44,7 +44,7 @@ impl Partition {
     }
 
     /// The base offset and size of the active segment.
-    pub(in crate::replicas) fn active_segment(&self) -> Option<(Offset, u64)> {
+    pub(crate) fn active_segment(&self) -> Option<(Offset, u64)> {
         self.lock_log().log.active_segment()
     }
 
@@ -86,7 +86,7 @@ impl Partition {
 
     /// The follower that should take over from this leader, if one has run into an irreparable hole since the last
     /// call. A follower in the ISR or ELR has all committed records, so the hole has none.
-    pub(in crate::replicas) fn take_blocked_follower(&self) -> Option<BrokerId> {
+    pub(crate) fn take_blocked_follower(&self) -> Option<BrokerId> {
         let mut inner = self.is_open().then(|| self.try_lock_log(server_common::disk_lock::LockTimeout::Short))??;
         let (follower, offset) = inner.repair.blocked_follower.take()?;
         (inner.term.is_leader && inner.term.may_elect(follower) && offset >= inner.role.high_watermark())
@@ -94,13 +94,13 @@ impl Partition {
     }
 
     /// Returns whether a read had failed, and the log has no holes now.
-    pub(in crate::replicas) fn end_waiting_for_repair(&self) -> bool {
+    pub(crate) fn end_waiting_for_repair(&self) -> bool {
         let inner = &mut *self.lock_log();
         inner.log.damage().is_empty() && std::mem::take(&mut inner.repair.is_awaited)
     }
 
     /// Takes the result of a round, which is `None` without holes. Also wakes the readers that wait at a hole.
-    pub(in crate::replicas) fn set_repair_state(&self, state: Option<&RepairState>) -> PartitionEffects {
+    pub(crate) fn set_repair_state(&self, state: Option<&RepairState>) -> PartitionEffects {
         let inner = &mut *self.lock_log();
         let is_stuck = state.is_some_and(|state| *state != RepairState::Repairing);
         inner.repair.is_lost = state == Some(&RepairState::Lost);
@@ -113,11 +113,11 @@ impl Partition {
         }
     }
 
-    pub(in crate::replicas) fn is_usable(&self) -> bool {
+    pub(crate) fn is_usable(&self) -> bool {
         self.is_open() && !self.is_offline() && self.lock_log().log.is_usable()
     }
 
-    pub(in crate::replicas) fn is_compacting(&self) -> bool {
+    pub(crate) fn is_compacting(&self) -> bool {
         self.lock_log().log.is_cleaning()
     }
 
@@ -126,7 +126,7 @@ impl Partition {
     }
 
     /// Runs a step of a repair under the lock.
-    pub(in crate::replicas) fn with_log<T>(
+    pub(crate) fn with_log<T>(
         &self,
         step: impl FnOnce(&mut Log) -> Result<T, storage::AppendError>,
     ) -> Result<T, storage::AppendError> {
@@ -139,12 +139,12 @@ impl Partition {
         })
     }
 
-    pub(in crate::replicas) fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
+    pub(crate) fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
         self.lock_log().log.give_up(repair, offsets)
     }
 
     /// Replaces segments by repaired ones, and returns the segments to remove. `None` if the log has changed or failed.
-    pub(in crate::replicas) fn install_repair(
+    pub(crate) fn install_repair(
         &self,
         repair: &Repair,
         group: CleanedGroup,

@@ -20,7 +20,7 @@ impl Partition {
     /// Whether this node's replica should leave its place: since the last call it had no space for records, or it has
     /// none to open its log. The other replicas in sync have everything that it has, and are enough for
     /// `min.insync.replicas` and `milena.min.insync.racks`.
-    pub(in crate::replicas) fn should_withdraw(&self, broker: BrokerId, image: &Image) -> bool {
+    pub(crate) fn should_withdraw(&self, broker: BrokerId, image: &Image) -> bool {
         if !self.has_refused.swap(false, Ordering::AcqRel) && !self.needs_space() || self.is_withdrawn() {
             return false;
         }
@@ -54,7 +54,7 @@ impl Partition {
     }
 
     /// Lets the replica leave its place, or return.
-    pub(in crate::replicas) fn set_withdrawn(&self, gives_way: bool) {
+    pub(crate) fn set_withdrawn(&self, gives_way: bool) {
         self.gives_way.store(gives_way, Ordering::Release);
     }
 }

@@ -9,11 +9,11 @@ use crate::replicas::changes::Task;
 
 impl Partition {
     /// Lets the next run of `task` visit this partition.
-    pub(in crate::replicas) fn schedule(&self, task: Task) {
+    pub(crate) fn schedule(&self, task: Task) {
         self.set_flags(task.flag());
     }
 
-    pub(in crate::replicas) fn schedule_all(&self) {
+    pub(crate) fn schedule_all(&self) {
         self.set_flags(Task::ALL_FLAGS);
     }
 
@@ -32,7 +32,7 @@ impl Partition {
     }
 
     /// Clears the flag of `task`, and returns whether it was set.
-    pub(in crate::replicas) fn unschedule(&self, task: Task) -> bool {
+    pub(crate) fn unschedule(&self, task: Task) -> bool {
         self.scheduled.fetch_and(!task.flag(), Ordering::AcqRel) & task.flag() != 0
     }
 
@@ -50,7 +50,7 @@ impl Partition {
     }
 
     /// The tasks that have work here although their flags are clear.
-    pub(in crate::replicas) fn unscheduled_work(&self, now: Now) -> Vec<Task> {
+    pub(crate) fn unscheduled_work(&self, now: Now) -> Vec<Task> {
         let mut guard = self.lock_log();
         let inner = guard.without_scheduling();
         if self.is_offline() || !inner.log.is_usable() {

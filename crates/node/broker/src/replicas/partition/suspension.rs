@@ -27,7 +27,7 @@ impl Partition {
     }
 
     /// Tries to recover a suspended log. Returns `None` if it is not suspended, or stays so.
-    pub(in crate::replicas) fn resume(&self, now: Now) -> Option<PartitionEffects> {
+    pub(crate) fn resume(&self, now: Now) -> Option<PartitionEffects> {
         let mut state = self.lock();
         let State::Open(inner) = &mut *state else { return None };
         let dir = self.dir().filter(|_| inner.log.may_reopen())?;

@@ -25,7 +25,7 @@ impl Partition {
     /// Call this every second while the partition is scheduled for [`Task::Flush`]. Returns whether a sync is due: for
     /// a checkpoint, by `flush.ms`, or because records need it to count.
     #[must_use]
-    pub(in crate::replicas) fn tick(&self, is_checkpoint_due: bool, now: Now) -> bool {
+    pub(crate) fn tick(&self, is_checkpoint_due: bool, now: Now) -> bool {
         let mut guard = self.lock_log();
         let inner = guard.without_scheduling();
         inner.log.age_tail();
@@ -52,7 +52,7 @@ impl Partition {
     }
 
     /// Marks the partition as queued for a sync. Returns `false` if it was queued already.
-    pub(in crate::replicas) fn enter_sync_queue(&self) -> bool {
+    pub(crate) fn enter_sync_queue(&self) -> bool {
         !self.sync_queued.swap(true, Ordering::AcqRel)
     }
 

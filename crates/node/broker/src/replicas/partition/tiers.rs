@@ -1,4 +1,4 @@
-//! What a partition does for the [remote store](crate::replicas::remote): it offers segments to copy, and learns how
+//! What a partition does for the [remote store](crate::remote): it offers segments to copy, and learns how
 //! far the copies reach.
 
 use std::sync::Arc;

@@ -26,10 +26,10 @@ use crate::replicas::ReplicaManager;
 /// The time by which grace periods end. It stops while the broker is paused or cut off from the controller, because the
 /// operator may have corrected the config meanwhile.
 #[derive(Debug, Default)]
-pub(in crate::replicas) struct GraceClock(AtomicU64);
+pub(crate) struct GraceClock(AtomicU64);
 
 impl GraceClock {
-    pub(in crate::replicas) fn at(&self, now: Monotonic) -> Monotonic {
+    pub(crate) fn at(&self, now: Monotonic) -> Monotonic {
         if bugs::on("stale-broker-ends-grace") { now } else { now.min(Monotonic(self.0.load(Ordering::Acquire))) }
     }
 }
@@ -53,7 +53,7 @@ impl ReplicaManager {
     }
 
     /// Starts the schedule of a topic that this broker sees for the first time, at startup unless `is_new`.
-    pub(in crate::replicas) fn start_schedule(&self, image: &Image, topic: &TopicImage, is_new: bool, now: Monotonic) {
+    pub(crate) fn start_schedule(&self, image: &Image, topic: &TopicImage, is_new: bool, now: Monotonic) {
         let (policy, broker) =
             (RetentionPolicy::of(&self.topic_config(image, &topic.name)), self.metadata_cache.broker_id());
         // A broker that was cut off may learn of a topic only after it has records and its configs have changed.
@@ -80,19 +80,14 @@ impl ReplicaManager {
     }
 
     /// Updates a topic's schedule with its current configs, and returns it.
-    pub(in crate::replicas) fn update_schedule(
-        &self,
-        id: Uuid,
-        config: &TopicConfig,
-        now: Monotonic,
-    ) -> RetentionSchedule {
+    pub(crate) fn update_schedule(&self, id: Uuid, config: &TopicConfig, now: Monotonic) -> RetentionSchedule {
         let mut schedules = self.urgent.schedules.lock();
         let schedule = schedules.entry(id).or_insert_with(|| RetentionSchedule::new(RetentionPolicy::KEEP_ALL));
         self.change_schedule(id, schedule, RetentionPolicy::of(config), now);
         schedule.clone()
     }
 
-    pub(in crate::replicas) fn remove_schedule(&self, id: Uuid) {
+    pub(crate) fn remove_schedule(&self, id: Uuid) {
         self.urgent.schedules.lock().remove(&id);
     }
 

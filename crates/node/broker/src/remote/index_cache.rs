@@ -20,6 +20,8 @@ use super::{
     turns::{Scheduler, half},
 };
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::index_cache";
+
 /// The memory for their indexes. Those of a segment of 1 GiB take 1.5 MiB with batches of 16 KiB, and at most 6 MiB.
 const INDEXES_MAX: usize = 512 << 20;
 
@@ -193,7 +195,7 @@ impl RemoteIndexCache {
         _ = if is_lost { self.lost.insert(copy.id) } else { self.lost.remove(&copy.id) };
         let reason = error.to_string();
         if self.failure.as_ref() != Some(&reason) {
-            tracing::error!(%copy, "cannot read a remote segment: {reason}");
+            tracing::error!(target: LOG_TARGET, %copy, "cannot read a remote segment: {reason}");
             self.failure = Some(reason);
         }
         self.failed.insert(copy.id, Failed::JustNow);

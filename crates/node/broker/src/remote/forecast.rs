@@ -16,6 +16,8 @@ use protocol::{
 use super::{RemoteLogManager, activity::Cause};
 use crate::replicas::ReplicaManager;
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::forecast";
+
 /// How often to measure.
 const EVERY_MS: u64 = 10_000;
 /// A call that takes longer counts as a failure.
@@ -97,7 +99,7 @@ impl RemoteLogManager {
                 failing.left = kept.iter().filter_map(left).min().filter(|_| self.activity.may_keep_segments());
                 if let Some(left) = failing.left.filter(|_| failing.tells_at <= now) {
                     failing.tells_at = now.plus_ms(TELLS_EVERY_MS);
-                    tracing::warn!("remote storage is still failing: {}", describe_forecast(left));
+                    tracing::warn!(target: LOG_TARGET, "remote storage is still failing: {}", describe_forecast(left));
                 }
             }
         }

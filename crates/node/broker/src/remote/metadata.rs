@@ -32,6 +32,8 @@ use server_common::{
 use super::{RemoteLogManager, RemoteLogMetadataCache, activity::Cause};
 use crate::replicas::ReplicaManager;
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::metadata";
+
 /// How long a fetch may wait for new records.
 const WAIT_MS: u64 = 5_000;
 /// How long a request may take beside that.
@@ -232,7 +234,7 @@ impl RemoteLogManager {
                 && let Ok(deleted) = partition.delete_records(needed)
                 && let Some(dir) = deleted.dir
             {
-                tracing::debug!(?partition, from = %needed, "trimmed the remote log metadata");
+                tracing::debug!(target: LOG_TARGET, ?partition, from = %needed, "trimmed the remote log metadata");
                 drop(replicas.log_starts.save(&dir));
             }
         }
@@ -433,7 +435,7 @@ impl Progress {
                 write.state = match result.and_then(|written| written.map_err(|code| code.message().to_owned())) {
                     Ok(offset) => WriteState::Written(offset),
                     Err(error) => {
-                        tracing::debug!(%error, "cannot write remote segment metadata yet");
+                        tracing::debug!(target: LOG_TARGET, %error, "cannot write remote segment metadata yet");
                         write.refusal = Some(error);
                         WriteState::Due(now.mono.plus_ms(RETRY_MS))
                     }
@@ -526,12 +528,12 @@ fn written_at(answer: &RawResponse) -> Result<Result<Offset, ErrorCode>, String>
 /// Applies the records of a batch from `from` on.
 fn apply(remote: &RemoteLogManager, batch: &RecordBatch<'_>, from: Offset, changed: &mut Vec<PartitionKey>) {
     let Ok(body) = batch.decompress(DECOMPRESSED_MAX) else {
-        tracing::warn!(offset = %batch.base_offset, "skipped remote log metadata records that cannot be decompressed");
+        tracing::warn!(target: LOG_TARGET, offset = %batch.base_offset, "skipped remote log metadata records that cannot be decompressed");
         return;
     };
     for record in batch.records(&body).map_while(Result::ok).filter(|record| record.offset >= from) {
         let Some((key, topic, change)) = record.value.and_then(Record::decode) else {
-            tracing::warn!(offset = %record.offset, "skipped an unknown remote log metadata record");
+            tracing::warn!(target: LOG_TARGET, offset = %record.offset, "skipped an unknown remote log metadata record");
             continue;
         };
         if remote.replay(key, &topic, change.written_by(batch.producer_id), record.offset) && !changed.contains(&key) {

@@ -47,7 +47,7 @@ use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadat
 use server_common::notify::Notify;
 use storage::{Disk, disk::OpenFileLimits};
 
-use super::{ReplicaManager, partition::Partition};
+use super::replicas::{ReplicaManager, partition::Partition};
 
 pub mod activity;
 pub(crate) mod copier;

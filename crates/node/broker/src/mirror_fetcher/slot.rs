@@ -20,6 +20,8 @@ use super::{
 };
 use crate::replicas::partition::{MirrorTerm, NotReady, Partition};
 
+const LOG_TARGET: &str = "milena_broker::replicas::mirror::slot";
+
 /// How often a partition checks whether it can begin.
 const RETRY_MS: u64 = 100;
 
@@ -129,6 +131,7 @@ impl Slot {
         if append.restart_at.is_some() && Offset::ZERO < append.expected_end && append.expected_end < local.start {
             traffic.skipped_offsets.add(local.start.0.abs_diff(append.expected_end.0));
             tracing::warn!(
+                target: LOG_TARGET,
                 mirror = self.term.mirror.name, ?partition, from = %append.expected_end, to = %local.start,
                 "the source deleted records before they were copied; continuing at its log start offset"
             );

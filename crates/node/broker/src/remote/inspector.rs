@@ -28,6 +28,8 @@ use super::{
 };
 use crate::replicas::{ReplicaManager, partition::Partition};
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::inspector";
+
 /// A look that takes longer is slow.
 const SLOW_MS: u64 = 10_000;
 
@@ -272,7 +274,7 @@ impl RemoteLogManager {
                 Ok(())
             }
             Err(error @ StoreError::Lost { .. }) if self.may_upload_again(key) && self.set_missing(&copy, true) => {
-                tracing::warn!(%copy, %error, "a remote segment is missing or corrupt, so the local segment is kept");
+                tracing::warn!(target: LOG_TARGET, %copy, %error, "a remote segment is missing or corrupt, so the local segment is kept");
                 self.show_copied(partition);
                 self.copy_soon(key);
                 // There may be a second one.

@@ -35,6 +35,8 @@ use crate::replicas::{
     remote_log::{Download, TimestampLookup},
 };
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::reader";
+
 /// The config with the number of workers.
 pub(crate) const READER_THREADS: &str = "remote.log.reader.threads";
 
@@ -196,6 +198,7 @@ impl RemoteLogManager {
             let (topic, copies) =
                 (cache.names.get(&key.0), cache.copies.get(&key).map_or(0, |copies| copies.iter().count()));
             tracing::error!(
+                target: LOG_TARGET,
                 ?topic, partition = key.1, %offset, copies, ?epochs,
                 "a record is missing from both remote storage and local disk"
             );

@@ -30,6 +30,8 @@ use crate::replicas::{
     remote_log::{RemoteLog, TierState},
 };
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::tier_state";
+
 /// The replicas that wait to begin behind their copies.
 #[derive(Debug, Default)]
 pub(super) struct TierStates {
@@ -112,6 +114,7 @@ impl RemoteLogManager {
                 if tier_states.stuck.get(&key) != Some(&reason) {
                     // `cluster describe` tells operators to search for "open a log".
                     tracing::warn!(
+                        target: LOG_TARGET,
                         ?partition, from = %state.from,
                         "cannot open a log from its remote segments yet: {reason}"
                     );
@@ -129,7 +132,7 @@ impl RemoteLogManager {
             Ok(()) => _ = stuck.remove(&partition.key()),
             Err(reason) if stuck.get(&partition.key()) == Some(&reason) => {}
             Err(reason) => {
-                tracing::warn!(?partition, "cannot restore a producer snapshot from remote storage yet: {reason}");
+                tracing::warn!(target: LOG_TARGET, ?partition, "cannot restore a producer snapshot from remote storage yet: {reason}");
                 stuck.insert(partition.key(), reason);
             }
         }
@@ -145,6 +148,7 @@ impl RemoteLogManager {
             Err(error) => {
                 if stuck.insert(partition.key(), error.to_string()).is_none() {
                     tracing::warn!(
+                        target: LOG_TARGET,
                         ?partition, %error,
                         "cannot open a log yet: open transactions in its remote segments must be aborted first"
                     );

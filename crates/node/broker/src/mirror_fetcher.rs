@@ -31,7 +31,7 @@ use server_common::{
     throttle::{Step, TokenBucket},
 };
 
-use super::{PartitionListener, ReplicaManager, partition::Partition};
+use super::replicas::{PartitionListener, ReplicaManager, partition::Partition};
 
 mod fault_log;
 mod fetch_size;

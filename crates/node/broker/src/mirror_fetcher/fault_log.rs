@@ -8,6 +8,8 @@ use protocol::{
 
 use crate::replicas::partition::Partition;
 
+const LOG_TARGET: &str = "milena_broker::replicas::mirror::fault_log";
+
 /// The mirror, what the fault affects, and its kind.
 type Subject = (String, String, String);
 
@@ -40,6 +42,7 @@ impl FaultLog {
         *count += 1;
         if *count == 1 {
             tracing::warn!(
+                target: LOG_TARGET,
                 mirror,
                 ?partition,
                 fault = subject.2,
@@ -58,7 +61,7 @@ impl FaultLog {
         if *count == 0 {
             counts.remove(&subject);
             if is_resolved {
-                tracing::info!(mirror = subject.0, scope = subject.1, fault = subject.2, "a mirror's fault has ended");
+                tracing::info!(target: LOG_TARGET, mirror = subject.0, scope = subject.1, fault = subject.2, "a mirror's fault has ended");
             }
         }
     }

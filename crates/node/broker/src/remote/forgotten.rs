@@ -14,6 +14,8 @@ use replication::remote_log::PartitionKey;
 use super::{RemoteLogManager, store::RemoteStore};
 use crate::replicas::partition::Partition;
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::forgotten";
+
 /// How long to wait after the store has denied a listing. Credentials that have expired cause that, too.
 const DENIED_MS: u64 = 600_000;
 
@@ -67,7 +69,9 @@ impl RemoteLogManager {
                 }
                 return;
             }
-            Err(error) => return tracing::debug!(?partition, %error, "cannot list remote segments yet"),
+            Err(error) => {
+                return tracing::debug!(target: LOG_TARGET, ?partition, %error, "cannot list remote segments yet");
+            }
         };
         let view = partition.view();
         let count = {
@@ -84,7 +88,7 @@ impl RemoteLogManager {
             Some(_) => Listed::Forgotten(partition.topic().into(), count),
         };
         if let (Some(Listed::Doubted), Listed::Forgotten(..)) = (&before, &listed) {
-            tracing::error!(?partition, count, "remote storage has segments that are not in the remote log metadata");
+            tracing::error!(target: LOG_TARGET, ?partition, count, "remote storage has segments that are not in the remote log metadata");
         }
         self.inspector.lock().listings.insert(key, listed);
     }

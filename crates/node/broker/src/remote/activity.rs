@@ -7,6 +7,8 @@ use server_common::metrics::Counter;
 
 use super::store::StoreError;
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::activity";
+
 /// What can fail, the gravest first.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause {
@@ -86,7 +88,7 @@ impl Activity {
     pub(super) fn record_failure(&self, cause: Cause, reason: String) {
         let failure = &mut self.failures.lock()[cause as usize];
         if failure.is_none() {
-            tracing::error!("{}: {reason}", cause.lines()[0]);
+            tracing::error!(target: LOG_TARGET, "{}: {reason}", cause.lines()[0]);
         }
         *failure = Some(reason);
     }
@@ -103,7 +105,7 @@ impl Activity {
     /// Notes that a failure is over, if there was one.
     pub(super) fn clear_failure(&self, cause: Cause) {
         if self.failures.lock()[cause as usize].take().is_some() {
-            tracing::info!("{}", cause.lines()[1]);
+            tracing::info!(target: LOG_TARGET, "{}", cause.lines()[1]);
         }
     }
 }

@@ -33,6 +33,8 @@ use crate::replicas::{
     partition::{Partition, RetentionView},
 };
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::expirer";
+
 /// The config with the number of workers.
 pub(crate) const EXPIRATION_THREADS: &str = "remote.log.manager.expiration.thread.pool.size";
 /// A copy that is still incomplete after this time probably belongs to a leader that has died.
@@ -163,7 +165,7 @@ impl RemoteLogManager {
                 expirer.announced.remove(&copy.key);
                 return Step::Again;
             }
-            tracing::debug!(%copy, "deleted a remote segment");
+            tracing::debug!(target: LOG_TARGET, %copy, "deleted a remote segment");
         }
         let to = (stage != Stage::Delete).then_some(State::Deleting);
         let written = self.write(copy.key, &copy.topic, &Record::Changed { id: copy.id, to, at: now.wall }, now);

@@ -19,6 +19,8 @@ use super::{
 };
 use crate::replicas::partition::{LogView, Partition};
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::verifier";
+
 /// How much one step downloads, so that other partitions and a shutdown do not wait for a whole segment.
 const STEP_BYTES: u64 = 32 << 20;
 
@@ -85,7 +87,7 @@ impl RemoteLogManager {
                     self.set_missing(&other.copy, true);
                     if other.copy.end <= end && self.is_superseded(&other.copy, view) {
                         store.invalidate(&other.copy)?;
-                        tracing::info!(segment = %other.copy, "deleted a corrupt remote segment that has been replaced");
+                        tracing::info!(target: LOG_TARGET, segment = %other.copy, "deleted a corrupt remote segment that has been replaced");
                     }
                 }
                 Err(StoreError::Lost { .. }) => _ = self.set_missing(&other.copy, true),

@@ -38,6 +38,8 @@ use super::{
 };
 use crate::replicas::{ReplicaManager, partition::Partition};
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::copier";
+
 /// The config with the number of workers.
 pub(crate) const COPIER_THREADS: &str = "remote.log.manager.copier.thread.pool.size";
 
@@ -277,7 +279,7 @@ impl RemoteLogManager {
     fn continue_copy(&self, store: &RemoteStore, replicas: &ReplicaManager, mut task: Task, now: Now) {
         let (key, size) = (task.copy.key, task.segment.info.size);
         if task.is_copied {
-            tracing::debug!(copy = %task.copy, "uploaded a segment to remote storage");
+            tracing::debug!(target: LOG_TARGET, copy = %task.copy, "uploaded a segment to remote storage");
             self.activity.copies.add(1);
             self.activity.copied_bytes.add(size);
             let mut copier = self.copier.lock();
@@ -291,7 +293,7 @@ impl RemoteLogManager {
             self.activity.copy_errors.add(1);
             // Each attempt has another name, so what is left of this one would only take up space.
             if let Err(error) = store.discard(&task.copy) {
-                tracing::debug!(copy = %task.copy, %error, "cannot delete an incomplete remote segment yet");
+                tracing::debug!(target: LOG_TARGET, copy = %task.copy, %error, "cannot delete an incomplete remote segment yet");
             }
             // Once the log knows of the damage, it does not offer the segment again.
             let is_known = matches!(error, StoreError::Damaged)

@@ -24,6 +24,8 @@ use crate::replicas::{
     scrubber::{progress::ScrubProgress, schedule::ScrubSchedule},
 };
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::scrubber";
+
 /// Several downloads, because a step discards the unused part of its last one.
 const STEP_BYTES: u64 = 8 << 20;
 /// What a step costs at least, so that tiny segments do not cause a flood of requests.
@@ -155,7 +157,7 @@ impl Plan {
     /// A failure only makes the next start repeat some work.
     fn save(&self, cx: Context<'_>) {
         if let Err(error) = self.progress.save(&cx.replicas.dirs.metadata().log_dir, files::REMOTE_SCRUB) {
-            tracing::debug!(%error, "cannot save the remote scrubber's position");
+            tracing::debug!(target: LOG_TARGET, %error, "cannot save the remote scrubber's position");
         }
     }
 }

@@ -12,6 +12,8 @@ use super::{
 };
 use crate::replicas::partition::{LogView, Partition};
 
+const LOG_TARGET: &str = "milena_broker::replicas::remote::corruption";
+
 impl RemoteLogManager {
     /// Replaces what is known about the corrupt records of a copy, and tells the other brokers if there is news.
     pub(super) fn set_corrupt(&self, store: &RemoteStore, copy: &SegmentName, corrupt: &[OffsetRange], now: Now) {
@@ -27,6 +29,7 @@ impl RemoteLogManager {
         };
         if let Some(offsets) = news {
             tracing::warn!(
+                target: LOG_TARGET,
                 %copy, start = %offsets.start, end = %offsets.end,
                 "records in a remote segment are corrupt or missing; any replica that has them uploads them again"
             );
@@ -61,6 +64,7 @@ impl RemoteLogManager {
             let offsets = lost.start.max(offsets.start)..lost.end.min(offsets.end);
             if !offsets.is_empty() {
                 tracing::warn!(
+                    target: LOG_TARGET,
                     ?partition, start = %offsets.start, end = %offsets.end,
                     "discarding lost records of a remote segment; consumers skip them"
                 );
