@@ -9,19 +9,17 @@ use std::sync::Arc;
 
 use ::metadata::Image;
 use protocol::{ErrorCode, types::BrokerId};
+use replica_manager::{Partition, ReplicaManager};
 use replication::fetch_session::TopicKey;
 use server_common::{disk_lock::LockTimeout, request::Permissions};
 
-use crate::{
-    node::Node,
-    replicas::{ReplicaManager, partition::Partition},
-};
+use crate::node::Node;
 
 /// The partition that a request names, if its topic is the one that `permissions` know by that name or id. The replicas
 /// follow the metadata a moment later, so they may still have a deleted topic, or already have a newer one.
 ///
 /// # Errors
-/// As for [`Topics::find_partition`](crate::replicas::topics::Topics::find_partition).
+/// As for [`Topics::find_partition`](replica_manager::Topics::find_partition).
 fn find_partition(
     replicas: &ReplicaManager,
     permissions: Option<&Permissions>,

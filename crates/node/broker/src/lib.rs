@@ -58,7 +58,6 @@ pub mod mirrors;
 pub mod node;
 pub mod pipeline;
 pub mod remote;
-pub mod replicas;
 pub mod shares;
 pub mod sources;
 pub mod work;

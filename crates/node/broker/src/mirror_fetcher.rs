@@ -25,13 +25,12 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Now, Uuid},
 };
+use replica_manager::{Partition, PartitionListener, ReplicaManager};
 use server_common::{
     notify::Notify,
     outbox::Outbox,
     throttle::{Step, TokenBucket},
 };
-
-use super::replicas::{PartitionListener, ReplicaManager, partition::Partition};
 
 mod fault_log;
 mod fetch_size;

@@ -20,6 +20,7 @@ use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::status::StatusReport;
 use protocol::types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch};
 use quorum::{AppendFailed, AutoJoin, ControllerStartError, LoadError, Quorum, QuorumController, RegistrationManager};
+use replica_manager::{LogDirs, Partition, PartitionEffects, ReplicaManager};
 use security::node_key::{NodeIdentity, NodeKey};
 use server_common::{
     client_metrics::ClientMetricsManager,
@@ -53,11 +54,6 @@ use crate::{
     mirror_fetcher::MirrorFetcherManager,
     mirrors::MirrorTasks,
     remote::RemoteLogManager,
-    replicas::{
-        ReplicaManager,
-        log_dirs::LogDirs,
-        partition::{Partition, PartitionEffects},
-    },
     shares::SharePartitionManager,
 };
 

@@ -43,11 +43,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Offset, Timestamp, Uuid},
 };
+use replica_manager::{Partition, ReplicaManager};
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadata_partition};
 use server_common::notify::Notify;
 use storage::{Disk, disk::OpenFileLimits};
-
-use super::replicas::{ReplicaManager, partition::Partition};
 
 pub mod activity;
 pub(crate) mod copier;

@@ -28,14 +28,13 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Monotonic, Now, Uuid},
 };
+use replica_manager::ReplicaManager;
 use replication::{
     fetch_session::TopicKey,
     share_partition::Acknowledgement,
     share_session::{Key, Member, ShareSessions},
 };
 use server_common::{metadata_cache::MetadataCache, notify::Notify, response::PendingResult};
-
-use crate::replicas::ReplicaManager;
 
 mod alarms;
 pub mod dropped;

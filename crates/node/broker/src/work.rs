@@ -14,6 +14,7 @@ pub use server_common::throttle::{Step, ThrottleFn, Throttler};
 use std::fmt;
 
 use protocol::types::{Monotonic, Now};
+use replica_manager::{DirectoryChecker, FollowerChecker, LogChecker, RemoteLog, Repairer};
 use server_common::notify::Notify;
 
 use crate::{
@@ -21,12 +22,6 @@ use crate::{
     mirrors::{MirrorManager, OffsetCopier},
     node::Node,
     remote::{copier, expirer, reader, scrubber::RemoteScrubber},
-    replicas::{
-        checks::{DirectoryChecker, FollowerChecker, LogChecker},
-        cleaner, fetcher, mover,
-        remote_log::RemoteLog,
-        repair::Repairer,
-    },
     shares::persister::PersisterContext,
 };
 
@@ -74,7 +69,7 @@ impl Worker for Plain {
     }
 }
 
-/// The same for the log directory with an index in [`LogDirs::all`](crate::replicas::log_dirs::LogDirs::all).
+/// The same for the log directory with an index in [`LogDirs::all`](replica_manager::LogDirs::all).
 struct PerDir(usize, fn(&Node, usize, Now) -> Step);
 
 impl Worker for PerDir {
@@ -226,7 +221,7 @@ pub const LIST: &[Work] = &[
     // Fetches from the leaders of partitions.
     Work {
         name: "fetcher",
-        workers: |node| fetcher::workers(&node.replicas),
+        workers: |node| replica_manager::fetcher_workers(&node.replicas),
         new: |_| Box::new(Plain(fetch)),
         notify: |node, _| &node.replicas.fetchers.notify,
     },
@@ -254,15 +249,15 @@ pub const LIST: &[Work] = &[
     // Moves partitions between log directories.
     Work {
         name: "mover",
-        workers: |node| mover::workers(&node.replicas),
-        new: |_| Box::new(Plain(|node, now| mover::step(&node.replicas, now))),
+        workers: |node| replica_manager::dir_move_workers(&node.replicas),
+        new: |_| Box::new(Plain(|node, now| replica_manager::dir_move_step(&node.replicas, now))),
         notify: |node, _| &node.replicas.mover.notify,
     },
     // Compacts logs.
     Work {
-        name: cleaner::NAME,
+        name: replica_manager::CLEANER_WORKER_NAME,
         workers: |node| node.replicas.cleaner_config().threads,
-        new: |index| Box::new(cleaner::CleanerWorker::new(index)),
+        new: |index| Box::new(replica_manager::CleanerWorker::new(index)),
         notify: |node, _| &node.replicas.cleaner.notify,
     },
     // Reads and writes the topic that says which segments are in the remote store.
@@ -438,7 +433,7 @@ fn tell_places(node: &Node, _: Now) -> Step {
 }
 
 fn fetch(node: &Node, now: Now) -> Step {
-    fetcher::step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now)
+    replica_manager::fetcher_step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now)
 }
 
 impl Worker for mirror_fetcher::MirrorFetcher {
@@ -480,7 +475,7 @@ impl Worker for Lag {
     }
 }
 
-impl Worker for cleaner::CleanerWorker {
+impl Worker for replica_manager::CleanerWorker {
     fn step(&mut self, node: &Node, now: Now, pay: ThrottleFn<'_>) -> Step {
         self.clean(&node.replicas, is_in_doubt(node, now), now, pay)
     }

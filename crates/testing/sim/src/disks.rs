@@ -4,13 +4,13 @@
 
 use std::sync::Arc;
 
-use broker::replicas::log_dirs::{DataDir, LogDirs};
 use metadata::Image;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, TopicPartition, Uuid},
 };
 use raft::{ElectionState, QUORUM_STATE_FILE};
+use replica_manager::{DataDir, LogDirs};
 use server_common::random::Random;
 use storage::{
     Holding, Log, LogConfig,

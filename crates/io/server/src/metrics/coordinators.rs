@@ -5,13 +5,14 @@
 
 use std::sync::Arc;
 
-use broker::{node::Node, replicas::partition::Partition};
+use broker::node::Node;
 use coordinator::transaction::Status;
 use http::metrics::Writer;
 use protocol::{
     sorted::SortedMap,
     types::{Now, ProducerId, Timestamp},
 };
+use replica_manager::Partition;
 
 /// How long a transaction must be open before it is reported.
 const OPEN_MS: i64 = 10_000;

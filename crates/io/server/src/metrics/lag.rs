@@ -6,13 +6,14 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
-use broker::{node::Node, replicas::partition::Partition};
+use broker::node::Node;
 use http::metrics::{Family, Number, Writer};
 use parking_lot::Mutex;
 use protocol::{
     sorted::SortedMap,
     types::{Now, Offset, Timestamp, Uuid},
 };
+use replica_manager::Partition;
 
 /// The most record ages to read from logs per scrape. The next scrape reads more.
 const READS_MAX: usize = 100;

@@ -4,9 +4,10 @@
 
 use std::sync::Arc;
 
-use broker::{node::Node, replicas::partition::Partition};
+use broker::node::Node;
 use http::metrics::Writer;
 use protocol::status::RepairState;
+use replica_manager::Partition;
 
 pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: bool, out: &mut Writer) {
     let listed = if per_partition { responsive } else { &[] };

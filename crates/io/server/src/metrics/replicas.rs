@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
-use broker::{node::Node, replicas::partition::Partition};
+use broker::node::Node;
 use http::metrics::Writer;
+use replica_manager::Partition;
 
 pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: bool, out: &mut Writer) {
     let all = node.replicas.topics.all_partitions();

@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use broker::{
-    node::Node,
-    replicas::{partition::Partition, remote_log::RemoteLog},
-};
+use broker::node::Node;
 use http::metrics::Writer;
+use replica_manager::{Partition, RemoteLog};
 
 /// Writes all metrics of the store. A node without one has none.
 pub(super) fn write(node: &Node, partitions: &[Arc<Partition>], out: &mut Writer) {

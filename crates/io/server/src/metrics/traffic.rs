@@ -6,8 +6,9 @@
 
 use std::sync::Arc;
 
-use broker::{node::Node, replicas::topics::Topic};
+use broker::node::Node;
 use http::metrics::Writer;
+use replica_manager::Topic;
 use server_common::metrics::{Counter, TopicMetrics};
 
 /// A counter of [`TopicMetrics`]: its name after `kafka_server_brokertopicmetrics_`, and what it counts.

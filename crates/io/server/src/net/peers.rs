@@ -22,7 +22,7 @@ use std::{
     time::Duration,
 };
 
-use broker::{node::Node, replicas::fetcher};
+use broker::node::Node;
 use metadata::config::BrokerLayers;
 use protocol::{
     api::{self, Api, ApiKey, NextFrame},
@@ -498,7 +498,12 @@ impl Link {
         let write = async move {
             // The last idle thread has to watch the other connections.
             if own.share() {
-                fetcher::step_once(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), clock.now());
+                replica_manager::fetcher_step_once(
+                    &node.replicas,
+                    &node.outbox,
+                    node.broker.lifecycle.epoch(),
+                    clock.now(),
+                );
             } else {
                 node.replicas.fetchers.notify.notify_one();
             }

@@ -6,7 +6,7 @@ use metadata::config::ServerConfig;
 use storage::{LogDirError, OsDisk, log_dir};
 
 use super::StartError;
-use broker::{node::OpenError, replicas::log_dirs};
+use broker::node::OpenError;
 
 use crate::net::{Listener, certificates::Certificates};
 
@@ -46,11 +46,11 @@ impl fmt::Display for Obstacle {
 /// and the ports. Only a real start reads the metadata log.
 #[must_use]
 pub fn obstacles(config: &ServerConfig) -> Vec<Obstacle> {
-    let obstacle = |(path, error)| match log_dirs::is_only_offline(config, path, &error) {
+    let obstacle = |(path, error)| match replica_manager::is_only_offline(config, path, &error) {
         true => Obstacle::Offline(error),
         false => Obstacle::Start(OpenError::Dir(error).into()),
     };
-    let mut found: Vec<_> = log_dirs::examine(&OsDisk, config).1.into_iter().map(obstacle).collect();
+    let mut found: Vec<_> = replica_manager::examine_log_dirs(&OsDisk, config).1.into_iter().map(obstacle).collect();
     found.extend(super::Disks::new(config).err().map(|error| Obstacle::Start(error.into())));
     match Certificates::read(config) {
         Ok(certificates) => {

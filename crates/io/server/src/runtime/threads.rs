@@ -16,7 +16,6 @@ use protocol::types::Monotonic;
 use super::Clock;
 use broker::{
     node::Node,
-    replicas::cleaner,
     work::{LIST, Step, Throttler, Work},
 };
 
@@ -60,7 +59,7 @@ impl ThreadGroup {
         if let Err(error) = self.adjust(node, clock) {
             tracing::error!(work = self.work.name, %error, "cannot start a thread");
         }
-        if self.work.name == cleaner::NAME {
+        if self.work.name == replica_manager::CLEANER_WORKER_NAME {
             node.replicas.cleaner.note_dead(self.threads.iter().filter(|thread| thread.handle.is_finished()).count());
         }
     }

@@ -14,6 +14,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Uuid},
 };
+use replica_manager::{Partition, PartitionEffects};
 use replication::isr::{Proposal, Verdict};
 use server_common::{
     controller_channel::ControllerChannel,
@@ -21,8 +22,6 @@ use server_common::{
     outbox::{NoResponse, RawResponse},
     request_slot::{RequestError, RequestSlot},
 };
-
-use crate::replicas::partition::{Partition, PartitionEffects};
 
 /// The most partitions in one request.
 const PARTITIONS_MAX: usize = 10_000;

@@ -28,13 +28,12 @@ use protocol::{
     },
     types::{BrokerId, Monotonic, Offset, Uuid},
 };
+use replica_manager::LogDirs;
 use server_common::{
     controller_channel::ControllerChannel,
     outbox::{Destination, NoResponse, RawResponse},
     request_slot::{RETRY_MS, RequestSlot},
 };
-
-use crate::replicas::log_dirs::LogDirs;
 
 /// After its session may have ended, a broker needs at most this long to catch up on the metadata: a lost fetch is
 /// repeated after two seconds.

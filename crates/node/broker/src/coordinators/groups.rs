@@ -14,6 +14,7 @@ use protocol::{
     records::Compression,
     types::{Now, Str, Uuid},
 };
+use replica_manager::ReplicaManager;
 use server_common::{
     logging::AuditContext,
     metadata_cache::MetadataCache,
@@ -28,7 +29,6 @@ use super::{
     metadata::Current,
     static_config, waits,
 };
-use crate::replicas::ReplicaManager;
 
 impl CoordinatorKind for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;

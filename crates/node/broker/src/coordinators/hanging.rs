@@ -20,15 +20,11 @@ use protocol::{
     sorted::SortedSet,
     types::{Monotonic, ProducerId},
 };
+use replica_manager::{OpenTransaction, Partition, ReplicaManager};
 use server_common::{
     metadata_cache::MetadataCache,
     notify::Notify,
     outbox::{Destination, Outbox, PendingResponse, Purpose},
-};
-
-use crate::replicas::{
-    ReplicaManager,
-    partition::{OpenTransaction, Partition},
 };
 
 const ANSWER_MS: u64 = 30_000;

@@ -36,6 +36,7 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Monotonic, Now, Offset, Str},
 };
+use replica_manager::{MarkerResult, Partition, ReplicaManager, TransactionEnd};
 use server_common::{
     disk_lock::{self, DiskLock, LockTimeout},
     failures::{Cause, Operation},
@@ -50,10 +51,6 @@ use storage::{VerificationGuard, WalkError};
 use super::{
     hosted::{CoordinatorShard, SyncPolicy},
     loading,
-};
-use crate::replicas::{
-    ReplicaManager,
-    partition::{MarkerResult, Partition, TransactionEnd},
 };
 
 /// A kind of coordinator.

@@ -12,14 +12,11 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Monotonic, Now, Offset, ProducerEpoch, ProducerId},
 };
+use replica_manager::{MarkerResult, Partition, ReplicaManager, TransactionEnd};
 use server_common::{logging::AuditContext, metrics::CoordinatorMetrics, response::Promise};
 use storage::VerificationGuard;
 
 use super::{host::CoordinatorKind, lines::EventLog};
-use crate::replicas::{
-    ReplicaManager,
-    partition::{MarkerResult, Partition, TransactionEnd},
-};
 
 /// See the [module](self).
 pub(super) struct CoordinatorShard<C: CoordinatorKind> {

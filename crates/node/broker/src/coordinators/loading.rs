@@ -8,9 +8,8 @@ use protocol::{
     records::{ControlRecordType, RecordBatch},
     types::Offset,
 };
+use replica_manager::Partition;
 use storage::{WalkError, disk::wait_in_shortage};
-
-use crate::replicas::partition::Partition;
 
 /// The limit for decompressed batches: the largest that a coordinator writes, with room to spare.
 pub(super) const DECOMPRESSED_MAX: usize = 64 * 1024 * 1024;

@@ -18,9 +18,8 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Now, Offset, Timestamp, Uuid},
 };
+use replica_manager::ReplicaManager;
 use server_common::{metadata_cache::MetadataCache, request::Permissions};
-
-use crate::replicas::ReplicaManager;
 
 /// Gives group coordinators the current metadata.
 #[derive(Debug)]

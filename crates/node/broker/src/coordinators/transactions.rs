@@ -10,13 +10,13 @@ use protocol::{
     ErrorCode,
     types::{Monotonic, Now, ProducerEpoch, Str},
 };
+use replica_manager::ReplicaManager;
 use server_common::{logging::AuditContext, metadata_cache::MetadataCache, outbox::Outbox, response::PendingResult};
 
 use super::{
     host::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
     markers::MarkerSender,
 };
-use crate::replicas::ReplicaManager;
 
 /// The feature levels in the current metadata.
 #[derive(Debug)]

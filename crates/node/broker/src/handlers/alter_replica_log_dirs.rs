@@ -12,7 +12,7 @@
 //! | the target is not one of `log.dirs` | LOG_DIR_NOT_FOUND |
 //! | the target is cordoned, and this cancels no move | INVALID_REPLICA_ASSIGNMENT |
 //!
-//! The moves themselves are in [`crate::replicas::mover`]. Source: Kafka `ReplicaManager.alterReplicaLogDirs`.
+//! The moves themselves are in [`replica_manager`]. Source: Kafka `ReplicaManager.alterReplicaLogDirs`.
 
 use std::sync::Arc;
 
@@ -26,6 +26,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Now, TopicPartition},
 };
+use replica_manager::{DataDir, Partition};
 use replication::fetch_session::TopicKey;
 use server_common::{
     logging::{Change, join_bounded},
@@ -34,10 +35,7 @@ use server_common::{
 };
 use storage::LogDir;
 
-use crate::{
-    node::Node,
-    replicas::{log_dirs::DataDir, partition::Partition},
-};
+use crate::node::Node;
 
 /// Answers AlterReplicaLogDirs.
 pub fn handle(

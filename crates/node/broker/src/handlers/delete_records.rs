@@ -25,6 +25,7 @@ use protocol::{
     },
     types::{Monotonic, Now, Offset},
 };
+use replica_manager::{CommitStatus, DataDir, DeletedRecords};
 use replication::fetch_session::TopicKey;
 use server_common::{
     logging::{Change, join_bounded},
@@ -32,14 +33,7 @@ use server_common::{
     response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
 };
 
-use crate::{
-    coordinators::waits::Gather,
-    node::Node,
-    replicas::{
-        log_dirs::DataDir,
-        partition::{CommitStatus, DeletedRecords},
-    },
-};
+use crate::{coordinators::waits::Gather, node::Node};
 
 /// Answers DeleteRecords.
 pub fn handle(

@@ -17,9 +17,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Now, Str},
 };
+use replica_manager::Partition;
 use server_common::{disk_lock::LockTimeout, request::RequestContext, response::Reply};
 
-use crate::{node::Node, replicas::partition::Partition};
+use crate::node::Node;
 
 /// By directory and topic.
 type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>;

@@ -35,6 +35,7 @@ use protocol::{
     messages::fetch::{FetchRequest, FetchResponse},
     types::{Now, Uuid},
 };
+use replica_manager::{Isolation, broker_standing};
 use replication::{
     fetch_session::{Fetch, FetchPartition, SessionRequest, TopicKey},
     isr::{Fetched, NO_BROKER_EPOCH},
@@ -44,10 +45,7 @@ use server_common::{
     response::{Reply, WithFileRanges},
 };
 
-use crate::{
-    node::Node,
-    replicas::partition::{Isolation, broker_standing},
-};
+use crate::node::Node;
 
 mod waiting;
 

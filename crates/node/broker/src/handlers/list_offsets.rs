@@ -44,6 +44,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Str, Timestamp},
 };
+use replica_manager::{FetchWaiter, Isolation, Partition, ReplicaManager};
 use replication::fetch_session::TopicKey;
 use server_common::{
     disk_lock::LockTimeout,
@@ -51,13 +52,7 @@ use server_common::{
     response::{BrokenPromise, DelayedOperation, Reply},
 };
 
-use crate::{
-    node::Node,
-    replicas::{
-        ReplicaManager,
-        partition::{FetchWaiter, Isolation, Partition},
-    },
-};
+use crate::node::Node;
 
 /// The replica id of a client that inspects logs instead of consuming them.
 const DEBUGGING: BrokerId = BrokerId(-2);

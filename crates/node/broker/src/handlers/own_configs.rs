@@ -23,9 +23,10 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, Now, Str},
 };
+use replica_manager::working_dir;
 use server_common::request::RequestContext;
 
-use crate::{node::Node, replicas::log_dirs::working_dir};
+use crate::node::Node;
 
 const CORDONED: &str = "cordoned.log.dirs";
 

@@ -53,6 +53,7 @@ use protocol::{
     sorted::SortedSet,
     types::{Monotonic, Now, Offset, Str},
 };
+use replica_manager::{AppendError, CommitStatus, Partition, ReplicaManager};
 use replication::fetch_session::TopicKey;
 use server_common::{
     metrics::Metrics,
@@ -61,14 +62,7 @@ use server_common::{
 };
 use storage::VerificationGuard;
 
-use crate::{
-    handlers::leaders::CurrentLeaders,
-    node::Node,
-    replicas::{
-        ReplicaManager,
-        partition::{AppendError, CommitStatus, Partition},
-    },
-};
+use crate::{handlers::leaders::CurrentLeaders, node::Node};
 
 mod schema_ids;
 mod verifying;

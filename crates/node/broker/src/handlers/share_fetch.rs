@@ -25,6 +25,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now},
 };
+use replica_manager::{FetchWaiter, ReplicaManager};
 use replication::{
     fetch_session::TopicKey,
     share_partition::{Acknowledgement, Acquired, Wanted},
@@ -44,7 +45,6 @@ use super::{
 };
 use crate::{
     node::Node,
-    replicas::{ReplicaManager, partition::FetchWaiter},
     shares::{SharePartitionManager, settings::ShareGroupConfig, share_partition::AcquireResult},
 };
 

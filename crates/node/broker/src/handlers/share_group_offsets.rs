@@ -36,6 +36,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Str, Timestamp, Uuid},
 };
+use replica_manager::Isolation;
 use replication::{fetch_session::TopicKey, share_session::Key};
 use server_common::{
     logging::{Change, join_bounded},
@@ -47,7 +48,6 @@ use server_common::{
 use crate::{
     coordinators::waits::{Gather, all},
     node::Node,
-    replicas::partition::Isolation,
 };
 
 /// How long another broker has to say where its logs end.

@@ -23,6 +23,7 @@ use protocol::{
     },
     types::{LeaderEpoch, Monotonic, Now, ProducerId, Str},
 };
+use replica_manager::{MarkerResult, TransactionEnd};
 use replication::fetch_session::TopicKey;
 use server_common::{
     disk_lock::LockTimeout,
@@ -31,10 +32,7 @@ use server_common::{
     response::{BrokenPromise, DelayedOperation, Reply},
 };
 
-use crate::{
-    node::Node,
-    replicas::partition::{MarkerResult, TransactionEnd},
-};
+use crate::node::Node;
 
 /// How long a marker may take to be committed. Kafka's `request.timeout.ms`.
 const TIMEOUT_MS: u64 = 30_000;

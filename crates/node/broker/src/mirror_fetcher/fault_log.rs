@@ -5,8 +5,7 @@ use protocol::{
     sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind},
 };
-
-use crate::replicas::partition::Partition;
+use replica_manager::Partition;
 
 const LOG_TARGET: &str = "milena_broker::replicas::mirror::fault_log";
 

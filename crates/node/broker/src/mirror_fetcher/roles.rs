@@ -13,12 +13,10 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::{Monotonic, Str, Uuid},
 };
+use replica_manager::Partition;
 
 use super::Context;
-use crate::{
-    replicas::partition::Partition,
-    sources::{SourceClient, SourceRequest, Target, decode, rejected},
-};
+use crate::sources::{SourceClient, SourceRequest, Target, decode, rejected};
 
 const TIMEOUT_MS: u64 = 10_000;
 const MIN_INTERVAL_MS: u64 = 100;

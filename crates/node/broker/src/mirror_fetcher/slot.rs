@@ -8,6 +8,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::{Monotonic, Offset, Uuid},
 };
+use replica_manager::{MirrorTerm, NotReady, Partition};
 use replication::mirror::{Append, Copier, LocalLog, Mode, Need};
 
 use super::{
@@ -18,7 +19,6 @@ use super::{
     routes::Route,
     status::{Heartbeat, Report, SourceWrites},
 };
-use crate::replicas::partition::{MirrorTerm, NotReady, Partition};
 
 const LOG_TARGET: &str = "milena_broker::replicas::mirror::slot";
 

@@ -9,6 +9,7 @@ use protocol::{
     status::MirrorFaultKind,
     types::{BrokerId, Monotonic},
 };
+use replica_manager::MirrorTerm;
 use server_common::throttle::TokenBucket;
 
 use super::{
@@ -18,10 +19,7 @@ use super::{
     routes::{Route, Routed, Routes},
     slot::{Slot, Slots},
 };
-use crate::{
-    replicas::partition::MirrorTerm,
-    sources::{SourceClient, Target},
-};
+use crate::sources::{SourceClient, Target};
 
 pub(super) struct Source {
     config: Arc<MirrorConfig>,

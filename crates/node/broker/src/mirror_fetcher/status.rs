@@ -11,11 +11,11 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorTopicStatus},
     types::{Monotonic, Offset},
 };
+use replica_manager::{MirrorReadiness, MirrorTerm};
 use replication::mirror::Progress;
 use server_common::metrics::Counter;
 
 use super::{MirrorFetcherManager, Tracked};
-use crate::replicas::partition::{MirrorReadiness, MirrorTerm};
 
 /// After this long without a response, facts about the source are unknown.
 const MAX_AGE_MS: u64 = 15_000;

@@ -1,8 +1,7 @@
 //! Says in the log how the last run of this node has ended.
 
+use replica_manager::LogDirs;
 use server_common::logging::STATE;
-
-use crate::replicas::log_dirs::LogDirs;
 
 /// `has_run` tells a crash from the first start: neither leaves the mark of a clean shutdown.
 pub(super) fn log(dirs: &LogDirs, has_run: bool) {

@@ -13,12 +13,11 @@ use std::sync::{
 
 use parking_lot::{Mutex, MutexGuard};
 use protocol::types::Monotonic;
+use replica_manager::FetchWaiter;
 use replication::fetch_session::{
     Fetch, FetchPartition, FetchSessions, Session, SessionError, SessionRequest, TopicKey,
 };
 use server_common::random::Random;
-
-use crate::replicas::partition::FetchWaiter;
 
 type Sessions = FetchSessions<Arc<FetchWaiter>>;
 

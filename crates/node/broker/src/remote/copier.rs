@@ -22,6 +22,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now},
 };
+use replica_manager::{Partition, ReplicaManager};
 use replication::remote_log::{Copy, PartitionKey, Record, State};
 use server_common::{
     response::{BrokenPromise, PendingResult},
@@ -36,7 +37,6 @@ use super::{
     store::{RemoteStore, SegmentName, StoreError, checksums},
     turns::Scheduler,
 };
-use crate::replicas::{ReplicaManager, partition::Partition};
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::copier";
 

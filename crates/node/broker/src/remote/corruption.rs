@@ -4,13 +4,13 @@
 //! upload them again. If there is no such replica, an operator can discard the records, and consumers skip them.
 
 use protocol::types::{Now, Offset, OffsetRange};
+use replica_manager::{LogView, Partition};
 use replication::remote_log::{PartitionKey, Record};
 
 use super::{
     RemoteLogManager,
     store::{RemoteStore, SegmentName},
 };
-use crate::replicas::partition::{LogView, Partition};
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::corruption";
 

@@ -22,16 +22,12 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Uuid},
 };
+use replica_manager::{DataDir, Partition, ReplicaManager, RetentionView};
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
 use server_common::{response::PendingResult, throttle::Step};
 use storage::Checkpoint;
 
 use super::{RemoteLogManager, activity::Cause, store::SegmentName, turns::Scheduler};
-use crate::replicas::{
-    ReplicaManager,
-    log_dirs::DataDir,
-    partition::{Partition, RetentionView},
-};
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::expirer";
 

@@ -12,9 +12,9 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Uuid},
 };
+use replica_manager::ReplicaManager;
 
 use super::{RemoteLogManager, activity::Cause};
-use crate::replicas::ReplicaManager;
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::forecast";
 

@@ -9,10 +9,10 @@
 use std::sync::Arc;
 
 use protocol::{sorted::SortedMap, types::Monotonic};
+use replica_manager::Partition;
 use replication::remote_log::PartitionKey;
 
 use super::{RemoteLogManager, store::RemoteStore};
-use crate::replicas::partition::Partition;
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::forgotten";
 

@@ -13,6 +13,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Offset, Timestamp},
 };
+use replica_manager::{Partition, ReplicaManager};
 use replication::remote_log::{Copies, PartitionKey, State};
 use server_common::throttle::Step;
 use storage::Obstacle;
@@ -26,7 +27,6 @@ use super::{
     turns::Scheduler,
     verifier::Verifications,
 };
-use crate::replicas::{ReplicaManager, partition::Partition};
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::inspector";
 

@@ -22,6 +22,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Timestamp, Uuid},
 };
+use replica_manager::ReplicaManager;
 use replication::remote_log::{Copies, PartitionKey, Record, metadata_partition};
 use server_common::{
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
@@ -30,7 +31,6 @@ use server_common::{
 };
 
 use super::{RemoteLogManager, RemoteLogMetadataCache, activity::Cause};
-use crate::replicas::ReplicaManager;
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::metadata";
 

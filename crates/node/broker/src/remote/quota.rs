@@ -15,10 +15,10 @@ use protocol::{
     sorted::SortedSet,
     types::{Monotonic, Now},
 };
+use replica_manager::ReplicaManager;
 use replication::remote_log::PartitionKey;
 
 use super::RemoteLogManager;
-use crate::replicas::ReplicaManager;
 
 /// The configs of a limit: its bytes per second, the number of windows, and their seconds.
 type Names = [&'static str; 3];

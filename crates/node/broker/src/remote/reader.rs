@@ -19,6 +19,9 @@ use protocol::{
     records::{BatchHeader, batch::HEADER_SIZE},
     types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
+use replica_manager::{
+    Download, Isolation, LogView, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, TimestampLookup,
+};
 use replication::remote_log::{Epochs, PartitionKey, State};
 use server_common::throttle::Step;
 use storage::{FileRange, LogRead, RemoteSegment, RemoteSegmentError, disk::read_exact, txn_index::AbortedTxn};
@@ -28,11 +31,6 @@ use super::{
     index_cache::{Failed, Need, SegmentRequest},
     store::{RemoteStore, SegmentName, StoreError},
     unreadable::Attempt,
-};
-use crate::replicas::{
-    ReplicaManager,
-    partition::{Isolation, LogView, Partition, ReadError, ReadInfo, ReadRequest},
-    remote_log::{Download, TimestampLookup},
 };
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::reader";

@@ -4,13 +4,13 @@
 //! before them, usually that of the previous segment. The result stays in memory: objects in the store never change.
 
 use protocol::types::{Now, Offset};
+use replica_manager::Partition;
 use storage::{CopyEnd, RemoteSegment, epochs::LeaderEpochs, producer_state::ProducerStates};
 
 use super::{
     RemoteLogManager,
     store::{RemoteStore, SegmentName, StoreError},
 };
-use crate::replicas::partition::Partition;
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::rebuild";
 

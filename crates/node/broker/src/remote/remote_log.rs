@@ -4,13 +4,12 @@ use std::sync::atomic::Ordering;
 
 use metadata::Image;
 use protocol::types::{LeaderEpoch, Monotonic, Now, Offset, Timestamp};
+use replica_manager::{
+    Download, LogView, Partition, ReadError, ReadInfo, ReadRequest, RemoteLog, RepairRead, TierState, TimestampLookup,
+};
 use replication::remote_log::{Copies, Epochs, PartitionKey};
 
 use super::{RemoteLogManager, activity::Cause, index_cache::SegmentRequest};
-use crate::replicas::{
-    partition::{LogView, Partition, ReadError, ReadInfo, ReadRequest},
-    remote_log::{Download, RemoteLog, RepairRead, TierState, TimestampLookup},
-};
 
 impl RemoteLog for RemoteLogManager {
     fn is_enabled(&self) -> bool {

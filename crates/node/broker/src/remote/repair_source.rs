@@ -1,9 +1,9 @@
 //! The remote store as a source for the repair of local logs.
 
 use protocol::types::{Now, Offset};
+use replica_manager::{Partition, RepairRead};
 
 use super::{RemoteLogManager, reader::Miss};
-use crate::replicas::{partition::Partition, remote_log::RepairRead};
 
 impl RemoteLogManager {
     /// Reads about `max_bytes` from `offset` on, also above the local log start. It never waits for the network. The

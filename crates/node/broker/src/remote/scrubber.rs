@@ -9,6 +9,7 @@
 use std::{collections::VecDeque, slice};
 
 use protocol::types::{Monotonic, Now, Offset, OffsetRange};
+use replica_manager::{ReplicaManager, ScrubProgress, ScrubSchedule};
 use replication::remote_log::PartitionKey;
 use server_common::throttle::{Step, Throttler};
 use storage::{RemoteSegment, Verification, VerifyCursor, files};
@@ -18,10 +19,6 @@ use super::{
     index_cache::{Need, SegmentRequest},
     store::{RemoteStore, SegmentName, StoreError},
     unreadable::Attempt,
-};
-use crate::replicas::{
-    ReplicaManager,
-    scrubber::{progress::ScrubProgress, schedule::ScrubSchedule},
 };
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::scrubber";

@@ -21,14 +21,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Now},
 };
+use replica_manager::{Partition, RemoteLog, ReplicaManager, TierState};
 use replication::remote_log::PartitionKey;
 
 use super::RemoteLogManager;
-use crate::replicas::{
-    ReplicaManager,
-    partition::Partition,
-    remote_log::{RemoteLog, TierState},
-};
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::tier_state";
 

@@ -10,6 +10,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, OffsetRange, Timestamp, Uuid},
 };
+use replica_manager::{Partition, ReplicaManager};
 use replication::remote_log::{Copies, PartitionKey};
 use storage::{RemoteSegment, RemoteSegmentError, VerifyCursor};
 
@@ -18,7 +19,6 @@ use super::{
     activity::Cause,
     store::{RemoteStore, SegmentName, StoreError},
 };
-use crate::replicas::{ReplicaManager, partition::Partition};
 
 /// How often a repeated read may have to fetch more bytes.
 const FETCHES_MAX: usize = 64;

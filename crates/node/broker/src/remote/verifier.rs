@@ -10,6 +10,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, OffsetRange, Uuid},
 };
+use replica_manager::{LogView, Partition};
 use replication::remote_log::PartitionKey;
 use storage::{Corruption, Reference, Verification, VerifyCursor};
 
@@ -17,7 +18,6 @@ use super::{
     RemoteLogManager,
     store::{RemoteStore, SegmentName, StoreError},
 };
-use crate::replicas::partition::{LogView, Partition};
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::verifier";
 

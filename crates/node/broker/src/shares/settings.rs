@@ -7,10 +7,9 @@ use metadata::{
     image::ConfigResource,
 };
 use protocol::types::{Now, Offset, Timestamp};
+use replica_manager::{Isolation, Partition};
 use replication::share_partition::Limits;
 use server_common::metadata_cache::MetadataCache;
-
-use crate::replicas::partition::{Isolation, Partition};
 
 /// The effective configs of a share group.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -12,6 +12,7 @@ use protocol::{
     records::{BatchHeader, HEADER_SIZE},
     types::{LeaderEpoch, Monotonic, Now, Offset},
 };
+use replica_manager::{Isolation, Partition, ReadError, ReadRequest};
 use replication::share_partition::{Acknowledgement, Acquired, LogBatch, SharePartition, Wanted, Write, WriteNumber};
 use server_common::response::{PendingResult, Promise, promise};
 use storage::{
@@ -20,7 +21,6 @@ use storage::{
 };
 
 use super::{AcknowledgeResult, settings::ShareGroupConfig};
-use crate::replicas::partition::{Isolation, Partition, ReadError, ReadRequest};
 
 /// How often one fetch continues further on in the log when it finds no record that the member may acquire.
 const SKIPS_MAX: usize = 16;

@@ -1,12 +1,10 @@
-//! Runs the [health checks](crate::replicas::checks) at their interval.
+//! Runs the [health checks](replica_manager) at their interval.
 
 use protocol::types::{Monotonic, Now};
+use replica_manager::{HEALTH_CHECK_INTERVAL_MS, ReplicaManager};
 
 use super::{Step, ThrottleFn, Worker};
-use crate::{
-    node::Node,
-    replicas::{ReplicaManager, checks::INTERVAL_MS},
-};
+use crate::node::Node;
 
 struct Periodic<C> {
     checker: C,
@@ -22,7 +20,7 @@ impl<C: Send> Worker for Periodic<C> {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         if self.due <= now.mono {
             (self.check)(&mut self.checker, &node.replicas, now.mono);
-            self.due = now.mono.plus_ms(INTERVAL_MS);
+            self.due = now.mono.plus_ms(HEALTH_CHECK_INTERVAL_MS);
         }
         Step::SleepUntil(self.due)
     }

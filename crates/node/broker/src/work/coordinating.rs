@@ -5,8 +5,9 @@ use std::sync::Arc;
 use coordinator::{group::Effect, share_state};
 use metadata::Delta;
 use protocol::types::{Monotonic, Now};
+use replica_manager::Partition;
 
-use crate::{node::Node, replicas::partition::Partition};
+use crate::node::Node;
 
 impl Node {
     /// Starts the coordinators of the partitions that this node leads at startup.

@@ -5,13 +5,11 @@ use std::sync::Arc;
 
 use metadata::config::cordoned_log_dirs;
 use protocol::types::{Monotonic, Now};
+use replica_manager::{Partition, PartitionListener, Task, working_dir};
 use server_common::disk_lock;
 use storage::{DiskError, SmallSync, SyncJob};
 
-use crate::{
-    node::Node,
-    replicas::{PartitionListener, changes::Task, log_dirs::working_dir, partition::Partition},
-};
+use crate::node::Node;
 
 impl Node {
     /// Checks for followers that lag for too long.

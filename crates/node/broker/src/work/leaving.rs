@@ -18,12 +18,10 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use quorum::AppendFailed;
+use replica_manager::DataDir;
 use storage::{DiskError, StoppedLog};
 
-use crate::{
-    node::{CloseError, Leaving, Node},
-    replicas::log_dirs::DataDir,
-};
+use crate::node::{CloseError, Leaving, Node};
 
 /// How long a node waits for a controller while no other replica of the metadata log answers either. Without a majority
 /// there may never be a controller.

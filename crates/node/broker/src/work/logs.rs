@@ -4,9 +4,10 @@
 //! Source: Kafka `LogManager.startup`.
 
 use protocol::types::{Monotonic, Now, Uuid};
+use replica_manager::LeaderLogStarts;
 
 use super::{Step, ThrottleFn, Worker};
-use crate::{node::Node, replicas::leader_starts::LeaderLogStarts};
+use crate::node::Node;
 
 /// How often to check whether `flush.ms` calls for a sync, and whether offline replicas can return.
 const CHECK_MS: u64 = 1000;

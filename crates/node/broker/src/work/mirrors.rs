@@ -3,13 +3,13 @@
 use std::{cell::Cell, sync::Arc, task::Waker};
 
 use protocol::types::Now;
+use replica_manager::RemoteLog;
 use server_common::notify::Notify;
 
 use super::{Step, ThrottleFn, Worker};
 use crate::{
     mirrors::{MirrorContext, MirrorManager, MirrorTasks, OffsetCopier},
     node::Node,
-    replicas::remote_log::RemoteLog,
 };
 
 pub(super) fn workers(node: &Node) -> usize {

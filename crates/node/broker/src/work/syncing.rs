@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use protocol::types::Now;
+use replica_manager::{DirQueues, Partition};
 use storage::{DiskError, SyncJob};
 
 use super::{Step, ThrottleFn, Worker};
-use crate::{
-    node::Node,
-    replicas::{dir_work::DirQueues, partition::Partition},
-};
+use crate::node::Node;
 
 /// How many workers of a log directory sync partitions one by one. They spend most of their time asleep in the kernel,
 /// and concurrent syncs share the file system's journal. With many partitions to sync, as when many groups commit,

@@ -2,13 +2,7 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use broker::{
-    node::Node,
-    replicas::partition::{
-        Isolation, Partition, PartitionState,
-        following::{FetchOutcome, LeaderResponse, NextFetch},
-    },
-};
+use broker::node::Node;
 use protocol::{
     ErrorCode,
     messages::{
@@ -21,6 +15,7 @@ use protocol::{
     records::batch::patch_placement,
     types::{BrokerId, LeaderEpoch, Offset},
 };
+use replica_manager::{FetchOutcome, Isolation, LeaderResponse, NextFetch, Partition, PartitionState};
 use replication::follower::{EpochEnd, Position};
 use storage::disk::{Disk, read_file};
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use broker::replicas::changes::Task;
 use protocol::{ErrorCode, sorted::SortedMap, visits};
+use replica_manager::Task;
 use storage::Disk;
 
 use crate::{

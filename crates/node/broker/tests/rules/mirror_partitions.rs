@@ -3,10 +3,7 @@
 
 use std::{path::Path, sync::Arc};
 
-use broker::{
-    node::Node,
-    replicas::partition::{Isolation, Partition, PartitionState},
-};
+use broker::node::Node;
 use metadata::mirror::{TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode,
@@ -17,6 +14,7 @@ use protocol::{
     records::{BatchBuilder, Compression},
     types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId},
 };
+use replica_manager::{Isolation, Partition, PartitionState};
 use storage::disk::Disk;
 
 use crate::{

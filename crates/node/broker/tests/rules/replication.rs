@@ -3,7 +3,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use broker::{node::Node, replicas::partition::FetchWaiter};
+use broker::node::Node;
 use metadata::image::PartitionImage;
 use protocol::{
     ErrorCode,
@@ -19,6 +19,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Offset, Uuid},
 };
+use replica_manager::FetchWaiter;
 use replication::isr::Verdict;
 
 use crate::{

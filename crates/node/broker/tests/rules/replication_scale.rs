@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
-use broker::{node::Node, replicas::fetcher, work::Step};
+use broker::{node::Node, work::Step};
 use metadata::Delta;
 use protocol::{
     ErrorCode,
@@ -71,7 +71,9 @@ fn produce(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>], ack
 }
 
 fn run_fetcher(node: &Node, now: Now) {
-    while fetcher::step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now) == Step::Again {}
+    while replica_manager::fetcher_step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now) == Step::Again
+    {
+    }
 }
 
 #[derive(Default)]
@@ -100,7 +102,7 @@ fn concurrent_writes(cluster: &mut Cluster) -> usize {
     hold_writes(node, &cluster.members[follower].disk, cluster.now, &held);
     run_fetcher(node, cluster.now);
     let most = held.most.load(Relaxed);
-    assert!(fetcher::workers(&node.replicas) > most, "a worker is left for small writes");
+    assert!(replica_manager::fetcher_workers(&node.replicas) > most, "a worker is left for small writes");
     most
 }
 

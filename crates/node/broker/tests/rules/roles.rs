@@ -1,7 +1,6 @@
 //! Who leads a partition may change while the node runs, and so may which partitions it has. The metadata say so here
 //! as a controller elsewhere would have decided it.
 
-use broker::replicas::partition::PartitionState;
 use metadata::{Delta, Image, MetadataRecord};
 use protocol::{
     ErrorCode,
@@ -14,6 +13,7 @@ use protocol::{
     stored::metadata::{PartitionChangeRecord, RegisterBrokerBrokerEndpoint, RegisterBrokerRecord},
     types::{BrokerId, LeaderEpoch, Offset},
 };
+use replica_manager::PartitionState;
 
 use crate::{
     batches::{batch, values},

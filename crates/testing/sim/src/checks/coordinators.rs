@@ -68,7 +68,7 @@ impl<C: CoordinatorKind + Debug> Shadows<C> {
         key: (usize, i32),
         known: Option<Shadow<C>>,
         coordinators: &CoordinatorRuntime<C>,
-        partition: &broker::replicas::partition::Partition,
+        partition: &replica_manager::Partition,
         core: &C,
         end: Offset,
     ) -> Result<(), String> {

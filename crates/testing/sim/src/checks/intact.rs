@@ -9,9 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use broker::replicas::partition::Partition;
 use metadata::topic_name::REMOTE_LOG_METADATA;
 use protocol::types::{LeaderEpoch, Offset};
+use replica_manager::Partition;
 
 use crate::{
     history::{Hole, Topic},

@@ -1,11 +1,12 @@
 //! A log's start is never above its high watermark, which is never above its end and never falls while the node leads;
 //! no partition is offline or damaged whose directory has not failed.
 
-use broker::{node::Node, replicas::partition::Isolation};
+use broker::node::Node;
 use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, Uuid},
 };
+use replica_manager::Isolation;
 
 /// What is known of each partition of each host.
 #[derive(Debug, Default)]

@@ -1,8 +1,8 @@
 //! The look at the node right after its start, before anybody else has seen it.
 
-use broker::replicas::partition::Partition;
 use metadata::{config::Overrides, image::PartitionImage};
 use protocol::types::{BrokerId, LeaderEpoch, Offset};
+use replica_manager::Partition;
 
 use crate::{
     history::{Seen, value_of},

@@ -3,7 +3,6 @@
 
 use std::path::Path;
 
-use broker::replicas::partition::Partition;
 use protocol::{
     ErrorCode,
     messages::fetch::{FetchPartition, FetchRequest, FetchTopic},
@@ -11,6 +10,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, Uuid},
 };
+use replica_manager::Partition;
 use storage::disk::{Disk, FaultDisk, read_file};
 
 use crate::{

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use broker::replicas::partition::{Isolation, Partition};
 use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
     messages::describe_configs::DescribeConfigsRequest,
@@ -10,6 +9,7 @@ use protocol::{
     status::{MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, StatusReport, legacy},
     types::{LeaderEpoch, Offset},
 };
+use replica_manager::{Isolation, Partition};
 
 use super::{
     A, B, Cleanup, NAMES, PARTITIONS, Regions, Side, TOPIC,

@@ -18,6 +18,9 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
+use replica_manager::{
+    FetchWaiter, HolePolicy, Isolation, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, Topic,
+};
 use replication::fetch_session::{FetchPartition, Session, Slot, Told, TopicKey};
 use server_common::{
     disk_lock::{self, LockTimeout},
@@ -30,11 +33,6 @@ use storage::{disk::FileRange, txn_index::AbortedTxn};
 use crate::{
     handlers::{find_partition, leaders::CurrentLeaders},
     node::FetchSessionCache,
-    replicas::{
-        ReplicaManager,
-        partition::{FetchWaiter, HolePolicy, Isolation, Partition, ReadError, ReadInfo, ReadRequest},
-        topics::Topic,
-    },
 };
 
 pub(super) type Response = WithFileRanges<FetchResponse<'static>>;

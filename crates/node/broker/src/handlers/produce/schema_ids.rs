@@ -14,13 +14,13 @@ use protocol::{
     },
     types::{Monotonic, Now},
 };
+use replica_manager::{Partition, PartitionConfig};
 use server_common::response::{PendingResult, ResponseBudget, promise};
 
 use super::{AppendInfo, ProduceError, ResponseBuilder, ResponseIndex};
 use crate::{
     coordinators::verify::MemoryReservation,
     node::{Node, Schemas},
-    replicas::partition::{Partition, PartitionConfig},
 };
 
 /// The reader gives up earlier. This matters only if it is stuck.

@@ -13,6 +13,7 @@ use protocol::{
     records::Validated,
     types::{Monotonic, Now, ProducerEpoch, ProducerId},
 };
+use replica_manager::{Partition, ReplicaManager};
 use server_common::{
     metrics::Metrics,
     response::{BrokenPromise, PendingResult, ResponseBudget},
@@ -28,7 +29,6 @@ use crate::{
         MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS, VerificationRequest, VerificationResults,
     },
     node::Node,
-    replicas::{ReplicaManager, partition::Partition},
 };
 
 /// From this version of Produce on, the coordinator adds the partition when it is asked (KIP-890).

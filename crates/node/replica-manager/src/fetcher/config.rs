@@ -1,0 +1,74 @@
+//! The settings for fetching from leaders.
+
+use protocol::{backoff::ExponentialBackoff, types::Monotonic};
+use replication::follower::fetch_size::{FetchSize, Limit};
+
+use crate::ReplicaManager;
+
+/// The first pause after a disagreement about who leads. Each further pause is twice as long, up to
+/// `replica.fetch.backoff.ms`.
+const FIRST_PAUSE_MS: u64 = 10;
+
+/// The broker's settings for fetching from leaders.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FetcherConfig {
+    /// How many links of each kind there may be to a leader: `num.replica.fetchers`.
+    pub per_leader: usize,
+    /// How many responses for reassignments may be written at once, and about as many for busy replicas.
+    pub writers: usize,
+    /// The size of a link's first fetch: `replica.fetch.max.bytes` and `replica.fetch.response.max.bytes`.
+    pub fetch_size: FetchSize,
+    /// How many bytes the leader waits for: `replica.fetch.min.bytes`.
+    pub min_bytes: i32,
+    /// How long the leader waits for them: `replica.fetch.wait.max.ms`.
+    pub wait_ms: i32,
+    /// Whether a new replica of a tiered topic begins where the copies end: `follower.fetch.last.tiered.offset.enable`.
+    pub begins_behind_all_copies: bool,
+    /// How long a follower pauses after an error: `replica.fetch.backoff.ms`.
+    backoff_ms: u64,
+    /// How long a follower waits for a response: `replica.socket.timeout.ms`.
+    timeout_ms: u64,
+}
+
+impl FetcherConfig {
+    /// The current settings.
+    #[must_use]
+    pub(crate) fn of(replicas: &ReplicaManager) -> Self {
+        let image = replicas.metadata_cache.image();
+        let layers = replicas.metadata_cache.config_layers(&image);
+        let ms = |name: &str| u64::try_from(layers.int(name)).unwrap_or(0);
+        let limit =
+            |name: &str| Limit { bytes: usize::try_from(layers.int(name)).unwrap_or(0), is_fixed: layers.is_set(name) };
+        let per_leader = replicas.fetchers_per_leader(&image).max(1);
+        let leaders = image.cluster.brokers.len().saturating_sub(1).max(1);
+        Self {
+            per_leader,
+            writers: per_leader * leaders.min(replicas.config.machine.follower_writers()),
+            fetch_size: FetchSize::new(limit("replica.fetch.max.bytes"), limit("replica.fetch.response.max.bytes")),
+            min_bytes: layers.int("replica.fetch.min.bytes"),
+            wait_ms: layers.int("replica.fetch.wait.max.ms"),
+            begins_behind_all_copies: layers.boolean("follower.fetch.last.tiered.offset.enable"),
+            backoff_ms: ms("replica.fetch.backoff.ms"),
+            timeout_ms: ms("replica.socket.timeout.ms"),
+        }
+    }
+
+    /// When to try again after an error.
+    #[must_use]
+    pub(crate) fn after_error(&self, now: Monotonic) -> Monotonic {
+        // Never at once, even if the config is 0.
+        now.plus_ms(self.backoff_ms.max(1))
+    }
+
+    /// When to try again after the leader and this node have disagreed about who leads, `times` times in a row.
+    #[must_use]
+    pub(crate) fn after_disagreement(&self, times: u32, now: Monotonic) -> Monotonic {
+        now.plus_ms(ExponentialBackoff::new(FIRST_PAUSE_MS, self.backoff_ms.max(1)).delay_ms(times.saturating_sub(1)))
+    }
+
+    /// When to stop waiting for a response.
+    #[must_use]
+    pub(crate) fn deadline(&self, now: Monotonic) -> Monotonic {
+        now.plus_ms(self.timeout_ms.max(1))
+    }
+}

@@ -1,0 +1,209 @@
+//! Fetches that wait for more records.
+//!
+//! Source: Kafka `DelayedFetch`.
+
+use std::{
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+    task::Waker,
+};
+
+use parking_lot::Mutex;
+use protocol::sorted::SortedMap;
+use replication::fetch_session::Slot;
+
+/// A reader that is notified when something happens in its partitions.
+///
+/// The reader registers with a partition before it reads there, so it misses nothing: later events are
+/// [news](Self::take_changed). A fetch session keeps its waiter between two requests, and looks only at partitions with
+/// news.
+#[derive(Debug)]
+pub struct FetchWaiter {
+    id: u64,
+    /// Who may use the fetch session that keeps this waiter.
+    owner: OnceLock<Box<str>>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// The partitions to look at, each by the slot it was registered with.
+    changed: Vec<Slot>,
+    /// How many bytes are missing. 0 if the reader does not wait.
+    missing_bytes: i64,
+    /// Whether the wait is over, although bytes are missing.
+    has_ended: bool,
+    waker: Waker,
+}
+
+/// How a reader reacts to news.
+enum WaitStatus {
+    /// It waits for more.
+    Waiting,
+    /// It has everything it waited for.
+    Satisfied,
+    /// It does not wait. It will look later, and register again.
+    NotWaiting,
+}
+
+impl Default for FetchWaiter {
+    fn default() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let state = State { changed: Vec::new(), missing_bytes: 0, has_ended: false, waker: Waker::noop().clone() };
+        Self { id: NEXT.fetch_add(1, Ordering::Relaxed), owner: OnceLock::new(), state: Mutex::new(state) }
+    }
+}
+
+impl FetchWaiter {
+    /// Whether `client` is the first one that was asked about.
+    pub fn claim_or_check_owner(&self, client: &str) -> bool {
+        **self.owner.get_or_init(|| client.into()) == *client
+    }
+
+    /// The partitions with news since they were registered. Also ends the wait.
+    #[must_use = "they are returned only once"]
+    pub fn take_changed(&self) -> Vec<Slot> {
+        let mut state = self.state.lock();
+        state.missing_bytes = 0;
+        std::mem::take(&mut state.changed)
+    }
+
+    /// Waits for `bytes` more, and then wakes `waker`. Returns `false` if there is news already.
+    #[must_use]
+    pub fn wait_for(&self, bytes: i64, waker: &Waker) -> bool {
+        let mut state = self.state.lock();
+        if !state.changed.is_empty() {
+            return false;
+        }
+        state.missing_bytes = bytes.max(1);
+        state.waker.clone_from(waker);
+        true
+    }
+
+    /// Whether bytes are still missing. If so, `waker` is woken once they have arrived.
+    #[must_use]
+    pub fn is_waiting(&self, waker: &Waker) -> bool {
+        let mut state = self.state.lock();
+        if !state.waker.will_wake(waker) {
+            state.waker.clone_from(waker);
+        }
+        state.missing_bytes > 0
+    }
+
+    /// Ends the wait; if the reader does not wait, the next one.
+    pub(crate) fn end(&self) {
+        let mut state = self.state.lock();
+        (state.missing_bytes, state.has_ended) = (0, true);
+        state.waker.wake_by_ref();
+    }
+
+    /// Whether the wait was [ended](Self::end). It is only said once.
+    pub fn take_ended(&self) -> bool {
+        std::mem::take(&mut self.state.lock().has_ended)
+    }
+
+    fn on_change(&self, news: Option<Slot>, bytes: i64) -> WaitStatus {
+        let mut state = self.state.lock();
+        state.changed.extend(news);
+        if state.missing_bytes == 0 {
+            return WaitStatus::NotWaiting;
+        }
+        state.missing_bytes = state.missing_bytes.saturating_sub(bytes).max(0);
+        if state.missing_bytes > 0 { WaitStatus::Waiting } else { WaitStatus::Satisfied }
+    }
+
+    pub(super) fn wake(&self) {
+        self.state.lock().waker.wake_by_ref();
+    }
+}
+
+/// A reader that is registered with a partition.
+#[derive(Debug)]
+struct Watch {
+    waiter: Weak<FetchWaiter>,
+    slot: Slot,
+    /// Whether the reader already has this partition in its news.
+    is_reported: bool,
+}
+
+/// Watches by the id of their reader. Ids follow the order of creation, so each run of a simulation wakes readers in
+/// the same order.
+#[derive(Debug, Default)]
+struct Watches {
+    all: SortedMap<u64, Watch>,
+    /// The size at which to remove watches whose readers are gone.
+    sweep_at: usize,
+}
+
+impl Watches {
+    fn add(&mut self, waiter: &Arc<FetchWaiter>, slot: Slot) {
+        if self.all.len() >= self.sweep_at {
+            self.all.retain(|_, watch| watch.waiter.strong_count() > 0);
+            self.sweep_at = 2 * self.all.len() + 8;
+        }
+        self.all.insert(waiter.id, Watch { waiter: Arc::downgrade(waiter), slot, is_reported: false });
+    }
+
+    /// Notifies all readers. Returns those that now have enough.
+    fn notify(&mut self, bytes: i64) -> Vec<Arc<FetchWaiter>> {
+        let mut enough = Vec::new();
+        self.all.retain(|_, watch| {
+            let Some(waiter) = watch.waiter.upgrade() else { return false };
+            let news = (!watch.is_reported).then_some(watch.slot);
+            watch.is_reported = true;
+            match waiter.on_change(news, bytes) {
+                WaitStatus::Waiting => return true,
+                WaitStatus::Satisfied => enough.push(waiter),
+                WaitStatus::NotWaiting => {}
+            }
+            false
+        });
+        enough
+    }
+}
+
+/// The readers to notify when something happens in a partition.
+#[derive(Debug, Default)]
+pub(super) struct Waiters {
+    /// Readers of committed records.
+    consumers: Watches,
+    /// Followers, which read up to the end of the log.
+    followers: Watches,
+}
+
+impl Waiters {
+    /// Notifies `waiter` of what happens from now on, under the number `slot`.
+    pub(super) fn add(&mut self, waiter: &Arc<FetchWaiter>, slot: Slot, is_follower: bool) {
+        let watches = if is_follower { &mut self.followers } else { &mut self.consumers };
+        watches.add(waiter, slot);
+    }
+
+    /// Counts appended bytes, for readers only if they are committed at once. Returns the waiters that now have enough.
+    pub(super) fn on_append(&mut self, bytes: i64, is_committed: bool) -> Vec<Arc<FetchWaiter>> {
+        let mut enough = self.followers.notify(bytes);
+        if is_committed {
+            enough.extend(self.consumers.notify(bytes));
+        }
+        enough
+    }
+
+    /// Wakes all readers, because the number of committed bytes is unknown. Followers get the new high watermark with
+    /// their next response.
+    pub(super) fn on_commit(&mut self) -> Vec<Arc<FetchWaiter>> {
+        self.followers.notify(0);
+        self.consumers.notify(i64::MAX)
+    }
+
+    /// Notes a change that wakes no reader, but belongs in the next response to each.
+    pub(super) fn mark_changed(&mut self) {
+        self.followers.notify(0);
+        self.consumers.notify(0);
+    }
+
+    /// Wakes all readers, so that they look again.
+    pub(super) fn take_all(&mut self) -> Vec<Arc<FetchWaiter>> {
+        self.on_append(i64::MAX, true)
+    }
+}

@@ -1,0 +1,574 @@
+//! What a partition does while this node follows its leader: it appends what the leader has, and truncates what the
+//! leader does not have.
+//!
+//! The [fetcher](crate::fetcher) sends the requests, and passes each response on to the partition. A response
+//! counts only if the log still ends where the request said, and the leader still leads in that epoch; both are checked
+//! under the lock.
+//!
+//! The leader counts records as copied once the follower asks for the next ones. If records have to survive a power
+//! cut, the follower therefore syncs them before it fetches more.
+//!
+//! Source: Kafka `ReplicaFetcherThread.processPartitionData`, `Partition.appendRecordsToFollowerOrFutureReplica`,
+//! `Partition.truncateTo`.
+
+use std::sync::atomic::Ordering;
+
+use metadata::{config::topic::Durability, topic_name::has_state_of_brokers};
+use protocol::{
+    ErrorCode, bugs,
+    records::{BatchError, next_stored},
+    types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp},
+};
+use replication::{
+    follower::{self, EpochEnd, Next, Position, session::Wanted},
+    repair,
+};
+use storage::CopyEnd;
+
+use super::{Inner, Partition, PartitionConfig, PartitionEffects, PartitionState, State, role::Role};
+
+const LOG_TARGET: &str = "milena_broker::replicas::partition::following";
+
+/// What the leader answered for one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaderResponse<'a> {
+    /// The error, or none.
+    pub error: ErrorCode,
+    /// Where the follower's last epoch ends in the leader's log, if the logs differ.
+    pub diverging: Option<EpochEnd>,
+    /// The leader's high watermark.
+    pub high_watermark: Offset,
+    /// The start of the leader's log.
+    pub log_start: Offset,
+    /// How far all replicas have compacted their logs; -1 if the leader does not say.
+    pub cleaned_by_all: Offset,
+    /// How far the leader's log is purged of tombstones and markers; -1 if it does not say.
+    pub purged: Offset,
+    /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
+    pub is_purged_part_clean: bool,
+    /// Batches; the last one may be incomplete.
+    pub records: &'a [u8],
+}
+
+/// Where a partition continues to fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextFetch {
+    /// At this position.
+    At(Wanted),
+    /// At the end of its log, after a sync: see [`Replicas::ask_for_sync`](crate::Replicas::ask_for_sync).
+    AfterSync,
+    /// Nowhere: it has no leader to follow, its log has failed, or it gives way because the disk is full.
+    Nowhere,
+}
+
+/// The result of a response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FetchOutcome {
+    /// This many bytes were appended. The partition can fetch again.
+    Appended(usize),
+    /// The log was truncated, and lost this many committed offsets. The partition can fetch again.
+    Truncated(u64),
+    /// The partition has changed since it sent the request. The response does not count.
+    Stale,
+    /// The fetch was out of range. Ask the leader where its log begins and ends, and pass that to
+    /// [`Partition::handle_out_of_range`].
+    AskForOffsets,
+    /// The leader has what comes next only in the remote store, and its log begins at this offset. Find out where its
+    /// disk begins, and pass that to [`RemoteLog::request_tier_state`](crate::remote_log::RemoteLog).
+    Moved(Offset),
+    /// The partition has to wait before it fetches again.
+    BackOff(PauseReason),
+}
+
+/// Why a partition has to wait before it fetches again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PauseReason {
+    /// The leader returned this code. `NONE` means that its response contradicts itself.
+    Leader(ErrorCode),
+    /// The first batch is damaged or does not belong here.
+    Damaged(String),
+    /// The records cannot be written.
+    Log(storage::AppendError),
+}
+
+impl std::fmt::Display for PauseReason {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Leader(ErrorCode::NONE) => f.write_str("the leader's response is inconsistent"),
+            Self::Leader(code) => write!(f, "the leader returned {code}"),
+            Self::Damaged(reason) => write!(f, "invalid response from the leader: {reason}"),
+            Self::Log(error) => error.fmt(f),
+        }
+    }
+}
+
+/// Where a replica gets its records, and how.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FetchSource {
+    pub leader: BrokerId,
+    /// Whether the replica syncs records before it fetches more.
+    pub syncs: bool,
+    /// Whether a reassignment is copying the partition to this node.
+    pub is_copied: bool,
+    /// Whether the replica gets megabytes in a second.
+    pub is_busy: bool,
+}
+
+/// A follower that is throttled must not count as absent, or it would start over forever.
+const ABSENCE_MIN_MS: i64 = 300_000;
+
+/// Whether a follower of a compacted log has been away for longer than `delete.retention.ms`. Apache Kafka and earlier
+/// releases do not say how far they have purged, so this is the only sign that it may have missed tombstones.
+#[derive(Debug, Default)]
+pub(super) struct Absence {
+    last_response: Option<Timestamp>,
+    /// Stays set until the follower has caught up.
+    was_long: bool,
+}
+
+impl PartitionState {
+    /// The leader to follow, if there is one and it is another broker.
+    fn followed(&self) -> Option<BrokerId> {
+        self.leader.filter(|_| !self.is_leader)
+    }
+}
+
+impl PartitionConfig {
+    /// How many unsynced records a follower may have when it fetches more. `None` means no limit.
+    fn unsynced_max(&self, topic: &str) -> Option<i64> {
+        let is_strict = has_state_of_brokers(topic) || self.topic.durability == Durability::PowerLoss;
+        match self.topic.flush_messages {
+            _ if is_strict => Some(0),
+            i64::MAX => None,
+            count => Some(count.max(1) - 1),
+        }
+    }
+}
+
+impl Inner {
+    /// The end of the log, if this replica has a leader to follow.
+    pub(super) fn position(&self) -> Option<Position> {
+        if self.term.followed().is_none() || !self.log.is_usable() {
+            return None;
+        }
+        let last_epoch = self.log.epochs().latest().unwrap_or(LeaderEpoch::NONE);
+        Some(Position { epoch: self.term.epoch, offset: self.log.end(), last_epoch })
+    }
+
+    /// Whether an answer to a fetch at `asked` still counts.
+    fn is_at(&self, asked: Position) -> bool {
+        self.position().is_some_and(|position| position == asked || bugs::on("late-answer-counts"))
+    }
+
+    /// Whether the records of a response must not be appended to this log: see [`follower::is_outdated`].
+    fn is_outdated(&mut self, answer: &LeaderResponse<'_>, now: Now) -> bool {
+        let (end, log) = (self.log.end(), &mut self.log);
+        if !log.config().compact {
+            return false;
+        }
+        if answer.purged >= Offset::ZERO {
+            let is_outdated = log.start() < end && follower::is_outdated(end, log.purged(), answer.purged);
+            if !is_outdated && end < answer.purged {
+                log.note_purged(answer.purged);
+            }
+            return is_outdated;
+        }
+        // Earlier releases keep tombstones until all replicas have them.
+        if answer.cleaned_by_all >= Offset::ZERO {
+            return false;
+        }
+        let newest = || log.segments_from(log.start()).ok()?.iter().filter(|it| it.size > 0).map(|it| it.newest).max();
+        let since = self.absence.last_response.replace(now.wall).or_else(newest).unwrap_or(now.wall);
+        self.absence.was_long |=
+            now.wall.0.saturating_sub(since.0) > log.config().delete_retention_ms.max(ABSENCE_MIN_MS);
+        self.absence.was_long &= end < answer.high_watermark && log.start() < end;
+        self.absence.was_long && repair::is_compacted(answer.records, end)
+    }
+
+    /// Advances the log start toward the leader's, as far as the log is committed. `None` if it has not moved.
+    fn follow_start(&mut self, leader_start: Offset) -> Option<PartitionEffects> {
+        let (start, new_start) = (self.log.start(), leader_start.min(self.role.high_watermark()));
+        if new_start <= start || self.log.advance_start(new_start).is_err() {
+            return None;
+        }
+        self.saved_start.get_or_insert(start);
+        self.waiters.mark_changed();
+        Some(PartitionEffects { log_start_moved: true, ..PartitionEffects::default() })
+    }
+
+    pub(super) fn must_sync(&self, config: &PartitionConfig, topic: &str) -> bool {
+        config.unsynced_max(topic).is_some_and(|max| self.log.end().0 - self.log.durable().0 > max)
+    }
+}
+
+/// How many of these bytes are intact batches of epochs up to `epoch`, and the flaw of the next batch, if it has one.
+///
+/// A leader may lose its leadership, and get records of the next leader, while it still sends a response (KAFKA-18723).
+fn intact(records: &[u8], epoch: LeaderEpoch) -> (usize, Option<String>) {
+    let mut rest = records;
+    let flaw = loop {
+        match next_stored(rest) {
+            Ok(Some((batch, _)))
+                if batch.header().partition_leader_epoch > epoch && !bugs::on("answer-of-two-leaders") =>
+            {
+                break None;
+            }
+            Ok(Some((batch, behind))) if batch.crc_is_valid() => rest = behind,
+            Ok(Some((batch, _))) => {
+                break Some(format!("checksum mismatch in the batch at offset {}", batch.header().base_offset));
+            }
+            Ok(None) | Err(BatchError::Short { .. }) => break None,
+            Err(error) => break Some(error.to_string()),
+        }
+    };
+    (records.len() - rest.len(), flaw)
+}
+
+impl Partition {
+    /// How many committed records this replica lacked at the leader's last response. `None` if it has no leader to
+    /// follow.
+    #[must_use]
+    pub fn lag(&self) -> Option<i64> {
+        self.fetch_source().map(|_| self.lag.load(Ordering::Relaxed))
+    }
+
+    /// The leader to follow; `None` if there is none.
+    #[must_use]
+    pub fn fetch_source(&self) -> Option<FetchSource> {
+        let (leader, is_copied) = self.with_assigned_state(|term| (term.followed(), term.is_added));
+        let (syncs, is_busy) = (self.config.load().unsynced_max(&self.topic).is_some(), self.is_busy());
+        Some(FetchSource { leader: leader.filter(|_| !self.is_offline())?, syncs, is_copied, is_busy })
+    }
+
+    /// See [`FetchSource::is_busy`].
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_busy.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_busy(&self, is_busy: bool) {
+        self.is_busy.store(is_busy, Ordering::Relaxed);
+    }
+
+    /// Where to continue to fetch.
+    #[must_use]
+    pub fn next_fetch(&self) -> NextFetch {
+        self.open();
+        let config = self.config.load();
+        let state = self.lock();
+        let State::Open(inner) = &*state else { return NextFetch::Nowhere };
+        match inner.position() {
+            _ if self.is_offline() || self.is_withdrawn() => NextFetch::Nowhere,
+            None => NextFetch::Nowhere,
+            Some(_) if inner.must_sync(&config, &self.topic) => NextFetch::AfterSync,
+            Some(position) => {
+                // The leader answers DeleteRecords by it.
+                let log_start = inner.saved_start.into_iter().fold(inner.log.start(), Offset::min);
+                NextFetch::At(Wanted { position, log_start, cleaned_offset: inner.cleaned_offset() })
+            }
+        }
+    }
+
+    /// Notes that a checkpoint has this start of the log. Returns `false` if the start has moved on meanwhile.
+    pub(crate) fn start_is_saved(&self, start: Offset) -> bool {
+        let mut inner = self.lock_log();
+        inner.saved_start = inner.saved_start.map(|_| start).filter(|start| *start < inner.log.start());
+        inner.saved_start.is_none()
+    }
+
+    /// Takes the leader's answer to a fetch at `asked`.
+    pub fn handle_fetch_response(
+        &self,
+        asked: Position,
+        answer: &LeaderResponse<'_>,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
+        // Check the batches before taking the lock, because it takes time.
+        let (size, flaw) = intact(answer.records, asked.epoch);
+        let mut guard = self.lock_log();
+        let inner = &mut *guard;
+        if !inner.is_at(asked) {
+            return (FetchOutcome::Stale, PartitionEffects::default());
+        }
+        if bugs::on("commits-before-it-truncates") {
+            _ = self.take_watermarks(inner, answer);
+        }
+        let own = |epoch| {
+            let known = inner.log.epochs().end_offset_for(epoch, inner.log.end());
+            known.map(|(epoch, end)| EpochEnd { epoch, end })
+        };
+        let next = match follower::fetched(asked, answer.error, answer.diverging, own) {
+            // A replica that lacks committed records cannot be elected, so its end may go back.
+            Next::Append if answer.high_watermark > asked.offset => {
+                follower::begin_again(asked, inner.log.start(), answer.log_start).unwrap_or(Next::Append)
+            }
+            next => next,
+        };
+        let next = if next == Next::Append && inner.is_outdated(answer, now) {
+            Next::CopyAgain(answer.log_start)
+        } else {
+            next
+        };
+        match next {
+            Next::Append if size == 0 && flaw.is_some() => {
+                (FetchOutcome::BackOff(PauseReason::Damaged(flaw.unwrap_or_default())), PartitionEffects::default())
+            }
+            Next::Append => self.append_fetched(inner, &answer.records[..size], answer, now),
+            Next::BeginBehindCopies => (FetchOutcome::Moved(answer.log_start), PartitionEffects::default()),
+            next => self.truncate_fetched(inner, next, answer.error, now),
+        }
+    }
+
+    /// Takes the start and end of the leader's log, after a fetch at `asked` that was out of range.
+    pub fn handle_out_of_range(
+        &self,
+        asked: Position,
+        start: Offset,
+        end: Offset,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
+        let mut inner = self.lock_log();
+        if !inner.is_at(asked) {
+            return (FetchOutcome::Stale, PartitionEffects::default());
+        }
+        let next = match follower::out_of_range(asked, start, end) {
+            cut @ Next::Truncate(_) => follower::begin_again(asked, inner.log.start(), start).unwrap_or(cut),
+            // No leader has had that epoch yet, so it is from a corrupt header, and the leader can never compare it.
+            Next::BackOff if asked.last_epoch > asked.epoch => {
+                inner.log.epochs().entries().last().map_or(Next::BackOff, |last| Next::Truncate(last.start))
+            }
+            next => next,
+        };
+        self.truncate_fetched(&mut inner, next, ErrorCode::OFFSET_OUT_OF_RANGE, now)
+    }
+
+    /// Continues the log behind a copy in the remote store, if it is still where it was.
+    ///
+    /// # Errors
+    /// Why it cannot, for the log.
+    pub fn apply_tier_state(
+        &self,
+        asked: Option<Position>,
+        start: Offset,
+        copy: CopyEnd,
+        now: Now,
+    ) -> Result<PartitionEffects, String> {
+        let config = self.config.load();
+        let mut guard = self.lock_log();
+        let inner = &mut *guard;
+        if !asked.map_or_else(|| inner.lacks_records(), |asked| inner.is_at(asked)) {
+            return Ok(PartitionEffects::default());
+        }
+        if let Err(error) = inner.log.begin_behind(start, copy, now.wall) {
+            self.failed(inner, error.clone());
+            return Err(error.to_string());
+        }
+        let end = inner.log.end();
+        tracing::info!(
+            target: LOG_TARGET,
+            partition = ?self, %start, %end,
+            "the local log now starts after the records that are only in remote storage"
+        );
+        if asked.is_none() {
+            tracing::warn!(
+                target: LOG_TARGET,
+                partition = ?self, from = %end,
+                "the leader has only the remote segments: any later records are lost, including acknowledged ones"
+            );
+        }
+        // Only committed records are copied.
+        let answered = match &mut inner.role {
+            Role::Follower { high_watermark, .. } => {
+                *high_watermark = end;
+                Vec::new()
+            }
+            Role::Leader(_) => {
+                let answered = inner.role.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+                inner.log.begin_epoch(inner.term.epoch);
+                inner.role = Role::Leader(Box::new(config.leader(&self.topic, &inner.term, &inner.log, end)));
+                answered
+            }
+        };
+        Ok(PartitionEffects {
+            fetches_to_wake: inner.waiters.take_all(),
+            produces_to_complete: answered,
+            ..PartitionEffects::default()
+        })
+    }
+
+    fn append_fetched(
+        &self,
+        inner: &mut Inner,
+        records: &[u8],
+        answer: &LeaderResponse<'_>,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
+        if let Some(leader) = inner.term.leader {
+            inner.note_cleaned(leader, answer.cleaned_by_all);
+        }
+        let may_be_purged = answer.purged < Offset::ZERO
+            && inner.log.config().compact
+            && repair::is_compacted(records, inner.log.end());
+        let from = inner.log.end();
+        let mut appended = inner.log.append_placed(records, now.wall);
+        if let Err(storage::AppendError::OutOfPlace { base, expected }) = &appended
+            && inner.log.start() == inner.log.end()
+            && *base >= Offset::ZERO
+            && base < expected
+        {
+            // The leader's log begins in the middle of a batch, because of DeleteRecords.
+            appended = match inner.log.truncate_fully(*base, now.wall) {
+                Ok(()) => inner.log.append_placed(records, now.wall),
+                Err(error) => Err(error.into()),
+            };
+        }
+        if answer.is_purged_part_clean {
+            inner.log.note_copied_clean(from..answer.purged.min(inner.log.end()));
+        }
+        if may_be_purged {
+            inner.log.note_purged(inner.log.end());
+        }
+        if inner.log.end() >= answer.high_watermark {
+            inner.log.remove_outdated();
+        }
+        // Also after an error: some batches may have been written.
+        let effects =
+            PartitionEffects { needs_sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
+        match appended {
+            Ok(_) => (FetchOutcome::Appended(records.len()), effects),
+            Err(error @ (storage::AppendError::OutOfPlace { .. } | storage::AppendError::Malformed(_))) => {
+                (FetchOutcome::BackOff(PauseReason::Damaged(error.to_string())), effects)
+            }
+            Err(error) => {
+                self.failed(inner, error.clone());
+                (FetchOutcome::BackOff(PauseReason::Log(error)), effects)
+            }
+        }
+    }
+
+    /// Takes over the leader's high watermark and log start, as far as the log has the records.
+    fn take_watermarks(&self, inner: &mut Inner, answer: &LeaderResponse<'_>) -> PartitionEffects {
+        let end = inner.log.end();
+        self.lag.store((answer.high_watermark.0 - end.0).max(0), Ordering::Relaxed);
+        let Role::Follower { high_watermark, .. } = &mut inner.role else { return PartitionEffects::default() };
+        let before = *high_watermark;
+        *high_watermark = follower::high_watermark(before, answer.high_watermark, end);
+        let high_watermark = *high_watermark;
+        // The new start is never above the log's end, so this fails only if the log is offline. The next append reports
+        // that.
+        let (start, new_start) = (inner.log.start(), answer.log_start.min(high_watermark));
+        if new_start > start {
+            _ = inner.log.advance_start(new_start);
+            inner.saved_start.get_or_insert(start);
+            inner.waiters.mark_changed();
+        }
+        PartitionEffects { log_start_moved: new_start > start, ..inner.collect_effects(high_watermark != before) }
+    }
+
+    /// Takes over the start of the leader's log, for a replica that [does not fetch](Self::is_withdrawn).
+    pub(crate) fn take_start(&self, leader_start: Offset, epoch: LeaderEpoch, now: Now) -> PartitionEffects {
+        let mut guard = self.lock_log();
+        let inner = &mut *guard;
+        if !matches!(inner.role, Role::Follower { .. }) || inner.term.epoch != epoch || !self.is_withdrawn() {
+            return PartitionEffects::default();
+        }
+        // Its high watermark is usually behind its last records, which would keep the last segment for good.
+        if leader_start >= inner.log.end() && inner.log.size() > 0 {
+            return self.truncate_fetched(inner, Next::StartAt(leader_start), ErrorCode::NONE, now).1;
+        }
+        inner.follow_start(leader_start).unwrap_or_default()
+    }
+
+    /// Takes over the log start that an in-sync replica has reported to a repair. A leader can lag too, if it was
+    /// elected before it heard of a trim. `None` if the start has not moved.
+    pub(crate) fn accept_trim(&self, log_start: Offset) -> Option<PartitionEffects> {
+        self.lock_log().follow_start(log_start)
+    }
+
+    /// Truncates the log to where it agrees with the leader's, or begins it again at the leader's start. Waits for the
+    /// disk.
+    fn truncate_fetched(
+        &self,
+        inner: &mut Inner,
+        next: Next,
+        error: ErrorCode,
+        now: Now,
+    ) -> (FetchOutcome, PartitionEffects) {
+        let (end, committed) = (inner.log.end(), inner.role.high_watermark());
+        let mut lost = 0;
+        let truncated = match next {
+            Next::Append => return (FetchOutcome::Appended(0), PartitionEffects::default()),
+            Next::AskForOffsets => return (FetchOutcome::AskForOffsets, PartitionEffects::default()),
+            Next::BeginBehindCopies => {
+                return (FetchOutcome::BackOff(PauseReason::Leader(error)), PartitionEffects::default());
+            }
+            Next::BackOff => return (FetchOutcome::BackOff(PauseReason::Leader(error)), PartitionEffects::default()),
+            Next::Truncate(to) if inner.may_truncate_committed(to) => {
+                tracing::info!(target: LOG_TARGET, partition = ?self, from = %to, to = %end, "truncating a mirror topic like its leader");
+                inner.log.truncate_committed(to)
+            }
+            Next::Truncate(to) if to < committed => inner.log.truncate_preserving(to).inspect(|()| {
+                lost = committed.0.abs_diff(to.0);
+                tracing::error!(
+                    target: LOG_TARGET,
+                    partition = ?self,
+                    from = %to,
+                    to = %end,
+                    known_committed_to = %committed,
+                    "truncating records that the leader does not have, including committed ones; they are saved in \
+                     the partition's directory as milena.truncated-*"
+                );
+            }),
+            Next::Truncate(to) => {
+                if to < end {
+                    tracing::info!(
+                        target: LOG_TARGET,
+                        partition = ?self,
+                        from = %to,
+                        to = %end,
+                        "the log diverges from the leader's at these offsets; truncating this replica"
+                    );
+                }
+                inner.log.truncate_to(to)
+            }
+            Next::StartAt(at) => {
+                let why = if at < end { "this log is empty" } else { "the leader already deleted the next records" };
+                tracing::info!(
+                    target: LOG_TARGET,
+                    partition = ?self,
+                    %end,
+                    leaders = %at,
+                    "{why}: restarting the log at the leader's log start offset"
+                );
+                inner.log.truncate_fully(at, now.wall)
+            }
+            Next::CopyAgain(at) => {
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    partition = ?self, %end,
+                    "the leader may have removed tombstones that this replica never fetched; copying the log again"
+                );
+                inner.log.restart_outdated(at, now.wall)
+            }
+        };
+        let end = inner.log.end();
+        if let Role::Follower { high_watermark, .. } = &mut inner.role {
+            *high_watermark = match next {
+                Next::StartAt(at) | Next::CopyAgain(at) if truncated.is_ok() => at.min(end),
+                // The log may have deleted its first segments to make room.
+                Next::StartAt(_) | Next::CopyAgain(_) => (*high_watermark).max(inner.log.start()).min(end),
+                _ => (*high_watermark).min(end),
+            };
+        }
+        match truncated {
+            Ok(()) => (
+                FetchOutcome::Truncated(lost),
+                PartitionEffects { fetches_to_wake: inner.waiters.take_all(), ..PartitionEffects::default() },
+            ),
+            Err(error) => {
+                let error = storage::AppendError::from(error);
+                self.failed(inner, error.clone());
+                (FetchOutcome::BackOff(PauseReason::Log(error)), PartitionEffects::default())
+            }
+        }
+    }
+}

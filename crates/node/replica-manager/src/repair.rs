@@ -1,0 +1,257 @@
+//! Repairs corrupt and missing records from the other replicas and the remote store, and rebuilds index files.
+//!
+//! Storage names the logs that may need work. Each becomes a [`task`], which goes through the holes of its log in
+//! *rounds*. A round that leaves a hole is repeated later, and at once when another replica returns. Meanwhile the
+//! replica stays in sync and keeps leading, because everything but the hole is intact.
+//!
+//! The request to another replica is a consumer's Fetch, which followers answer too, also those of Apache Kafka. So a
+//! leader repairs itself from its followers, without a new API or metadata record.
+
+use std::{sync::Arc, task::Waker};
+
+use parking_lot::Mutex;
+use protocol::{
+    sorted::SortedMap,
+    status::{Bounded, LogFault, LogFaultKind, RepairState, RepairStatus, RepairTotals},
+    types::{Monotonic, Now, Offset, OffsetRange, TopicPartition},
+};
+use replication::remote_log::PartitionKey;
+use server_common::{
+    metrics::Counter,
+    notify::Notify,
+    outbox::Outbox,
+    throttle::{Step, ThrottleFn, Throttler},
+};
+use storage::{Damage, Flaw};
+
+use super::{ReplicaManager, partition::Partition};
+
+pub(crate) mod lost_ends;
+mod relapses;
+pub(crate) mod scrubber;
+mod sources;
+mod task;
+
+use relapses::Relapses;
+use task::Task;
+
+const LOG_TARGET: &str = "milena_broker::replicas::repair";
+
+/// How many logs are repaired at once. Each has up to one response in memory.
+const ROUNDS_MAX: usize = 8;
+
+/// How often to look for new work that no reader has announced.
+const IDLE_MS: u64 = 1000;
+
+/// The state of the repairs, as other threads see it.
+#[derive(Debug, Default)]
+pub struct Repairs {
+    pub notify: Arc<Notify>,
+    /// Segments that were rewritten.
+    pub segments: Counter,
+    /// Bytes that came from other replicas and the remote store.
+    pub bytes: Counter,
+    /// Index files that were rebuilt.
+    pub indexes: Counter,
+    /// Offsets that an operator gave up.
+    pub discarded_offsets: Counter,
+    faults: Mutex<SortedMap<PartitionKey, LogFault>>,
+    /// What the worker has been asked to do since its last step.
+    inbox: Mutex<SortedMap<PartitionKey, Work>>,
+    pace: Throttler,
+}
+
+#[derive(Debug, Default)]
+struct Work {
+    /// The base offsets of segments to verify.
+    suspects: Vec<Offset>,
+    /// Offsets that an operator is willing to give up.
+    discards: Vec<OffsetRange>,
+}
+
+/// Why offsets cannot be given up: a repair may still find them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotLost;
+
+impl Repairs {
+    /// The partitions with holes.
+    #[must_use]
+    pub fn states(&self) -> Vec<(TopicPartition, RepairState)> {
+        let of = |fault: LogFault| Some((TopicPartition::new(fault.topic, fault.partition), fault.repair?.state));
+        self.faults().into_iter().filter_map(of).collect()
+    }
+
+    pub(crate) fn faults(&self) -> Vec<LogFault> {
+        self.faults.lock().values().cloned().collect()
+    }
+
+    pub(crate) fn totals(&self) -> RepairTotals {
+        RepairTotals {
+            segments: self.segments.get(),
+            bytes: self.bytes.get(),
+            indexes: self.indexes.get(),
+            discarded_offsets: self.discarded_offsets.get(),
+        }
+    }
+
+    /// Has the worker look for deleted files of a log, and verify the segment with the offset `suspect`.
+    pub fn examine(&self, partition: &Partition, suspect: Option<Offset>) {
+        self.inbox.lock().entry(partition.key()).or_default().suspects.extend(suspect);
+        self.notify.notify_one();
+    }
+
+    /// Reports the holes of a log that the worker has not seen yet.
+    pub(crate) fn note_holes(&self, partition: &Partition) {
+        let damage = partition.damage();
+        if !damage.is_empty() && !self.faults.lock().contains_key(&partition.key()) {
+            self.publish(partition, &damage, RepairState::Repairing, None);
+            self.examine(partition, None);
+        }
+    }
+
+    /// Gives up those of `offsets` of which no source has a copy, after asking them all once more.
+    ///
+    /// # Errors
+    /// The log has a hole there, which is not known to be lost.
+    pub fn discard(&self, partition: &Partition, offsets: OffsetRange) -> Result<(), NotLost> {
+        let overlaps = |hole: &Damage| hole.offsets.start < offsets.end && hole.offsets.end > offsets.start;
+        if !partition.damage().iter().any(overlaps) {
+            return Ok(());
+        }
+        // One request has several ranges, and the first may already have begun a round.
+        let is_lost = |fault: &LogFault| fault.repair.as_ref().is_some_and(|it| it.state == RepairState::Lost);
+        if !self.faults.lock().get(&partition.key()).is_some_and(is_lost) {
+            return Err(NotLost);
+        }
+        let mut inbox = self.inbox.lock();
+        let discards = &mut inbox.entry(partition.key()).or_default().discards;
+        if !discards.contains(&offsets) {
+            discards.push(offsets);
+        }
+        self.notify.notify_one();
+        Ok(())
+    }
+
+    fn state(&self, key: PartitionKey) -> Option<RepairState> {
+        Some(self.faults.lock().get(&key)?.repair.as_ref()?.state.clone())
+    }
+
+    /// Reports the holes of a log. `lost` replaces them if they are lost.
+    fn publish(&self, partition: &Partition, damage: &[Damage], state: RepairState, lost: Option<&[OffsetRange]>) {
+        let holes = damage.iter().map(|hole| hole.offsets.clone()).filter(|offsets| !offsets.is_empty());
+        let holes = coalesce(lost.map_or_else(|| holes.collect(), <[_]>::to_vec));
+        let (Some(first), Some(last)) = (holes.first(), holes.last()) else {
+            return drop(self.faults.lock().remove(&partition.key()));
+        };
+        let (first, end, is_copied) = (first.start.0, last.end.0, last.end <= partition.copied());
+        let kind = match damage.iter().all(|hole| hole.flaw == Flaw::Missing) {
+            true => LogFaultKind::Missing { first, end, is_skipped: false, is_copied },
+            false => LogFaultKind::Corrupt { first, end, is_copied },
+        };
+        let holes = Bounded::first(RepairStatus::HOLES_MAX, holes.iter().map(|hole| hole.start.0..hole.end.0));
+        let (topic, repair) = (partition.topic().to_owned(), Some(RepairStatus { state, holes }));
+        self.faults.lock().insert(partition.key(), LogFault { topic, partition: partition.index(), kind, repair });
+    }
+}
+
+/// Joins adjacent ranges. Replicas roll their segments at different offsets, but report the same holes this way.
+fn coalesce(mut ranges: Vec<OffsetRange>) -> Vec<OffsetRange> {
+    ranges.dedup_by(|next, before| {
+        let is_adjacent = next.start <= before.end;
+        if is_adjacent {
+            before.end = before.end.max(next.end);
+        }
+        is_adjacent
+    });
+    ranges
+}
+
+/// What a task needs for a step.
+struct Context<'a> {
+    replicas: &'a ReplicaManager,
+    outbox: &'a Outbox,
+    relapses: &'a mut Relapses,
+    waker: Waker,
+    pay: ThrottleFn<'a>,
+    now: Now,
+}
+
+/// The worker that runs all repairs of a node.
+#[derive(Debug, Default)]
+pub struct Repairer {
+    tasks: SortedMap<PartitionKey, Task>,
+    relapses: Relapses,
+    /// When the tasks were last compared with the metadata.
+    refresh_at: Monotonic,
+}
+
+impl Repairer {
+    /// Also returns whether a log that a coordinator may be waiting for has become readable.
+    pub fn step(&mut self, replicas: &ReplicaManager, outbox: &Outbox, now: Now, pay: ThrottleFn<'_>) -> (Step, bool) {
+        self.take_work(replicas);
+        if self.refresh_at <= now.mono {
+            self.refresh_at = now.mono.plus_ms(IDLE_MS);
+            self.tasks.values_mut().for_each(|task| task.notice_sources(replicas));
+        }
+        let waker = Waker::from(Arc::clone(&replicas.repairs.notify));
+        let mut cx = Context { replicas, outbox, relapses: &mut self.relapses, waker, pay, now };
+        let mut free = ROUNDS_MAX.saturating_sub(self.tasks.values().filter(|task| task.is_running()).count());
+        let (mut due, mut is_any_readable) = (self.refresh_at, false);
+        self.tasks.retain(|key, task| {
+            let is_held = replicas.open_partition(*key).is_some_and(|held| Arc::ptr_eq(&held, &task.partition));
+            if !is_held || !task.partition.is_usable() {
+                replicas.repairs.faults.lock().remove(key);
+                return false;
+            }
+            if !task.is_running() && task.due <= now.mono {
+                let Some(left) = free.checked_sub(1) else { return true };
+                free = left;
+            }
+            if task.is_running() || task.due <= now.mono {
+                let is_over = task.step(&mut cx);
+                if !task.is_running() {
+                    // Another task may be waiting for its turn.
+                    (due, is_any_readable) = (now.mono, is_any_readable | task.partition.end_waiting_for_repair());
+                }
+                if is_over {
+                    return false;
+                }
+            }
+            due = due.min(task.due);
+            true
+        });
+        (if due <= now.mono { Step::Again } else { Step::SleepUntil(due) }, is_any_readable)
+    }
+
+    fn take_work(&mut self, replicas: &ReplicaManager) {
+        let mut inbox = std::mem::take(&mut *replicas.repairs.inbox.lock());
+        for (name, suspects) in replicas.dirs.all().flat_map(|dir| dir.log_dir.take_suspects()) {
+            let topic = replicas.topics.by_name(&name.topic);
+            // This waits if the log is still being opened.
+            if let Some(partition) = topic.as_ref().and_then(|it| it.partition(name.partition)).filter(|it| it.open()) {
+                inbox.entry(partition.key()).or_default().suspects.extend(suspects);
+            }
+        }
+        for (key, work) in inbox {
+            let Some(partition) = replicas.open_partition(key) else {
+                replicas.repairs.faults.lock().remove(&key);
+                continue;
+            };
+            if self.tasks.get(&key).is_none_or(|task| !Arc::ptr_eq(&task.partition, &partition)) {
+                self.tasks.insert(key, Task::new(partition));
+            }
+            self.tasks.get_mut(&key).expect("it was added").add(work);
+        }
+    }
+}
+
+impl ReplicaManager {
+    /// Logs the holes that have been found since the last call, and wakes the worker that repairs them.
+    pub fn report_corruption(&self) {
+        for damage in self.dirs.all().flat_map(|dir| dir.log_dir.take_damage()) {
+            let Damage { partition, .. } = &damage;
+            tracing::error!(target: LOG_TARGET, %partition, %damage, "found corrupt records; all other records remain available");
+            self.repairs.notify.notify_one();
+        }
+    }
+}
