@@ -24,6 +24,7 @@ const CRATES: &[(&str, &str)] = &[
     ("node/server-common", "protocol security storage metadata"),
     ("node/quorum", "protocol security storage raft metadata server-common"),
     ("node/replica-manager", "protocol storage replication metadata server-common"),
+    ("node/tiered-storage", "protocol storage replication metadata server-common replica-manager"),
     ("node/broker", "protocol security storage raft replication metadata coordinator node/"),
     ("io/storage", "protocol"),
     ("io/objects", "storage"),

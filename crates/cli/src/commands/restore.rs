@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use broker::remote::store::restore::{AbortedTransaction, Restorable, RestorableTopic};
 use metadata::{MetadataRecord, config::ServerConfig};
 use protocol::types::BrokerId;
 use quorum::{Formatter, InitialVoters};
 use server::runtime;
 use storage::{OsDisk, log_dir::read_meta_properties};
+use tiered_storage::{AbortedTransaction, Restorable, RestorableTopic};
 
 use crate::{failure::Usage, terminal::note, text};
 use threads::Threads;

@@ -6,7 +6,6 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use broker::remote::store::check::{Differences, Inventory, StoredSegment};
 use clap::{Args, Subcommand};
 use client::{
     Admin, Consumer,
@@ -20,6 +19,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use server::runtime;
+use tiered_storage::{Differences, Inventory, StoredSegment};
 
 use crate::{
     context::{Context, Shared},

@@ -57,7 +57,6 @@ pub mod mirror_fetcher;
 pub mod mirrors;
 pub mod node;
 pub mod pipeline;
-pub mod remote;
 pub mod shares;
 pub mod sources;
 pub mod work;

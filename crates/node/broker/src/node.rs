@@ -34,6 +34,7 @@ use server_common::{
     response::{Promise, ResponseBudget},
 };
 use storage::{Disk, DiskError, LogDirError};
+use tiered_storage::RemoteLogManager;
 
 use crate::{
     authenticator::Logins,
@@ -53,7 +54,6 @@ use crate::{
     loggers::Loggers,
     mirror_fetcher::MirrorFetcherManager,
     mirrors::MirrorTasks,
-    remote::RemoteLogManager,
     shares::SharePartitionManager,
 };
 

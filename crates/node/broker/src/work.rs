@@ -16,12 +16,12 @@ use std::fmt;
 use protocol::types::{Monotonic, Now};
 use replica_manager::{DirectoryChecker, FollowerChecker, LogChecker, RemoteLog, Repairer};
 use server_common::notify::Notify;
+use tiered_storage::RemoteScrubber;
 
 use crate::{
     mirror_fetcher,
     mirrors::{MirrorManager, OffsetCopier},
     node::Node,
-    remote::{copier, expirer, reader, scrubber::RemoteScrubber},
     shares::persister::PersisterContext,
 };
 
@@ -270,28 +270,28 @@ pub const LIST: &[Work] = &[
     // Copies segments to the remote store.
     Work {
         name: "remote-copier",
-        workers: |node| node.remote.threads(&node.replicas, copier::COPIER_THREADS),
+        workers: |node| node.remote.threads(&node.replicas, tiered_storage::COPIER_THREADS),
         new: |_| Box::new(Plain(|node, now| node.remote.copy_next(&node.replicas, now))),
         notify: |node, _| &node.remote.copying,
     },
     // Looks for copies in the remote store, before their segments leave the disk.
     Work {
         name: "remote-inspector",
-        workers: |node| node.remote.threads(&node.replicas, copier::COPIER_THREADS),
+        workers: |node| node.remote.threads(&node.replicas, tiered_storage::COPIER_THREADS),
         new: |_| Box::new(Plain(|node, now| node.remote.inspect_next(&node.replicas, now))),
         notify: |node, _| &node.remote.inspecting,
     },
     // Deletes copies that nobody needs any more.
     Work {
         name: "remote-expirer",
-        workers: |node| node.remote.threads(&node.replicas, expirer::EXPIRATION_THREADS),
+        workers: |node| node.remote.threads(&node.replicas, tiered_storage::EXPIRATION_THREADS),
         new: |_| Box::new(Plain(expire_copy)),
         notify: |node, _| &node.remote.expiring,
     },
     // Opens copies for readers.
     Work {
         name: "remote-opener",
-        workers: |node| node.remote.threads(&node.replicas, reader::READER_THREADS),
+        workers: |node| node.remote.threads(&node.replicas, tiered_storage::READER_THREADS),
         new: |_| Box::new(Plain(|node, now| node.remote.open_next(&node.replicas, now))),
         notify: |node, _| &node.remote.opening,
     },

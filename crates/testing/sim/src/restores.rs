@@ -12,7 +12,6 @@
 
 use std::path::Path;
 
-use broker::remote::store::restore::{Restorable, RestoreError, SequentialReader};
 use fastrand::Rng;
 use metadata::{
     MetadataRecord,
@@ -27,6 +26,7 @@ use protocol::{
 };
 use quorum::{Formatter, InitialVoters, default_records, format};
 use storage::disk::FaultDisk;
+use tiered_storage::{Restorable, RestoreError, SequentialReader};
 
 use crate::{
     checks::Checks,

@@ -10,8 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use broker::remote::store::restore::{RestoreStage, StoreReader};
 use storage::DiskError;
+use tiered_storage::{RestoreStage, StoreReader};
 
 /// How many things are read at once. Each takes a connection, and up to 2 MiB of the cache of an object store.
 const THREADS: usize = 32;

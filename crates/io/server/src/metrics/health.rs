@@ -2,12 +2,10 @@
 
 use std::sync::Weak;
 
-use broker::{
-    node::Node,
-    remote::forecast::{StoreFailure, describe_forecast},
-};
+use broker::node::Node;
 use http::{Request, Response, Status};
 use protocol::types::Monotonic;
+use tiered_storage::{StoreFailure, describe_forecast};
 
 use crate::net::{Shared, expiry};
 

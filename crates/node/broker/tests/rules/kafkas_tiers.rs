@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use broker::remote::store::check::Inventory;
 use protocol::{
     ErrorCode,
     messages::fetch::{FetchRequest, PartitionData},
@@ -14,6 +13,7 @@ use storage::{
     Disk,
     disk::{read_file, write_file},
 };
+use tiered_storage::Inventory;
 
 use crate::{
     batches::{batch, parse},

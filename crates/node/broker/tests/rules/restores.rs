@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use broker::remote::store::restore::{AbortedTransaction, Restorable, SequentialReader};
 use metadata::config::server::RemoteLayout;
 use protocol::{
     ErrorCode, bugs,
@@ -51,6 +50,7 @@ pub(crate) enum Step {
 
 use Step::{Abort, Commit, Plain, Write};
 use quorum::{Formatter, InitialVoters};
+use tiered_storage::{AbortedTransaction, Restorable, SequentialReader};
 
 /// The last copy ends inside a transaction of producer 1. That of producer 2 has its marker in a later copy.
 pub(crate) const CUT: [Step; 8] = [

@@ -11,7 +11,7 @@ const LOG_TARGET: &str = "milena_broker::replicas::remote::activity";
 
 /// What can fail, the gravest first.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Cause {
+pub(crate) enum Cause {
     /// The store is out of reach, or lacks a copy.
     Store,
     /// The remote log metadata cannot be read or written.
@@ -80,12 +80,12 @@ impl Activity {
     }
 
     /// Whether something else fails than reads of consumers.
-    pub(super) fn may_keep_segments(&self) -> bool {
+    pub(crate) fn may_keep_segments(&self) -> bool {
         self.failures.lock()[..Cause::Reading as usize].iter().any(Option::is_some)
     }
 
     /// Notes a failure. The log says so once, however often it is tried again.
-    pub(super) fn record_failure(&self, cause: Cause, reason: String) {
+    pub(crate) fn record_failure(&self, cause: Cause, reason: String) {
         let failure = &mut self.failures.lock()[cause as usize];
         if failure.is_none() {
             tracing::error!(target: LOG_TARGET, "{}: {reason}", cause.lines()[0]);
@@ -95,7 +95,7 @@ impl Activity {
 
     /// The same for an error of the store. If the last copy is missing, another node may have deleted it just now, so
     /// that counts only the second time.
-    pub(super) fn record_store_failure(&self, cause: Cause, error: &StoreError) {
+    pub(crate) fn record_store_failure(&self, cause: Cause, error: &StoreError) {
         match error {
             StoreError::Outdated { file } if self.doubted.lock().replace(file.clone()).as_ref() != Some(file) => {}
             _ => self.record_failure(cause, error.to_string()),
@@ -103,7 +103,7 @@ impl Activity {
     }
 
     /// Notes that a failure is over, if there was one.
-    pub(super) fn clear_failure(&self, cause: Cause) {
+    pub(crate) fn clear_failure(&self, cause: Cause) {
         if self.failures.lock()[cause as usize].take().is_some() {
             tracing::info!(target: LOG_TARGET, "{}", cause.lines()[1]);
         }

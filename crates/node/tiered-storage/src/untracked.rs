@@ -21,7 +21,7 @@ const DENIED_MS: u64 = 600_000;
 
 /// What the last listing of a partition has shown.
 #[derive(Clone, Debug)]
-pub(super) enum Listed {
+pub(crate) enum Listed {
     /// The metadata know all its copies.
     Known,
     /// This node may not list them, and tries again at this time.
@@ -33,7 +33,7 @@ pub(super) enum Listed {
 }
 
 /// By partition.
-pub(super) type Listings = SortedMap<PartitionKey, Listed>;
+pub(crate) type Listings = SortedMap<PartitionKey, Listed>;
 
 impl RemoteLogManager {
     /// The topic, the index and the number of forgotten copies, for the first `count` partitions that have any.
@@ -47,7 +47,7 @@ impl RemoteLogManager {
     }
 
     /// Lists the copies of a partition that this node leads, unless the metadata knew all of them before.
-    pub(super) fn find_forgotten(&self, store: &RemoteStore, partition: &Partition, now: Monotonic) {
+    pub(crate) fn find_forgotten(&self, store: &RemoteStore, partition: &Partition, now: Monotonic) {
         let key = partition.key();
         let before = self.inspector.lock().listings.get(&key).cloned();
         if matches!(before, Some(Listed::Known)) || matches!(before, Some(Listed::Denied(until)) if now < until) {

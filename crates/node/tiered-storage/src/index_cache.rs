@@ -16,8 +16,8 @@ use replication::remote_log::PartitionKey;
 use storage::{RemoteSegment, txn_index::AbortedTxn};
 
 use super::{
+    scheduler::{Scheduler, half},
     store::{SegmentName, StoreError},
-    turns::{Scheduler, half},
 };
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::index_cache";
@@ -42,14 +42,14 @@ const SLOW_MS: u64 = 3_000;
 
 /// What a reader needs from the store.
 #[derive(Clone, Debug)]
-pub(super) struct SegmentRequest {
-    pub(super) copy: SegmentName,
-    pub(super) need: Need,
+pub(crate) struct SegmentRequest {
+    pub(crate) copy: SegmentName,
+    pub(crate) need: Need,
 }
 
 /// What a worker has to do for a reader.
 #[derive(Clone, Debug)]
-pub(super) enum Need {
+pub(crate) enum Need {
     Open,
     /// Open the copy again, and [survey](RemoteSegment::survey) it.
     Survey,
@@ -128,7 +128,7 @@ impl<T: Clone> Lru<T> {
 
 /// A copy could not be read, and when to try it again.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Failed {
+pub(crate) enum Failed {
     /// A worker sets the time.
     JustNow,
     Until(Monotonic),
@@ -137,7 +137,7 @@ pub(super) enum Failed {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct RemoteIndexCache {
+pub(crate) struct RemoteIndexCache {
     /// How many copies stay open.
     open_max: usize,
     segments: Lru<Arc<RemoteSegment>>,
@@ -160,37 +160,37 @@ pub(super) struct RemoteIndexCache {
 }
 
 impl RemoteIndexCache {
-    pub(super) fn new(open_max: usize) -> Self {
+    pub(crate) fn new(open_max: usize) -> Self {
         Self { open_max, ..Self::default() }
     }
 
     /// A copy, if it is open.
-    pub(super) fn segment(&mut self, id: Uuid) -> Result<Option<Arc<RemoteSegment>>, Failed> {
+    pub(crate) fn segment(&mut self, id: Uuid) -> Result<Option<Arc<RemoteSegment>>, Failed> {
         self.failed.get(&id).copied().map_or_else(|| Ok(self.segments.get(id)), Err)
     }
 
     /// The aborted transactions of a copy, if it is open or was so lately.
-    pub(super) fn aborted(&mut self, id: Uuid) -> Option<Arc<[AbortedTxn]>> {
+    pub(crate) fn aborted(&mut self, id: Uuid) -> Option<Arc<[AbortedTxn]>> {
         self.aborted.get(id)
     }
 
-    pub(super) fn set_aborted(&mut self, id: Uuid, aborted: Arc<[AbortedTxn]>) {
+    pub(crate) fn set_aborted(&mut self, id: Uuid, aborted: Arc<[AbortedTxn]>) {
         let bytes = size_of_val(&*aborted);
         self.aborted.insert(id, aborted, bytes, (usize::MAX, ABORTED_MAX));
     }
 
     /// Whether the last attempt to open a copy showed that its records are gone.
-    pub(super) fn is_lost(&self, id: Uuid) -> bool {
+    pub(crate) fn is_lost(&self, id: Uuid) -> bool {
         self.lost.contains(&id)
     }
 
     /// Closes a copy. The next reader opens it again.
-    pub(super) fn close(&mut self, id: Uuid) {
+    pub(crate) fn close(&mut self, id: Uuid) {
         self.segments.remove(id);
     }
 
     /// Notes that a copy cannot be read, and closes it: after a restart of the store, it has to be opened again.
-    pub(super) fn fail(&mut self, copy: &SegmentName, error: &StoreError, is_lost: bool) {
+    pub(crate) fn fail(&mut self, copy: &SegmentName, error: &StoreError, is_lost: bool) {
         self.close(copy.id);
         _ = if is_lost { self.lost.insert(copy.id) } else { self.lost.remove(&copy.id) };
         let reason = error.to_string();
@@ -202,7 +202,7 @@ impl RemoteIndexCache {
     }
 
     /// Ends the pauses after failures, and closes the copies that nobody reads any more. Returns when to call again.
-    pub(super) fn tidy(&mut self, now: Monotonic) -> Option<Monotonic> {
+    pub(crate) fn tidy(&mut self, now: Monotonic) -> Option<Monotonic> {
         if self.sweeps_at <= now {
             self.sweeps_at = now.plus_ms(IDLE_MS);
             self.segments.drop_idle();
@@ -228,7 +228,7 @@ impl RemoteIndexCache {
     }
 
     /// Asks for something. Returns whether a worker has to be woken for it.
-    pub(super) fn want(&mut self, wanted: SegmentRequest) -> bool {
+    pub(crate) fn want(&mut self, wanted: SegmentRequest) -> bool {
         let key = wanted.copy.key;
         let under_way = self.under_way.iter().map(|(other, _)| other);
         let is_new = !self.wanted.get(&key).into_iter().flatten().chain(under_way).any(|other| other.is_same(&wanted));
@@ -240,25 +240,25 @@ impl RemoteIndexCache {
     }
 
     /// Whether the store fails for a partition, or takes long.
-    pub(super) fn is_stalled(&self, key: PartitionKey, now: Monotonic) -> bool {
+    pub(crate) fn is_stalled(&self, key: PartitionKey, now: Monotonic) -> bool {
         let is_late =
             |(wanted, since): &(SegmentRequest, Monotonic)| wanted.copy.key == key && since.plus_ms(STALLED_MS) <= now;
         self.turns.failing.contains(&key) || self.under_way.iter().any(is_late)
     }
 
     /// Takes one of the workers that may let replicas begin. A replica asks again and again while the store is slow.
-    pub(super) fn take_tier_state_worker(&mut self, workers: usize) -> bool {
+    pub(crate) fn take_tier_state_worker(&mut self, workers: usize) -> bool {
         let is_free = self.beginning < half(workers);
         self.beginning += usize::from(is_free);
         is_free
     }
 
-    pub(super) fn return_tier_state_worker(&mut self) {
+    pub(crate) fn return_tier_state_worker(&mut self) {
         self.beginning -= 1;
     }
 
     /// What a worker should get next, and whether there is more.
-    pub(super) fn begin(&mut self, workers: usize, now: Monotonic) -> Option<(SegmentRequest, bool)> {
+    pub(crate) fn begin(&mut self, workers: usize, now: Monotonic) -> Option<(SegmentRequest, bool)> {
         self.turns.tick(now);
         let key = self.turns.begin(workers, |_, _| true)?;
         let mut queue = self.wanted.remove(&key).expect("a partition waits only while something is wanted of it");
@@ -272,7 +272,7 @@ impl RemoteIndexCache {
     }
 
     /// Takes what a worker has got, or why it has not. `None` means that readers should look for another copy.
-    pub(super) fn end(&mut self, wanted: &SegmentRequest, opened: Result<Option<Arc<RemoteSegment>>, StoreError>) {
+    pub(crate) fn end(&mut self, wanted: &SegmentRequest, opened: Result<Option<Arc<RemoteSegment>>, StoreError>) {
         let copy = &wanted.copy;
         self.under_way.retain(|(other, _)| !other.is_same(wanted));
         self.turns.end(copy.key, opened.is_err());

@@ -22,9 +22,9 @@ use super::{
     RemoteLogManager,
     activity::Cause,
     copier,
-    forgotten::Listings,
+    scheduler::Scheduler,
     store::{RemoteStore, StoreError},
-    turns::Scheduler,
+    untracked::Listings,
     verifier::Verifications,
 };
 
@@ -35,7 +35,7 @@ const SLOW_MS: u64 = 10_000;
 
 /// What the workers share.
 #[derive(Default)]
-pub(super) struct Inspector {
+pub(crate) struct Inspector {
     /// When to look at all partitions again.
     due: Monotonic,
     /// The partitions to look at.
@@ -50,13 +50,13 @@ pub(super) struct Inspector {
     vouched_for: Option<Timestamp>,
     /// When the steps began that are under way, by partition. The one without a partition checks the store.
     asks_since: SortedMap<Option<PartitionKey>, Monotonic>,
-    pub(super) listings: Listings,
-    pub(super) verifications: Verifications,
+    pub(crate) listings: Listings,
+    pub(crate) verifications: Verifications,
 }
 
 impl Inspector {
     /// When the oldest step began that is under way.
-    pub(super) fn asks_since(&self) -> Option<Monotonic> {
+    pub(crate) fn asks_since(&self) -> Option<Monotonic> {
         self.asks_since.values().min().copied()
     }
 
@@ -68,13 +68,13 @@ impl Inspector {
 
 impl RemoteLogManager {
     /// Lets a worker look at a partition soon.
-    pub(super) fn inspect(&self, key: PartitionKey) {
+    pub(crate) fn inspect(&self, key: PartitionKey) {
         self.inspector.lock().want(key);
         self.inspecting.notify_one();
     }
 
     /// Looks for the next copy.
-    pub(crate) fn inspect_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
+    pub fn inspect_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
         let Some(store) = &self.store else { return Step::Idle };
         let workers = self.threads(replicas, copier::COPIER_THREADS);
         let mut inspector = self.inspector.lock();

@@ -34,7 +34,7 @@ impl Losses {
 
 impl RemoteLogManager {
     /// Opens a copy, and rebuilds its transaction index if necessary. If that is impossible, the segment has none.
-    pub(super) fn open_rebuilt(&self, store: &RemoteStore, copy: &SegmentName) -> Result<RemoteSegment, StoreError> {
+    pub(crate) fn open_rebuilt(&self, store: &RemoteStore, copy: &SegmentName) -> Result<RemoteSegment, StoreError> {
         let mut segment = store.open(copy)?;
         if segment.aborted().is_none() {
             let producers = self.producers_before(store, copy, Losses::Fail);
@@ -50,7 +50,7 @@ impl RemoteLogManager {
     }
 
     /// The state of the log at the end of a copy.
-    pub(super) fn state_after(&self, store: &RemoteStore, copy: &SegmentName) -> Result<CopyEnd, StoreError> {
+    pub(crate) fn state_after(&self, store: &RemoteStore, copy: &SegmentName) -> Result<CopyEnd, StoreError> {
         if let Some(end) = store.end(copy)? {
             return Ok(end);
         }
@@ -61,7 +61,7 @@ impl RemoteLogManager {
     }
 
     /// Gives a local log the [producer snapshot that it has lost](storage::Log::missing_snapshot).
-    pub(super) fn restore_snapshot(&self, partition: &Partition, now: Now) -> Result<(), String> {
+    pub(crate) fn restore_snapshot(&self, partition: &Partition, now: Now) -> Result<(), String> {
         let Ok(Some(offset)) = partition.with_log(|log| Ok(log.missing_snapshot())) else { return Ok(()) };
         let store = self.store.as_ref().ok_or("this node has no remote storage; set milena.remote.storage")?;
         let is_up_to_date = self.progress.lock().is_up_to_date(now.mono);

@@ -16,7 +16,7 @@ const LOG_TARGET: &str = "milena_broker::replicas::remote::corruption";
 
 impl RemoteLogManager {
     /// Replaces what is known about the corrupt records of a copy, and tells the other brokers if there is news.
-    pub(super) fn set_corrupt(&self, store: &RemoteStore, copy: &SegmentName, corrupt: &[OffsetRange], now: Now) {
+    pub(crate) fn set_corrupt(&self, store: &RemoteStore, copy: &SegmentName, corrupt: &[OffsetRange], now: Now) {
         // A broker with an outdated mount would make the others upload everything again.
         let is_credible = corrupt.is_empty() || store.is_current(&self.expected_content(now.mono));
         let news = {
@@ -40,26 +40,26 @@ impl RemoteLogManager {
     }
 
     /// Forgets the corrupt ranges of a copy that `is_intact` rules out.
-    pub(super) fn clear_corrupt(&self, copy: &SegmentName, is_intact: impl Fn(&OffsetRange) -> bool) {
+    pub(crate) fn clear_corrupt(&self, copy: &SegmentName, is_intact: impl Fn(&OffsetRange) -> bool) {
         if let Some(copies) = self.segment_metadata.lock().copies.get_mut(&copy.key) {
             copies.clear_corrupt(copy.id, is_intact);
         }
     }
 
     /// Where the offsets end that no copy has, given that the best copy lacks those from `offset` to `end`.
-    pub(super) fn lost_until(&self, key: PartitionKey, offset: Offset, end: Offset) -> Offset {
+    pub(crate) fn lost_until(&self, key: PartitionKey, offset: Offset, end: Offset) -> Offset {
         self.segment_metadata.lock().copies.get(&key).map_or(end, |copies| copies.next_chance(offset).min(end))
     }
 
     /// Where consumers continue if the first of these lost offsets is discarded.
-    pub(super) fn skip_discarded(&self, key: PartitionKey, view: &LogView, lost: &OffsetRange) -> Option<Offset> {
+    pub(crate) fn skip_discarded(&self, key: PartitionKey, view: &LogView, lost: &OffsetRange) -> Option<Offset> {
         let until = self.segment_metadata.lock().copies.get(&key)?.discarded_until(&view.epochs, lost.start)?;
         Some(until.min(lost.end))
     }
 
     /// Gives up the records among `offsets` that consumers of this broker cannot read because they are corrupt or
     /// missing in the store. Nothing is deleted.
-    pub(crate) fn discard(&self, partition: &Partition, offsets: &OffsetRange, now: Now) {
+    pub fn discard(&self, partition: &Partition, offsets: &OffsetRange, now: Now) {
         for (id, lost) in self.lost_records(partition.key()) {
             let offsets = lost.start.max(offsets.start)..lost.end.min(offsets.end);
             if !offsets.is_empty() {

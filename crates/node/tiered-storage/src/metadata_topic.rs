@@ -86,7 +86,7 @@ struct Write {
 
 /// The state of the worker.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     topic_id: Uuid,
     /// When this node first saw the topic.
     began_at: Monotonic,
@@ -100,7 +100,7 @@ pub(super) struct Progress {
 
 impl RemoteLogManager {
     /// Writes a record about a partition's copies. The ticket resolves once it is committed and has been read back.
-    pub(super) fn write(&self, key: PartitionKey, topic: &str, record: &Record, now: Now) -> PendingResult<()> {
+    pub(crate) fn write(&self, key: PartitionKey, topic: &str, record: &Record, now: Now) -> PendingResult<()> {
         let (promise, ticket) = promise();
         let mut progress = self.progress.lock();
         let partition = metadata_partition(key, i32::try_from(progress.parts.len()).unwrap_or(i32::MAX));
@@ -146,7 +146,7 @@ impl RemoteLogManager {
     }
 
     /// Continues to read and write the topic.
-    pub(crate) fn follow(&self, replicas: &ReplicaManager, outbox: &Outbox, now: Now) -> Step {
+    pub fn follow(&self, replicas: &ReplicaManager, outbox: &Outbox, now: Now) -> Step {
         if self.store.is_none() {
             return Step::Idle;
         }
@@ -192,7 +192,7 @@ impl RemoteLogManager {
     }
 
     /// Whether this node leads the partition of the metadata topic that is about `key`.
-    pub(super) fn leads_metadata_of(
+    pub(crate) fn leads_metadata_of(
         &self,
         replicas: &ReplicaManager,
         cache: &RemoteLogMetadataCache,
@@ -206,7 +206,7 @@ impl RemoteLogManager {
     }
 
     /// Deletes the records of the metadata topic that are only about copies that are gone, where this node leads it.
-    pub(super) fn trim(&self, replicas: &ReplicaManager) {
+    pub(crate) fn trim(&self, replicas: &ReplicaManager) {
         let (topic_id, mut needed) = {
             let progress = self.progress.lock();
             (progress.topic_id, progress.parts.iter().map(|part| part.next).collect::<Vec<_>>())
@@ -252,7 +252,7 @@ impl RemoteLogManager {
 
 impl Progress {
     /// Whether all partitions of the topic have been read to their ends, and their leaders still answer.
-    pub(super) fn is_up_to_date(&self, now: Monotonic) -> bool {
+    pub(crate) fn is_up_to_date(&self, now: Monotonic) -> bool {
         let is_read = |part: &Part| {
             part.end.is_some_and(|end| part.next >= end)
                 && part.heard_at.is_some_and(|at| now < at.plus_ms(2 * WAIT_MS))
@@ -261,7 +261,7 @@ impl Progress {
     }
 
     /// Whether the topic has never had a record.
-    pub(super) fn is_untouched(&self, now: Monotonic) -> bool {
+    pub(crate) fn is_untouched(&self, now: Monotonic) -> bool {
         self.is_up_to_date(now) && self.parts.iter().all(|part| part.next == Offset::ZERO)
     }
 

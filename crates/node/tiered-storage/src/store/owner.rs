@@ -24,7 +24,7 @@ const AIVEN: &str = "layout=aiven";
 
 /// What the store should contain, according to the remote log metadata.
 #[derive(Clone, Debug)]
-pub(in crate::remote) enum ExpectedContent {
+pub(crate) enum ExpectedContent {
     /// This copy was completed last.
     Copy(SegmentName),
     /// No copy is complete, but there have been some; or the metadata have not been read to their end.
@@ -102,7 +102,7 @@ impl RemoteStore {
     }
 
     /// The time before which copies may be lost, if an operator has vouched for the store.
-    pub(in crate::remote) fn vouched_for(&self) -> Result<Option<Timestamp>, StoreError> {
+    pub(crate) fn vouched_for(&self) -> Result<Option<Timestamp>, StoreError> {
         Ok(match self.owner()? {
             Owner::Cluster(.., since) => since,
             Owner::Unfinished => Some(Timestamp(i64::MAX)),
@@ -115,7 +115,7 @@ impl RemoteStore {
     ///
     /// # Arguments
     /// - `takes_empty`: whether to take any store if nothing was ever copied. If not, that is no error either.
-    pub(in crate::remote) fn claim(&self, expected: &ExpectedContent, takes_empty: bool) -> Result<(), StoreError> {
+    pub(crate) fn claim(&self, expected: &ExpectedContent, takes_empty: bool) -> Result<(), StoreError> {
         let owner = self.owner()?;
         let is_ours = || match (expected, &owner) {
             (_, Owner::Cluster(..)) => Ok(false),

@@ -1,32 +1,29 @@
-//! The copies of old segments in the remote store, and reads from them (KIP-405).
+//! Tiered storage (KIP-405): copies old segments to the remote store, reads them there and deletes them.
 //!
 //! ```text
-//!  copier ──▶ store  ◀── reader ◀── reads below the first segment on the disk
+//!  copier ──▶ store  ◀── reader ◀── reads below the local log start offset
 //!    │ ▲       ▲  ▲
-//!    ▼ │       │  └───── inspector ──▶ which segments may leave the disk
-//!  metadata ──▶ expirer
-//!  __remote_log_metadata says which copies exist
+//!    ▼ │       │  └───── inspector ──▶ which segments may leave the local disk
+//!  metadata_topic ──▶ expirer
 //! ```
 //!
-//! - [`metadata`]: reads and writes the remote log metadata, which say which copies exist. Every broker reads all.
-//! - [`copier`]: copies segments of the partitions that this node leads, and replaces bad copies.
-//! - [`inspector`]: looks for each copy in the store, before its segment leaves this node's disk.
-//! - [`expirer`]: moves the starts of logs, and deletes copies that nobody needs any more.
-//! - [`reader`]: finds records in copies, which [`index_cache`] keeps open.
-//! - [`repair_source`]: reads them for the repair of a local log.
-//! - [`corruption`]: gets corrupt copies replaced. [`rebuild`] makes up for their small files.
-//! - [`scrubber`]: looks for corruption in the copies that nobody reads.
-//! - [`tier_state`]: lets followers begin behind what only the store has.
-//! - [`store`]: the remote store, a folder or an object store.
-//! - [`turns`]: keeps slow partitions from occupying all workers.
-//! - [`quota`]: limits on the bytes that are copied and read.
-//! - [`activity`]: what was done there, for the metrics, and what fails.
-//! - [`unreadable`]: the records that consumers have failed to read.
-//! - [`forgotten`]: copies that the metadata do not know.
-//! - [`forecast`]: how long the disks last while something fails.
+//! [`RemoteLogManager`] owns the state. Partitions reach it through [`RemoteLog`](replica_manager::RemoteLog).
 //!
-//! Locks are taken in this order: `copier` or `expirer`, a partition, `progress`, `metadata_cache`. The workers lock
-//! partitions while they choose their next task, and a partition asks the cache about its copies while it holds its own
+//! | Module | Owns |
+//! |---|---|
+//! | `metadata_topic` | `__remote_log_metadata`, which lists the remote segments. Every broker reads all of it |
+//! | `copier` | Uploads for the partitions that this node leads |
+//! | `inspector`, `verifier` | The check of each remote segment before its local one is deleted |
+//! | `expirer` | Remote retention |
+//! | `reader`, `index_cache`, `repair_source` | Reads for consumers and for repairs |
+//! | `corruption`, `rebuild`, `scrubber`, `unreadable` | Finding, reporting and replacing corrupt remote segments |
+//! | `tier_state` | Restarting a replica after the remote segments |
+//! | `store` | The layout of the store, its offline check, and restoring a cluster from it |
+//! | `scheduler`, `quota` | Fairness among partitions, and byte rate limits |
+//! | `activity`, `untracked`, `forecast` | Metrics and faults, and how long the local disks last during an outage |
+//!
+//! Locks are taken in this order: `copier` or `expirer`, a partition, `progress`, `segment_metadata`. The workers lock
+//! partitions while they choose their next task, and a partition looks up its remote segments while it holds its own
 //! lock. Code that holds `inspector`, `index_cache`, `tier_states`, `reads`, `forecast` or `unreadable` takes none of
 //! the others.
 //!
@@ -48,36 +45,47 @@ use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadat
 use server_common::notify::Notify;
 use storage::{Disk, disk::OpenFileLimits};
 
-pub mod activity;
-pub(crate) mod copier;
+mod activity;
+mod copier;
 mod corruption;
-pub(crate) mod expirer;
-pub mod forecast;
-mod forgotten;
+mod expirer;
+mod forecast;
 mod index_cache;
 mod inspector;
-pub mod metadata;
+mod metadata_topic;
 mod quota;
-pub(crate) mod reader;
+mod reader;
 mod rebuild;
 mod remote_log;
 mod repair_source;
-pub(crate) mod scrubber;
-pub mod store;
+mod scheduler;
+mod scrubber;
+mod store;
 mod tier_state;
-mod turns;
-pub mod unreadable;
+mod unreadable;
+mod untracked;
 mod verifier;
 
 use activity::Activity;
+pub use copier::COPIER_THREADS;
 use copier::Copier;
+pub use expirer::EXPIRATION_THREADS;
 use expirer::Expirer;
 use forecast::DiskForecast;
+pub use forecast::{StoreFailure, describe_forecast};
 use index_cache::RemoteIndexCache;
 use inspector::Inspector;
-use metadata::Progress;
+use metadata_topic::Progress;
 use quota::Reads;
+pub use reader::READER_THREADS;
+pub use scrubber::RemoteScrubber;
 use store::{ExpectedContent, RemoteStore, SegmentName};
+pub use store::{
+    check::{Differences, Inventory, StoredSegment},
+    restore::{
+        AbortedTransaction, Restorable, RestorableTopic, RestoreError, RestoreStage, SequentialReader, StoreReader,
+    },
+};
 
 /// The remote log metadata, as far as this node has read them. Kafka has a `RemoteLogMetadataCache` for each partition.
 #[derive(Default)]
@@ -207,7 +215,7 @@ impl RemoteLogManager {
 
     /// How many workers there are of a kind, by the config that says it. Without a store, there is nothing to do.
     #[must_use]
-    pub(crate) fn threads(&self, replicas: &ReplicaManager, config: &str) -> usize {
+    pub fn threads(&self, replicas: &ReplicaManager, config: &str) -> usize {
         let image = replicas.metadata_cache.image();
         let threads = usize::try_from(replicas.metadata_cache.config_layers(&image).int(config)).unwrap_or(1);
         if self.store.is_some() { threads } else { 0 }

@@ -34,14 +34,14 @@ use super::{
     RemoteLogManager,
     activity::Cause,
     quota::{self, Limit, Quota},
+    scheduler::Scheduler,
     store::{RemoteStore, SegmentName, StoreError, checksums},
-    turns::Scheduler,
 };
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::copier";
 
 /// The config with the number of workers.
-pub(crate) const COPIER_THREADS: &str = "remote.log.manager.copier.thread.pool.size";
+pub const COPIER_THREADS: &str = "remote.log.manager.copier.thread.pool.size";
 
 /// The pause of a partition after its copy has failed.
 const REST_MS: u64 = 10_000;
@@ -71,7 +71,7 @@ struct Task {
 
 /// What the workers share.
 #[derive(Default)]
-pub(super) struct Copier {
+pub(crate) struct Copier {
     /// Copies that wait until a record about them has been written.
     tasks: Vec<Task>,
     /// The partitions that may have a segment to copy. A turn lasts until the copy is complete.
@@ -136,14 +136,14 @@ impl Copier {
 
 impl RemoteLogManager {
     /// Lets a worker look for a segment to copy, unless one is choosing its task: that may wait for a disk.
-    pub(super) fn copy_soon(&self, key: PartitionKey) {
+    pub(crate) fn copy_soon(&self, key: PartitionKey) {
         if self.copier.try_lock().is_some_and(|mut copier| copier.turns.enqueue(key)) {
             self.copying.notify_one();
         }
     }
 
     /// Does the next step of copying segments.
-    pub(crate) fn copy_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
+    pub fn copy_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
         let Some(store) = &self.store else { return Step::Idle };
         let waker = Waker::from(Arc::clone(&self.copying));
         let mut copier = self.copier.lock();

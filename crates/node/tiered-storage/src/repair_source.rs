@@ -8,7 +8,7 @@ use super::{RemoteLogManager, reader::Miss};
 impl RemoteLogManager {
     /// Reads about `max_bytes` from `offset` on, also above the local log start. It never waits for the network. The
     /// caller must not hold the partition's lock.
-    pub(super) fn read_batches(&self, partition: &Partition, offset: Offset, max_bytes: u32, now: Now) -> RepairRead {
+    pub(crate) fn read_batches(&self, partition: &Partition, offset: Offset, max_bytes: u32, now: Now) -> RepairRead {
         let (key, view) = (partition.key(), partition.view());
         let serving = {
             let cache = self.segment_metadata.lock();

@@ -25,7 +25,7 @@ const FETCHES_MAX: usize = 64;
 
 /// What a reader wanted of a copy.
 #[derive(Clone, Debug)]
-pub(super) enum Attempt {
+pub(crate) enum Attempt {
     Open,
     Bytes(Range<u64>),
     /// The first of these records.
@@ -60,11 +60,11 @@ impl Unreadable {
 }
 
 /// By partition, and by the offset before which they end.
-pub(super) type UnreadableRecords = SortedMap<(PartitionKey, Offset), Unreadable>;
+pub(crate) type UnreadableRecords = SortedMap<(PartitionKey, Offset), Unreadable>;
 
 impl RemoteLogManager {
     /// Notes that a consumer gets an error in place of the records of a copy.
-    pub(super) fn note_unreadable(&self, copy: &SegmentName, attempt: Attempt, error: &StoreError) {
+    pub(crate) fn note_unreadable(&self, copy: &SegmentName, attempt: Attempt, error: &StoreError) {
         let (reason, is_lost) = (error.to_string(), error.is_loss());
         let offsets = if let Attempt::Lost(offsets) = &attempt { offsets.clone() } else { copy.base..copy.end };
         let counts = |copies: &Copies| copies.get(copy.id).is_some() && !copies.is_discarded(copy.id, &offsets);
@@ -74,7 +74,7 @@ impl RemoteLogManager {
     }
 
     /// The same for records that no copy has.
-    pub(super) fn note_gap(&self, key: PartitionKey, offsets: OffsetRange) {
+    pub(crate) fn note_gap(&self, key: PartitionKey, offsets: OffsetRange) {
         let reason = "records are missing from both remote storage and local disk".to_owned();
         self.add_unreadable(key, Unreadable { offsets, reason, is_lost: true, read: None });
     }
@@ -102,7 +102,7 @@ impl RemoteLogManager {
     }
 
     /// The [discardable](Unreadable::is_discardable) records of a partition, and their copies.
-    pub(super) fn lost_records(&self, key: PartitionKey) -> Vec<(Uuid, OffsetRange)> {
+    pub(crate) fn lost_records(&self, key: PartitionKey) -> Vec<(Uuid, OffsetRange)> {
         let all = self.unreadable.lock();
         let all = all.range((key, Offset(i64::MIN))..=(key, Offset(i64::MAX))).map(|(_, records)| records);
         let lost = all.filter(|records| records.is_discardable());
@@ -110,7 +110,7 @@ impl RemoteLogManager {
     }
 
     /// Forgets the failures of partitions that this node no longer has, or that are no longer tiered.
-    pub(super) fn forget_unreadable(&self, replicas: &ReplicaManager) {
+    pub(crate) fn forget_unreadable(&self, replicas: &ReplicaManager) {
         let is_tiered = |key| replicas.open_partition(key).is_some_and(|partition| partition.config().remote.is_some());
         let gone: Vec<_> =
             self.unreadable(usize::MAX).into_iter().map(|(key, _)| key).filter(|key| !is_tiered(*key)).collect();
@@ -118,7 +118,7 @@ impl RemoteLogManager {
     }
 
     /// Repeats the reads of a partition that have failed, up to the first that still does.
-    pub(super) fn read_again(&self, store: &RemoteStore, partition: &Partition) {
+    pub(crate) fn read_again(&self, store: &RemoteStore, partition: &Partition) {
         let key = partition.key();
         loop {
             let first = {

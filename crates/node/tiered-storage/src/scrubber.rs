@@ -38,7 +38,7 @@ const ATTEMPTS_MAX: u32 = 3;
 
 /// The worker. See the [module](self).
 #[derive(Default)]
-pub(crate) struct RemoteScrubber {
+pub struct RemoteScrubber {
     schedule: ScrubSchedule,
     pace: Throttler,
     started: Option<Monotonic>,
@@ -49,7 +49,7 @@ pub(crate) struct RemoteScrubber {
 }
 
 impl RemoteScrubber {
-    pub(crate) fn scrub(&mut self, remote: &RemoteLogManager, replicas: &ReplicaManager, now: Now) -> Step {
+    pub fn scrub(&mut self, remote: &RemoteLogManager, replicas: &ReplicaManager, now: Now) -> Step {
         let cx = Context { remote, replicas };
         let Some(store) = &cx.remote.store else { return Step::Done };
         let schedule =

@@ -25,7 +25,7 @@ const REMEMBERED_MS: u64 = 600_000;
 
 /// The turns at one kind of workers. A turn is slow if it takes `SLOW_MS`. See the [module](self).
 #[derive(Default)]
-pub(super) struct Scheduler<const SLOW_MS: u64> {
+pub(crate) struct Scheduler<const SLOW_MS: u64> {
     /// The topics with partitions that wait.
     topics: VecDeque<Uuid>,
     queues: SortedMap<Uuid, VecDeque<PartitionKey>>,
@@ -36,7 +36,7 @@ pub(super) struct Scheduler<const SLOW_MS: u64> {
     ended: Vec<(PartitionKey, Monotonic)>,
     now: Monotonic,
     /// The partitions whose last turn has failed.
-    pub(super) failing: SortedSet<PartitionKey>,
+    pub(crate) failing: SortedSet<PartitionKey>,
     /// Those whose last turn was slow, and when it ended.
     slow: SortedMap<PartitionKey, Monotonic>,
     sweeps_at: Monotonic,
@@ -44,7 +44,7 @@ pub(super) struct Scheduler<const SLOW_MS: u64> {
 
 impl<const SLOW_MS: u64> Scheduler<SLOW_MS> {
     /// Notes the time. Call it at the start of each step.
-    pub(super) fn tick(&mut self, now: Monotonic) {
+    pub(crate) fn tick(&mut self, now: Monotonic) {
         self.now = self.now.max(now);
         for (key, since) in self.ended.drain(..) {
             _ = if since.plus_ms(SLOW_MS) <= self.now { self.slow.insert(key, now) } else { self.slow.remove(&key) };
@@ -56,7 +56,7 @@ impl<const SLOW_MS: u64> Scheduler<SLOW_MS> {
     }
 
     /// Lets a partition wait for its turn, unless it does so already. Returns whether it is new in the queue.
-    pub(super) fn enqueue(&mut self, key: PartitionKey) -> bool {
+    pub(crate) fn enqueue(&mut self, key: PartitionKey) -> bool {
         let is_new = self.queued.insert(key);
         if is_new {
             let queue = self.queues.entry(key.0).or_default();
@@ -69,19 +69,19 @@ impl<const SLOW_MS: u64> Scheduler<SLOW_MS> {
     }
 
     /// Whether any partition waits for its turn.
-    pub(super) fn is_awaited(&self) -> bool {
+    pub(crate) fn is_awaited(&self) -> bool {
         !self.topics.is_empty()
     }
 
     /// Sends away all partitions that wait.
-    pub(super) fn clear_queue(&mut self) {
+    pub(crate) fn clear_queue(&mut self) {
         self.topics.clear();
         self.queues.clear();
         self.queued.clear();
     }
 
     /// How many turns are under way.
-    pub(super) fn under_way(&self) -> usize {
+    pub(crate) fn under_way(&self) -> usize {
         self.busy.len()
     }
 
@@ -89,7 +89,7 @@ impl<const SLOW_MS: u64> Scheduler<SLOW_MS> {
     ///
     /// # Arguments
     /// - `is_ready`: gets a partition, and how many of its turns are under way.
-    pub(super) fn begin(
+    pub(crate) fn begin(
         &mut self,
         workers: usize,
         is_ready: impl Fn(PartitionKey, usize) -> bool,
@@ -136,7 +136,7 @@ impl<const SLOW_MS: u64> Scheduler<SLOW_MS> {
     }
 
     /// Ends a turn. Of several, the latest is taken to have ended.
-    pub(super) fn end(&mut self, key: PartitionKey, has_failed: bool) {
+    pub(crate) fn end(&mut self, key: PartitionKey, has_failed: bool) {
         if let Some(at) = self.busy.iter().rposition(|(busy, _)| *busy == key) {
             self.ended.push(self.busy.remove(at));
         }
@@ -145,7 +145,7 @@ impl<const SLOW_MS: u64> Scheduler<SLOW_MS> {
 }
 
 /// Half of the workers, but at least one.
-pub(super) fn half(workers: usize) -> usize {
+pub(crate) fn half(workers: usize) -> usize {
     (workers / 2).max(1)
 }
 

@@ -31,10 +31,10 @@ const RETRY_MS: u64 = 600_000;
 const CORRUPT_UPLOADS_MAX: usize = 3;
 
 /// What is known about the remote segments that each partition is verifying.
-pub(super) type Verifications = SortedMap<PartitionKey, SortedMap<Uuid, Status>>;
+pub(crate) type Verifications = SortedMap<PartitionKey, SortedMap<Uuid, Status>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Status {
+pub(crate) enum Status {
     Unfinished(VerifyCursor),
     Intact,
     Corrupt { corruption: Corruption, retry_at: Monotonic },
@@ -52,7 +52,7 @@ impl RemoteLogManager {
     ///
     /// # Errors
     /// [`StoreError::Lost`] if `copy` is missing or corrupt.
-    pub(super) fn verify(
+    pub(crate) fn verify(
         &self,
         store: &RemoteStore,
         (partition, view): (&Partition, &LogView),
@@ -99,7 +99,7 @@ impl RemoteLogManager {
     }
 
     /// Whether uploading the records that a partition is verifying again may help.
-    pub(super) fn may_upload_again(&self, key: PartitionKey) -> bool {
+    pub(crate) fn may_upload_again(&self, key: PartitionKey) -> bool {
         let inspector = self.inspector.lock();
         let known = inspector.verifications.get(&key).into_iter().flat_map(SortedMap::values);
         known.filter(|status| matches!(status, Status::Corrupt { .. })).count() < CORRUPT_UPLOADS_MAX

@@ -24,7 +24,7 @@ use super::RemoteLogManager;
 type Names = [&'static str; 3];
 
 /// The limit on copies.
-pub(super) const COPY: Names = [
+pub(crate) const COPY: Names = [
     "remote.log.manager.copy.max.bytes.per.second",
     "remote.log.manager.copy.quota.window.num",
     "remote.log.manager.copy.quota.window.size.seconds",
@@ -38,7 +38,7 @@ const FETCH: Names = [
 
 /// How many bytes may pass on average.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Limit {
+pub(crate) struct Limit {
     bytes_per_second: f64,
     window: Duration,
     /// Of older windows, only the debt remains.
@@ -47,7 +47,7 @@ pub(super) struct Limit {
 
 impl Limit {
     /// `None` if there is no limit.
-    pub(super) fn of(replicas: &ReplicaManager, [bytes, count, seconds]: Names) -> Option<Self> {
+    pub(crate) fn of(replicas: &ReplicaManager, [bytes, count, seconds]: Names) -> Option<Self> {
         let image = replicas.metadata_cache.image();
         let layers = replicas.metadata_cache.config_layers(&image);
         let [bytes, count, seconds] = [layers.long(bytes), layers.long(count), layers.long(seconds)];
@@ -59,11 +59,11 @@ impl Limit {
 
 /// When each of the last windows began, and its bytes.
 #[derive(Debug, Default)]
-pub(super) struct Quota(VecDeque<(Monotonic, u64)>);
+pub(crate) struct Quota(VecDeque<(Monotonic, u64)>);
 
 impl Quota {
     /// Counts bytes that have passed.
-    pub(super) fn spend(&mut self, bytes: u64, limit: Limit, now: Monotonic) {
+    pub(crate) fn spend(&mut self, bytes: u64, limit: Limit, now: Monotonic) {
         match self.0.back_mut() {
             _ if bytes == 0 => {}
             Some((began, sum)) if now.since(*began) < limit.window => *sum += bytes,
@@ -72,7 +72,7 @@ impl Quota {
     }
 
     /// Takes back bytes that were counted in advance, and have not passed.
-    pub(super) fn refund(&mut self, mut bytes: u64) {
+    pub(crate) fn refund(&mut self, mut bytes: u64) {
         for (_, sum) in self.0.iter_mut().rev() {
             let part = bytes.min(*sum);
             (*sum, bytes) = (*sum - part, bytes - part);
@@ -83,7 +83,7 @@ impl Quota {
     ///
     /// # Errors
     /// It is above the limit. Contains when to ask again.
-    pub(super) fn room(&mut self, limit: Limit, now: Monotonic) -> Result<u64, Monotonic> {
+    pub(crate) fn room(&mut self, limit: Limit, now: Monotonic) -> Result<u64, Monotonic> {
         while let Some((began, bytes)) = self.0.pop_front_if(|(began, _)| now.since(*began) >= limit.memory) {
             let (next, later) = self.0.pop_front().unwrap_or((now, 0));
             let paid = next.since(began).as_secs_f64() * limit.bytes_per_second;
@@ -107,7 +107,7 @@ impl Quota {
 
 /// The limit on reads, as those who read see it.
 #[derive(Debug, Default)]
-pub(super) struct Reads {
+pub(crate) struct Reads {
     quota: Quota,
     /// How many more bytes may be read; `None` without a limit.
     left: Option<u64>,
@@ -119,7 +119,7 @@ pub(super) struct Reads {
 
 impl RemoteLogManager {
     /// Whether the limit lets a reader have old records. If not, a worker wakes the partition's readers later.
-    pub(super) fn may_read(&self, key: PartitionKey) -> bool {
+    pub(crate) fn may_read(&self, key: PartitionKey) -> bool {
         let mut reads = self.reads.lock();
         let may = reads.left != Some(0);
         if !may {
@@ -129,7 +129,7 @@ impl RemoteLogManager {
     }
 
     /// Counts bytes that are sent to a reader.
-    pub(super) fn has_read(&self, bytes: u64) {
+    pub(crate) fn has_read(&self, bytes: u64) {
         let mut reads = self.reads.lock();
         reads.read += bytes;
         if let Some(left) = &mut reads.left {
@@ -141,7 +141,7 @@ impl RemoteLogManager {
     }
 
     /// Lets readers have as much as the limit allows. Returns when to look again, if they have to wait.
-    pub(super) fn limit_reads(&self, replicas: &ReplicaManager, now: Now) -> Option<Monotonic> {
+    pub(crate) fn limit_reads(&self, replicas: &ReplicaManager, now: Now) -> Option<Monotonic> {
         let limit = Limit::of(replicas, FETCH);
         let mut reads = self.reads.lock();
         let read = std::mem::take(&mut reads.read);

@@ -34,20 +34,20 @@ use storage::{
     log_dir::make_dirs,
 };
 
-pub mod check;
+pub(crate) mod check;
 mod layout;
 mod owner;
 mod parts;
-pub mod restore;
+pub(crate) mod restore;
 
 use layout::{Layout, Part};
-pub(super) use owner::ExpectedContent;
+pub(crate) use owner::ExpectedContent;
 use owner::OWNER;
-pub(super) use parts::checksums;
+pub(crate) use parts::checksums;
 
 /// A copy, and where its files are.
 #[derive(Clone, Debug)]
-pub struct SegmentName {
+pub(crate) struct SegmentName {
     pub id: Uuid,
     pub key: PartitionKey,
     pub topic: Arc<str>,
@@ -67,7 +67,7 @@ pub struct SegmentName {
 }
 
 impl SegmentName {
-    pub(super) fn of(key: PartitionKey, topic: &Arc<str>, copy: &Copy) -> Self {
+    pub(crate) fn of(key: PartitionKey, topic: &Arc<str>, copy: &Copy) -> Self {
         Self {
             id: copy.id,
             key,
@@ -177,7 +177,7 @@ impl std::error::Error for StoreError {}
 
 impl StoreError {
     /// Whether the store works, but a copy in it is missing or damaged.
-    pub(super) fn is_loss(&self) -> bool {
+    pub(crate) fn is_loss(&self) -> bool {
         matches!(self, Self::Lost { .. } | Self::Copy(RemoteSegmentError::Damaged | RemoteSegmentError::Corrupt(_)))
     }
 }
@@ -199,7 +199,7 @@ impl From<DiskError> for StoreError {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub struct RemoteStore {
+pub(crate) struct RemoteStore {
     disk: Arc<dyn Disk>,
     /// Opens the segments that consumers read.
     segments: Arc<FarFiles>,
@@ -215,7 +215,7 @@ impl fmt::Display for RemoteStore {
 }
 
 impl RemoteStore {
-    pub(super) fn new(disk: Arc<dyn Disk>, root: &str, config: &ServerConfig, cluster_id: &str) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, root: &str, config: &ServerConfig, cluster_id: &str) -> Self {
         let (segments, layout) = (FarFiles::new(Arc::clone(&disk), config.remote_cache_bytes), config.remote_layout);
         Self { disk, segments, root: root.into(), layout: Layout(layout), cluster_id: cluster_id.to_owned() }
     }
@@ -246,30 +246,30 @@ impl RemoteStore {
     }
 
     /// The error for a copy whose batches make no sense.
-    pub(super) fn damaged(&self, copy: &SegmentName) -> StoreError {
+    pub(crate) fn damaged(&self, copy: &SegmentName) -> StoreError {
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(RemoteSegmentError::Damaged.to_string()) }
     }
 
     /// The error for a copy that failed verification.
-    pub(super) fn corrupt(&self, copy: &SegmentName, corruption: Corruption) -> StoreError {
+    pub(crate) fn corrupt(&self, copy: &SegmentName, corruption: Corruption) -> StoreError {
         let reason = format!("{corruption}; this broker keeps its local segment");
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
 
     /// The error for corrupt records of a copy.
-    pub(super) fn corrupt_records(&self, copy: &SegmentName, offsets: OffsetRange) -> StoreError {
+    pub(crate) fn corrupt_records(&self, copy: &SegmentName, offsets: OffsetRange) -> StoreError {
         let reason = RemoteSegmentError::Corrupt(offsets).to_string();
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
 
     /// The error for a copy whose aborted transactions are unknown.
-    pub(super) fn without_aborted(&self, copy: &SegmentName) -> StoreError {
+    pub(crate) fn without_aborted(&self, copy: &SegmentName) -> StoreError {
         let reason = "its transaction index is missing or corrupt, and so are records needed to rebuild it".to_owned();
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
 
     /// Checks that the disk of the store has room for `bytes`. It may be the one with the logs.
-    pub(super) fn check_room(&self, bytes: u64) -> Result<(), StoreError> {
+    pub(crate) fn check_room(&self, bytes: u64) -> Result<(), StoreError> {
         let (free, _) = self.disk.space(&self.root)?;
         if free < bytes { Err(StoreError::Full { root: self.root.clone(), free }) } else { Ok(()) }
     }
@@ -296,7 +296,7 @@ impl RemoteStore {
     }
 
     /// Copies a segment. After an error, some files may be there: see [`discard`](Self::discard).
-    pub(super) fn put(
+    pub(crate) fn put(
         &self,
         copy: &SegmentName,
         segment: &SealedSegment,
@@ -337,7 +337,7 @@ impl RemoteStore {
     }
 
     /// Checks that the store has all that readers and new replicas need of a copy.
-    pub(super) fn find(&self, copy: &SegmentName) -> Result<(), StoreError> {
+    pub(crate) fn find(&self, copy: &SegmentName) -> Result<(), StoreError> {
         for extension in self.layout.needed(copy.has_aborted == Some(true)) {
             let (path, least) = (self.path(copy, extension), if extension == "log" { copy.size } else { 1 });
             if self.size(&path)?.is_none_or(|size| size < least) {
@@ -352,7 +352,7 @@ impl RemoteStore {
     }
 
     /// Reads up to `budget` more bytes of a copy, and checks them. See [`RemoteSegment::verify`].
-    pub(super) fn verify(
+    pub(crate) fn verify(
         &self,
         copy: &SegmentName,
         reference: &Reference<'_>,
@@ -374,7 +374,7 @@ impl RemoteStore {
     }
 
     /// Deletes the records of a corrupt copy that has been replaced. Retention deletes its other files.
-    pub(super) fn invalidate(&self, copy: &SegmentName) -> Result<(), StoreError> {
+    pub(crate) fn invalidate(&self, copy: &SegmentName) -> Result<(), StoreError> {
         match self.disk.unlink(&self.path(copy, "log")) {
             // Another replica was faster, or the store is not mounted.
             Err(error) if error.is_missing() => self.check(&ExpectedContent::Some)?,
@@ -384,7 +384,7 @@ impl RemoteStore {
     }
 
     /// The first offsets and the ids of all copies of a partition whose last file is there.
-    pub(super) fn complete_copies(&self, topic: &str, key: PartitionKey) -> Result<Vec<(Offset, Uuid)>, DiskError> {
+    pub(crate) fn complete_copies(&self, topic: &str, key: PartitionKey) -> Result<Vec<(Offset, Uuid)>, DiskError> {
         let stem = self.layout.stem(&self.root, topic, key, Offset::ZERO, Uuid::ZERO);
         let entries = match self.disk.list(stem.parent().expect("a file has a directory")) {
             Err(error) if error.is_missing() => Vec::new(),
@@ -405,7 +405,7 @@ impl RemoteStore {
     }
 
     /// Opens a copy for reading. That needs no owner, because no other cluster has a copy with this id.
-    pub(super) fn open(&self, copy: &SegmentName) -> Result<RemoteSegment, StoreError> {
+    pub(crate) fn open(&self, copy: &SegmentName) -> Result<RemoteSegment, StoreError> {
         Ok(self.open_checked(copy)?.0)
     }
 
@@ -420,22 +420,22 @@ impl RemoteStore {
     }
 
     /// Whether the store can be reached, and belongs to this cluster.
-    pub(super) fn is_there(&self) -> bool {
+    pub(crate) fn is_there(&self) -> bool {
         self.check(&ExpectedContent::Some).is_ok()
     }
 
     /// Whether the store is this cluster's and up to date.
-    pub(super) fn is_current(&self, expected: &ExpectedContent) -> bool {
+    pub(crate) fn is_current(&self, expected: &ExpectedContent) -> bool {
         self.check(expected).is_ok()
     }
 
     /// Whether the store says if it has a copy. It may refuse that for single partitions.
-    pub(super) fn answers_for(&self, copy: &SegmentName) -> bool {
+    pub(crate) fn answers_for(&self, copy: &SegmentName) -> bool {
         self.size(&self.path(copy, "log")).is_ok()
     }
 
     /// Deletes the files of a copy. Those that are missing count as deleted.
-    pub(super) fn delete(&self, copy: &SegmentName, expected: impl Fn() -> ExpectedContent) -> Result<(), StoreError> {
+    pub(crate) fn delete(&self, copy: &SegmentName, expected: impl Fn() -> ExpectedContent) -> Result<(), StoreError> {
         self.check(&expected())?;
         let missing = self.discard(copy)?;
         if !self.layout.complete(copy.has_aborted == Some(true)).any(|extension| missing.contains(&extension)) {
@@ -451,7 +451,7 @@ impl RemoteStore {
     }
 
     /// Deletes the files of a copy wherever they are, also beneath a mount. Returns those that were not there.
-    pub(super) fn discard(&self, copy: &SegmentName) -> Result<Vec<&'static str>, DiskError> {
+    pub(crate) fn discard(&self, copy: &SegmentName) -> Result<Vec<&'static str>, DiskError> {
         let mut missing = Vec::new();
         for extension in self.layout.files().iter().rev() {
             match self.disk.unlink(&self.path(copy, extension)) {

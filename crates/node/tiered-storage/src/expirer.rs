@@ -27,12 +27,12 @@ use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
 use server_common::{response::PendingResult, throttle::Step};
 use storage::Checkpoint;
 
-use super::{RemoteLogManager, activity::Cause, store::SegmentName, turns::Scheduler};
+use super::{RemoteLogManager, activity::Cause, scheduler::Scheduler, store::SegmentName};
 
 const LOG_TARGET: &str = "milena_broker::replicas::remote::expirer";
 
 /// The config with the number of workers.
-pub(crate) const EXPIRATION_THREADS: &str = "remote.log.manager.expiration.thread.pool.size";
+pub const EXPIRATION_THREADS: &str = "remote.log.manager.expiration.thread.pool.size";
 /// A copy that is still incomplete after this time probably belongs to a leader that has died.
 const ABANDONED_MS: i64 = 3_600_000;
 
@@ -55,7 +55,7 @@ enum Stage {
 
 /// What the workers share.
 #[derive(Default)]
-pub(super) struct Expirer {
+pub(crate) struct Expirer {
     due: Monotonic,
     /// When to trim `__remote_log_metadata`.
     trims_at: Monotonic,
@@ -122,7 +122,7 @@ impl RemoteLogManager {
     ///
     /// # Arguments
     /// - `is_in_doubt`: this node may have been replaced as leader, or have old configs, so it decides nothing.
-    pub(crate) fn expire_next(&self, replicas: &ReplicaManager, is_in_doubt: bool, now: Now) -> Step {
+    pub fn expire_next(&self, replicas: &ReplicaManager, is_in_doubt: bool, now: Now) -> Step {
         let Some(store) = &self.store else { return Step::Idle };
         let mut expirer = self.expirer.lock();
         expirer.turns.tick(now.mono);
@@ -264,7 +264,7 @@ impl RemoteLogManager {
     }
 
     /// Notes that a topic was deleted, so that its copies go, too.
-    pub(crate) fn forget_topic(&self, topic: Uuid, now: Monotonic) {
+    pub fn forget_topic(&self, topic: Uuid, now: Monotonic) {
         if self.store.is_none() {
             return;
         }

@@ -38,7 +38,7 @@ pub struct StoreFailure {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct DiskForecast {
+pub(crate) struct DiskForecast {
     due: Monotonic,
     failing: Option<Failing>,
 }
@@ -63,7 +63,7 @@ impl RemoteLogManager {
     }
 
     /// Measures again, if it is time. Returns when to call again at the latest.
-    pub(crate) fn update_forecast(&self, replicas: &ReplicaManager, now: Monotonic) -> Monotonic {
+    pub fn update_forecast(&self, replicas: &ReplicaManager, now: Monotonic) -> Monotonic {
         let due = self.forecast.lock().due;
         if now < due {
             return due;

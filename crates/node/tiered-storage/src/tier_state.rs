@@ -30,19 +30,19 @@ const LOG_TARGET: &str = "milena_broker::replicas::remote::tier_state";
 
 /// The replicas that wait to begin behind their copies.
 #[derive(Debug, Default)]
-pub(super) struct TierStates {
-    pub(super) wanted: SortedMap<PartitionKey, TierState>,
+pub(crate) struct TierStates {
+    pub(crate) wanted: SortedMap<PartitionKey, TierState>,
     /// The leaders that have to abort transactions first.
-    pub(super) aborting: SortedSet<PartitionKey>,
+    pub(crate) aborting: SortedSet<PartitionKey>,
     /// The replicas that have lost the producer snapshot at their first local segment.
-    pub(super) restoring: SortedSet<PartitionKey>,
+    pub(crate) restoring: SortedSet<PartitionKey>,
     /// Why they cannot continue. Each reason is logged once.
-    pub(super) stuck: SortedMap<PartitionKey, String>,
+    pub(crate) stuck: SortedMap<PartitionKey, String>,
 }
 
 impl RemoteLogManager {
     /// Lets a leader without records begin behind the last copy, if there is one.
-    pub(super) fn continue_leader(&self, partition: &Partition) {
+    pub(crate) fn continue_leader(&self, partition: &Partition) {
         if partition.lacks_markers() {
             self.request_abort(partition.key());
         }
@@ -61,7 +61,7 @@ impl RemoteLogManager {
     }
 
     /// Why a leader cannot begin behind its copies, and so serves nobody.
-    pub(super) fn why_stuck(&self, partition: &Partition) -> Option<String> {
+    pub(crate) fn why_stuck(&self, partition: &Partition) -> Option<String> {
         let reason = self.tier_states.lock().stuck.get(&partition.key()).cloned()?;
         let name = format!("{}-{}", partition.topic(), partition.index());
         if partition.lacks_markers() {
@@ -75,7 +75,7 @@ impl RemoteLogManager {
     }
 
     /// Lets the next follower begin. Returns `false` if there is none.
-    pub(super) fn begin_next(&self, replicas: &ReplicaManager, now: Now) -> bool {
+    pub(crate) fn begin_next(&self, replicas: &ReplicaManager, now: Now) -> bool {
         let aborting = self.tier_states.lock().aborting.pop_first();
         if let Some(key) = aborting {
             if let Some(partition) = replicas.open_partition(key) {

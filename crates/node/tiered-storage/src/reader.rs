@@ -36,13 +36,13 @@ use super::{
 const LOG_TARGET: &str = "milena_broker::replicas::remote::reader";
 
 /// The config with the number of workers.
-pub(crate) const READER_THREADS: &str = "remote.log.reader.threads";
+pub const READER_THREADS: &str = "remote.log.reader.threads";
 
 /// How much is read at a time to look at the headers of batches.
 const HEADERS_BYTES: u64 = 16 << 10;
 
 /// Why a copy gives no result.
-pub(super) enum Miss {
+pub(crate) enum Miss {
     /// A worker has to do something first.
     Wants(Box<SegmentRequest>),
     /// The copy has no intact batches for these offsets.
@@ -66,7 +66,7 @@ impl RemoteLogManager {
     ///
     /// # Errors
     /// [`ReadError::Remote`].
-    pub(super) fn read_records(
+    pub(crate) fn read_records(
         &self,
         partition: &Partition,
         request: &ReadRequest,
@@ -132,7 +132,7 @@ impl RemoteLogManager {
     }
 
     /// Finds the first verified batches of these offsets in a copy.
-    pub(super) fn read_copy(
+    pub(crate) fn read_copy(
         &self,
         copy: &SegmentName,
         offsets: OffsetRange,
@@ -149,7 +149,7 @@ impl RemoteLogManager {
     ///
     /// # Errors
     /// They have not been discarded.
-    pub(super) fn pass_lost(
+    pub(crate) fn pass_lost(
         &self,
         copy: &SegmentName,
         view: &LogView,
@@ -257,7 +257,7 @@ impl RemoteLogManager {
     /// # Arguments
     /// - `missing`: what each read lacks, and the most bytes that it may return.
     /// - `room`: the bytes of a response, without those that it has from copies. More of these are probably here.
-    pub(super) fn queue_downloads(
+    pub(crate) fn queue_downloads(
         &self,
         missing: impl IntoIterator<Item = (SegmentRequest, i64)>,
         room: i64,
@@ -367,7 +367,7 @@ impl RemoteLogManager {
     }
 
     /// Finds the first record with `timestamp` or a later one, among those that are only in the store.
-    pub(super) fn search(
+    pub(crate) fn search(
         &self,
         key: PartitionKey,
         view: &LogView,
@@ -402,7 +402,7 @@ impl RemoteLogManager {
 
     /// Finds the first record with the largest timestamp among those that are only in the store, if that is at least
     /// `least`.
-    pub(super) fn search_newest(
+    pub(crate) fn search_newest(
         &self,
         key: PartitionKey,
         view: &LogView,
@@ -433,7 +433,7 @@ impl RemoteLogManager {
     }
 
     /// Opens or fetches what a reader wants next, or lets a follower begin.
-    pub(crate) fn open_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
+    pub fn open_next(&self, replicas: &ReplicaManager, now: Now) -> Step {
         let held_until = self.limit_reads(replicas, now);
         let workers = self.threads(replicas, READER_THREADS);
         if self.index_cache.lock().take_tier_state_worker(workers) {
@@ -498,7 +498,7 @@ impl RemoteLogManager {
         Step::Again
     }
 
-    pub(super) fn get(
+    pub(crate) fn get(
         &self,
         store: &RemoteStore,
         wanted: &SegmentRequest,

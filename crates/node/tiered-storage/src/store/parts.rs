@@ -17,7 +17,7 @@ use super::{
 };
 
 /// See [`SegmentName::checksums`].
-pub(in crate::remote) fn checksums(segment: &SealedSegment, aborted: &[u8]) -> Result<[u32; 4], DiskError> {
+pub(crate) fn checksums(segment: &SealedSegment, aborted: &[u8]) -> Result<[u32; 4], DiskError> {
     let (offsets, times) = (segment.offset_index()?, segment.time_index()?);
     Ok([&offsets[..], &times, aborted, &segment.epochs.to_bytes()].map(RemoteSegment::checksum))
 }
@@ -68,25 +68,25 @@ impl RemoteStore {
     }
 
     /// The aborted transactions of a copy, even if its records are gone.
-    pub(in crate::remote) fn aborted(&self, copy: &SegmentName) -> Result<Option<Vec<AbortedTxn>>, StoreError> {
+    pub(crate) fn aborted(&self, copy: &SegmentName) -> Result<Option<Vec<AbortedTxn>>, StoreError> {
         let [aborted] = self.parts(copy, [Part::Aborted])?;
         Ok(aborted.and_then(|bytes| txn_index::from_bytes(&bytes)))
     }
 
     /// The leader epochs of the log at the end of a copy; `None` if their file is missing or corrupt.
-    pub(in crate::remote) fn epochs(&self, copy: &SegmentName) -> Result<Option<LeaderEpochs>, StoreError> {
+    pub(crate) fn epochs(&self, copy: &SegmentName) -> Result<Option<LeaderEpochs>, StoreError> {
         let [epochs] = self.parts(copy, [Part::Epochs])?;
         Ok(epochs.and_then(|bytes| LeaderEpochs::from_bytes(&bytes).ok()).filter(|epochs| !epochs.entries().is_empty()))
     }
 
     /// The same for the producers.
-    pub(in crate::remote) fn producers(&self, copy: &SegmentName) -> Result<Option<ProducerStates>, StoreError> {
+    pub(crate) fn producers(&self, copy: &SegmentName) -> Result<Option<ProducerStates>, StoreError> {
         let [snapshot] = self.parts(copy, [Part::Producers])?;
         Ok(snapshot.and_then(|bytes| ProducerStates::from_snapshot(&bytes).ok()))
     }
 
     /// The same for both.
-    pub(in crate::remote) fn end(&self, copy: &SegmentName) -> Result<Option<CopyEnd>, StoreError> {
+    pub(crate) fn end(&self, copy: &SegmentName) -> Result<Option<CopyEnd>, StoreError> {
         let [epochs, snapshot] = self.parts(copy, [Part::Epochs, Part::Producers])?;
         Ok(epochs.zip(snapshot).and_then(|(epochs, snapshot)| CopyEnd::parse(copy.end, &epochs, &snapshot)))
     }
