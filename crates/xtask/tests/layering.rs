@@ -25,6 +25,7 @@ const CRATES: &[(&str, &str)] = &[
     ("node/quorum", "protocol security storage raft metadata server-common"),
     ("node/replica-manager", "protocol storage replication metadata server-common"),
     ("node/tiered-storage", "protocol storage replication metadata server-common replica-manager"),
+    ("node/coordinator-runtime", "protocol storage replication metadata coordinator server-common replica-manager"),
     ("node/broker", "protocol security storage raft replication metadata coordinator node/"),
     ("io/storage", "protocol"),
     ("io/objects", "storage"),

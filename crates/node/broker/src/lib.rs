@@ -49,7 +49,6 @@
 
 pub mod authenticator;
 pub mod broker;
-pub mod coordinators;
 pub mod dispatch;
 pub mod handlers;
 pub mod loggers;
@@ -57,6 +56,5 @@ pub mod mirror_fetcher;
 pub mod mirrors;
 pub mod node;
 pub mod pipeline;
-pub mod shares;
 pub mod sources;
 pub mod work;

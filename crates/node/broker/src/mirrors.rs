@@ -21,6 +21,7 @@ use std::{
     task::{Poll, Waker},
 };
 
+use coordinator_runtime::GroupCoordinatorService;
 use metadata::{
     Delta, Image,
     image::Configs,
@@ -47,10 +48,7 @@ use self::{
     topics::TopicsRound,
     transitions::Transitions,
 };
-use crate::{
-    coordinators::groups::GroupCoordinatorService,
-    sources::{SourceClient, SourceRequest, Target},
-};
+use crate::sources::{SourceClient, SourceRequest, Target};
 
 mod acls;
 mod controller;

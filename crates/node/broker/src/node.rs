@@ -11,6 +11,10 @@
 use std::{fmt, sync::Arc};
 
 use coordinator::share_state::ShareCoordinator;
+use coordinator_runtime::{
+    CoordinatorRuntime, GroupCoordinatorService, HangingTransactions, SharePartitionManager,
+    TransactionCoordinatorService, TransactionVerifier, WorkerNotifiers, compression_config, static_config,
+};
 use metadata::{
     Image,
     config::{BrokerLayers, ServerConfig},
@@ -42,19 +46,9 @@ use crate::{
         ControllerClients,
         membership::{self, BrokerLifecycleManager},
     },
-    coordinators::{
-        compression_config,
-        groups::{self, GroupCoordinatorService},
-        hanging::HangingTransactions,
-        host::{CoordinatorRuntime, WorkerNotifiers},
-        shares, static_config,
-        transactions::{self, TransactionCoordinatorService},
-        verify::TransactionVerifier,
-    },
     loggers::Loggers,
     mirror_fetcher::MirrorFetcherManager,
     mirrors::MirrorTasks,
-    shares::SharePartitionManager,
 };
 
 mod last_stop;
@@ -270,7 +264,7 @@ impl Node {
         ));
         let notifies = WorkerNotifiers::default();
         let groups = GroupCoordinatorService::new(
-            groups::group_config(&config),
+            coordinator_runtime::group_config(&config),
             compression_config(&config, "offsets.topic.compression.codec"),
             Arc::clone(&metadata_cache),
             Arc::clone(&replicas),
@@ -279,7 +273,7 @@ impl Node {
             WorkerNotifiers { effects: Arc::clone(&notifies.timers), ..notifies.clone() },
         );
         let transactions = TransactionCoordinatorService::new(
-            transactions::transaction_config(
+            coordinator_runtime::transaction_config(
                 BrokerLayers::of_file(&config.file),
                 ProducerEpoch(config.producer_epoch_max),
             ),
@@ -289,7 +283,7 @@ impl Node {
         );
         let joiner = joins.then(|| AutoJoin::new(cluster_id.clone()));
         let share_states = CoordinatorRuntime::new(
-            shares::share_config(&config),
+            coordinator_runtime::share_config(&config),
             Arc::clone(&metadata_cache),
             Arc::clone(&replicas),
             notifies.clone(),

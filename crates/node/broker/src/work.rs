@@ -13,6 +13,7 @@ pub use server_common::throttle::{Step, ThrottleFn, Throttler};
 
 use std::fmt;
 
+use coordinator_runtime::PersisterContext;
 use protocol::types::{Monotonic, Now};
 use replica_manager::{DirectoryChecker, FollowerChecker, LogChecker, RemoteLog, Repairer};
 use server_common::notify::Notify;
@@ -22,7 +23,6 @@ use crate::{
     mirror_fetcher,
     mirrors::{MirrorManager, OffsetCopier},
     node::Node,
-    shares::persister::PersisterContext,
 };
 
 mod checks;

@@ -10,6 +10,7 @@ use coordinator::{
     partition_for,
     transaction::{Add, Partitions, Producer, Request, Response},
 };
+use coordinator_runtime::Gather;
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     ErrorCode,
@@ -19,7 +20,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers AddOffsetsToTxn.
 pub fn handle(

@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use coordinator::transaction::{Add, Partitions, Producer, Request, Response};
+use coordinator_runtime::Gather;
 use metadata::Image;
 use protocol::{
     ErrorCode,
@@ -27,7 +28,7 @@ use server_common::{
     response::{PendingResult, Reply, promise},
 };
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// One transaction of the request, kept to make its part of the answer.
 struct Asked {

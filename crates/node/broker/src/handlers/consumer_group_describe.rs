@@ -2,6 +2,7 @@
 //! speaks.
 
 use coordinator::group::{Body, Response};
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup},
@@ -10,7 +11,7 @@ use protocol::{
 use server_common::{request::RequestContext, response::Reply};
 
 use super::consumer_group_heartbeat::are_offered;
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers ConsumerGroupDescribe.
 pub fn handle(

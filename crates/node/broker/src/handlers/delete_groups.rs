@@ -8,6 +8,7 @@ use coordinator::{
     group::{Body, Response, ShareBody, ShareResponse},
     share_state,
 };
+use coordinator_runtime::{Gather, all};
 use protocol::{
     ErrorCode,
     messages::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
@@ -16,10 +17,7 @@ use protocol::{
 };
 use server_common::{logging::AuditContext, request::RequestContext, response::Reply};
 
-use crate::{
-    coordinators::waits::{Gather, all},
-    node::Node,
-};
+use crate::node::Node;
 
 /// Answers DeleteGroups. A group named twice is deleted once.
 pub fn handle(

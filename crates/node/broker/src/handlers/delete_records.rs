@@ -16,6 +16,7 @@ use std::{
     task::{Poll, Waker},
 };
 
+use coordinator_runtime::Gather;
 use metadata::topic_name::{REMOTE_LOG_METADATA, is_internal};
 use protocol::{
     ErrorCode,
@@ -33,7 +34,7 @@ use server_common::{
     response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
 };
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers DeleteRecords.
 pub fn handle(

@@ -2,6 +2,7 @@
 //! error from v6 on. v3 adds authorized operations: there is no authorizer, so everything is allowed.
 
 use coordinator::group::{Body, Response};
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse},
@@ -9,7 +10,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers DescribeGroups.
 pub fn handle(

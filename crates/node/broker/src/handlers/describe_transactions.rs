@@ -2,6 +2,7 @@
 //! (KIP-664).
 
 use coordinator::transaction::{Request, Response, Transaction};
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::describe_transactions::{
@@ -11,7 +12,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers DescribeTransactions.
 pub fn handle(

@@ -5,6 +5,7 @@
 //! groups.
 
 use coordinator::group::{Body, Response};
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::list_groups::{ListGroupsRequest, ListGroupsResponse},
@@ -12,7 +13,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers ListGroups.
 pub fn handle(

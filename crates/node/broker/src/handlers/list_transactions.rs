@@ -10,6 +10,7 @@ use coordinator::{
     pattern::Pattern,
     transaction::{Filter, Request, Response, Status},
 };
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse, TransactionState},
@@ -18,7 +19,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// States that Kafka has only in memory. They are valid filters, but match no transaction.
 const NEVER_SEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];

@@ -6,6 +6,7 @@
 //! next to every partition in v1.
 
 use coordinator::group::{Body, Response};
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::offset_fetch::{
@@ -16,7 +17,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers OffsetFetch.
 pub fn handle(

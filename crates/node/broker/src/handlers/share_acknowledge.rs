@@ -10,6 +10,7 @@ use std::{
     task::{Poll, Waker},
 };
 
+use coordinator_runtime::{AcknowledgeResult, ShareGroupConfig, SharePartitionManager};
 use protocol::{
     ErrorCode,
     messages::share_acknowledge::{
@@ -30,10 +31,7 @@ use server_common::{
 };
 
 use super::leaders::CurrentLeaders;
-use crate::{
-    node::Node,
-    shares::{AcknowledgeResult, SharePartitionManager, settings::ShareGroupConfig},
-};
+use crate::node::Node;
 
 /// The longest member id, in UTF-16 units: it is a UUID.
 const MEMBER_ID_MAX: usize = 36;

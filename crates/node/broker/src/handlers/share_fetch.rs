@@ -14,6 +14,7 @@ use std::{
     task::{Poll, Waker},
 };
 
+use coordinator_runtime::{AcquireResult, ShareGroupConfig, SharePartitionManager};
 use metadata::authorizer::Operation;
 use protocol::{
     ErrorCode,
@@ -43,10 +44,7 @@ use super::{
     leaders::CurrentLeaders,
     share_acknowledge::{Acknowledged, end_session, member},
 };
-use crate::{
-    node::Node,
-    shares::{SharePartitionManager, settings::ShareGroupConfig, share_partition::AcquireResult},
-};
+use crate::node::Node;
 
 type Answer = WithFileRanges<ShareFetchResponse<'static>>;
 

@@ -1,6 +1,7 @@
 //! ShareGroupDescribe (key 77), version 1: state, members and assignments of share groups.
 
 use coordinator::group::{Body, Response};
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::share_group_describe::{DescribedGroup, ShareGroupDescribeRequest, ShareGroupDescribeResponse},
@@ -8,7 +9,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers ShareGroupDescribe.
 pub fn handle(

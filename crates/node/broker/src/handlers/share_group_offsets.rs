@@ -19,6 +19,7 @@ use coordinator::{
     group::{ShareBody, ShareResponse, Topics},
     share_state::{Body, Response, SharePartitionKey},
 };
+use coordinator_runtime::{Gather, all};
 use protocol::{
     ErrorCode,
     messages::{
@@ -45,10 +46,7 @@ use server_common::{
     response::{BrokenPromise, DelayedOperation, Reply},
 };
 
-use crate::{
-    coordinators::waits::{Gather, all},
-    node::Node,
-};
+use crate::node::Node;
 
 /// How long another broker has to say where its logs end.
 const ANSWER_MS: u64 = 10_000;

@@ -11,6 +11,7 @@ use coordinator::{
     KeyHash,
     share_state::{Body, Request, Response, SharePartitionKey},
 };
+use coordinator_runtime::Gather;
 use protocol::{
     messages::{
         delete_share_group_state as delete, initialize_share_group_state as initialize, read_share_group_state as read,
@@ -20,7 +21,7 @@ use protocol::{
 };
 use server_common::{request::RequestContext, response::Reply};
 
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Asks the coordinators of share partitions. `answer` gets their responses by topic.
 fn ask<R: Send + 'static>(

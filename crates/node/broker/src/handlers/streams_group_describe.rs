@@ -1,6 +1,7 @@
 //! StreamsGroupDescribe (key 89), version 0: state, topology and members of streams groups.
 
 use coordinator::group::{Body, Response};
+use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
     messages::streams_group_describe::{DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse},
@@ -9,7 +10,7 @@ use protocol::{
 use server_common::{request::RequestContext, response::Reply};
 
 use super::streams_group_heartbeat::are_offered;
-use crate::{coordinators::waits::Gather, node::Node};
+use crate::node::Node;
 
 /// Answers StreamsGroupDescribe.
 pub fn handle(

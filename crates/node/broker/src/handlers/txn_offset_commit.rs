@@ -16,6 +16,10 @@ use std::{
 };
 
 use coordinator::group::{Body, Response, refuse_txn_offset_commit};
+use coordinator_runtime::{
+    GroupClient, GroupCoordinatorService, MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS,
+    VerificationRequest, VerificationResults,
+};
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     ErrorCode,
@@ -31,15 +35,7 @@ use server_common::{
 };
 use storage::VerificationGuard;
 
-use crate::{
-    coordinators::{
-        groups::{GroupClient, GroupCoordinatorService},
-        verify::{
-            MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS, VerificationRequest, VerificationResults,
-        },
-    },
-    node::Node,
-};
+use crate::node::Node;
 
 /// From this version on, the transaction's coordinator adds the partition when it is asked.
 const ADDS_SINCE: i16 = 5;

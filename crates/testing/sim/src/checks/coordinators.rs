@@ -8,11 +8,9 @@
 
 use std::{fmt::Debug, sync::Arc};
 
-use broker::{
-    coordinators::host::{CoordinatorKind, CoordinatorRuntime},
-    node::Node,
-};
+use broker::node::Node;
 use coordinator::{group::GroupCoordinator, share_state::ShareCoordinator, transaction::TransactionCoordinator};
+use coordinator_runtime::{CoordinatorKind, CoordinatorRuntime};
 use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Offset},

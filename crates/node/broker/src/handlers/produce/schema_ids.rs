@@ -6,6 +6,7 @@ use std::{
     task::{Poll, Waker},
 };
 
+use coordinator_runtime::MemoryReservation;
 use protocol::{
     ErrorCode,
     records::{
@@ -18,10 +19,7 @@ use replica_manager::{Partition, PartitionConfig};
 use server_common::response::{PendingResult, ResponseBudget, promise};
 
 use super::{AppendInfo, ProduceError, ResponseBuilder, ResponseIndex};
-use crate::{
-    coordinators::verify::MemoryReservation,
-    node::{Node, Schemas},
-};
+use crate::node::{Node, Schemas};
 
 /// The reader gives up earlier. This matters only if it is stuck.
 const REFRESH_TIMEOUT_MS: u64 = 10_000;

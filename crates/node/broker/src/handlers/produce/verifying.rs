@@ -8,6 +8,9 @@ use std::{
     task::{Poll, Waker},
 };
 
+use coordinator_runtime::{
+    MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS, VerificationRequest, VerificationResults,
+};
 use protocol::{
     ErrorCode,
     records::Validated,
@@ -24,12 +27,7 @@ use super::{
     AppendInfo, ProduceError, ProduceParams, ResponseBuilder, ResponseIndex, append,
     schema_ids::{RECORD_ERRORS_BYTES, UnknownSchemaIds},
 };
-use crate::{
-    coordinators::verify::{
-        MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS, VerificationRequest, VerificationResults,
-    },
-    node::Node,
-};
+use crate::node::Node;
 
 /// From this version of Produce on, the coordinator adds the partition when it is asked (KIP-890).
 pub(super) const ADDS_PARTITIONS_SINCE: i16 = 12;

@@ -27,6 +27,8 @@ use server_common::{
     outbox::{Destination, Outbox, PendingResponse, Purpose},
 };
 
+const LOG_TARGET: &str = "milena_broker::coordinators::hanging";
+
 const ANSWER_MS: u64 = 30_000;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// When the first search begins after a crash. Coordinators need time to read their logs.
@@ -193,6 +195,7 @@ impl State {
         for found in unknown.intersection(&self.suspected).filter(|found| !self.hanging.contains(found)) {
             let HangingTransaction { topic, partition, open } = found;
             tracing::warn!(
+                target: LOG_TARGET,
                 "producer {} has a hanging transaction in {topic}-{partition}: no coordinator tracks it, and \
                  read_committed consumers are blocked at offset {}. To resolve it, run `milena transaction \
                  find-hanging {topic}`",

@@ -14,8 +14,8 @@ use replica_manager::ReplicaManager;
 use server_common::{logging::AuditContext, metadata_cache::MetadataCache, outbox::Outbox, response::PendingResult};
 
 use super::{
-    host::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
-    markers::MarkerSender,
+    runtime::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
+    transaction_markers::MarkerSender,
 };
 
 /// The feature levels in the current metadata.

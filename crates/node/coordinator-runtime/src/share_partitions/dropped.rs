@@ -9,6 +9,8 @@ use server_common::{logging::truncate, request::LogLimit};
 
 use super::share_partition::LeaderSharePartition;
 
+const LOG_TARGET: &str = "milena_broker::shares::dropped";
+
 /// See the [module](self).
 #[derive(Debug)]
 pub struct DroppedRecords {
@@ -19,7 +21,7 @@ pub struct DroppedRecords {
 impl Default for DroppedRecords {
     fn default() -> Self {
         let log_limit = LogLimit::per_minute(|group, count| {
-            tracing::warn!(group, count, "suppressed further messages about records that reached the delivery limit");
+            tracing::warn!(target: LOG_TARGET, group, count, "suppressed further messages about records that reached the delivery limit");
         });
         Self { total: AtomicU64::new(0), log_limit }
     }
@@ -42,6 +44,7 @@ impl DroppedRecords {
         let archived = write.batches.iter().filter(|batch| batch.delivery_state == ARCHIVED);
         let exhausted = archived.filter(|batch| batch.delivery_count >= delivery_limit);
         tracing::warn!(
+            target: LOG_TARGET,
             group,
             topic = %share.partition.topic(),
             partition = share.key.partition,

@@ -25,9 +25,10 @@ use server_common::{
 use storage::VerificationGuard;
 
 use super::{
-    host::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
-    metadata::Current,
-    static_config, waits,
+    gather,
+    group_metadata::Current,
+    runtime::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},
+    static_config,
 };
 
 impl CoordinatorKind for GroupCoordinator {
@@ -119,7 +120,7 @@ impl GroupCoordinatorService {
         now: Now,
         answer: impl FnOnce(Response) -> R + Send + 'static,
     ) -> Reply<R> {
-        waits::mapped(self.ticket(client, group, body, now), answer)
+        gather::mapped(self.ticket(client, group, body, now), answer)
     }
 
     /// The same for a request whose changes the log names with their `audit`.
@@ -134,7 +135,7 @@ impl GroupCoordinatorService {
     ) -> Reply<R> {
         let ticket =
             self.with_caller(client, |caller| self.runtime.submit_audited(audit, group, Request { caller, body }, now));
-        waits::mapped(ticket, answer)
+        gather::mapped(ticket, answer)
     }
 
     /// Asks the coordinator of `group`. The ticket may be answered already.
@@ -169,7 +170,7 @@ impl GroupCoordinatorService {
             Some(audit) => self.runtime.submit_audited(audit, group, Request { caller, body }, now),
             None => self.runtime.submit(group, Request { caller, body }, now),
         };
-        waits::mapped(ticket, |response| response)
+        gather::mapped(ticket, |response| response)
     }
 
     /// Offers the coordinator of a partition the offsets that its groups have committed at a mirror's source.
@@ -244,7 +245,7 @@ impl GroupCoordinatorService {
 }
 
 /// The configs of groups from the file.
-pub(crate) fn group_config(config: &ServerConfig) -> GroupConfig {
+pub fn group_config(config: &ServerConfig) -> GroupConfig {
     let groups = &config.groups;
     GroupConfig {
         min_session_timeout_ms: groups.min_session_timeout_ms,

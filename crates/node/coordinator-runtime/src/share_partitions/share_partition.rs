@@ -20,7 +20,7 @@ use storage::{
     txn_index::AbortedTxn,
 };
 
-use super::{AcknowledgeResult, settings::ShareGroupConfig};
+use super::{AcknowledgeResult, config::ShareGroupConfig};
 
 /// How often one fetch continues further on in the log when it finds no record that the member may acquire.
 const SKIPS_MAX: usize = 16;

@@ -16,13 +16,13 @@ use replica_manager::{MarkerResult, Partition, ReplicaManager, TransactionEnd};
 use server_common::{logging::AuditContext, metrics::CoordinatorMetrics, response::Promise};
 use storage::VerificationGuard;
 
-use super::{host::CoordinatorKind, lines::EventLog};
+use super::{event_log::EventLog, runtime::CoordinatorKind};
 
 /// See the [module](self).
-pub(super) struct CoordinatorShard<C: CoordinatorKind> {
-    pub(super) partition: Arc<Partition>,
+pub(crate) struct CoordinatorShard<C: CoordinatorKind> {
+    pub(crate) partition: Arc<Partition>,
     /// The leader epoch in which this node coordinates it.
-    pub(super) epoch: LeaderEpoch,
+    pub(crate) epoch: LeaderEpoch,
     compression: Compression,
     stage: Stage<C>,
     promises: SortedMap<Token, Promise<C::Response>>,
@@ -36,7 +36,7 @@ pub(super) struct CoordinatorShard<C: CoordinatorKind> {
 
 /// When to sync the records of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SyncPolicy {
+pub(crate) enum SyncPolicy {
     /// At once, because a caller waits for them.
     AtOnce,
     /// With the next request that a caller waits for, or within a second.
@@ -60,7 +60,7 @@ impl<C: CoordinatorKind> std::fmt::Debug for CoordinatorShard<C> {
 }
 
 impl<C: CoordinatorKind> CoordinatorShard<C> {
-    pub(super) fn new(
+    pub(crate) fn new(
         partition: Arc<Partition>,
         epoch: LeaderEpoch,
         compression: Compression,
@@ -82,7 +82,7 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
     }
 
     /// This node remains the leader in a later epoch. A loaded coordinator continues; a failed one is loaded again.
-    pub(super) fn begin_epoch(&mut self, epoch: LeaderEpoch) {
+    pub(crate) fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         self.epoch = epoch;
         if matches!(self.stage, Stage::Failed) {
             self.stage = Stage::Waiting;
@@ -91,7 +91,7 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
 
     /// Claims the right to load the coordinator. `false` if it is loaded or loading, or if its log cannot be opened
     /// yet.
-    pub(super) fn begin_loading(&mut self) -> bool {
+    pub(crate) fn begin_loading(&mut self) -> bool {
         let is_waiting =
             matches!(self.stage, Stage::Waiting) && !self.partition.opens_later() && !self.partition.awaits_repair();
         if is_waiting {
@@ -101,7 +101,7 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
     }
 
     /// Starts the loaded coordinator, unless it was given up meanwhile. `None` if the log was unreadable.
-    pub(super) fn loaded(&mut self, shard: Option<Shard<C>>, is_repairable: bool, now: Now) {
+    pub(crate) fn loaded(&mut self, shard: Option<Shard<C>>, is_repairable: bool, now: Now) {
         if !matches!(self.stage, Stage::Loading) {
             return;
         }
@@ -120,7 +120,7 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
 
     /// Logs what has happened in the coordinator since the last call, once it is committed. `audit` has sent the
     /// request that it has just decided on.
-    pub(super) fn log_events(&mut self, audit: Option<&AuditContext>, now: Now) {
+    pub(crate) fn log_events(&mut self, audit: Option<&AuditContext>, now: Now) {
         let Stage::Loaded(shard) = &mut self.stage else { return };
         for event in shard.take_events() {
             self.metrics.timeouts.add(matches!(event, coordinator::event::Event::TransactionTimedOut { .. }).into());
@@ -129,22 +129,22 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
         self.lines.committed(shard.committed_to());
     }
 
-    pub(super) fn is_loaded(&self) -> bool {
+    pub(crate) fn is_loaded(&self) -> bool {
         self.shard().is_some()
     }
 
     /// The coordinator and its position in the log, once it is loaded.
-    pub(super) fn shard(&self) -> Option<&Shard<C>> {
+    pub(crate) fn shard(&self) -> Option<&Shard<C>> {
         if let Stage::Loaded(shard) = &self.stage { Some(shard) } else { None }
     }
 
     /// The coordinator, once it is loaded.
-    pub(super) fn core(&self) -> Option<&C> {
+    pub(crate) fn core(&self) -> Option<&C> {
         if let Stage::Loaded(shard) = &self.stage { Some(shard.core()) } else { None }
     }
 
     /// Passes a request to the coordinator. The promise, if any, is kept now or later.
-    pub(super) fn ask(
+    pub(crate) fn ask(
         &mut self,
         replicas: &ReplicaManager,
         request: C::Request<'_>,
@@ -170,7 +170,7 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
     }
 
     /// Writes the marker that ends a transaction, and applies it to the coordinator.
-    pub(super) fn mark(
+    pub(crate) fn mark(
         &mut self,
         replicas: &ReplicaManager,
         end: &TransactionEnd,
@@ -201,7 +201,7 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
     }
 
     /// Releases the responses that waited for records below `high_watermark`.
-    pub(super) fn committed(&mut self, high_watermark: Offset) {
+    pub(crate) fn committed(&mut self, high_watermark: Offset) {
         if let Stage::Loaded(shard) = &mut self.stage {
             let released = shard.committed(high_watermark);
             self.lines.committed(high_watermark);
@@ -210,14 +210,14 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
     }
 
     /// Fetches the high watermark from the partition.
-    pub(super) fn look_at_commits(&mut self) {
+    pub(crate) fn look_at_commits(&mut self) {
         if let Some(high_watermark) = self.is_loaded().then(|| self.partition.committed_in(self.epoch)).flatten() {
             self.committed(high_watermark);
         }
     }
 
     /// Runs the timers that are due.
-    pub(super) fn tick(&mut self, replicas: &ReplicaManager, now: Now) {
+    pub(crate) fn tick(&mut self, replicas: &ReplicaManager, now: Now) {
         while let Stage::Loaded(shard) = &mut self.stage
             && shard.poll_timeout().is_some_and(|at| at <= now.mono)
         {
@@ -229,17 +229,17 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
     }
 
     /// When to call [`tick`](Self::tick).
-    pub(super) fn poll_timeout(&self) -> Option<Monotonic> {
+    pub(crate) fn poll_timeout(&self) -> Option<Monotonic> {
         if let Stage::Loaded(shard) = &self.stage { shard.poll_timeout() } else { None }
     }
 
     /// Takes the coordinator's effects.
-    pub(super) fn take_effects(&mut self) -> Vec<C::Effect> {
+    pub(crate) fn take_effects(&mut self) -> Vec<C::Effect> {
         std::mem::take(&mut self.effects)
     }
 
     /// Stops the coordinator until this node leads the partition in a later epoch.
-    pub(super) fn give_up(&mut self) {
+    pub(crate) fn give_up(&mut self) {
         if let Stage::Loaded(shard) = std::mem::replace(&mut self.stage, Stage::Failed) {
             let completions = shard.unload(ErrorCode::NOT_COORDINATOR);
             self.keep(completions);

@@ -28,7 +28,9 @@ use server_common::{
 };
 
 use super::{SharePartitionManager, share_partition::LeaderSharePartition};
-use crate::coordinators::host::CoordinatorRuntime;
+use crate::runtime::CoordinatorRuntime;
+
+const LOG_TARGET: &str = "milena_broker::shares::persister";
 
 /// When to give up and answer the caller with an error.
 const RETRY_TIMEOUT_MS: u64 = 30_000;
@@ -76,12 +78,12 @@ impl SharePartitionManager {
 
 /// What it takes to reach share coordinators.
 #[derive(Clone, Copy)]
-pub(crate) struct PersisterContext<'a> {
+pub struct PersisterContext<'a> {
     /// The share coordinators on this node.
-    pub(crate) here: &'a CoordinatorRuntime<ShareCoordinator>,
-    pub(crate) outbox: &'a Outbox,
+    pub here: &'a CoordinatorRuntime<ShareCoordinator>,
+    pub outbox: &'a Outbox,
     /// Creates the coordinators' topic if it does not exist.
-    pub(crate) new_topics: &'a AutoTopicCreationManager,
+    pub new_topics: &'a AutoTopicCreationManager,
 }
 
 impl SharePartitionManager {
@@ -130,7 +132,7 @@ impl SharePartitionManager {
         match result {
             Ok(()) => self.go_on(&led, now),
             Err(error) => {
-                tracing::info!(?led, %error, "unloaded a share partition; it will be reloaded on the next fetch");
+                tracing::info!(target: LOG_TARGET, ?led, %error, "unloaded a share partition; it will be reloaded on the next fetch");
                 self.forget(&led, error);
             }
         }

@@ -38,7 +38,9 @@ use server_common::{
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
 };
 
-use super::host::CoordinatorRuntime;
+use super::runtime::CoordinatorRuntime;
+
+const LOG_TARGET: &str = "milena_broker::coordinators::markers";
 
 /// How long to wait for a response. Leaders report a marker that was not committed in time, after the same time.
 const ANSWER_MS: u64 = 60_000;
@@ -83,7 +85,7 @@ impl std::fmt::Debug for MarkerSender {
 
 impl MarkerSender {
     /// Notes that leaders may have changed, so that the next step looks them up again.
-    pub(super) fn metadata_changed(&self, delta: &Delta, image: &Image) {
+    pub(crate) fn metadata_changed(&self, delta: &Delta, image: &Image) {
         for (id, changed) in &delta.partitions_changed {
             let Some(topic) = image.topics.by_id(*id) else { continue };
             for index in changed {
@@ -99,7 +101,7 @@ impl MarkerSender {
 
     /// Sends markers, and handles the responses. Returns when to call it again if `notify` does not wake the worker
     /// first.
-    pub(super) fn step(
+    pub(crate) fn step(
         &self,
         host: &CoordinatorRuntime<TransactionCoordinator>,
         metadata_cache: &MetadataCache,
@@ -197,7 +199,7 @@ impl State {
                 Some(open) => {
                     let count = markers.lost(topic, *partition, open);
                     if count > 0 {
-                        tracing::warn!(%topic, partition, count, "the new leader was missing transaction markers");
+                        tracing::warn!(target: LOG_TARGET, %topic, partition, count, "the new leader was missing transaction markers");
                     }
                 }
             }
@@ -212,11 +214,11 @@ impl State {
             let response = answer.as_ref().map_err(|error| *error);
             let response = response.and_then(|answer| answer.read::<WriteTxnMarkersRequest<'_>>());
             if let Err(error) = &response {
-                tracing::info!(%broker, %error, "resending transaction markers");
+                tracing::info!(target: LOG_TARGET, %broker, %error, "resending transaction markers");
             }
             for refused in markers.heard(std::mem::take(missing), response.as_ref().ok(), now) {
                 let (id, topic, partition) = (&refused.transactional_id, &refused.topic, refused.partition);
-                tracing::warn!(%id, %topic, partition, error = %refused.error, "a transaction marker was rejected");
+                tracing::warn!(target: LOG_TARGET, %id, %topic, partition, error = %refused.error, "a transaction marker was rejected");
             }
             false
         });
@@ -260,6 +262,7 @@ impl State {
             && !bugs::on("full-disk-ends-no-transaction")
         {
             tracing::info!(
+                target: LOG_TARGET,
                 id = %ending.transactional_id, %error,
                 "cannot write a completed transaction to the transaction log yet"
             );

@@ -7,7 +7,7 @@ use protocol::types::{Monotonic, Now};
 use server_common::response::{BrokenPromise, DelayedOperation, PendingResult, Reply};
 
 /// A reply with the ticket's response, converted by `answer`.
-pub(super) fn mapped<R: Send + 'static>(
+pub(crate) fn mapped<R: Send + 'static>(
     mut ticket: PendingResult<Response>,
     answer: impl FnOnce(Response) -> R + Send + 'static,
 ) -> Reply<R> {

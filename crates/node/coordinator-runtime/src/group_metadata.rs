@@ -45,7 +45,7 @@ struct Defaults {
 }
 
 impl Current {
-    pub(super) fn new(metadata_cache: Arc<MetadataCache>, replicas: Arc<ReplicaManager>) -> Self {
+    pub(crate) fn new(metadata_cache: Arc<MetadataCache>, replicas: Arc<ReplicaManager>) -> Self {
         let (version, defaults) = (AtomicU64::new(0), Arc::default());
         let seen = Mutex::new(metadata_cache.image());
         let is_guarded = metadata_cache
@@ -56,7 +56,7 @@ impl Current {
     }
 
     /// Notes a change of the metadata that is published already.
-    pub(super) fn apply(&self, delta: &Delta) {
+    pub(crate) fn apply(&self, delta: &Delta) {
         let has_other_names = !delta.topics_created.is_empty() || !delta.topics_deleted.is_empty();
         let image = self.metadata_cache.image();
         let before = std::mem::replace(&mut *self.seen.lock(), Arc::clone(&image));
@@ -66,7 +66,7 @@ impl Current {
     }
 
     /// The metadata now. `permissions` are those of the client that asks; without them, a guarded node matches no patterns.
-    pub(super) fn snapshot(&self, permissions: Option<&Permissions>) -> Snapshot {
+    pub(crate) fn snapshot(&self, permissions: Option<&Permissions>) -> Snapshot {
         // Read the versions before the image. They may then be older than the image, but never newer: the worst that
         // happens is that a group computes something twice.
         let version = self.version.load(Ordering::Acquire);
@@ -112,7 +112,7 @@ impl MetadataSource for Current {
 
 /// The metadata at one moment.
 #[derive(Debug)]
-pub(super) struct Snapshot {
+pub(crate) struct Snapshot {
     version: u64,
     offset: Offset,
     permissions: Option<Permissions>,

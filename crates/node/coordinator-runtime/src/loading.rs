@@ -12,16 +12,16 @@ use replica_manager::Partition;
 use storage::{WalkError, disk::wait_in_shortage};
 
 /// The limit for decompressed batches: the largest that a coordinator writes, with room to spare.
-pub(super) const DECOMPRESSED_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const DECOMPRESSED_MAX: usize = 64 * 1024 * 1024;
 
 /// Replays the whole log of a partition. Nothing counts as committed yet: this node may no longer lead.
-pub(super) fn load<C: Coordinator>(mut core: C, partition: &Partition) -> Result<Shard<C>, WalkError> {
+pub(crate) fn load<C: Coordinator>(mut core: C, partition: &Partition) -> Result<Shard<C>, WalkError> {
     let end = replay(&mut core, partition, partition.log_start())?;
     Ok(Shard::new(core, end, Offset::ZERO))
 }
 
 /// Replays the log from `from` on. Returns the offset up to which the coordinator knows the log then.
-pub(super) fn replay<C: Coordinator>(core: &mut C, partition: &Partition, from: Offset) -> Result<Offset, WalkError> {
+pub(crate) fn replay<C: Coordinator>(core: &mut C, partition: &Partition, from: Offset) -> Result<Offset, WalkError> {
     // A coordinator that fails to load serves nobody until the next leader epoch.
     let _waiting = wait_in_shortage();
     partition.walk_from(from, |batch| replay_batch(core, batch))

@@ -6,7 +6,7 @@ use coordinator::share_state::{Request, Response, ShareCoordinator, ShareStateCo
 use metadata::{config::ServerConfig, topic_name::SHARE_GROUP_STATE};
 use protocol::ErrorCode;
 
-use super::{host::CoordinatorKind, static_config};
+use super::{runtime::CoordinatorKind, static_config};
 
 impl CoordinatorKind for ShareCoordinator {
     const TOPIC: &'static str = SHARE_GROUP_STATE;
@@ -26,7 +26,7 @@ impl CoordinatorKind for ShareCoordinator {
 }
 
 /// The configs of share coordinators from the file.
-pub(crate) fn share_config(config: &ServerConfig) -> ShareStateConfig {
+pub fn share_config(config: &ServerConfig) -> ShareStateConfig {
     ShareStateConfig {
         updates_per_snapshot: static_config(config, "share.coordinator.snapshot.update.records.per.snapshot") as u32,
         write_timeout_ms: static_config(config, "share.coordinator.write.timeout.ms") as u64,

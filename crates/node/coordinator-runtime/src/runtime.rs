@@ -49,9 +49,11 @@ use server_common::{
 use storage::{VerificationGuard, WalkError};
 
 use super::{
-    hosted::{CoordinatorShard, SyncPolicy},
     loading,
+    shard::{CoordinatorShard, SyncPolicy},
 };
+
+const LOG_TARGET: &str = "milena_broker::coordinators::host";
 
 /// A kind of coordinator.
 pub trait CoordinatorKind:
@@ -127,7 +129,7 @@ pub struct CoordinatorRuntime<C: CoordinatorKind> {
     settings: C::Settings,
     compression: Compression,
     metadata_cache: Arc<MetadataCache>,
-    pub(super) replicas: Arc<ReplicaManager>,
+    pub(crate) replicas: Arc<ReplicaManager>,
     notifies: WorkerNotifiers,
     table: RwLock<Table<C>>,
     effects: Mutex<Vec<CoordinatorEffect<C::Effect>>>,
@@ -525,10 +527,10 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         let operation = Operation::LoadCoordinator(partition.name());
         self.replicas.failures.clear(&operation);
         if is_repairable {
-            tracing::warn!(?partition, "a partition of {} is loaded once its log has been repaired", C::TOPIC);
+            tracing::warn!(target: LOG_TARGET, ?partition, "a partition of {} is loaded once its log has been repaired", C::TOPIC);
             self.replicas.repairs.examine(&partition, None);
         } else if let Some(Err(error)) = &loaded {
-            tracing::error!(?partition, %error, "cannot load a partition of {}", C::TOPIC);
+            tracing::error!(target: LOG_TARGET, ?partition, %error, "cannot load a partition of {}", C::TOPIC);
             self.replicas.failures.record_failure(operation, Cause::storage(error), now.mono);
         }
         if let Some(Ok(_)) = &loaded {

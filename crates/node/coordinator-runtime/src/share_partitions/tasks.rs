@@ -15,7 +15,9 @@ use protocol::types::{Monotonic, Now, Offset, Str};
 use server_common::response::{DelayedOperation, PendingResult, Reply};
 
 use super::{SharePartitionManager, persister::PersisterContext};
-use crate::coordinators::{groups::GroupCoordinatorService, host::CoordinatorEffect, waits::Gather};
+use crate::{gather::Gather, group_coordinator::GroupCoordinatorService, runtime::CoordinatorEffect};
+
+const LOG_TARGET: &str = "milena_broker::shares::tasks";
 
 /// A task that takes several steps.
 pub(super) type Task = Box<dyn DelayedOperation<Output = ()> + Send>;
@@ -25,7 +27,7 @@ impl SharePartitionManager {
     ///
     /// # Returns
     /// When to call it again if `notify` does not wake the worker first.
-    pub(crate) fn step(&self, reach: PersisterContext<'_>, now: Now) -> Option<Monotonic> {
+    pub fn step(&self, reach: PersisterContext<'_>, now: Now) -> Option<Monotonic> {
         let waker = Waker::from(Arc::clone(&self.notify));
         for CoordinatorEffect { partition, effect: StateEffect::CutLog(before), .. } in reach.here.take_effects() {
             self.cut_share_state(partition, before);
@@ -49,7 +51,7 @@ impl SharePartitionManager {
         let topic = self.replicas.topics.by_name(SHARE_GROUP_STATE);
         let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(index)) else { return };
         if let Err(error) = partition.delete_records(before) {
-            tracing::debug!(?partition, %error, "cannot delete obsolete share state records yet");
+            tracing::debug!(target: LOG_TARGET, ?partition, %error, "cannot delete obsolete share state records yet");
         }
     }
 
@@ -66,7 +68,7 @@ impl SharePartitionManager {
     }
 
     /// Carries out an effect of a group coordinator, and reports the result back to it.
-    pub(crate) fn begin_effect(self: &Arc<Self>, groups: &Arc<GroupCoordinatorService>, effect: ShareEffect, now: Now) {
+    pub fn begin_effect(self: &Arc<Self>, groups: &Arc<GroupCoordinatorService>, effect: ShareEffect, now: Now) {
         let (group, topics, body) = match effect {
             ShareEffect::Initialize { group, state_epoch, start, topics } => {
                 (group, topics, Body::Initialize { state_epoch, start })
@@ -111,13 +113,7 @@ impl SharePartitionManager {
     }
 
     /// Sends the same request for each of these partitions.
-    pub(crate) fn ask_about(
-        &self,
-        group: &Arc<str>,
-        topics: &Topics,
-        body: &Body,
-        now: Now,
-    ) -> Vec<PendingResult<Response>> {
+    pub fn ask_about(&self, group: &Arc<str>, topics: &Topics, body: &Body, now: Now) -> Vec<PendingResult<Response>> {
         keys(group, topics).into_iter().map(|key| self.ask(key, body.clone(), now)).collect()
     }
 }

@@ -45,6 +45,8 @@ use server_common::{
     response::{PendingResult, Promise, promise},
 };
 
+const LOG_TARGET: &str = "milena_broker::coordinators::verify";
+
 /// How many connections to a transaction coordinator there are. There are several because
 /// responses on one connection keep their order, and the coordinator delays some of them.
 const CONNECTIONS: usize = 4;
@@ -281,7 +283,7 @@ fn take_answer(about: Vec<Waiting>, answer: Result<RawResponse, NoResponse>, now
         // An older coordinator does not support the question. Append the batch unchecked.
         Err(NoResponse::Unsupported) => ErrorCode::NONE,
         Err(error) => {
-            tracing::warn!(%error, "cannot verify open transactions with a transaction coordinator");
+            tracing::warn!(target: LOG_TARGET, %error, "cannot verify open transactions with a transaction coordinator");
             ErrorCode::NETWORK_EXCEPTION
         }
     };

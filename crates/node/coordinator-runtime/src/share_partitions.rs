@@ -9,7 +9,7 @@
 //! - [`share_partition`]: a partition that this node leads, as one share group reads it.
 //! - [`persister`]: sends requests to share coordinators, on this node or another, and repeats them until there is a
 //!   response.
-//! - [`settings`]: the configs of a share group.
+//! - [`config`]: the configs of a share group.
 //! - [`tasks`]: the worker for all of this, and the effects of group coordinators.
 //!
 //! Handlers lock one share partition at a time, and lock the partition itself only while they hold that.
@@ -37,16 +37,16 @@ use replication::{
 use server_common::{metadata_cache::MetadataCache, notify::Notify, response::PendingResult};
 
 mod alarms;
-pub mod dropped;
-pub mod persister;
-pub mod settings;
-pub mod share_partition;
-pub mod tasks;
+pub(crate) mod config;
+pub(crate) mod dropped;
+pub(crate) mod persister;
+pub(crate) mod share_partition;
+pub(crate) mod tasks;
 
 use alarms::Alarms;
+use config::ShareGroupConfig;
 use dropped::DroppedRecords;
 use persister::{Recipient, StateRequest};
-use settings::ShareGroupConfig;
 use share_partition::LeaderSharePartition;
 use tasks::Task;
 
@@ -196,7 +196,7 @@ impl SharePartitionManager {
     }
 
     /// Stores what has changed, and sets an alarm for the next record lock that expires.
-    pub(crate) fn go_on(&self, led: &Arc<LeaderSharePartition>, now: Now) {
+    pub fn go_on(&self, led: &Arc<LeaderSharePartition>, now: Now) {
         if let Some(body) = led.next_write() {
             self.send(led.key.clone(), body, Recipient::Writing(Arc::clone(led)), now);
         }
@@ -249,7 +249,7 @@ impl SharePartitionManager {
     }
 
     /// Whether this partition exists, according to the metadata.
-    pub(crate) fn exists(&self, topic: Uuid, partition: i32) -> bool {
+    pub fn exists(&self, topic: Uuid, partition: i32) -> bool {
         self.metadata_cache.image().topics.by_id(topic).is_some_and(|topic| topic.partitions.contains_key(&partition))
     }
 }

@@ -20,7 +20,7 @@ const COMMITTERS_MAX: usize = 1000;
 
 /// The lines of one coordinator.
 #[derive(Debug)]
-pub(super) struct EventLog {
+pub(crate) struct EventLog {
     /// Events, each with the offset up to which the log must be committed. Ascending.
     waiting: VecDeque<(Offset, Option<AuditContext>, Event)>,
     /// When each connection has last set offsets of a group, without being a member.
@@ -39,7 +39,7 @@ impl Default for EventLog {
 
 impl EventLog {
     /// Notes an event that counts once everything below `end` is committed.
-    pub(super) fn add(&mut self, event: Event, audit: Option<&AuditContext>, end: Offset, now: Monotonic) {
+    pub(crate) fn add(&mut self, event: Event, audit: Option<&AuditContext>, end: Offset, now: Monotonic) {
         let limited = match &event {
             Event::OffsetsSet { group, offsets } => {
                 let is_consumer = audit.is_none_or(|audit| self.commits_again(audit, group, now));
@@ -77,7 +77,7 @@ impl EventLog {
     }
 
     /// Writes the lines that have waited for the records below `high_watermark`.
-    pub(super) fn committed(&mut self, high_watermark: Offset) {
+    pub(crate) fn committed(&mut self, high_watermark: Offset) {
         while let Some((_, audit, event)) = self.waiting.pop_front_if(|(end, ..)| *end <= high_watermark) {
             match (audit, change(&event)) {
                 (Some(audit), Some(change)) => audit.log_change(&change),
@@ -87,7 +87,7 @@ impl EventLog {
     }
 
     /// The coordinator has stopped. The next one may still commit what clients have asked for.
-    pub(super) fn give_up(&mut self) {
+    pub(crate) fn give_up(&mut self) {
         for (_, audit, event) in self.waiting.drain(..) {
             if let (Some(audit), Some(change)) = (audit, change(&event)) {
                 audit.log_unconfirmed(&change);
@@ -96,7 +96,7 @@ impl EventLog {
     }
 
     /// Once a minute is over, logs how many of its lines were left out.
-    pub(super) fn tick(&self, now: Monotonic) {
+    pub(crate) fn tick(&self, now: Monotonic) {
         self.limit.tick(now);
     }
 }
