@@ -26,6 +26,7 @@ const CRATES: &[(&str, &str)] = &[
     ("node/replica-manager", "protocol storage replication metadata server-common"),
     ("node/tiered-storage", "protocol storage replication metadata server-common replica-manager"),
     ("node/coordinator-runtime", "protocol storage replication metadata coordinator server-common replica-manager"),
+    ("node/mirroring", "protocol replication metadata coordinator server-common replica-manager coordinator-runtime"),
     ("node/broker", "protocol security storage raft replication metadata coordinator node/"),
     ("io/storage", "protocol"),
     ("io/objects", "storage"),

@@ -19,6 +19,7 @@ use metadata::{
     Image,
     config::{BrokerLayers, ServerConfig},
 };
+use mirroring::{MirrorFetcherManager, MirrorTasks};
 use parking_lot::Mutex;
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::status::StatusReport;
@@ -47,8 +48,6 @@ use crate::{
         membership::{self, BrokerLifecycleManager},
     },
     loggers::Loggers,
-    mirror_fetcher::MirrorFetcherManager,
-    mirrors::MirrorTasks,
 };
 
 mod last_stop;

@@ -14,16 +14,13 @@ pub use server_common::throttle::{Step, ThrottleFn, Throttler};
 use std::fmt;
 
 use coordinator_runtime::PersisterContext;
+use mirroring::{MirrorManager, OffsetCopier};
 use protocol::types::{Monotonic, Now};
 use replica_manager::{DirectoryChecker, FollowerChecker, LogChecker, RemoteLog, Repairer};
 use server_common::notify::Notify;
 use tiered_storage::RemoteScrubber;
 
-use crate::{
-    mirror_fetcher,
-    mirrors::{MirrorManager, OffsetCopier},
-    node::Node,
-};
+use crate::node::Node;
 
 mod checks;
 mod consensus;
@@ -229,7 +226,7 @@ pub const LIST: &[Work] = &[
     Work {
         name: "mirror-fetcher",
         workers: |node| node.mirror_fetchers.workers(&node.image()),
-        new: |index| Box::new(mirror_fetcher::MirrorFetcher::new(index)),
+        new: |index| Box::new(mirroring::MirrorFetcher::new(index)),
         notify: |node, index| node.mirror_fetchers.notify(index),
     },
     // Copies the topics and ACLs of mirrors and completes their state transitions, on one broker of the cluster.
@@ -436,7 +433,7 @@ fn fetch(node: &Node, now: Now) -> Step {
     replica_manager::fetcher_step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now)
 }
 
-impl Worker for mirror_fetcher::MirrorFetcher {
+impl Worker for mirroring::MirrorFetcher {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         self.copy(&node.mirror_fetchers, &node.replicas, &node.outbox, now)
     }

@@ -7,11 +7,11 @@ use std::{
     task::{Poll, Waker},
 };
 
-use broker::sources::{SourceClient, Target};
 use metadata::{
     image::Configs,
     mirror::{MirrorConfig, config_name},
 };
+use mirroring::{SourceClient, Target};
 use protocol::{
     ErrorCode, Writer,
     api::{self, Api, ApiKey},

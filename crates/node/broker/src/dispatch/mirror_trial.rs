@@ -15,6 +15,7 @@ use metadata::{
     controller::Refuse,
     mirror::{MirrorConfig, config_name, keys, split_config_name},
 };
+use mirroring::{SourceClient, SourceRequest, Target};
 use protocol::{
     ErrorCode,
     api::{self, FRAME_SIZE_LEN},
@@ -38,7 +39,6 @@ use server_common::{
 use crate::{
     handlers::mirror_configs::{self, DENIED, OWN_SOURCE, SET},
     node::Node,
-    sources::{self, SourceClient, SourceRequest, Target},
 };
 
 /// The time for all trials of a request. Clients wait 30 seconds by default.
@@ -207,9 +207,9 @@ impl Trial {
                 outcome => break outcome?,
             }
         };
-        let metadata = sources::decode::<MetadataRequest<'_>>(&response)?;
+        let metadata = mirroring::decode::<MetadataRequest<'_>>(&response)?;
         if metadata.error_code.is_error() {
-            return Poll::Ready(Err(sources::rejected("Metadata", metadata.error_code)));
+            return Poll::Ready(Err(mirroring::rejected("Metadata", metadata.error_code)));
         }
         self.client.update(&metadata)?;
         Poll::Ready(Ok(metadata.cluster_id.map(|id| id.to_text().into_owned()).filter(|id| !id.is_empty())))

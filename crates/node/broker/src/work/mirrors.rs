@@ -1,16 +1,14 @@
-//! The workers of [`mirrors`](crate::mirrors).
+//! The workers of [`mirrors`](mirroring).
 
 use std::{cell::Cell, sync::Arc, task::Waker};
 
+use mirroring::{MirrorContext, MirrorManager, MirrorTasks, OffsetCopier};
 use protocol::types::Now;
 use replica_manager::RemoteLog;
 use server_common::notify::Notify;
 
 use super::{Step, ThrottleFn, Worker};
-use crate::{
-    mirrors::{MirrorContext, MirrorManager, MirrorTasks, OffsetCopier},
-    node::Node,
-};
+use crate::node::Node;
 
 pub(super) fn workers(node: &Node) -> usize {
     usize::from(node.config.roles.broker && MirrorTasks::exist(&node.image()))

@@ -10,10 +10,10 @@ use protocol::{
 };
 
 use super::configs;
-use crate::mirrors::fault;
+use crate::manager::fault;
 
 /// A topic that the mirror's patterns select, or that already belongs to the mirror.
-pub(in crate::mirrors) struct SourceTopic {
+pub(in crate::manager) struct SourceTopic {
     /// `None` before Kafka 2.8.
     pub(super) id: Option<Uuid>,
     pub(super) partitions: Result<i32, MirrorFault>,

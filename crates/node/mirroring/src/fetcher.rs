@@ -44,8 +44,9 @@ mod status;
 
 use fault_log::FaultLog;
 use source::Source;
-pub use status::MirrorTraffic;
 use status::Report;
+
+pub(crate) use status::MirrorTraffic;
 
 const WORKERS: usize = 4;
 

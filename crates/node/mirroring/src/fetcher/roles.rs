@@ -16,7 +16,7 @@ use protocol::{
 use replica_manager::Partition;
 
 use super::Context;
-use crate::sources::{SourceClient, SourceRequest, Target, decode, rejected};
+use crate::source_client::{SourceClient, SourceRequest, Target, decode, rejected};
 
 const TIMEOUT_MS: u64 = 10_000;
 const MIN_INTERVAL_MS: u64 = 100;

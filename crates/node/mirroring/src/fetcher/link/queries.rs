@@ -14,7 +14,7 @@ use replication::mirror::{Need, Query};
 use server_common::outbox::RawResponse;
 
 use super::{Key, Link, Shared, messages, take_partition, unreachable};
-use crate::sources::{SourceRequest, decode, rejected};
+use crate::source_client::{SourceRequest, decode, rejected};
 
 /// Long enough for a source to read from its remote storage.
 const ALONE_WAIT_MS: i32 = 500;

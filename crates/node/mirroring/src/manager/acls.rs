@@ -23,7 +23,7 @@ use super::{
     fault, fault_of, require_cluster_id,
     rounds::{Round, Scope},
 };
-use crate::sources::{self, SourceRequest, Target};
+use crate::source_client::{self, SourceRequest, Target};
 
 mod plan;
 
@@ -66,7 +66,7 @@ impl Round for AclsRound {
                 }
                 Self::Identifying(request) => {
                     let response = ready!(cx.receive(&mut scope.client, request))?;
-                    scope.client.update(&sources::decode::<MetadataRequest<'_>>(&response)?)?;
+                    scope.client.update(&source_client::decode::<MetadataRequest<'_>>(&response)?)?;
                     require_cluster_id(&scope.mirror)?;
                     let request = DescribeAclsRequest {
                         resource_type_filter: ANY,
@@ -81,9 +81,9 @@ impl Round for AclsRound {
                 }
                 Self::Listing(request) => {
                     let response = ready!(cx.receive(&mut scope.client, request))?;
-                    let listing = sources::decode::<DescribeAclsRequest<'_>>(&response)?;
+                    let listing = source_client::decode::<DescribeAclsRequest<'_>>(&response)?;
                     if !listing.error_code.is_none() {
-                        return Poll::Ready(Err(sources::rejected("DescribeAcls", listing.error_code)));
+                        return Poll::Ready(Err(source_client::rejected("DescribeAcls", listing.error_code)));
                     }
                     cx.require_aligned(&scope.mirror)?;
                     Self::Writing { calls: calls(cx, scope, &listing), was_rejected: false }

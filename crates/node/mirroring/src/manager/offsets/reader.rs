@@ -24,8 +24,8 @@ use protocol::{
 use server_common::outbox::RawResponse;
 
 use crate::{
-    mirrors::{MirrorContext, fault, fault_of, rounds::Scope},
-    sources::{self, SourceClient, SourceRequest, Target},
+    manager::{MirrorContext, fault, fault_of, rounds::Scope},
+    source_client::{self, SourceClient, SourceRequest, Target},
 };
 
 type CommitsByGroup = SortedMap<Arc<str>, SourceCommit>;
@@ -45,14 +45,14 @@ const GROUPS_IN_FLIGHT: usize = 400;
 const BYTES_MAX: usize = 128 << 20;
 const BYTES_PER_OFFSET: usize = 64;
 
-pub(in crate::mirrors) struct SourceCommit {
+pub(in crate::manager) struct SourceCommit {
     pub(super) offset: Offset,
     pub(super) metadata: Box<str>,
 }
 
 /// The source's offsets for partitions that are mirroring here.
 #[derive(Default)]
-pub(in crate::mirrors) struct SourceOffsets {
+pub(in crate::manager) struct SourceOffsets {
     /// By topic, partition and group.
     pub(super) by_topic: SortedMap<Arc<str>, SortedMap<i32, CommitsByGroup>>,
     bytes: usize,
@@ -76,7 +76,7 @@ impl SourceOffsets {
         let Some(topic) = cx.image.topics.by_name(&name).filter(|_| is_mirroring) else { return Ok(()) };
         for (partition, error, offset, metadata) in partitions {
             if !error.is_none() {
-                scope.faults.push(fault_of(group, sources::rejected("OffsetFetch", error)));
+                scope.faults.push(fault_of(group, source_client::rejected("OffsetFetch", error)));
                 scope.faults.dedup_by(|a, b| a == b);
             } else if offset >= Offset::ZERO && topic.partitions.contains_key(&partition) {
                 let metadata = Box::<str>::from(metadata.unwrap_or_default().to_text());
@@ -93,7 +93,7 @@ impl SourceOffsets {
     }
 }
 
-pub(in crate::mirrors) struct BrokerReader {
+pub(in crate::manager) struct BrokerReader {
     target: Target,
     versions: Option<SourceRequest>,
     listing: Option<SourceRequest>,
@@ -124,15 +124,15 @@ impl BrokerReader {
     ) -> Poll<Result<(), MirrorFault>> {
         if let Some(request) = &mut self.versions {
             let response = ready!(cx.receive(&mut scope.client, request))?;
-            let apis = sources::decode::<ApiVersionsRequest<'_>>(&response)?.api_keys;
+            let apis = source_client::decode::<ApiVersionsRequest<'_>>(&response)?.api_keys;
             let api = apis.iter().find(|api| api.api_key == ApiKey::OFFSET_FETCH.0);
             (self.version, self.versions) = (api.map_or(0, |api| api.max_version.min(VERSION_MAX)), None);
         }
         if let Some(request) = &mut self.listing {
             let response = ready!(cx.receive(&mut scope.client, request))?;
-            let listing = sources::decode::<ListGroupsRequest<'_>>(&response)?;
+            let listing = source_client::decode::<ListGroupsRequest<'_>>(&response)?;
             if !listing.error_code.is_none() {
-                return Poll::Ready(Err(sources::rejected("ListGroups", listing.error_code)));
+                return Poll::Ready(Err(source_client::rejected("ListGroups", listing.error_code)));
             }
             (self.unsent, self.listing) = (own_groups(cx, scope, &listing.groups)?, None);
         }
@@ -196,7 +196,7 @@ fn read(
     offsets: &mut SourceOffsets,
 ) -> Result<(), MirrorFault> {
     let is_batched = response.version() >= BATCHED_SINCE;
-    let response = sources::decode::<OffsetFetchRequest<'_>>(response)?;
+    let response = source_client::decode::<OffsetFetchRequest<'_>>(response)?;
     for id in groups {
         let group = response.groups.iter().find(|group| group.group_id == **id);
         let missing = ErrorCode::UNKNOWN_SERVER_ERROR;
@@ -205,7 +205,7 @@ fn read(
             // It was deleted after the listing.
             ErrorCode::GROUP_ID_NOT_FOUND => continue,
             error => {
-                scope.faults.push(fault_of(id, sources::rejected("OffsetFetch", error)));
+                scope.faults.push(fault_of(id, source_client::rejected("OffsetFetch", error)));
                 continue;
             }
         }

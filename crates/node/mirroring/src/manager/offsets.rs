@@ -37,7 +37,7 @@ use super::{
     require_cluster_id,
     rounds::{Round, Scope},
 };
-use crate::sources::{self, SourceRequest, Target};
+use crate::source_client::{self, SourceRequest, Target};
 
 mod reader;
 
@@ -86,7 +86,7 @@ impl Round for OffsetsRound {
                 }
                 Self::Bootstrapping(request) => {
                     let response = ready!(cx.receive(&mut scope.client, request))?;
-                    let readers = readers(cx, scope, &sources::decode::<MetadataRequest<'_>>(&response)?)?;
+                    let readers = readers(cx, scope, &source_client::decode::<MetadataRequest<'_>>(&response)?)?;
                     Self::Reading(readers, SourceOffsets::default())
                 }
                 Self::Reading(readers, offsets) => {

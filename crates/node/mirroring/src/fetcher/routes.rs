@@ -12,7 +12,7 @@ use protocol::{
 };
 
 use super::{Context, Key, messages, slot::Slots};
-use crate::sources::{SourceClient, SourceRequest, Target, decode, rejected};
+use crate::source_client::{SourceClient, SourceRequest, Target, decode, rejected};
 
 const TIMEOUT_MS: u64 = 10_000;
 const MIN_INTERVAL_MS: u64 = 50;

@@ -11,7 +11,7 @@ use protocol::{
 use server_common::logging::STATE;
 
 use super::MirrorContext;
-use crate::sources::SourceClient;
+use crate::source_client::SourceClient;
 
 /// From the start of a round to the start of the next one.
 const INTERVAL_MS: u64 = 5_000;

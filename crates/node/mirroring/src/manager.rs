@@ -48,7 +48,7 @@ use self::{
     topics::TopicsRound,
     transitions::Transitions,
 };
-use crate::sources::{SourceClient, SourceRequest, Target};
+use crate::source_client::{SourceClient, SourceRequest, Target};
 
 mod acls;
 mod controller;
@@ -66,8 +66,8 @@ const METADATA_VERSION: i16 = 12;
 /// What the workers share with the rest of the node.
 #[derive(Debug, Default)]
 pub struct MirrorTasks {
-    pub(crate) manager_notify: Arc<Notify>,
-    pub(crate) offsets_notify: Arc<Notify>,
+    pub manager_notify: Arc<Notify>,
+    pub offsets_notify: Arc<Notify>,
     /// Increases with every change of configs.
     generation: AtomicU64,
     reports: Mutex<SortedMap<SyncTask, SortedMap<Arc<str>, Report>>>,
@@ -89,7 +89,7 @@ impl MirrorTasks {
     }
 
     /// Wakes the workers if a published change of the metadata concerns them.
-    pub(crate) fn apply(&self, image: &Image, delta: &Delta) {
+    pub fn apply(&self, image: &Image, delta: &Delta) {
         let has_configs = !delta.configs_changed.is_empty();
         if has_configs {
             self.generation.fetch_add(1, Ordering::AcqRel);
@@ -107,7 +107,7 @@ impl MirrorTasks {
     }
 
     /// Read this before taking the image.
-    pub(crate) fn generation(&self) -> u64 {
+    pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
 
@@ -133,23 +133,23 @@ impl MirrorTasks {
 }
 
 /// What one step of a worker can reach.
-pub(crate) struct MirrorContext<'a> {
-    pub(crate) mirrors: &'a MirrorTasks,
+pub struct MirrorContext<'a> {
+    pub mirrors: &'a MirrorTasks,
     /// [`MirrorTasks::generation`] before `image` was taken.
-    pub(crate) generation: u64,
-    pub(crate) image: &'a Image,
-    pub(crate) metadata_cache: &'a MetadataCache,
+    pub generation: u64,
+    pub image: &'a Image,
+    pub metadata_cache: &'a MetadataCache,
     /// Also has this broker's ID, its outbox and the worker's waker.
-    pub(crate) channel: ControllerChannel<'a>,
+    pub channel: ControllerChannel<'a>,
     /// Wakes the worker that serves requests to a controller on this node.
-    pub(crate) controller_waker: &'a Waker,
-    pub(crate) groups: &'a GroupCoordinatorService,
-    pub(crate) new_topics: &'a AutoTopicCreationManager,
-    pub(crate) has_authorizer: bool,
-    pub(crate) has_remote_storage: bool,
-    pub(crate) now: Now,
+    pub controller_waker: &'a Waker,
+    pub groups: &'a GroupCoordinatorService,
+    pub new_topics: &'a AutoTopicCreationManager,
+    pub has_authorizer: bool,
+    pub has_remote_storage: bool,
+    pub now: Now,
     /// The earliest deadline of this step.
-    pub(crate) next_step: Cell<Option<Monotonic>>,
+    pub next_step: Cell<Option<Monotonic>>,
 }
 
 impl MirrorContext<'_> {
@@ -239,7 +239,7 @@ impl View {
 
 /// The worker that does what only one broker may do.
 #[derive(Default)]
-pub(crate) struct MirrorManager {
+pub struct MirrorManager {
     view: View,
     topics: Rounds<TopicsRound>,
     acls: Rounds<AclsRound>,
@@ -247,7 +247,7 @@ pub(crate) struct MirrorManager {
 }
 
 impl MirrorManager {
-    pub(crate) fn step(&mut self, cx: &MirrorContext<'_>) -> Step {
+    pub fn step(&mut self, cx: &MirrorContext<'_>) -> Step {
         let lowest = cx.image.cluster.brokers.values().find(|broker| broker.is_active());
         if lowest.is_some_and(|broker| broker.id == cx.channel.id) && !cx.metadata_cache.is_replaced(cx.image) {
             if self.view.refresh(cx) {
@@ -266,7 +266,7 @@ impl MirrorManager {
 
 /// The worker that copies committed offsets.
 #[derive(Default)]
-pub(crate) struct OffsetCopier {
+pub struct OffsetCopier {
     view: View,
     /// The partitions of `__consumer_offsets` that this broker leads.
     coordinated: SortedSet<i32>,
@@ -274,7 +274,7 @@ pub(crate) struct OffsetCopier {
 }
 
 impl OffsetCopier {
-    pub(crate) fn step(&mut self, cx: &MirrorContext<'_>) -> Step {
+    pub fn step(&mut self, cx: &MirrorContext<'_>) -> Step {
         if self.view.refresh(cx) {
             self.rounds.hurry();
         }

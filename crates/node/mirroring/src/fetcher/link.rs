@@ -40,7 +40,7 @@ use super::{
     slot::{Slot, Slots},
     status::Heartbeat,
 };
-use crate::sources::{SourceClient, SourceRequest, Target, decode, rejected};
+use crate::source_client::{SourceClient, SourceRequest, Target, decode, rejected};
 
 mod queries;
 

@@ -34,7 +34,7 @@ use super::{
     fault, fault_of,
     rounds::{Round, Scope},
 };
-use crate::sources::{self, SourceRequest, Target};
+use crate::source_client::{self, SourceRequest, Target};
 
 mod configs;
 mod plan;
@@ -73,7 +73,7 @@ impl Round for TopicsRound {
                 }
                 Self::Listing(request) => {
                     let response = ready!(cx.receive(&mut scope.client, request))?;
-                    Self::listed(cx, scope, &sources::decode::<MetadataRequest<'_>>(&response)?)?
+                    Self::listed(cx, scope, &source_client::decode::<MetadataRequest<'_>>(&response)?)?
                 }
                 Self::Describing { topics, undescribed, request } => {
                     while request.is_some() || !undescribed.is_empty() {
@@ -112,8 +112,10 @@ impl TopicsRound {
             }
             let partitions = match i32::try_from(topic.partitions.len()) {
                 Ok(count @ 1..) if topic.error_code.is_none() => Ok(count),
-                _ if topic.error_code.is_none() => Err(sources::rejected("Metadata", ErrorCode::LEADER_NOT_AVAILABLE)),
-                _ => Err(sources::rejected("Metadata", topic.error_code)),
+                _ if topic.error_code.is_none() => {
+                    Err(source_client::rejected("Metadata", ErrorCode::LEADER_NOT_AVAILABLE))
+                }
+                _ => Err(source_client::rejected("Metadata", topic.error_code)),
             };
             let configs = Err(fault(MirrorFaultKind::Unreachable, "the source did not describe the topic's configs"));
             let id = Some(topic.topic_id).filter(|id| !id.is_zero());
@@ -146,7 +148,7 @@ fn describe(topics: Vec<String>) -> DescribeConfigsRequest<'static> {
 }
 
 fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTopic>) -> Result<(), MirrorFault> {
-    for result in sources::decode::<DescribeConfigsRequest<'_>>(response)?.results {
+    for result in source_client::decode::<DescribeConfigsRequest<'_>>(response)?.results {
         let Some(topic) = topics.get_mut(&*result.resource_name.to_text()) else { continue };
         let values = result.configs.iter().filter_map(|config| {
             let key = configs::source_keys().find(|key| config.name == *key)?;
@@ -154,7 +156,7 @@ fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTop
         });
         topic.configs = match result.error_code {
             ErrorCode::NONE => Ok(values.collect::<Configs>()),
-            error => Err(sources::rejected("DescribeConfigs", error)),
+            error => Err(source_client::rejected("DescribeConfigs", error)),
         };
     }
     Ok(())

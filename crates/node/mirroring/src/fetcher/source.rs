@@ -19,7 +19,7 @@ use super::{
     routes::{Route, Routed, Routes},
     slot::{Slot, Slots},
 };
-use crate::sources::{SourceClient, Target};
+use crate::source_client::{SourceClient, Target};
 
 pub(super) struct Source {
     config: Arc<MirrorConfig>,

@@ -7,7 +7,7 @@ use metadata::{
 };
 use protocol::status::{MirrorFault, MirrorFaultKind};
 
-use crate::mirrors::fault;
+use crate::manager::fault;
 
 /// Without these, we cannot know which records the topic has to keep.
 const REQUIRED: [&str; 2] = ["cleanup.policy", "retention.ms"];
@@ -86,7 +86,7 @@ fn accepted(key: &str, text: &str) -> Option<String> {
 pub(super) mod tests {
     use super::*;
 
-    pub(in crate::mirrors::topics) fn configs(pairs: &[(&str, &str)]) -> Configs {
+    pub(in crate::manager::topics) fn configs(pairs: &[(&str, &str)]) -> Configs {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
