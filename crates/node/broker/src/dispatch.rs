@@ -52,14 +52,15 @@ use crate::{
     node::Node,
 };
 
-mod metering;
 mod mirror_trial;
 mod node_claim;
+mod quotas;
 mod schemas_topic;
 mod startup;
 
-pub use metering::{expects_no_response, partial_throttled_until, record_handler_time, throttled_until};
 use startup::NotLoaded;
+
+pub use quotas::{expects_no_response, partial_throttled_until, record_handler_time, throttled_until};
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
 /// [names](server_common::request::Outdated) that client.
@@ -192,7 +193,7 @@ fn try_dispatch(
             "request"
         );
     }
-    Ok(metering::apply_quotas(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
+    Ok(quotas::apply_quotas(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
 }
 
 const NOT_LOADED: &str = "this node serves only super users and the quorum until it has loaded the metadata";

@@ -43,21 +43,20 @@ use tiered_storage::RemoteLogManager;
 
 use crate::{
     authenticator::Logins,
-    broker::{
-        ControllerClients,
-        membership::{self, BrokerLifecycleManager},
-    },
+    controller_clients::ControllerClients,
+    lifecycle::{self, BrokerLifecycleManager},
     loggers::Loggers,
 };
 
+mod fetch_sessions;
 mod last_stop;
 mod progress;
 mod publisher;
-mod sessions;
 mod waiting;
 
 pub(crate) use progress::{Leaving, Start};
-pub use sessions::FetchSessionCache;
+
+pub use fetch_sessions::FetchSessionCache;
 
 /// Limits that request handlers need at hand.
 #[derive(Clone, Copy, Debug)]
@@ -242,7 +241,7 @@ impl Node {
             loaded.bootstrap,
             Random::from_seed(random.u64()),
         );
-        let introduction = membership::registration_request(&config, &cluster_id, &dirs, incarnation);
+        let introduction = lifecycle::registration_request(&config, &cluster_id, &dirs, incarnation);
         let metadata_cache = Arc::new(MetadataCache::new(config.node_id, incarnation, config.file.clone()));
         let joins = config.roles.controller
             && metadata_cache.config_layers(&metadata_cache.image()).boolean("controller.quorum.auto.join.enable");

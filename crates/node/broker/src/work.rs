@@ -23,21 +23,21 @@ use tiered_storage::RemoteScrubber;
 use crate::node::Node;
 
 mod checks;
-mod consensus;
-mod coordinating;
-mod following;
-mod leaving;
+mod coordinators;
+mod flush;
+mod log_loading;
 mod logs;
+mod loopback;
 mod metadata;
 mod mirrors;
-mod opener;
-mod own;
-mod starting;
-mod syncing;
+mod partitions;
+mod raft;
+mod shutdown;
+mod startup;
 #[cfg(test)]
 mod tests;
 
-use own::LoopbackWorker;
+use loopback::LoopbackWorker;
 
 /// How long to wait before asking again for the topic of the remote store, if it cannot be created.
 const NEW_TOPIC_REST_MS: u64 = 5_000;
@@ -115,7 +115,7 @@ pub const LIST: &[Work] = &[
     Work {
         name: "raft",
         workers: |_| 1,
-        new: |_| Box::<consensus::RaftDriver>::default(),
+        new: |_| Box::<raft::RaftDriver>::default(),
         notify: |node, _| node.quorum.notify(),
     },
     // Publishes and applies committed metadata, answers requests that waited for it, and runs the controller's timers.
@@ -181,16 +181,16 @@ pub const LIST: &[Work] = &[
     // `sync`.
     Work {
         name: "journal",
-        workers: syncing::journal_workers,
-        new: |index| Box::new(syncing::JournalSyncer::new(index)),
-        notify: |node, index| &syncing::journal_dir(node, index).syncs.notify,
+        workers: flush::journal_workers,
+        new: |index| Box::new(flush::JournalSyncer::new(index)),
+        notify: |node, index| &flush::journal_dir(node, index).syncs.notify,
     },
     // Syncs partitions one by one.
     Work {
         name: "sync",
-        workers: syncing::sync_workers,
-        new: |index| Box::new(syncing::Syncer::new(index)),
-        notify: |node, index| &syncing::sync_dir(node, index).large_syncs.notify,
+        workers: flush::sync_workers,
+        new: |index| Box::new(flush::Syncer::new(index)),
+        notify: |node, index| &flush::sync_dir(node, index).large_syncs.notify,
     },
     // Syncs segments, so that the journals can drop their records.
     Work {
@@ -309,7 +309,7 @@ pub const LIST: &[Work] = &[
         notify: |node, _| &node.stopping,
     },
     // Opens the logs after a start. The first worker logs the progress.
-    Work { name: "opener", workers: opener::workers, new: opener::worker, notify: |node, _| &node.stopping },
+    Work { name: "opener", workers: log_loading::workers, new: log_loading::worker, notify: |node, _| &node.stopping },
     // Finds log directories that were deleted or are inaccessible, and restores a deleted `meta.properties`.
     Work {
         name: "dir-check",

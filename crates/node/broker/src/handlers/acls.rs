@@ -25,7 +25,7 @@ use crate::node::Node;
 const DISABLED: &str = "this broker has no authorizer, so there are no ACLs";
 
 /// Answers DescribeAcls.
-pub fn describe(
+pub(crate) fn describe(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DescribeAclsRequest<'_>,
@@ -67,7 +67,7 @@ pub fn describe(
 }
 
 /// Answers CreateAcls.
-pub fn create(
+pub(crate) fn create(
     node: &Node,
     cx: &RequestContext<'_>,
     request: CreateAclsRequest<'_>,
@@ -80,7 +80,7 @@ pub fn create(
 }
 
 /// Answers DeleteAcls.
-pub fn delete(
+pub(crate) fn delete(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DeleteAclsRequest<'_>,

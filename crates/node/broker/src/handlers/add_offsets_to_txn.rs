@@ -23,7 +23,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers AddOffsetsToTxn.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: AddOffsetsToTxnRequest<'_>,

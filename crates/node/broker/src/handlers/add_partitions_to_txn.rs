@@ -39,7 +39,7 @@ struct Asked {
 }
 
 /// Answers AddPartitionsToTxn.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: AddPartitionsToTxnRequest<'_>,

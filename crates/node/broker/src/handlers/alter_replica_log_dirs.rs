@@ -38,7 +38,7 @@ use storage::LogDir;
 use crate::node::Node;
 
 /// Answers AlterReplicaLogDirs.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: AlterReplicaLogDirsRequest<'_>,

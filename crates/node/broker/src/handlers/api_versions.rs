@@ -27,7 +27,7 @@ use server_common::{
 use crate::node::Node;
 
 /// Answers ApiVersions.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ApiVersionsRequest<'_>,
@@ -87,7 +87,7 @@ pub fn handle(
 
 /// The answer, in version 0, to a version that this node does not know.
 #[must_use]
-pub fn unsupported_version() -> ApiVersionsResponse<'static> {
+pub(crate) fn unsupported_version() -> ApiVersionsResponse<'static> {
     ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
         api_keys: vec![range(ApiKey::API_VERSIONS, false)],

@@ -11,7 +11,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers AssignReplicasToDirs.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     _: &RequestContext<'_>,
     request: AssignReplicasToDirsRequest,

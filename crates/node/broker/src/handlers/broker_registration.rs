@@ -13,7 +13,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers BrokerRegistration.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     _: &RequestContext<'_>,
     request: BrokerRegistrationRequest<'_>,

@@ -28,7 +28,7 @@ const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
 /// Answers DescribeClientQuotas.
-pub fn describe(
+pub(crate) fn describe(
     node: &Node,
     _: &RequestContext<'_>,
     request: DescribeClientQuotasRequest<'_>,
@@ -88,7 +88,7 @@ fn check(components: &[ComponentData<'_>]) -> Result<(), (ErrorCode, &'static st
 }
 
 /// Answers AlterClientQuotas.
-pub fn alter(
+pub(crate) fn alter(
     node: &Node,
     cx: &RequestContext<'_>,
     request: AlterClientQuotasRequest<'_>,

@@ -14,7 +14,7 @@ use super::consumer_group_heartbeat::are_offered;
 use crate::node::Node;
 
 /// Answers ConsumerGroupDescribe.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ConsumerGroupDescribeRequest<'_>,

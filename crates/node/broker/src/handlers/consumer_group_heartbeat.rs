@@ -20,7 +20,7 @@ pub(super) fn are_offered(node: &Node) -> bool {
 }
 
 /// Answers ConsumerGroupHeartbeat.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ConsumerGroupHeartbeatRequest<'_>,

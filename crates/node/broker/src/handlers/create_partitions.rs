@@ -14,7 +14,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers CreatePartitions.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: CreatePartitionsRequest<'_>,

@@ -20,7 +20,7 @@ use server_common::{
 use crate::node::Node;
 
 /// Answers CreateTopics.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: CreateTopicsRequest<'_>,

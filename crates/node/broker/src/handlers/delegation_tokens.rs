@@ -58,7 +58,7 @@ fn requester(cx: &RequestContext<'_>, principal: &dyn std::fmt::Display) -> [Str
 }
 
 /// Answers CreateDelegationToken. A refusal still names the owner, and who has asked.
-pub fn create(
+pub(crate) fn create(
     node: &Node,
     cx: &RequestContext<'_>,
     request: CreateDelegationTokenRequest<'_>,
@@ -123,7 +123,7 @@ fn fields(expiry: Expiry) -> (ErrorCode, Timestamp) {
 }
 
 /// Answers RenewDelegationToken.
-pub fn renew(
+pub(crate) fn renew(
     node: &Node,
     cx: &RequestContext<'_>,
     request: RenewDelegationTokenRequest<'_>,
@@ -136,7 +136,7 @@ pub fn renew(
 }
 
 /// Answers ExpireDelegationToken.
-pub fn expire(
+pub(crate) fn expire(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ExpireDelegationTokenRequest<'_>,
@@ -149,7 +149,7 @@ pub fn expire(
 }
 
 /// Answers DescribeDelegationToken. The answer has the password of each token that the client may see.
-pub fn describe(
+pub(crate) fn describe(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DescribeDelegationTokenRequest<'_>,

@@ -20,7 +20,7 @@ use server_common::{logging::AuditContext, request::RequestContext, response::Re
 use crate::node::Node;
 
 /// Answers DeleteGroups. A group named twice is deleted once.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DeleteGroupsRequest<'_>,

@@ -37,7 +37,7 @@ use server_common::{
 use crate::node::Node;
 
 /// Answers DeleteRecords.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DeleteRecordsRequest<'_>,

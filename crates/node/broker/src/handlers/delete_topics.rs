@@ -21,7 +21,7 @@ use crate::node::Node;
 pub(super) const DISABLED_SINCE: i16 = 3;
 
 /// Answers DeleteTopics.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DeleteTopicsRequest<'_>,

@@ -24,7 +24,7 @@ const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 /// Answers DescribeCluster.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DescribeClusterRequest,

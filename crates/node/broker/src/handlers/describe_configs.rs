@@ -34,7 +34,7 @@ use crate::node::Node;
 mod status;
 
 /// Answers DescribeConfigs.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DescribeConfigsRequest<'_>,

@@ -26,7 +26,7 @@ use crate::node::Node;
 type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>;
 
 /// Answers DescribeLogDirs.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     _: &RequestContext<'_>,
     request: DescribeLogDirsRequest<'_>,

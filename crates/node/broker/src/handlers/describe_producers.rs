@@ -17,7 +17,7 @@ use server_common::{
 use crate::node::Node;
 
 /// Answers DescribeProducers.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DescribeProducersRequest<'_>,

@@ -26,7 +26,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers DescribeTopicPartitions.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DescribeTopicPartitionsRequest<'_>,

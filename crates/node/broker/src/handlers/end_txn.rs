@@ -20,7 +20,12 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers EndTxn.
-pub fn handle(node: &Node, cx: &RequestContext<'_>, request: EndTxnRequest<'_>, now: Now) -> Reply<EndTxnResponse> {
+pub(crate) fn handle(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    request: EndTxnRequest<'_>,
+    now: Now,
+) -> Reply<EndTxnResponse> {
     let version = cx.version();
     let mut end = End {
         transactional_id: request.transactional_id.to_text().into_owned(),

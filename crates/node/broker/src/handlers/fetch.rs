@@ -47,12 +47,12 @@ use server_common::{
 
 use crate::node::Node;
 
-mod waiting;
+mod operation;
 
-use waiting::{DelayedFetch, FetchOperation, Response, SessionKind};
+use operation::{DelayedFetch, FetchOperation, Response, SessionKind};
 
 /// Answers Fetch.
-pub fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Response> {
+pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Response> {
     let (replica, broker_epoch) = if cx.version() >= 15 {
         (request.replica_state.replica_id, request.replica_state.replica_epoch)
     } else {

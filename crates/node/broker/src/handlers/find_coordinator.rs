@@ -29,7 +29,7 @@ const SHARE: i8 = 2;
 const SHARE_SINCE: i16 = 6;
 
 /// Answers FindCoordinator.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: FindCoordinatorRequest<'_>,

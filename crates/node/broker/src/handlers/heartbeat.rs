@@ -12,7 +12,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers Heartbeat.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: HeartbeatRequest<'_>,

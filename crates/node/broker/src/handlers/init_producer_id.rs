@@ -30,7 +30,7 @@ pub(super) fn refused(error_code: ErrorCode) -> InitProducerIdResponse {
 }
 
 /// Answers InitProducerId.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: InitProducerIdRequest<'_>,

@@ -61,7 +61,7 @@ const DEBUGGING: BrokerId = BrokerId(-2);
 const HURRY_MS: i32 = 10_000;
 
 /// Answers ListOffsets.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ListOffsetsRequest<'_>,

@@ -25,7 +25,7 @@ use crate::node::Node;
 const NEVER_SEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 /// Answers ListTransactions.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ListTransactionsRequest<'_>,

@@ -48,7 +48,7 @@ use crate::node::Node;
 const NEW_TOPICS_MS: u64 = 1000;
 
 /// Answers Metadata.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: MetadataRequest<'_>,

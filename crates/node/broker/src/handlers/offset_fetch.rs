@@ -20,7 +20,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers OffsetFetch.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: OffsetFetchRequest<'_>,

@@ -62,18 +62,18 @@ use server_common::{
 };
 use storage::VerificationGuard;
 
-use crate::{handlers::leaders::CurrentLeaders, node::Node};
+use crate::{handlers::current_leaders::CurrentLeaders, node::Node};
 
 mod schema_ids;
-mod verifying;
+mod transaction_verification;
 
 use schema_ids::{BatchAwaitingSchemas, SchemaRefresh, UnknownSchemaIds};
-use verifying::{TransactionVerification, UnverifiedBatch, VerificationNeed};
+use transaction_verification::{TransactionVerification, UnverifiedBatch, VerificationNeed};
 
 type Response = Throttled<ProduceResponse<'static>>;
 
 /// Answers Produce.
-pub fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceRequest<'_>, now: Now) -> Reply<Response> {
+pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceRequest<'_>, now: Now) -> Reply<Response> {
     let params = ProduceParams {
         version: cx.version(),
         acks: request.acks,

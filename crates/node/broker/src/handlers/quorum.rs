@@ -28,7 +28,7 @@ use crate::node::Node;
 macro_rules! handlers {
     ($($(#[$doc:meta])* $name:ident: $request:ident => $response:ident, $read:ident, $write:expr;)*) => {$(
         $(#[$doc])*
-        pub fn $name(node: &Node, cx: &RequestContext<'_>, request: $request<'_>, now: Now) -> Reply<$response<'static>> {
+        pub(crate) fn $name(node: &Node, cx: &RequestContext<'_>, request: $request<'_>, now: Now) -> Reply<$response<'static>> {
             let request = match node.quorum.local_replica().$read(&request) {
                 Ok(request) => request,
                 Err(refusal) => return refusal.into(),
@@ -67,7 +67,7 @@ pub(crate) fn postpone_vote(node: &Node, peer: &Peer, version: i16) -> VoteRespo
 
 /// Answers Fetch of the metadata log. The records are sent from the file, because many replicas may wait for the same
 /// ones.
-pub fn fetch(
+pub(crate) fn fetch(
     node: &Node,
     cx: &RequestContext<'_>,
     request: FetchRequest<'_>,

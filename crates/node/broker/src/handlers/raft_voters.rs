@@ -110,7 +110,7 @@ fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpo
 }
 
 /// Answers AddRaftVoter.
-pub fn add(
+pub(crate) fn add(
     node: &Node,
     cx: &RequestContext<'_>,
     request: AddRaftVoterRequest<'_>,
@@ -140,7 +140,7 @@ pub fn add(
 }
 
 /// Answers RemoveRaftVoter.
-pub fn remove(
+pub(crate) fn remove(
     node: &Node,
     cx: &RequestContext<'_>,
     request: RemoveRaftVoterRequest<'_>,

@@ -14,7 +14,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers SaslHandshake.
-pub fn handshake(
+pub(crate) fn handshake(
     _: &Node,
     _: &RequestContext<'_>,
     _: SaslHandshakeRequest<'_>,
@@ -24,7 +24,7 @@ pub fn handshake(
 }
 
 /// Answers SaslAuthenticate.
-pub fn authenticate(
+pub(crate) fn authenticate(
     _: &Node,
     _: &RequestContext<'_>,
     _: SaslAuthenticateRequest<'_>,

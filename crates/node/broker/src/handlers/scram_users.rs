@@ -21,7 +21,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers DescribeUserScramCredentials.
-pub fn describe(
+pub(crate) fn describe(
     node: &Node,
     _: &RequestContext<'_>,
     request: DescribeUserScramCredentialsRequest<'_>,
@@ -78,7 +78,7 @@ pub fn describe(
 }
 
 /// Answers AlterUserScramCredentials.
-pub fn alter(
+pub(crate) fn alter(
     node: &Node,
     cx: &RequestContext<'_>,
     request: AlterUserScramCredentialsRequest<'_>,

@@ -30,7 +30,7 @@ use server_common::{
     response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
 };
 
-use super::leaders::CurrentLeaders;
+use super::current_leaders::CurrentLeaders;
 use crate::node::Node;
 
 /// The longest member id, in UTF-16 units: it is a UUID.
@@ -138,7 +138,7 @@ fn is_valid(said: &[Acknowledgement], renews: bool) -> bool {
 }
 
 /// Answers ShareAcknowledge.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ShareAcknowledgeRequest<'_>,

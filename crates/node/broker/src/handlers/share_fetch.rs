@@ -41,7 +41,7 @@ use server_common::{
 use storage::disk::FileRange;
 
 use super::{
-    leaders::CurrentLeaders,
+    current_leaders::CurrentLeaders,
     share_acknowledge::{Acknowledged, end_session, member},
 };
 use crate::node::Node;
@@ -55,7 +55,7 @@ fn failed(error_code: ErrorCode, message: Option<&'static str>) -> Answer {
 }
 
 /// Answers ShareFetch.
-pub fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRequest<'_>, now: Now) -> Reply<Answer> {
+pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRequest<'_>, now: Now) -> Reply<Answer> {
     let member = match member(node, request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(member) => member,
         Err((error, message)) => return failed(error, message).into(),

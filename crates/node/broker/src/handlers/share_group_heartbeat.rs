@@ -13,7 +13,7 @@ use server_common::{request::RequestContext, response::Reply};
 use crate::node::Node;
 
 /// Answers ShareGroupHeartbeat.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: ShareGroupHeartbeatRequest<'_>,

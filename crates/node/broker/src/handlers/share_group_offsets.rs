@@ -52,7 +52,7 @@ use crate::node::Node;
 const ANSWER_MS: u64 = 10_000;
 
 /// Answers DescribeShareGroupOffsets.
-pub fn describe(
+pub(crate) fn describe(
     node: &Node,
     _: &RequestContext<'_>,
     request: DescribeShareGroupOffsetsRequest<'_>,
@@ -254,7 +254,7 @@ fn check_group(node: &Node, id: &Str<'_>) -> Result<(), ErrorCode> {
 }
 
 /// Answers AlterShareGroupOffsets.
-pub fn alter(
+pub(crate) fn alter(
     node: &Node,
     cx: &RequestContext<'_>,
     request: AlterShareGroupOffsetsRequest<'_>,
@@ -342,7 +342,7 @@ fn offsets_deleted<'a>(group: &Str<'_>, topics: impl Iterator<Item = &'a (Arc<st
 }
 
 /// Answers DeleteShareGroupOffsets.
-pub fn delete(
+pub(crate) fn delete(
     node: &Node,
     cx: &RequestContext<'_>,
     request: DeleteShareGroupOffsetsRequest<'_>,

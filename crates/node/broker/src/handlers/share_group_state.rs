@@ -55,7 +55,7 @@ fn ask<R: Send + 'static>(
 }
 
 /// Answers InitializeShareGroupState.
-pub fn initialize(
+pub(crate) fn initialize(
     node: &Node,
     _: &RequestContext<'_>,
     request: initialize::InitializeShareGroupStateRequest<'_>,
@@ -81,7 +81,7 @@ pub fn initialize(
 }
 
 /// Answers ReadShareGroupState.
-pub fn read(
+pub(crate) fn read(
     node: &Node,
     _: &RequestContext<'_>,
     request: read::ReadShareGroupStateRequest<'_>,
@@ -115,7 +115,7 @@ pub fn read(
 }
 
 /// Answers WriteShareGroupState.
-pub fn write(
+pub(crate) fn write(
     node: &Node,
     _: &RequestContext<'_>,
     request: write::WriteShareGroupStateRequest<'_>,
@@ -150,7 +150,7 @@ pub fn write(
 }
 
 /// Answers DeleteShareGroupState.
-pub fn delete(
+pub(crate) fn delete(
     node: &Node,
     _: &RequestContext<'_>,
     request: delete::DeleteShareGroupStateRequest<'_>,
@@ -175,7 +175,7 @@ pub fn delete(
 }
 
 /// Answers ReadShareGroupStateSummary.
-pub fn summary(
+pub(crate) fn summary(
     node: &Node,
     _: &RequestContext<'_>,
     request: summary::ReadShareGroupStateSummaryRequest<'_>,

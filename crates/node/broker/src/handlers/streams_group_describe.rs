@@ -13,7 +13,7 @@ use super::streams_group_heartbeat::are_offered;
 use crate::node::Node;
 
 /// Answers StreamsGroupDescribe.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: StreamsGroupDescribeRequest<'_>,

@@ -24,7 +24,7 @@ pub(super) fn are_offered(node: &Node) -> bool {
 }
 
 /// Answers StreamsGroupHeartbeat.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: StreamsGroupHeartbeatRequest<'_>,

@@ -62,7 +62,7 @@ fn is_early(instance: &ClientInstance, wanted: &EffectiveSubscription, now: Mono
 }
 
 /// Answers GetTelemetrySubscriptions.
-pub fn subscriptions(
+pub(crate) fn subscriptions(
     node: &Node,
     cx: &RequestContext<'_>,
     request: GetTelemetrySubscriptionsRequest,
@@ -92,14 +92,14 @@ pub fn subscriptions(
 /// librdkafka before 2.10.1 pushes null if no metric matches, which the protocol does not allow. Returns such a body
 /// with empty metrics.
 #[must_use]
-pub fn without_null(body: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn without_null(body: &[u8]) -> Option<Vec<u8>> {
     const BEFORE_METRICS: usize = 22;
     let (before, rest) = body.split_at_checked(BEFORE_METRICS)?;
     (rest == [0, 0]).then(|| [before, &[1, 0]].concat())
 }
 
 /// Answers PushTelemetry.
-pub fn push(
+pub(crate) fn push(
     node: &Node,
     cx: &RequestContext<'_>,
     request: PushTelemetryRequest<'_>,

@@ -45,7 +45,7 @@ const ABORTABLE_SINCE: i16 = 4;
 const LOADING_SINCE: i16 = 2;
 
 /// Answers TxnOffsetCommit.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: TxnOffsetCommitRequest<'_>,

@@ -34,7 +34,7 @@ type Response = Decision<UpdateFeaturesResponse<'static>>;
 const UPGRADE: i8 = 1;
 
 /// Answers UpdateFeatures.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     mut request: UpdateFeaturesRequest<'_>,

@@ -38,7 +38,7 @@ use crate::node::Node;
 const TIMEOUT_MS: u64 = 30_000;
 
 /// Answers WriteTxnMarkers.
-pub fn handle(
+pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
     request: WriteTxnMarkersRequest<'_>,

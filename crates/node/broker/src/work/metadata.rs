@@ -1,4 +1,4 @@
-//! The worker `metadata` acts on what [Raft](super::consensus) has committed: it publishes the new image, applies the
+//! The worker `metadata` acts on what [Raft](super::raft) has committed: it publishes the new image, applies the
 //! change to the replicas and then to the coordinators, and answers the requests that waited for it. It also runs the
 //! controller's timers and the broker's requests to the controller. Any of this may take long.
 //!

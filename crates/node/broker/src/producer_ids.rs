@@ -17,6 +17,8 @@ use server_common::{
     response::{Promise, Reply, promise},
 };
 
+const LOG_TARGET: &str = "milena_broker::broker::producer_ids";
+
 /// A producer id, or the reason why there is none.
 type Allocation = Result<ProducerId, ErrorCode>;
 
@@ -30,7 +32,7 @@ struct State {
 }
 
 /// The producer ids that this broker hands out.
-pub struct ProducerIdManager {
+pub(crate) struct ProducerIdManager {
     state: Mutex<State>,
     /// Wakes the worker that talks to the controller.
     waker: Waker,
@@ -43,12 +45,12 @@ impl std::fmt::Debug for ProducerIdManager {
 }
 
 impl ProducerIdManager {
-    pub(super) fn new(waker: Waker) -> Self {
+    pub(crate) fn new(waker: Waker) -> Self {
         Self { state: Mutex::default(), waker }
     }
 
     /// Returns an id that no other producer ever gets.
-    pub fn next(&self) -> Reply<Allocation> {
+    pub(crate) fn next(&self) -> Reply<Allocation> {
         let mut state = self.state.lock();
         if let Some(id) = state.left.next() {
             return Reply::Now(Ok(ProducerId(id)));
@@ -59,11 +61,11 @@ impl ProducerIdManager {
         Reply::later(ticket)
     }
 
-    pub(super) fn retry_at(&self) -> Option<Monotonic> {
+    pub(crate) fn retry_at(&self) -> Option<Monotonic> {
         self.state.lock().slot.next_deadline(false)
     }
 
-    pub(super) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
         let response = channel.poll_response(&mut state.slot);
         let has_response = response.is_some();
@@ -82,10 +84,10 @@ impl ProducerIdManager {
                     .drain(..)
                     .for_each(|waiting| waiting.complete(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
             } else if state.slot.is_failing() {
-                tracing::info!("the controller is allocating producer IDs again");
+                tracing::info!(target: LOG_TARGET, "the controller is allocating producer IDs again");
             }
             if let Some(reason) = state.slot.record(result, (failures, Operation::AllocateProducerIds), channel.now) {
-                tracing::warn!(%reason, "cannot get producer IDs from the controller, so new producers must wait");
+                tracing::warn!(target: LOG_TARGET, %reason, "cannot get producer IDs from the controller, so new producers must wait");
             }
         }
         while !state.waiting.is_empty()

@@ -17,6 +17,8 @@ use server_common::{
     request_slot::{RequestError, RequestSlot},
 };
 
+const LOG_TARGET: &str = "milena_broker::broker::assignments";
+
 /// The most replicas in one request.
 const REPLICAS_MAX: usize = 10_000;
 
@@ -33,20 +35,20 @@ struct State {
 
 /// The log directories that the controller has yet to learn.
 #[derive(Debug, Default)]
-pub struct AssignmentsManager(Mutex<State>);
+pub(crate) struct AssignmentsManager(Mutex<State>);
 
 impl AssignmentsManager {
     /// Notes that the controller must learn the directory of a partition.
-    pub fn placed(&self, dir: Uuid, topic_id: Uuid, index: i32) {
+    pub(crate) fn placed(&self, dir: Uuid, topic_id: Uuid, index: i32) {
         self.0.lock().placed.insert((topic_id, index), dir);
     }
 
-    pub(super) fn retry_at(&self) -> Option<Monotonic> {
+    pub(crate) fn retry_at(&self) -> Option<Monotonic> {
         let state = self.0.lock();
         state.slot.next_deadline(!state.placed.is_empty())
     }
 
-    pub(super) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
         let response = channel.poll_response(&mut state.slot);
         let has_response = response.is_some();
@@ -55,7 +57,7 @@ impl AssignmentsManager {
             let code = response.and_then(|response| Ok(response.read::<AssignReplicasToDirsRequest>()?.error_code));
             let result = code.map_err(Into::into).and_then(RequestError::check);
             if let Some(error) = state.slot.record(result, (failures, Operation::AssignReplicasToDirs), channel.now) {
-                tracing::warn!(refused = %error, replicas = sent.len(), "failed to report log directory assignments to the controller");
+                tracing::warn!(target: LOG_TARGET, refused = %error, replicas = sent.len(), "failed to report log directory assignments to the controller");
             }
             if result.is_err() {
                 sent.into_iter().for_each(|(partition, dir)| _ = state.placed.entry(partition).or_insert(dir));

@@ -9,6 +9,8 @@ use storage::{DiskError, SyncJob};
 use super::{Step, ThrottleFn, Worker};
 use crate::node::Node;
 
+const LOG_TARGET: &str = "milena_broker::work::syncing";
+
 /// How many workers of a log directory sync partitions one by one. They spend most of their time asleep in the kernel,
 /// and concurrent syncs share the file system's journal. With many partitions to sync, as when many groups commit,
 /// twice as many workers sync nearly twice as much, and each sync takes less CPU time. More workers gain little.
@@ -143,7 +145,7 @@ impl Worker for Syncer {
                 self.stage = Stage::Run(job, result);
             }
             Stage::Run(job, result) => {
-                tracing::debug!(?partition, end = %job.end(), ok = result.is_ok(), "a log was synced");
+                tracing::debug!(target: LOG_TARGET, ?partition, end = %job.end(), ok = result.is_ok(), "a log was synced");
                 node.end_sync(partition, &job, result);
                 self.partition = None;
             }

@@ -23,6 +23,8 @@ use storage::{DiskError, StoppedLog};
 
 use crate::node::{CloseError, Leaving, Node};
 
+const LOG_TARGET: &str = "milena_broker::work::leaving";
+
 /// How long a node waits for a controller while no other replica of the metadata log answers either. Without a majority
 /// there may never be a controller.
 const ALONE_MS: u64 = 3000;
@@ -69,7 +71,7 @@ impl Node {
         if let Leaving::AsksToGo(since) = *stage {
             let membership = &self.broker.lifecycle;
             if let Some(reason) = gives_up(since, membership.heard_at(), self.quorum.heard_at(), now.mono) {
-                tracing::warn!("{reason}; shutting down anyway");
+                tracing::warn!(target: LOG_TARGET, "{reason}; shutting down anyway");
             } else if !membership.has_left() && self.hands_over() {
                 membership.leave(now.mono);
                 self.quorum.wake();
@@ -128,7 +130,7 @@ impl Node {
             match (partition.stop(), dir) {
                 (Ok(log), Some(dir)) => stopped.entry(dir.name.clone()).or_default().push(log),
                 (Ok(_), None) => {}
-                (Err(error), _) => tracing::error!(?partition, %error, "cannot close a log"),
+                (Err(error), _) => tracing::error!(target: LOG_TARGET, ?partition, %error, "cannot close a log"),
             }
         }
         let metadata_log = self.quorum.stop(now)?;
@@ -139,7 +141,7 @@ impl Node {
         for dir in self.replicas.dirs.all() {
             let stopped = stopped.remove(dir.name.as_str()).unwrap_or_default();
             if dir.is_offline() {
-                tracing::warn!(dir = dir.name, "skipped closing a failed log directory");
+                tracing::warn!(target: LOG_TARGET, dir = dir.name, "skipped closing a failed log directory");
             } else if is_unclean(dir) && too_full.iter().any(|one| one.dir().is_some_and(|its| Arc::ptr_eq(&its, dir)))
             {
                 let full = std::io::ErrorKind::StorageFull;
@@ -163,7 +165,7 @@ impl Node {
                 return;
             }
         }
-        tracing::warn!("the controller did not approve the controlled shutdown; shutting down anyway");
+        tracing::warn!(target: LOG_TARGET, "the controller did not approve the controlled shutdown; shutting down anyway");
     }
 }
 

@@ -11,6 +11,8 @@ use storage::{DiskError, SmallSync, SyncJob};
 
 use crate::node::Node;
 
+const LOG_TARGET: &str = "milena_broker::work::following";
+
 impl Node {
     /// Checks for followers that lag for too long.
     pub(super) fn look_at_followers(&self, now: Now) {
@@ -96,7 +98,7 @@ impl Node {
         match wanted {
             Ok(paths) => self.replicas.dirs.cordon(&paths),
             // It was set while the file still had the directory.
-            Err(error) => tracing::error!(%error, "cannot apply cordoned.log.dirs"),
+            Err(error) => tracing::error!(target: LOG_TARGET, %error, "cannot apply cordoned.log.dirs"),
         }
         let dirs = is_possible.then(|| self.replicas.dirs.cordoned_ids());
         self.broker.lifecycle.directories_cordoned(dirs, now.mono);

@@ -22,6 +22,8 @@ use storage::{Disk, disk::wait_in_shortage};
 
 use crate::node::{Node, OpenError};
 
+const LOG_TARGET: &str = "milena_broker::work::starting";
+
 /// How long a start waits before it tries a full disk again.
 const ROOM_RETRY_MS: u64 = 500;
 
@@ -85,7 +87,7 @@ impl Node {
         // A step of the start is not repeated, and a directory that it cannot read would be offline.
         let _waiting = wait_in_shortage();
         if let Err(error) = self.publisher.in_broker(|| self.try_to_go_on(committed, now)) {
-            tracing::error!(%error, "the node cannot start");
+            tracing::error!(target: LOG_TARGET, %error, "the node cannot start");
             *self.start.failed.lock() = Some(error);
         }
     }

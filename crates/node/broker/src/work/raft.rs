@@ -8,8 +8,10 @@
 use protocol::types::{Monotonic, Now};
 use server_common::outbox::Destination;
 
-use super::{Step, ThrottleFn, Worker, syncing::Stage};
+use super::{Step, ThrottleFn, Worker, flush::Stage};
 use crate::node::Node;
+
+const LOG_TARGET: &str = "milena_broker::work::consensus";
 
 impl Node {
     /// Runs Raft's timers, handles responses of other replicas, and sends heartbeats.
@@ -19,6 +21,7 @@ impl Node {
     pub(super) fn keep_in_touch(&self, now: Now) -> Option<Monotonic> {
         if self.publisher.blocks_controller(self.quorum.status().is_active && !self.quorum.is_alone(), now.mono) {
             tracing::warn!(
+                target: LOG_TARGET,
                 "resigning as the active controller: this node's broker is stuck applying a metadata change"
             );
             self.quorum.resign(now);
@@ -62,7 +65,7 @@ impl Worker for RaftDriver {
                 self.0 = Stage::Run(job, result);
             }
             Stage::Run(job, result) => {
-                tracing::debug!(end = %job.end(), ok = result.is_ok(), "the metadata log was synced");
+                tracing::debug!(target: LOG_TARGET, end = %job.end(), ok = result.is_ok(), "the metadata log was synced");
                 if !node.quorum.end_commit(&job, result, now) {
                     // The records themselves may have been committed.
                     node.publisher.notify.notify_one();

@@ -23,6 +23,8 @@ use server_common::{
     request_slot::{RequestError, RequestSlot},
 };
 
+const LOG_TARGET: &str = "milena_broker::broker::isr";
+
 /// The most partitions in one request.
 const PARTITIONS_MAX: usize = 10_000;
 
@@ -66,12 +68,12 @@ impl AlterPartitionManager {
         std::mem::take(&mut self.0.lock().effects)
     }
 
-    pub(super) fn retry_at(&self) -> Option<Monotonic> {
+    pub(crate) fn retry_at(&self) -> Option<Monotonic> {
         let state = self.0.lock();
         state.slot.next_deadline(!state.proposing.is_empty())
     }
 
-    pub(super) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
+    pub(crate) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
         let answer = channel.poll_response(&mut state.slot);
         let has_answer = answer.is_some();
@@ -140,7 +142,7 @@ impl State {
         let response = response.and_then(|response| RequestError::check(response.error_code).map(|()| response));
         let result = response.as_ref().map(drop).map_err(|error| *error);
         if let Some(error) = self.slot.record(result, (failures, Operation::AlterPartition), now) {
-            tracing::warn!(refused = %error, partitions = self.sent.len(), "the controller did not apply an ISR change");
+            tracing::warn!(target: LOG_TARGET, refused = %error, partitions = self.sent.len(), "the controller did not apply an ISR change");
         }
         let Ok(response) = response else { return self.requeue(now) };
         for topic in response.topics {

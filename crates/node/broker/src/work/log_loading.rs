@@ -13,6 +13,8 @@ use protocol::types::{Monotonic, Now};
 use super::{Step, ThrottleFn, Worker};
 use crate::node::Node;
 
+const LOG_TARGET: &str = "milena_broker::work::opener";
+
 /// How often progress is logged.
 const TOLD_EVERY_MS: u64 = 1000;
 
@@ -52,7 +54,7 @@ impl Worker for Teller {
         if let Some(begin) = self.begin {
             let (elapsed, logs) = (now.mono.since(begin), (open, all));
             let progress = Progress { elapsed, logs, bytes: node.replicas.recovered_bytes() };
-            tracing::info!("opening logs: {progress}; logs that clients request are opened first");
+            tracing::info!(target: LOG_TARGET, "opening logs: {progress}; logs that clients request are opened first");
         }
         self.begin.get_or_insert(now.mono);
         Step::SleepUntil(now.mono.plus_ms(TOLD_EVERY_MS))

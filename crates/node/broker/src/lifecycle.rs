@@ -35,6 +35,8 @@ use server_common::{
     request_slot::{RETRY_MS, RequestSlot},
 };
 
+const LOG_TARGET: &str = "milena_broker::broker::membership";
+
 /// After its session may have ended, a broker needs at most this long to catch up on the metadata: a lost fetch is
 /// repeated after two seconds.
 const CATCHES_UP_MS: u64 = 3000;
@@ -339,7 +341,7 @@ impl BrokerLifecycleManager {
         state.session.update(now);
         let was_unheard = std::mem::replace(&mut state.is_unheard, heard.is_err());
         if was_unheard && heard.is_ok() {
-            tracing::info!("the controller is responding to this broker again");
+            tracing::info!(target: LOG_TARGET, "the controller is responding to this broker again");
         }
         let before = state.refusal;
         state.refusal = heard.ok().filter(|code| *code != ErrorCode::NONE);
@@ -357,13 +359,14 @@ impl BrokerLifecycleManager {
         match heard {
             Ok(code) if is_forgotten && state.stage == Stage::Member => {
                 if before != state.refusal {
-                    tracing::error!(%code, "this broker is no longer registered: it was unregistered, or another process has its node.id; restart it to register it again");
+                    tracing::error!(target: LOG_TARGET, %code, "this broker is no longer registered: it was unregistered, or another process has its node.id; restart it to register it again");
                 }
             }
             // After a crash, the controller first makes sure that the old process is dead.
             Ok(ErrorCode::DUPLICATE_BROKER_REGISTRATION) => {
                 if state.failures == QUIET_REFUSALS {
                     tracing::warn!(
+                        target: LOG_TARGET,
                         "another process is registered with this broker's node.id and may still be running; waiting \
                          until it stops or sends no heartbeat for broker.session.timeout.ms"
                     );
@@ -371,8 +374,12 @@ impl BrokerLifecycleManager {
             }
             // While a cluster starts, its controllers have yet to elect one of them.
             Ok(ErrorCode::NOT_CONTROLLER) if state.failures != QUIET_REFUSALS => {}
-            Ok(code) => tracing::warn!(%code, "the controller rejected this broker's registration or heartbeat"),
-            Err(error) if !was_unheard => tracing::warn!(%error, "the controller is not responding to this broker"),
+            Ok(code) => {
+                tracing::warn!(target: LOG_TARGET, %code, "the controller rejected this broker's registration or heartbeat")
+            }
+            Err(error) if !was_unheard => {
+                tracing::warn!(target: LOG_TARGET, %error, "the controller is not responding to this broker")
+            }
             Err(_) => {}
         }
         // Someone waits for a broker that is leaving, so do not back off.

@@ -31,9 +31,11 @@ use server_common::{
 use storage::{disk::FileRange, txn_index::AbortedTxn};
 
 use crate::{
-    handlers::{find_partition, leaders::CurrentLeaders},
+    handlers::{current_leaders::CurrentLeaders, find_partition},
     node::FetchSessionCache,
 };
+
+const LOG_TARGET: &str = "milena_broker::handlers::fetch::waiting";
 
 pub(super) type Response = WithFileRanges<FetchResponse<'static>>;
 
@@ -549,7 +551,7 @@ impl FetchOperation {
                 }
                 if result.is_remote {
                     let (copy, offset) = (range.file.path().display(), requested.offset);
-                    tracing::debug!(%copy, %offset, "sending records from remote storage");
+                    tracing::debug!(target: LOG_TARGET, %copy, %offset, "sending records from remote storage");
                 }
                 ranges.push(range);
             }
