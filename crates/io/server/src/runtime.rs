@@ -377,8 +377,8 @@ impl Server {
         let request_budget = RequestBudget::new(budget as usize);
         let (disk, key) = (in_front(Arc::clone(&disks.all)), security::node_key::NodeKey(secret()));
         let node = Arc::new(Node::open_with_key(config, disk, seed(), Some(key), clock.now())?);
-        node.logins.set_secret(secret());
-        node.logins.set_authorities(Arc::clone(&authorities) as _);
+        node.clients.logins.set_secret(secret());
+        node.clients.logins.set_authorities(Arc::clone(&authorities) as _);
         let reconfiguration = Reconfiguration::begin(&node, &certificates);
 
         let (controllers, closed): (Vec<_>, Vec<_>) = bound.into_iter().partition(Listener::is_controller);

@@ -77,7 +77,7 @@ pub fn receive(
 ) -> Answer {
     let mut is_authenticated = true;
     if let Some(authenticator) = authenticator {
-        if let Some(action) = authenticator.handle(&node.logins, peer, frame, now) {
+        if let Some(action) = authenticator.handle(&node.clients.logins, peer, frame, now) {
             return action;
         }
         is_authenticated = authenticator.is_authenticated();
@@ -147,7 +147,7 @@ fn try_dispatch(
                 RequestInfo { version: 0, ..to },
             ));
         }
-        node.outdated.report(peer, &header, api, &served);
+        node.clients.outdated.report(peer, &header, api, &served);
         return Ok(Answer::Close(OUTDATED));
     }
     let is_between_nodes =
@@ -206,7 +206,7 @@ fn permissions_of(
     api: &Api,
     now: Now,
 ) -> Result<Option<Permissions>, NotLoaded> {
-    let Some(authorizer) = &node.authorizer else { return Ok(None) };
+    let Some(authorizer) = &node.clients.authorizer else { return Ok(None) };
     if node.metadata_cache.is_loaded() || is_handshake(api.key) || authorizer.is_super_user(&peer.principal.to_string())
     {
         Ok(Some(Permissions::new(authorizer, image(), peer, api.name, now.mono)))
@@ -462,7 +462,7 @@ where
         ));
     }
     if !cx.peer.is_controller && !node.quorum.is_alone() {
-        return Ok(Answer::from_reply(node.broker.forwarding.forward(cx, &request, now.mono), cx.header));
+        return Ok(Answer::from_reply(node.controller_clients.forwarding.forward(cx, &request, now.mono), cx.header));
     }
     let refusal = NotController::refuse(&request);
     Ok(Answer::from_reply(handler(node, cx, request, now).map(|decision| decision.unwrap_or(refusal)), cx.header))

@@ -8,22 +8,21 @@
 //!
 //! Source: Kafka `BrokerServer`, `ControllerServer`, `BrokerMetadataPublisher`.
 
-use std::{fmt, sync::Arc};
-
-use coordinator::share_state::ShareCoordinator;
-use coordinator_runtime::{
-    CoordinatorRuntime, GroupCoordinatorService, HangingTransactions, SharePartitionManager,
-    TransactionCoordinatorService, TransactionVerifier, WorkerNotifiers, compression_config, static_config,
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
 };
+
+use coordinator_runtime::Coordinators;
 use metadata::{
     Image,
     config::{BrokerLayers, ServerConfig},
 };
-use mirroring::{MirrorFetcherManager, MirrorTasks};
+use mirroring::Mirroring;
 use parking_lot::Mutex;
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::status::StatusReport;
-use protocol::types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch};
+use protocol::types::{BrokerId, Monotonic, Now, Offset};
 use quorum::{AppendFailed, AutoJoin, ControllerStartError, LoadError, Quorum, QuorumController, RegistrationManager};
 use replica_manager::{LogDirs, Partition, PartitionEffects, ReplicaManager};
 use security::node_key::{NodeIdentity, NodeKey};
@@ -126,84 +125,64 @@ pub trait Schemas: Send + Sync {
     fn refresh(&self, done: Promise<Result<(), String>>);
 }
 
-/// The state of one node: its broker and its controller.
+/// The subsystems of one node. Public fields are what its driver uses.
 pub struct Node {
     /// The configuration from the operator's file.
     pub config: Arc<ServerConfig>,
     pub settings: Settings,
-    /// The cluster this node belongs to.
     pub cluster_id: String,
-    /// This node's id.
     pub broker_id: BrokerId,
-    pub metrics: Arc<Metrics>,
-    /// How much of their quotas clients have used.
-    pub quotas: Arc<ClientQuotaManager>,
-    /// The metrics that clients have pushed.
-    pub telemetry: Arc<ClientMetricsManager>,
-    pub loggers: Loggers,
-    /// Clients whose requests have versions too old for this node.
-    pub outdated: OutdatedClients,
-    /// The part of the status that only the driver knows (certificates, peers, other nodes), and when it was set.
-    pub network_status: Mutex<(StatusReport, Monotonic)>,
-    /// Who may log in, and who this node is at others.
-    pub logins: Logins,
-    /// Decides who may do what; `None` if everybody may do everything.
-    pub authorizer: Option<Arc<Authorizer>>,
-    /// The source of random numbers, seeded by the driver.
-    pub random: Arc<Random>,
-    /// Incremental fetch sessions.
-    pub fetch_sessions: Arc<FetchSessionCache>,
-    /// The current metadata image, and the settings that follow from it.
+
     pub metadata_cache: Arc<MetadataCache>,
-    /// The partitions that this node hosts.
-    pub replicas: Arc<ReplicaManager>,
-    /// Their segments in tiered storage.
-    pub remote: Arc<RemoteLogManager>,
-    /// Its replica of the metadata log.
     pub quorum: Arc<Quorum>,
-    /// Decides on metadata changes while this node leads the quorum.
+    /// Active only while this node leads the quorum.
     pub controller: QuorumController,
-    /// Registers this node's controller with the active one.
-    pub registrar: RegistrationManager,
-    /// Adds this node's controller to the voters, if `controller.quorum.auto.join.enable` is set.
-    pub auto_join: Option<AutoJoin>,
-    /// This node's role as a broker.
-    pub broker: ControllerClients,
+    pub controller_clients: ControllerClients,
+    pub replicas: Arc<ReplicaManager>,
+    pub remote: Arc<RemoteLogManager>,
+    pub coordinators: Coordinators,
+    pub mirroring: Mirroring,
+    pub clients: ClientServices,
     /// Requests to other nodes.
     pub outbox: Arc<Outbox>,
-    /// The groups that this node coordinates.
-    pub groups: Arc<GroupCoordinatorService>,
-    /// The transactions that this node coordinates.
-    pub transactions: Arc<TransactionCoordinatorService>,
-    /// Asks transaction coordinators whether transactions on this node's partitions are open.
-    pub verifier: TransactionVerifier,
-    /// Knows the schema ids of topics, once the process has given it one.
-    pub schemas: std::sync::OnceLock<Arc<dyn Schemas>>,
-    /// Finds transactions that no coordinator will ever end.
-    pub hanging: HangingTransactions,
-    /// Whether a log directory has no record of a clean shutdown: after a crash, and on the first start.
-    pub runs_after_crash: bool,
-    /// What share groups have read, for the groups whose state this node coordinates.
-    pub share_states: CoordinatorRuntime<ShareCoordinator>,
-    /// The partitions that this node leads, as share groups read them.
-    pub shares: Arc<SharePartitionManager>,
-    /// Fetches records from the sources of mirrors.
-    pub mirror_fetchers: Arc<MirrorFetcherManager>,
-    /// The status of the tasks that copy metadata for mirrors.
-    pub mirrors: MirrorTasks,
-    /// Wake the coordinators' workers.
-    pub notifies: WorkerNotifiers,
-    /// Wakes the worker that answers this node's requests to itself.
-    pub loopback_requests: Arc<Notify>,
+
+    pub metrics: Arc<Metrics>,
+    pub loggers: Loggers,
+    /// The part of the status that only the driver knows (certificates, peers, other nodes), and when it was set.
+    pub network_status: Mutex<(StatusReport, Monotonic)>,
     /// Wakes the driver when the number of [workers](crate::work::Work::workers) may have changed.
     pub workers_changed: Notify,
+
+    pub(crate) registrar: RegistrationManager,
+    /// `Some` if `controller.quorum.auto.join.enable` is set.
+    pub(crate) auto_join: Option<AutoJoin>,
+    pub(crate) schemas: OnceLock<Arc<dyn Schemas>>,
+    pub(crate) random: Arc<Random>,
+    /// Whether a log directory has no record of a clean shutdown: after a crash, and on the first start.
+    pub(crate) runs_after_crash: bool,
+    /// Wakes the worker that handles this node's requests to itself.
+    pub(crate) loopback_requests: Arc<Notify>,
     /// For workers that run by the clock only. It never wakes them; closing it stops them when the node stops.
-    pub stopping: Notify,
-    key: NodeKey,
+    pub(crate) stopping: Notify,
     pub(crate) start: Start,
     pub(crate) publisher: publisher::Publisher,
     /// How far this node has got with leaving its cluster.
     pub(crate) leaving: Mutex<Leaving>,
+    key: NodeKey,
+}
+
+/// What a node keeps about its clients.
+#[derive(Debug)]
+pub struct ClientServices {
+    /// The credentials of clients, and this node's own.
+    pub logins: Logins,
+    /// `None` if every request is allowed.
+    pub authorizer: Option<Arc<Authorizer>>,
+    pub quotas: Arc<ClientQuotaManager>,
+    pub fetch_sessions: Arc<FetchSessionCache>,
+    /// The metrics that clients have pushed.
+    pub metrics: Arc<ClientMetricsManager>,
+    pub(crate) outdated: OutdatedClients,
 }
 
 impl fmt::Debug for Node {
@@ -241,7 +220,7 @@ impl Node {
             loaded.bootstrap,
             Random::from_seed(random.u64()),
         );
-        let introduction = lifecycle::registration_request(&config, &cluster_id, &dirs, incarnation);
+        let registration_request = lifecycle::registration_request(&config, &cluster_id, &dirs, incarnation);
         let metadata_cache = Arc::new(MetadataCache::new(config.node_id, incarnation, config.file.clone()));
         let joins = config.roles.controller
             && metadata_cache.config_layers(&metadata_cache.image()).boolean("controller.quorum.auto.join.enable");
@@ -250,61 +229,40 @@ impl Node {
         let on_disk = is_early.then(|| quorum.with_logged_access(image.clone(), mark.end)).transpose()?;
         metadata_cache.begin(mark, image);
         let remote = Arc::new(RemoteLogManager::new(dirs.metadata().log_dir.disk(), &config, &cluster_id));
-        let copiers = Arc::new(MirrorFetcherManager::default());
+        let mirroring = Mirroring::default();
         let replicas = Arc::new(ReplicaManager::new(
             Arc::clone(&config),
             Arc::clone(&metadata_cache),
             remote.clone(),
-            copiers.clone(),
+            mirroring.fetchers.clone(),
             (dirs, leftovers),
             Arc::clone(&random),
             now,
         ));
-        let notifies = WorkerNotifiers::default();
-        let groups = GroupCoordinatorService::new(
-            coordinator_runtime::group_config(&config),
-            compression_config(&config, "offsets.topic.compression.codec"),
-            Arc::clone(&metadata_cache),
-            Arc::clone(&replicas),
-            Arc::clone(&random),
-            // Groups cause few effects, so the worker that runs their timers handles them as well.
-            WorkerNotifiers { effects: Arc::clone(&notifies.timers), ..notifies.clone() },
-        );
-        let transactions = TransactionCoordinatorService::new(
-            coordinator_runtime::transaction_config(
-                BrokerLayers::of_file(&config.file),
-                ProducerEpoch(config.producer_epoch_max),
-            ),
-            Arc::clone(&metadata_cache),
-            Arc::clone(&replicas),
-            &notifies,
-        );
-        let joiner = joins.then(|| AutoJoin::new(cluster_id.clone()));
-        let share_states = CoordinatorRuntime::new(
-            coordinator_runtime::share_config(&config),
-            Arc::clone(&metadata_cache),
-            Arc::clone(&replicas),
-            notifies.clone(),
-        )
-        .writing(compression_config(&config, "share.coordinator.state.topic.compression.codec"));
-        let shares = SharePartitionManager::new(
-            static_config(&config, "group.share.max.share.sessions"),
-            !config.file.get("group.share.persister.class.name").is_some_and(String::is_empty),
-            Arc::clone(&metadata_cache),
-            Arc::clone(&replicas),
-            Arc::clone(&notifies.effects),
-        );
+        let coordinators = Coordinators::new(&config, &metadata_cache, &replicas, &random);
         let publisher = publisher::Publisher::default();
-        let broker = ControllerClients::new(
+        let controller_clients = ControllerClients::new(
             BrokerLifecycleManager::new(
-                introduction,
+                registration_request,
                 config.quorum.broker_heartbeat_interval_ms,
                 config.quorum.broker_session_timeout_ms,
             ),
             &publisher.waker(),
         );
+        let clients = ClientServices {
+            logins: Logins::new(Arc::clone(&config), Arc::clone(&metadata_cache), on_disk),
+            authorizer: Authorizer::of_file(&config.file),
+            quotas: Arc::new(ClientQuotaManager::new(Arc::clone(&metadata_cache), BrokerLayers::of_file(&config.file))),
+            fetch_sessions: Arc::new(FetchSessionCache::new(
+                config.network.fetch_session_cache_slots as usize,
+                config.machine.cores,
+                Arc::clone(&random),
+            )),
+            metrics: Arc::default(),
+            outdated: OutdatedClients::default(),
+        };
         Ok(Self {
-            auto_join: joiner,
+            auto_join: joins.then(|| AutoJoin::new(cluster_id.clone())),
             settings: Settings {
                 fetch_bytes_max: i32::try_from(config.network.fetch_max_bytes).unwrap_or(i32::MAX),
                 response_bytes_max: ResponseBudget::BYTES,
@@ -312,18 +270,9 @@ impl Node {
             cluster_id,
             broker_id: BrokerId(config.node_id),
             metrics: Arc::default(),
-            quotas: Arc::new(ClientQuotaManager::new(Arc::clone(&metadata_cache), BrokerLayers::of_file(&config.file))),
-            telemetry: Arc::default(),
             loggers: Loggers::default(),
-            outdated: OutdatedClients::default(),
             network_status: Mutex::default(),
-            authorizer: Authorizer::of_file(&config.file),
-            logins: Logins::new(Arc::clone(&config), Arc::clone(&metadata_cache), on_disk),
-            fetch_sessions: Arc::new(FetchSessionCache::new(
-                config.network.fetch_session_cache_slots as usize,
-                config.machine.cores,
-                Arc::clone(&random),
-            )),
+            clients,
             random,
             metadata_cache,
             replicas,
@@ -331,19 +280,12 @@ impl Node {
             quorum,
             controller,
             registrar: RegistrationManager::new(registration),
-            broker,
+            controller_clients,
             outbox,
-            groups: Arc::new(groups),
-            transactions: Arc::new(transactions),
-            verifier: TransactionVerifier::default(),
-            schemas: std::sync::OnceLock::new(),
-            hanging: HangingTransactions::default(),
+            coordinators,
+            mirroring,
+            schemas: OnceLock::new(),
             runs_after_crash,
-            share_states,
-            shares: Arc::new(shares),
-            mirror_fetchers: copiers,
-            mirrors: MirrorTasks::default(),
-            notifies,
             loopback_requests: Arc::default(),
             workers_changed: Notify::default(),
             stopping: Notify::default(),
@@ -353,6 +295,11 @@ impl Node {
             leaving: Mutex::default(),
             config,
         })
+    }
+
+    /// Sets the reader for topics that validate schema IDs. Only the first call counts.
+    pub fn set_schemas(&self, schemas: Arc<dyn Schemas>) {
+        _ = self.schemas.set(schemas);
     }
 
     /// What this node presents to other nodes.
@@ -387,19 +334,12 @@ impl Node {
         let (high_watermark, wakes) = (effects.high_watermark, effects.proposes_isr || effects.is_deferred);
         self.replicas.apply_effects(partition, effects);
         if let Some(high_watermark) = high_watermark {
-            self.coordinator_committed(partition, high_watermark);
+            self.coordinators.on_high_watermark(partition, high_watermark);
         }
         if wakes {
             // The worker `metadata` sends the proposal at once, or catches up on the change.
             self.publisher.notify.notify_one();
         }
-    }
-
-    /// Passes a partition's new high watermark to the coordinator that may live on it: everything below is committed.
-    fn coordinator_committed(&self, partition: &Partition, high_watermark: Offset) {
-        self.groups.runtime.committed(partition, high_watermark);
-        self.transactions.runtime.committed(partition, high_watermark);
-        self.share_states.committed(partition, high_watermark);
     }
 
     /// Scrubs the next part of the metadata log or of the partitions, if that is due. Returns when to call again.
@@ -437,10 +377,10 @@ impl Node {
     /// Whether other brokers show this one all transactions. One that it does not see would look as if it hung.
     #[must_use]
     pub fn sees_all_transactions(&self) -> bool {
-        let Some(authorizer) = &self.authorizer else { return true };
+        let Some(authorizer) = &self.clients.authorizer else { return true };
         let to = Destination::Broker { id: self.broker_id, purpose: Purpose::HangingTransactions };
-        self.logins.credentials(to).is_ok_and(|own| {
-            let user = |own: Arc<_>| self.logins.own_user(&own).map(|user| Arc::new(Principal::user(&user)));
+        self.clients.logins.credentials(to).is_ok_and(|own| {
+            let user = |own: Arc<_>| self.clients.logins.own_user(&own).map(|user| Arc::new(Principal::user(&user)));
             own.map_or_else(|| Some(Principal::anonymous()), user)
                 .is_some_and(|own| authorizer.is_super_user(&own.to_string()))
         })

@@ -126,9 +126,19 @@ pub const LIST: &[Work] = &[
         notify: |node, _| &node.publisher.notify,
     },
     // Runs the coordinators' timers. Never waits for a disk.
-    Work { name: "timer", workers: |_| 1, new: |_| Box::new(Plain(tick)), notify: |node, _| &node.notifies.timers },
+    Work {
+        name: "timer",
+        workers: |_| 1,
+        new: |_| Box::new(Plain(tick)),
+        notify: |node, _| &node.coordinators.notifiers.timers,
+    },
     // Loads the partitions of coordinators, and opens logs that had no space earlier.
-    Work { name: "loader", workers: |_| 1, new: |_| Box::new(Plain(load)), notify: |node, _| &node.notifies.loading },
+    Work {
+        name: "loader",
+        workers: |_| 1,
+        new: |_| Box::new(Plain(load)),
+        notify: |node, _| &node.coordinators.notifiers.loading,
+    },
     // Answers this node's requests to itself.
     Work {
         name: "errands",
@@ -141,19 +151,29 @@ pub const LIST: &[Work] = &[
         name: "verifier",
         workers: |_| 1,
         new: |_| Box::new(Plain(verify)),
-        notify: |node, _| &node.verifier.notify,
+        notify: |node, _| &node.coordinators.verifier.notify,
     },
     // Sends the markers that end transactions.
     Work {
         name: "markers",
         workers: |_| 1,
         new: |_| Box::new(Plain(mark)),
-        notify: |node, _| &node.transactions.markers.notify,
+        notify: |node, _| &node.coordinators.transactions.markers.notify,
     },
     // Finds transactions that no coordinator will ever end.
-    Work { name: "hanging", workers: |_| 1, new: |_| Box::new(Plain(search)), notify: |node, _| &node.hanging.notify },
+    Work {
+        name: "hanging",
+        workers: |_| 1,
+        new: |_| Box::new(Plain(search)),
+        notify: |node, _| &node.coordinators.hanging_transactions.notify,
+    },
     // Runs share groups' lock timers, reads and writes their stored state, and handles the coordinators' effects.
-    Work { name: "shares", workers: |_| 1, new: |_| Box::new(Plain(shares)), notify: |node, _| &node.shares.notify },
+    Work {
+        name: "shares",
+        workers: |_| 1,
+        new: |_| Box::new(Plain(shares)),
+        notify: |node, _| &node.coordinators.share_partitions.notify,
+    },
     // Checks the free space of a log directory, applies retention and `flush.ms`, and writes checkpoints.
     Work {
         name: "log-dir",
@@ -225,23 +245,23 @@ pub const LIST: &[Work] = &[
     // Fetches the records of mirror topics from their sources.
     Work {
         name: "mirror-fetcher",
-        workers: |node| node.mirror_fetchers.workers(&node.image()),
+        workers: |node| node.mirroring.fetchers.workers(&node.image()),
         new: |index| Box::new(mirroring::MirrorFetcher::new(index)),
-        notify: |node, index| node.mirror_fetchers.notify(index),
+        notify: |node, index| node.mirroring.fetchers.notify(index),
     },
     // Copies the topics and ACLs of mirrors and completes their state transitions, on one broker of the cluster.
     Work {
         name: "mirror-manager",
         workers: mirrors::workers,
         new: |_| Box::<MirrorManager>::default(),
-        notify: |node, _| &node.mirrors.manager_notify,
+        notify: |node, _| &node.mirroring.tasks.manager_notify,
     },
     // Copies the committed offsets of mirrored groups.
     Work {
         name: "mirror-offsets",
         workers: mirrors::workers,
         new: |_| Box::<OffsetCopier>::default(),
-        notify: |node, _| &node.mirrors.offsets_notify,
+        notify: |node, _| &node.mirroring.tasks.offsets_notify,
     },
     // Moves partitions between log directories.
     Work {
@@ -335,7 +355,7 @@ pub const LIST: &[Work] = &[
 
 fn follow_copies(node: &Node, now: Now) -> Step {
     if let Some(topic) = node.remote.missing_topic(&node.image()) {
-        node.broker.auto_topic_creation.request_internal_topic(&topic, NEW_TOPIC_REST_MS, now.mono);
+        node.controller_clients.auto_topic_creation.request_internal_topic(&topic, NEW_TOPIC_REST_MS, now.mono);
     }
     let due = node.remote.update_forecast(&node.replicas, now.mono);
     match node.remote.follow(&node.replicas, &node.outbox, now) {
@@ -346,7 +366,7 @@ fn follow_copies(node: &Node, now: Now) -> Step {
 
 /// Whether the cluster may have changed without this node.
 fn is_in_doubt(node: &Node, now: Now) -> bool {
-    !node.quorum.is_alone() && !node.broker.lifecycle.is_in_touch(now.mono)
+    !node.quorum.is_alone() && !node.controller_clients.lifecycle.is_in_touch(now.mono)
 }
 
 fn expire_copy(node: &Node, now: Now) -> Step {
@@ -359,11 +379,11 @@ fn tick(node: &Node, now: Now) -> Step {
 
 fn shares(node: &Node, now: Now) -> Step {
     let reach = PersisterContext {
-        here: &node.share_states,
+        here: &node.coordinators.share_state,
         outbox: &node.outbox,
-        new_topics: &node.broker.auto_topic_creation,
+        new_topics: &node.controller_clients.auto_topic_creation,
     };
-    node.shares.step(reach, now).map_or(Step::Idle, Step::SleepUntil)
+    node.coordinators.share_partitions.step(reach, now).map_or(Step::Idle, Step::SleepUntil)
 }
 
 impl Worker for RemoteScrubber {
@@ -377,11 +397,11 @@ fn load(node: &Node, now: Now) -> Step {
 }
 
 fn verify(node: &Node, now: Now) -> Step {
-    node.verifier.step(&node.metadata_cache, &node.outbox, now.mono).map_or(Step::Idle, Step::SleepUntil)
+    node.coordinators.verifier.step(&node.metadata_cache, &node.outbox, now.mono).map_or(Step::Idle, Step::SleepUntil)
 }
 
 fn mark(node: &Node, now: Now) -> Step {
-    node.transactions.send_markers(&node.outbox, now).map_or(Step::Idle, Step::SleepUntil)
+    node.coordinators.transactions.send_markers(&node.outbox, now).map_or(Step::Idle, Step::SleepUntil)
 }
 
 fn search(node: &Node, now: Now) -> Step {
@@ -389,7 +409,13 @@ fn search(node: &Node, now: Now) -> Step {
         return Step::Idle;
     }
     let (replicas, after_crash) = (&node.replicas, node.runs_after_crash);
-    Step::SleepUntil(node.hanging.step(replicas, &node.metadata_cache, &node.outbox, after_crash, now.mono))
+    Step::SleepUntil(node.coordinators.hanging_transactions.step(
+        replicas,
+        &node.metadata_cache,
+        &node.outbox,
+        after_crash,
+        now.mono,
+    ))
 }
 
 fn snapshot(node: &Node, now: Now) -> Step {
@@ -430,12 +456,12 @@ fn tell_places(node: &Node, _: Now) -> Step {
 }
 
 fn fetch(node: &Node, now: Now) -> Step {
-    replica_manager::fetcher_step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now)
+    replica_manager::fetcher_step(&node.replicas, &node.outbox, node.controller_clients.lifecycle.epoch(), now)
 }
 
 impl Worker for mirroring::MirrorFetcher {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
-        self.copy(&node.mirror_fetchers, &node.replicas, &node.outbox, now)
+        self.copy(&node.mirroring.fetchers, &node.replicas, &node.outbox, now)
     }
 }
 
@@ -443,7 +469,7 @@ impl Worker for Repairer {
     fn step(&mut self, node: &Node, now: Now, pay: ThrottleFn<'_>) -> Step {
         let (step, is_any_readable) = Self::step(self, &node.replicas, &node.outbox, now, pay);
         if is_any_readable {
-            node.notifies.loading.notify_one();
+            node.coordinators.notifiers.loading.notify_one();
         }
         step
     }

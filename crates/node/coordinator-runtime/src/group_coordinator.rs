@@ -245,7 +245,7 @@ impl GroupCoordinatorService {
 }
 
 /// The configs of groups from the file.
-pub fn group_config(config: &ServerConfig) -> GroupConfig {
+pub(crate) fn group_config(config: &ServerConfig) -> GroupConfig {
     let groups = &config.groups;
     GroupConfig {
         min_session_timeout_ms: groups.min_session_timeout_ms,

@@ -26,7 +26,7 @@ impl CoordinatorKind for ShareCoordinator {
 }
 
 /// The configs of share coordinators from the file.
-pub fn share_config(config: &ServerConfig) -> ShareStateConfig {
+pub(crate) fn share_config(config: &ServerConfig) -> ShareStateConfig {
     ShareStateConfig {
         updates_per_snapshot: static_config(config, "share.coordinator.snapshot.update.records.per.snapshot") as u32,
         write_timeout_ms: static_config(config, "share.coordinator.write.timeout.ms") as u64,

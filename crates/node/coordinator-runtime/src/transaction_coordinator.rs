@@ -114,7 +114,7 @@ impl TransactionCoordinatorService {
 
 /// The configs of transaction coordinators.
 #[must_use]
-pub fn transaction_config(layers: BrokerLayers<'_>, epoch_max: ProducerEpoch) -> TransactionConfig {
+pub(crate) fn transaction_config(layers: BrokerLayers<'_>, epoch_max: ProducerEpoch) -> TransactionConfig {
     let ms = |name| u64::try_from(layers.int(name)).unwrap_or(0);
     TransactionConfig {
         max_timeout_ms: layers.int("transaction.max.timeout.ms"),

@@ -34,7 +34,7 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
 };
 
-use ::metadata::config::ServerConfig;
+use metadata::config::ServerConfig;
 use parking_lot::Mutex;
 use protocol::{
     sorted::{SortedMap, SortedSet},

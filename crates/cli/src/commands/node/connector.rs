@@ -38,7 +38,7 @@ impl Connector {
     pub(crate) fn as_node(&self) -> Result<ClusterOptions, String> {
         let node = self.node()?;
         let itself = Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) };
-        let credentials = node.logins.credentials(itself).map_err(|error| error.to_string())?;
+        let credentials = node.clients.logins.credentials(itself).map_err(|error| error.to_string())?;
         self.to_listener(&node.config.inter_broker_listener_name, credentials)
     }
 

@@ -57,8 +57,8 @@ impl HttpUsers {
 
     async fn token(&self, token: &str) -> Result<Authenticated, TokenError> {
         let node = self.connector.node().map_err(TokenError::Unavailable)?;
-        let check = |listener| (node.logins.check_token(&listener, token, self.clock.now()), listener);
-        let mut checks = node.logins.token_listeners().into_iter().map(check).collect::<Vec<_>>();
+        let check = |listener| (node.clients.logins.check_token(&listener, token, self.clock.now()), listener);
+        let mut checks = node.clients.logins.token_listeners().into_iter().map(check).collect::<Vec<_>>();
         // A listener of another provider fetches its keys again, and a valid token must not wait for that.
         checks.sort_by_key(|(reply, _)| !matches!(reply, Reply::Now(_)));
         let mut error = None;
@@ -79,12 +79,13 @@ impl HttpUsers {
 
 impl web::Node for HttpUsers {
     fn accepts_passwords(&self) -> bool {
-        self.connector.node().is_ok_and(|node| !node.logins.password_listeners().is_empty())
+        self.connector.node().is_ok_and(|node| !node.clients.logins.password_listeners().is_empty())
     }
 
     fn check_password(&self, user: &str, password: &str, from: SocketAddr) -> Option<Authenticated> {
         let node = self.connector.node().ok()?;
-        let (listener, mechanism) = node.logins.check_password(&peer(from), user, password, self.clock.now())?;
+        let (listener, mechanism) =
+            node.clients.logins.check_password(&peer(from), user, password, self.clock.now())?;
         let credentials = Credentials::new(mechanism, user.to_owned(), password.into()).into();
         let sasl = Some(SaslLogin { listener: listener.into(), credentials });
         Some(Authenticated { principal: Principal::user(user), expires_at: None, sasl })
@@ -92,7 +93,7 @@ impl web::Node for HttpUsers {
 
     fn check_certificate(&self, subject: &str, from: SocketAddr) -> Option<Authenticated> {
         let mut peer = peer(from);
-        self.connector.node().ok()?.logins.certified(&mut peer, Some(subject), self.clock.now()).ok()?;
+        self.connector.node().ok()?.clients.logins.certified(&mut peer, Some(subject), self.clock.now()).ok()?;
         Some(Authenticated { principal: Principal::clone(&peer.principal), expires_at: None, sasl: None })
     }
 
@@ -102,12 +103,12 @@ impl web::Node for HttpUsers {
 
     fn log_failure(&self, from: SocketAddr, reason: &str) {
         if let Ok(node) = self.connector.node() {
-            node.logins.failed(&peer(from), "http", reason, self.clock.now());
+            node.clients.logins.failed(&peer(from), "http", reason, self.clock.now());
         }
     }
 
     fn name_claims(&self, issuer: &str) -> Option<Set<Vec<NameClaim>>> {
-        self.connector.node().ok()?.logins.name_claims(issuer)
+        self.connector.node().ok()?.clients.logins.name_claims(issuer)
     }
 
     fn can_delegate(&self) -> bool {
@@ -128,13 +129,15 @@ impl web::Node for HttpUsers {
 
     fn restricts_host(&self, principal: &Principal, from: IpAddr) -> bool {
         let asker = Asker { principal: &principal.to_string(), host: &authorizer::host(from) };
-        self.connector.node().map_or(true, |node| node.authorizer.is_some() && node.image().acls.restricts_host(asker))
+        self.connector
+            .node()
+            .map_or(true, |node| node.clients.authorizer.is_some() && node.image().acls.restricts_host(asker))
     }
 
     fn caller(&self, principal: &Principal, from: IpAddr) -> Caller {
         let caller = Caller::trusted(principal.to_string(), from.to_string());
         let Ok(node) = self.connector.node() else { return caller.limited(|_, _| false) };
-        let Some(authorizer) = &node.authorizer else { return caller };
+        let Some(authorizer) = &node.clients.authorizer else { return caller };
         let client = peer(SocketAddr::new(from, 0)).with_principal(principal.clone());
         let rights = Permissions::new(authorizer, node.image(), &client, "SchemaRegistry", self.clock.mono());
         // A change can wait for its turn, and must not use a permission that was revoked meanwhile.

@@ -26,7 +26,7 @@ pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry 
         Ok(options)
     };
     let registry = Registry::new(connect, Options::default());
-    _ = server.node().schemas.set(Arc::new(Ids(registry.clone())));
+    server.node().set_schemas(Arc::new(Ids(registry.clone())));
     registry
 }
 

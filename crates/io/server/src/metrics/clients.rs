@@ -13,7 +13,7 @@ fn whose(push: &Push) -> impl Iterator<Item = (&str, &dyn Display)> {
 
 /// The page has Prometheus' format. In OpenMetrics, a counter `a_total` and a gauge `a` would have the same name.
 pub(super) fn page(node: &Node, now: Monotonic) -> (&'static str, String) {
-    let (mut out, pushes) = (Writer::new(Format::Text), node.telemetry.pushes(now));
+    let (mut out, pushes) = (Writer::new(Format::Text), node.clients.metrics.pushes(now));
     // A client that moves to another broker leaves its last push here for a while.
     let mut ages = out.gauges("milena_client_push_age_seconds", "Seconds since a client last pushed metrics");
     for push in &pushes {

@@ -28,7 +28,7 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], now: Now, out: &
 
 fn write_groups(node: &Node, out: &mut Writer) {
     let (mut groups, mut offsets) = (SortedMap::<(&str, &str), i64>::new(), 0);
-    node.groups.runtime.for_each_loaded(|coordinator| {
+    node.coordinators.groups.runtime.for_each_loaded(|coordinator| {
         for (kind, count) in coordinator.group_counts() {
             *groups.entry(kind).or_default() += count as i64;
         }
@@ -67,9 +67,9 @@ fn write_groups(node: &Node, out: &mut Writer) {
     }
 
     let help = "Records that share groups dropped at the delivery limit, in partitions that this broker led";
-    out.counter("milena_share_dropped_records", help, node.shares.dropped.total());
+    out.counter("milena_share_dropped_records", help, node.coordinators.share_partitions.dropped.total());
 
-    let rebalances = &node.groups.rebalances;
+    let rebalances = &node.coordinators.groups.rebalances;
     let mut gauge = |name: &str, help: &str, value: u64| out.gauge(&format!("{of}_{name}"), help, value);
     let help = "Completed rebalances of classic groups";
     gauge("group_completed_rebalance_count", help, rebalances.completed_classic());
@@ -87,7 +87,7 @@ fn write_groups(node: &Node, out: &mut Writer) {
 fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out: &mut Writer) {
     let mut states = Status::ALL.map(|status| (status, 0));
     let (mut oldest, mut owners) = (None::<Timestamp>, SortedMap::<ProducerId, Arc<str>>::new());
-    node.transactions.runtime.for_each_loaded(|coordinator| {
+    node.coordinators.transactions.runtime.for_each_loaded(|coordinator| {
         for (id, transaction) in coordinator.state().iter() {
             states.iter_mut().filter(|(status, _)| *status == transaction.status).for_each(|(_, count)| *count += 1);
             if transaction.status == Status::Ongoing || transaction.status.is_ending() {
@@ -129,7 +129,7 @@ fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out:
     }
     let name = "kafka_server_replicamanager_partitionswithlatetransactionscount";
     out.gauge(name, "Partitions with a transaction that should have timed out", late);
-    let hanging = node.hanging.hanging(&node.replicas).len();
+    let hanging = node.coordinators.hanging_transactions.hanging(&node.replicas).len();
     let help = "Hanging transactions, which no coordinator tracks; the server log lists them";
     out.gauge("milena_transactions_hanging", help, hanging);
     let help = "Age of the open transaction that blocks read_committed consumers, labeled with its producer";

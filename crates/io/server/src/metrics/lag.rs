@@ -91,7 +91,10 @@ impl<T> Largest<T> {
 /// The lag of groups in `partitions`. If there are too many, only the largest are included.
 fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
     let mut has_offsets = false;
-    node.groups.runtime.for_each_loaded(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
+    node.coordinators
+        .groups
+        .runtime
+        .for_each_loaded(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
     if !has_offsets || partitions.is_empty() {
         return Vec::new();
     }
@@ -102,7 +105,7 @@ fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
         topics.entry(partition.topic()).or_default().insert(partition.index(), log);
     }
     let mut largest = Largest::new();
-    node.groups.runtime.for_each_loaded(|coordinator| {
+    node.coordinators.groups.runtime.for_each_loaded(|coordinator| {
         for (group, topic, index, committed) in coordinator.committed_offsets() {
             let Some(&(partition, start, end)) = topics.get(&**topic).and_then(|logs| logs.get(&index)) else {
                 continue;

@@ -41,7 +41,7 @@ pub(super) fn write(shared: &Shared, rates: &Rates, out: &mut Writer) {
     let (commits, took) = quorum.commits;
     numbers.insert("commits".to_owned(), commits as f64);
     numbers.insert("commit ms".to_owned(), took.as_secs_f64() * 1000.0);
-    numbers.insert("timeouts".to_owned(), node.transactions.runtime.metrics.timeouts.get() as f64);
+    numbers.insert("timeouts".to_owned(), node.coordinators.transactions.runtime.metrics.timeouts.get() as f64);
     for ((leader, index), fetches) in node.replicas.fetchers.fetches() {
         numbers.insert(format!("{FETCHES}{leader} {index}"), fetches as f64);
     }

@@ -25,7 +25,7 @@ fn count(partitions: Partitions<'_>, matches: fn(MirrorFaultKind) -> bool) -> Op
 }
 
 pub(super) fn write(node: &Node, now: Monotonic, out: &mut Writer) {
-    let (image, mirrors) = (node.image(), node.mirror_fetchers.mirror_topics(now));
+    let (image, mirrors) = (node.image(), node.mirroring.fetchers.mirror_topics(now));
     let all = mirrors.iter().flat_map(|(mirror, topics)| topics.iter().map(move |topic| (mirror, topic)));
     let is_active = |topic: &str| {
         TopicMirror::of_topic(&image, topic)
@@ -51,7 +51,7 @@ pub(super) fn write(node: &Node, now: Monotonic, out: &mut Writer) {
         count(partitions, |kind| kind == MirrorFaultKind::Unreachable)
     });
 
-    let traffic = node.mirror_fetchers.mirror_traffic();
+    let traffic = node.mirroring.fetchers.mirror_traffic();
     let counted = || topics.iter().filter_map(|(mirror, it)| Some((*mirror, &it.topic, traffic.get(&it.topic)?)));
     let mut family = out.counters("milena_mirror_bytes", "Bytes of record batches copied from the source");
     for (mirror, topic, traffic) in counted() {

@@ -25,9 +25,9 @@ pub(super) fn write(shared: &Shared, out: &mut Writer) {
     }
 
     let help = "Client data points omitted from /metrics/clients because of its size limit or format";
-    out.counter("milena_client_metrics_dropped_points", help, shared.node.telemetry.dropped());
+    out.counter("milena_client_metrics_dropped_points", help, shared.node.clients.metrics.dropped());
 
-    let logins = shared.node.logins.counts();
+    let logins = shared.node.clients.logins.counts();
     let mut per_listener = |name: &str, help: &str, value: fn(&Counts) -> u64| {
         let mut family = out.counters(&format!("kafka_server_socketservermetrics_{name}"), help);
         for (listener, counts) in &logins {

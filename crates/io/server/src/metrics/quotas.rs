@@ -23,7 +23,7 @@ const TYPES: [(QuotaType, &str, &str, &str); 5] = [
 ];
 
 pub(super) fn write(node: &Node, now: Monotonic, out: &mut Writer) {
-    let mut all = node.quotas.usage(now);
+    let mut all = node.clients.quotas.usage(now);
     all.truncate(METERS_MAX);
     for (of, name, rate, help) in TYPES {
         let mut gauges = |part: &str, help: &str, figure: fn(&Usage) -> f64| {

@@ -18,7 +18,7 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: b
     out.gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads", led);
     let offline = all.iter().filter(|partition| partition.is_offline() || partition.needs_space()).count();
     out.gauge("kafka_server_replicamanager_offlinereplicacount", "Partitions whose log is offline", offline);
-    let (shrinks, expands) = node.broker.alter_partition.changes();
+    let (shrinks, expands) = node.controller_clients.alter_partition.changes();
     out.counter("kafka_server_replicamanager_isrshrinks", "ISR shrinks", shrinks);
     out.counter("kafka_server_replicamanager_isrexpands", "ISR expansions", expands);
 
@@ -38,7 +38,7 @@ pub(super) fn write(node: &Node, responsive: &[Arc<Partition>], per_partition: b
     out.gauges("kafka_server_replicafetchermanager_maxlag", "Maximum lag of this broker's followers, in records")
         .series(&[("clientId", &"Replica")], most.unwrap_or(0));
 
-    let sessions = &node.fetch_sessions;
+    let sessions = &node.clients.fetch_sessions;
     out.gauge("kafka_server_fetchsessioncache_numincrementalfetchsessions", "Fetch sessions", sessions.count());
     let help = "Fetch sessions evicted from the cache";
     out.counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions", help, sessions.evictions());

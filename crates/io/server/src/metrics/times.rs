@@ -38,7 +38,7 @@ pub(super) fn write(shared: &Shared, now: Monotonic, out: &mut Writer) {
             family.series(&[], figure(&times));
         }
     };
-    let (longest, metrics) = (|times: &Times| times.quantile(1.0), &node.transactions.runtime.metrics);
+    let (longest, metrics) = (|times: &Times| times.quantile(1.0), &node.coordinators.transactions.runtime.metrics);
     for (name, help, histogram) in [
         (
             "kafka_server_raftmetrics_election_latency".to_owned(),
@@ -63,7 +63,7 @@ pub(super) fn write(shared: &Shared, now: Monotonic, out: &mut Writer) {
         (
             "partitions_total_size",
             "Partitions of __transaction_state that this broker coordinates",
-            node.transactions.runtime.partitions().len() as u64,
+            node.coordinators.transactions.runtime.partitions().len() as u64,
         ),
     ] {
         out.gauge(&format!("{TRANSACTIONS}_{name}"), help, count);

@@ -162,7 +162,7 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
     let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
         Ok(tls) => tls.map(Box::new),
         Err(error) => {
-            if shared.node.logins.may_log(peer.address.ip(), "cannot start TLS", shared.clock.now()) {
+            if shared.node.clients.logins.may_log(peer.address.ip(), "cannot start TLS", shared.clock.now()) {
                 tracing::error!(listener = %peer.listener, %error, "cannot start TLS");
             }
             return;
@@ -178,7 +178,12 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         socket,
         tls,
         lists_seen,
-        authenticator: shared.node.logins.are_needed(&peer.listener).then(|| Box::new(Authenticator::new(active))),
+        authenticator: shared
+            .node
+            .clients
+            .logins
+            .are_needed(&peer.listener)
+            .then(|| Box::new(Authenticator::new(active))),
         peer,
         shared: Arc::clone(&shared),
         buffer: Buffer::default(),
@@ -208,13 +213,13 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         // The log has a line about these already.
         End::Closed(reason @ (OUTDATED | FAILED | NO_LOGIN)) => tracing::debug!(%address, reason, "connection closed"),
         End::Closed(reason) => {
-            if shared.node.logins.may_log(address.ip(), reason, shared.clock.now()) {
+            if shared.node.clients.logins.may_log(address.ip(), reason, shared.clock.now()) {
                 tracing::info!(%address, reason, "connection closed");
             }
         }
         End::Tls(failure) => {
             let kind = if matches!(failure, Failure::NotTls) { "no TLS" } else { "failed TLS handshake" };
-            shared.node.logins.failed(&connection.peer, kind, &failure.to_string(), shared.clock.now());
+            shared.node.clients.logins.failed(&connection.peer, kind, &failure.to_string(), shared.clock.now());
         }
         End::Io(error) => tracing::debug!(%address, %error, "connection lost"),
     }
@@ -226,7 +231,7 @@ impl Drop for Connection {
         if self.peer.is_controller {
             self.shared.node.controller.connection_ended(self.peer.address, self.shared.clock.now().mono);
         } else {
-            self.shared.node.shares.disconnected(&self.peer.address, self.shared.clock.now());
+            self.shared.node.coordinators.share_partitions.disconnected(&self.peer.address, self.shared.clock.now());
         }
         let buffers = self.buffer_pool();
         for buffer in self.buffers_mut() {
@@ -325,7 +330,7 @@ impl Connection {
         }
         let (now, address) = (self.shared.clock.now(), self.peer.address);
         let closed = self.admitted.memory.note(&self.admitted.handle, bytes, now.mono);
-        if closed > 0 && self.shared.node.logins.may_log(address.ip(), "memory of logins", now) {
+        if closed > 0 && self.shared.node.clients.logins.may_log(address.ip(), "memory of logins", now) {
             tracing::info!(
                 %address, closed,
                 "pending authentications reached their memory limit; closed older connections"
@@ -383,7 +388,8 @@ impl Connection {
     /// Starts all complete requests that may be started.
     fn start_requests(&mut self) {
         if let Some(login) = self.authenticator.as_mut().filter(|login| login.is_waiting())
-            && let Some(action) = login.resume(&self.shared.node.logins, &mut self.peer, self.shared.clock.now())
+            && let Some(action) =
+                login.resume(&self.shared.node.clients.logins, &mut self.peer, self.shared.clock.now())
         {
             self.pipeline.push(action);
         }

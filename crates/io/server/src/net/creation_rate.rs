@@ -49,7 +49,7 @@ impl CreationRate {
         rates: [Option<f64>; 2],
         now: Monotonic,
     ) -> Duration {
-        let quotas = &shared.node.quotas;
+        let quotas = &shared.node.clients.quotas;
         let pause = |bucket: &mut TokenBucket, rate: f64| {
             bucket.fill(rate, quotas.burst(QuotaType::Connection), now);
             bucket.take(1.0);

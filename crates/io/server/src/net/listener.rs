@@ -177,7 +177,7 @@ impl Accepting {
                 (shared.clock.now(), shared.node.metadata_cache.connections_max(&self.name, address.ip()));
             if is_for_nodes {
                 max.rates[0] = None;
-            } else if let Some(after) = shared.node.quotas.connect(address.ip(), now.mono) {
+            } else if let Some(after) = shared.node.clients.quotas.connect(address.ip(), now.mono) {
                 shared.creation_rate.refuse(&shared, stream, after);
                 continue;
             }
@@ -187,9 +187,10 @@ impl Accepting {
                 now = shared.clock.now();
             }
             let handle = Handle::new(address.ip(), now.mono);
-            let needs_login = shared.node.logins.are_needed(&self.name) || shared.certificates.of(&self.name).is_some();
+            let needs_login =
+                shared.node.clients.logins.are_needed(&self.name) || shared.certificates.of(&self.name).is_some();
             let Some(permit) = shared.quotas.take(&self.name, is_for_nodes, max, &handle, needs_login) else {
-                if shared.node.logins.may_log(address.ip(), "too many connections", now) {
+                if shared.node.clients.logins.may_log(address.ip(), "too many connections", now) {
                     tracing::info!(%address, listener = %self.name, "rejected a connection: too many connections");
                 }
                 continue;

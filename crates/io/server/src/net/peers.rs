@@ -366,7 +366,7 @@ impl Link {
         host: &str,
         versions: &NodeApiVersions,
     ) -> Result<Option<Monotonic>, Unconnected> {
-        let logins = &self.node.logins;
+        let logins = &self.node.clients.logins;
         let credentials = logins.credentials(self.destination).map_err(|error| refused(error.to_string().into()))?;
         let Some(credentials) = credentials else {
             return Ok(None);
@@ -501,7 +501,7 @@ impl Link {
                 replica_manager::fetcher_step_once(
                     &node.replicas,
                     &node.outbox,
-                    node.broker.lifecycle.epoch(),
+                    node.controller_clients.lifecycle.epoch(),
                     clock.now(),
                 );
             } else {

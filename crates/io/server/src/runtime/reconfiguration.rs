@@ -76,7 +76,7 @@ impl Reconfiguration {
         // Invalid providers were refused when the file was read.
         let providers = Providers::new(&config.references.providers).unwrap_or_default();
         let files = Files { config, providers, certificates: Arc::clone(certificates), changed: Arc::clone(&changed) };
-        node.logins.configs.set_driver(Box::new(files));
+        node.clients.logins.configs.set_driver(Box::new(files));
         let reconfiguration = Self {
             node: Arc::clone(node),
             certificates: Arc::clone(certificates),
@@ -123,13 +123,13 @@ impl Reconfiguration {
     fn look(&self) {
         self.apply();
         let is_closed = self.node.config.listeners.iter().any(|own| self.certificates.is_closed(&own.name));
-        if self.node.logins.configs.hold_broker(is_closed || !self.is_current()) {
+        if self.node.clients.logins.configs.hold_broker(is_closed || !self.is_current()) {
             self.node.quorum.notify().notify_one();
         }
     }
 
     fn apply(&self) {
-        let (config, configs) = (&self.node.config, &self.node.logins.configs);
+        let (config, configs) = (&self.node.config, &self.node.clients.logins.configs);
         // In this order, the configs are those of the cluster if the node has caught up.
         let was_behind = configs.was_behind();
         let now = configs.renew();

@@ -86,7 +86,7 @@ fn other_nodes_and_health_checks_are_served_while_clients_keep_all_their_threads
     let node = Arc::clone(server.server().node());
     let threads = thread::available_parallelism().map_or(4, |cores| cores.get().max(4));
     // What a fetch needs stands for a disk that takes its time.
-    let held = node.fetch_sessions.lock_each().collect::<Vec<_>>();
+    let held = node.clients.fetch_sessions.lock_each().collect::<Vec<_>>();
     let fetch = FetchRequest { session_epoch: 0, ..FetchRequest::default() };
     let mut clients = (0..threads).map(|_| server.connect()).collect::<Vec<_>>();
     for client in &mut clients {

@@ -59,7 +59,7 @@ fn nobody_can_take_the_place_of_a_broker_that_lives() {
     let server = TestServer::with(&[]);
     let node = server.server().node();
     let mut stranger = server.connect_to(server.controller());
-    let (broker_id, epoch) = (node.broker_id, node.broker.lifecycle.epoch());
+    let (broker_id, epoch) = (node.broker_id, node.controller_clients.lifecycle.epoch());
     let named = |cluster_id: &str| BrokerRegistrationRequest {
         broker_id,
         cluster_id: cluster_id.to_owned().into(),

@@ -196,7 +196,7 @@ impl Nodes {
     /// Waits for two responses on each node, because the first may have been on its way already.
     fn assert_heartbeats_continue(&self) {
         for _ in 0..2 {
-            let heard_at = |server: &Server| server.node().broker.lifecycle.heard_at();
+            let heard_at = |server: &Server| server.node().controller_clients.lifecycle.heard_at();
             let before = self.servers.iter().map(heard_at).collect::<Vec<_>>();
             assert_eventually("more heartbeats succeed", || {
                 self.servers.iter().zip(&before).all(|(one, at)| heard_at(one) > *at)
@@ -214,7 +214,7 @@ impl Nodes {
             assert!(!bytes(&only_fetched(read)).is_empty(), "{topic}");
         }
         for (at, server) in self.servers.iter().enumerate() {
-            let (membership, health) = (&server.node().broker.lifecycle, self.page(at, "/health"));
+            let (membership, health) = (&server.node().controller_clients.lifecycle, self.page(at, "/health"));
             let heard_at = membership.heard_at();
             assert_eventually("another heartbeat is answered", || membership.heard_at() > heard_at);
             assert!(health.starts_with("HTTP/1.1 200"), "{health}");

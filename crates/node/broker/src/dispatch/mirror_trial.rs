@@ -83,7 +83,7 @@ pub(super) fn begin(
         outbox: Arc::clone(&node.outbox),
         deadline,
     };
-    let (mut request, to, forwarding) = (owned(request), cx.header, Arc::clone(&node.broker.forwarding));
+    let (mut request, to, forwarding) = (owned(request), cx.header, Arc::clone(&node.controller_clients.forwarding));
     let client_id = cx.client_id.clone().map(Str::into_owned);
     let (principal, address) = (Arc::clone(&cx.peer.principal), cx.peer.address.ip());
     Some(Reply::later(trials).then(now, move |outcome: Result<Vec<ClusterId>, String>, now| {

@@ -27,7 +27,12 @@ pub(super) fn check(
     now: Now,
 ) -> Result<(), &'static str> {
     let reject = |peer: &Peer, reason: &str| {
-        node.logins.failed(peer, "node claim", &format!("a connection claims to come from a node, but {reason}"), now);
+        node.clients.logins.failed(
+            peer,
+            "node claim",
+            &format!("a connection claims to come from a node, but {reason}"),
+            now,
+        );
         Err(FAILED)
     };
     if let Origin::Unknown = peer.origin {
@@ -69,22 +74,23 @@ fn first_request(frame: &[u8]) -> Option<ApiVersionsRequest<'_>> {
 
 fn is_registered(node: &Node, id: i32, incarnation_id: Uuid) -> bool {
     let cluster = &node.image().cluster;
-    incarnation_id == node.broker.lifecycle.incarnation()
+    incarnation_id == node.controller_clients.lifecycle.incarnation()
         || cluster.broker(BrokerId(id)).is_some_and(|broker| broker.incarnation_id == incarnation_id)
         || cluster.controllers.get(&id).is_some_and(|controller| controller.incarnation_id == incarnation_id)
 }
 
 /// Without TLS, an eavesdropper can learn a key, so the principal must be a node's too.
 fn may_delegate(node: &Node, peer: &Peer, incarnation_id: Uuid, now: Now) -> bool {
-    let Some(authorizer) = &node.authorizer else { return true };
+    let Some(authorizer) = &node.clients.authorizer else { return true };
     Permissions::new(authorizer, node.image(), peer, "ApiVersions", now.mono).is_node()
-        || incarnation_id == node.broker.lifecycle.incarnation() && is_own_principal(node, peer)
+        || incarnation_id == node.controller_clients.lifecycle.incarnation() && is_own_principal(node, peer)
 }
 
 /// A node needs no ACLs on itself: a single node may have none, and those of others may name only remote hosts.
 fn is_own_principal(node: &Node, peer: &Peer) -> bool {
-    let credentials = node.logins.credentials(Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) });
-    let own_user = credentials.ok().flatten().and_then(|credentials| node.logins.own_user(&credentials));
+    let credentials =
+        node.clients.logins.credentials(Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) });
+    let own_user = credentials.ok().flatten().and_then(|credentials| node.clients.logins.own_user(&credentials));
     // The configs do not show the principal of a certificate or a token, so the connection must look local instead.
     let is_local = || peer.address.ip().to_canonical().is_loopback() || node.image().cluster.brokers.len() == 1;
     *peer.listener == *node.config.inter_broker_listener_name

@@ -28,17 +28,18 @@ use crate::node::Node;
 
 /// Applies the quotas to the answer of a request.
 pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer, now: Monotonic) -> Answer {
-    if !node.quotas.has_any() || cx.is_quota_exempt() {
+    if !node.clients.quotas.has_any() || cx.is_quota_exempt() {
         return action;
     }
-    let (to, meter) = (cx.header, |of| cx.quota_meter(&node.quotas, of, now));
+    let (to, meter) = (cx.header, |of| cx.quota_meter(&node.clients.quotas, of, now));
     // Nothing could tell a producer with acks=0 why it waits, and its bytes are limited anyway.
     let timed = meter(QuotaType::Request).filter(|_| !matches!(action, Answer::NoResponse));
-    let mut until = timed.as_ref().map_or(now, |meter| meter.throttle(node.quotas.window(), now));
+    let mut until = timed.as_ref().map_or(now, |meter| meter.throttle(node.clients.quotas.window(), now));
     if to.api.key == ApiKey::PRODUCE
         && let Some(meter) = meter(QuotaType::Produce)
     {
-        until = until.max(node.quotas.charge(&meter, (FRAME_SIZE_LEN + cx.frame.len()) as f64, now).unwrap_or(now));
+        until =
+            until.max(node.clients.quotas.charge(&meter, (FRAME_SIZE_LEN + cx.frame.len()) as f64, now).unwrap_or(now));
     }
     let fetches = matches!(to.api.key, ApiKey::FETCH | ApiKey::SHARE_FETCH).then(|| meter(QuotaType::Fetch)).flatten();
     let tenant = &mut *cx.peer.quota_state.borrow_mut();
@@ -48,7 +49,7 @@ pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer,
     if until <= now && fetches.is_none() && !mutates {
         return action;
     }
-    let fetches = fetches.map(|meter| (meter, Arc::clone(&node.quotas), tenant.turn_at));
+    let fetches = fetches.map(|meter| (meter, Arc::clone(&node.clients.quotas), tenant.turn_at));
     action.modify_frame(now, move |response: &mut ResponseFrame, now| {
         let for_bytes = fetches.and_then(|(meter, quotas, turn_at)| {
             // The records are locked until their acknowledgement, which needs this connection. The next fetch waits.
@@ -72,7 +73,7 @@ pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer,
 /// asks for that.
 pub fn record_handler_time(node: &Node, peer: &mut Peer, took: impl FnOnce() -> Duration, now: Now) {
     if let Some(meter) = peer.quota_state.get_mut().timed.take() {
-        node.quotas.charge(&meter, took().as_secs_f64() * 100.0, now.mono);
+        node.clients.quotas.charge(&meter, took().as_secs_f64() * 100.0, now.mono);
     }
 }
 
@@ -95,20 +96,20 @@ pub fn throttled_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> 
 #[must_use]
 pub fn partial_throttled_until(node: &Node, peer: &mut Peer, start: &[u8], size: usize, now: Now) -> Option<Monotonic> {
     let (tenant, now) = (peer.quota_state.get_mut(), now.mono);
-    if tenant.first_produce_at.is_some_and(|at| at <= now) || !node.quotas.has_any() {
+    if tenant.first_produce_at.is_some_and(|at| at <= now) || !node.clients.quotas.has_any() {
         tenant.reserved = None;
         return None;
     }
     let client_id = header(&mut Reader::new(start))?.client_id;
     let client = (&*peer.principal.name, client_id.as_ref().map_or(&[][..], Str::as_bytes));
-    let meter = node.quotas.meter(tenant, QuotaType::Produce, client, now);
+    let meter = node.clients.quotas.meter(tenant, QuotaType::Produce, client, now);
     let is_node = |authorizer| Permissions::new(authorizer, node.image(), peer, "Produce", now).is_node();
-    let is_free = peer.is_node() && node.authorizer.as_ref().is_none_or(is_node);
+    let is_free = peer.is_node() && node.clients.authorizer.as_ref().is_none_or(is_node);
     let tenant = peer.quota_state.get_mut();
     let meter = meter.filter(|_| !is_free);
     let seconds = meter.as_ref().map_or(0.0, |meter| {
         let (balance, limit) = meter.balance(now);
-        -balance / limit - node.quotas.burst(QuotaType::Produce)
+        -balance / limit - node.clients.quotas.burst(QuotaType::Produce)
     });
     let due = now.plus_ms((seconds * 1000.0).min(i32::MAX.into()) as u64);
     let at = *tenant.first_produce_at.insert(tenant.first_produce_at.map_or(due, |at| at.min(due)));

@@ -35,7 +35,7 @@ pub(crate) fn describe(
         DescribeAclsResponse { error_code, error_message: Some(message.into()), ..DescribeAclsResponse::default() }
             .into()
     };
-    if node.authorizer.is_none() {
+    if node.clients.authorizer.is_none() {
         return refused(ErrorCode::SECURITY_DISABLED, DISABLED);
     }
     let filter = AclFilter::from(&request);
@@ -73,7 +73,7 @@ pub(crate) fn create(
     request: CreateAclsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateAclsResponse<'static>>> {
-    match &node.authorizer {
+    match &node.clients.authorizer {
         None => Ok(request.refuse(ErrorCode::SECURITY_DISABLED, DISABLED)).into(),
         Some(_) => node.controller.decide(&request, cx.audit_context(), now),
     }
@@ -86,7 +86,7 @@ pub(crate) fn delete(
     request: DeleteAclsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<DeleteAclsResponse<'static>>> {
-    match &node.authorizer {
+    match &node.clients.authorizer {
         None => Ok(request.refuse(ErrorCode::SECURITY_DISABLED, DISABLED)).into(),
         Some(_) => node.controller.decide(&request, cx.audit_context(), now),
     }

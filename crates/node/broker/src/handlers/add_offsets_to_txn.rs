@@ -31,7 +31,7 @@ pub(crate) fn handle(
 ) -> Reply<AddOffsetsToTxnResponse> {
     let image = node.image();
     let Some(topic) = image.topics.by_name(CONSUMER_OFFSETS) else {
-        node.broker.auto_topic_creation.request_topic(
+        node.controller_clients.auto_topic_creation.request_topic(
             node.metadata_cache.config_layers(&image),
             CONSUMER_OFFSETS,
             None,
@@ -47,7 +47,7 @@ pub(crate) fn handle(
         partitions: Partitions::from([(topic.name.clone(), SortedSet::from([partition]))]),
         client_version: 0,
     };
-    let (version, ticket) = (cx.version(), node.transactions.submit(Request::Add(add), now));
+    let (version, ticket) = (cx.version(), node.coordinators.transactions.submit(Request::Add(add), now));
     Gather::reply(vec![ticket], move |responses| {
         let [Response::Done(result)] = &responses[..] else {
             unreachable!("an AddOffsetsToTxn was answered with {responses:?}")

@@ -93,7 +93,9 @@ fn ask(
         let producer = Producer { id: transaction.producer_id, epoch: transaction.producer_epoch };
         let transactional_id = transaction.transactional_id.to_text().into_owned();
         let add = Add { transactional_id, producer, partitions, client_version };
-        node.transactions.submit(if transaction.verify_only { Request::Verify(add) } else { Request::Add(add) }, now)
+        node.coordinators
+            .transactions
+            .submit(if transaction.verify_only { Request::Verify(add) } else { Request::Add(add) }, now)
     } else {
         let (kept, ticket) = promise();
         kept.complete(Response::Done(Err(ErrorCode::OPERATION_NOT_ATTEMPTED)));

@@ -1,6 +1,6 @@
 //! DescribeClientQuotas (key 48) and AlterClientQuotas (key 49), versions 0–1: the quotas of the cluster (KIP-546).
 //!
-//! The rules for changes are the controller's: [`metadata::controller::quotas`].
+//! The rules for changes are the controller's: [`metadata::controller::clients.quotas`].
 
 use metadata::{
     controller::{Decide, Mutations},
@@ -110,7 +110,7 @@ pub(super) fn mutate<Q: Decide<Response: Send + 'static>>(
     throttle_time_ms: fn(&mut Q::Response) -> &mut i32,
     now: Now,
 ) -> Reply<Decision<Q::Response>> {
-    let Some(meter) = cx.quota_meter(&node.quotas, QuotaType::Mutation, now.mono) else {
+    let Some(meter) = cx.quota_meter(&node.clients.quotas, QuotaType::Mutation, now.mono) else {
         return node.controller.decide(request, cx.audit_context(), now);
     };
     let balance = (cx.version() >= refusable_since).then(|| meter.balance(now.mono).0);
@@ -118,7 +118,7 @@ pub(super) fn mutate<Q: Decide<Response: Send + 'static>>(
     let reply = node.controller.decide_within(request, cx.audit_context(), &mut mutations, now);
     meter.count(mutations.spent as f64, now.mono);
     // A client that can be refused waits only then, as in Apache Kafka.
-    let until = (balance.is_none() || mutations.is_refused).then(|| node.quotas.charge(&meter, 0.0, now.mono));
+    let until = (balance.is_none() || mutations.is_refused).then(|| node.clients.quotas.charge(&meter, 0.0, now.mono));
     let wait = until.flatten().map(|until| until.since(now.mono));
     let ms = wait.map_or(0, |wait| i32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX));
     reply.map(move |decision| {

@@ -31,8 +31,10 @@ pub(crate) fn handle(
         return ConsumerGroupHeartbeatResponse { error_code, ..ConsumerGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.groups.submit(cx.into(), &group, Body::ConsumerGroupHeartbeat(request), now, |response| match response {
-        Response::ConsumerGroupHeartbeat(response) => response,
-        other => unreachable!("a ConsumerGroupHeartbeat was answered with {other:?}"),
+    node.coordinators.groups.submit(cx.into(), &group, Body::ConsumerGroupHeartbeat(request), now, |response| {
+        match response {
+            Response::ConsumerGroupHeartbeat(response) => response,
+            other => unreachable!("a ConsumerGroupHeartbeat was answered with {other:?}"),
+        }
     })
 }

@@ -30,7 +30,7 @@ pub(crate) fn handle(
     if cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY)
         && matches!(&request.topics[..], [topic] if topic.name == *SCHEMAS)
         && let Some(image) = node.controller.image().filter(|image| image.topics.id(SCHEMAS).is_none())
-        && let Some(mirror) = node.broker.auto_topic_creation.reserved.mirror_of(&image, SCHEMAS)
+        && let Some(mirror) = node.controller_clients.auto_topic_creation.reserved.mirror_of(&image, SCHEMAS)
     {
         let message = format!("The mirror '{mirror}' copies {SCHEMAS}, so schemas are read-only until it is stopped.");
         return Ok(request.refuse(ErrorCode::POLICY_VIOLATION, &message)).into();

@@ -113,7 +113,7 @@ fn change(node: &Node, cx: &RequestContext<'_>, hmac: &[u8], period: Period, now
         return Ok(Err(NOT_ALLOWED)).into();
     }
     let Some(image) = node.controller.image() else { return Err(NotController).into() };
-    let id = secret_key(&node.config.file).and_then(|key| node.logins.tokens.find(&image.tokens, key, hmac));
+    let id = secret_key(&node.config.file).and_then(|key| node.clients.logins.tokens.find(&image.tokens, key, hmac));
     let change = Change { id, asker: Principal::clone(&cx.peer.principal), period, now: now.wall };
     node.controller.decide(&change, cx.audit_context(), now)
 }

@@ -35,8 +35,12 @@ pub(crate) fn handle(
 type Results = Vec<DeletableGroupResult<'static>>;
 
 fn delete(node: &Node, id: &Str<'_>, audit: AuditContext, now: Now) -> Reply<Results> {
-    let (shares, groups, id) = (Arc::clone(&node.shares), Arc::clone(&node.groups), id.clone().into_owned());
-    node.groups.submit_share(&id, ShareBody::DeleteAll, now).then(now, move |response, now| {
+    let (shares, groups, id) = (
+        Arc::clone(&node.coordinators.share_partitions),
+        Arc::clone(&node.coordinators.groups),
+        id.clone().into_owned(),
+    );
+    node.coordinators.groups.submit_share(&id, ShareBody::DeleteAll, now).then(now, move |response, now| {
         let refused = |id, error_code| vec![DeletableGroupResult { group_id: id, error_code, error_message: None }];
         let topics = match response {
             ShareResponse::Delete { topics, .. } => topics,

@@ -20,7 +20,7 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<DescribeGroupsResponse<'static>> {
     let with_operations = request.include_authorized_operations;
-    let ask = |id| node.groups.ticket(cx.into(), id, Body::DescribeGroups(vec![id.clone()]), now);
+    let ask = |id| node.coordinators.groups.ticket(cx.into(), id, Body::DescribeGroups(vec![id.clone()]), now);
     Gather::reply(request.groups.iter().map(ask), move |responses| {
         let mut answer = DescribeGroupsResponse::default();
         // A request may name thousands of groups: reserve their exact number, as growing could take twice the memory.

@@ -24,7 +24,7 @@ pub(crate) fn handle(
     let room = |bytes| cx.budget.try_reserve(bytes);
     let ask = |id: &Str<'_>| {
         let transactional_id = id.to_text().into_owned();
-        node.transactions.submit(Request::Describe { transactional_id, room: &room }, now)
+        node.coordinators.transactions.submit(Request::Describe { transactional_id, room: &room }, now)
     };
     let tickets = request.transactional_ids.iter().map(ask).collect::<Vec<_>>();
     let ids = request.transactional_ids.into_iter().map(Str::into_owned).collect::<Vec<_>>();

@@ -34,9 +34,9 @@ pub(crate) fn handle(
         client_version: if version >= 5 { 2 } else { 0 },
         fresh: None,
     };
-    let transactions = Arc::clone(&node.transactions);
+    let transactions = Arc::clone(&node.coordinators.transactions);
     let reply = if version >= 5 && transactions.is_last_epoch(request.producer_epoch) {
-        node.broker.producer_ids.next().then(now, move |id, now| match id {
+        node.controller_clients.producer_ids.next().then(now, move |id, now| match id {
             Ok(id) => {
                 end.fresh = Some(id);
                 Reply::later(transactions.submit(Request::End(end), now))

@@ -69,7 +69,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         topic.partitions.iter().map(move |partition| (key.clone(), *partition))
     });
     let owner = cx.permissions.as_ref().map(Permissions::owner);
-    let resolved = node.fetch_sessions.resolve(
+    let resolved = node.clients.fetch_sessions.resolve(
         session,
         owner.as_deref(),
         requested_partitions(&request, by_id),
@@ -94,7 +94,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
     };
     let metrics = &node.metrics;
     if is_replica { &metrics.follower_fetches } else { &metrics.consumer_fetches }.add(1);
-    let allowed = cx.fetch_bytes_max(&node.quotas, node.settings.fetch_bytes_max, now.mono);
+    let allowed = cx.fetch_bytes_max(&node.clients.quotas, node.settings.fetch_bytes_max, now.mono);
     let max_bytes = request.max_bytes.min(allowed.unwrap_or(0));
     let fetch = FetchOperation {
         version: cx.version(),
@@ -151,7 +151,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         None => fetch.read_partitions(&node.replicas, registers, now.mono, |partition, _, read| partition.read(read)),
     };
     if fetch.is_over_quota || pass.can_complete(&fetch) || request.max_wait_ms <= 0 && !pass.awaits_remote {
-        return fetch.build_response(&node.replicas, &node.fetch_sessions, &node.metrics, pass, now).into();
+        return fetch.build_response(&node.replicas, &node.clients.fetch_sessions, &node.metrics, pass, now).into();
     }
     let deadline = match (pass.respond_by, follower) {
         (Some(until), _) => until.min(fetch.deadline),
@@ -163,7 +163,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         missing_bytes: registers.then(|| pass.missing_bytes(&fetch)),
         fetch: FetchOperation { deadline, ..fetch },
         replicas: Arc::clone(&node.replicas),
-        sessions: Arc::clone(&node.fetch_sessions),
+        sessions: Arc::clone(&node.clients.fetch_sessions),
         metrics: Arc::clone(&node.metrics),
     })
 }

@@ -19,7 +19,7 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<HeartbeatResponse> {
     let group = request.group_id.clone();
-    node.groups.submit(cx.into(), &group, Body::Heartbeat(request), now, |response| match response {
+    node.coordinators.groups.submit(cx.into(), &group, Body::Heartbeat(request), now, |response| match response {
         Response::Heartbeat(response) => response,
         other => unreachable!("a Heartbeat was answered with {other:?}"),
     })

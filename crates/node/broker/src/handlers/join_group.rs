@@ -20,7 +20,7 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<JoinGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.submit(cx.into(), &group, Body::JoinGroup(request), now, |response| match response {
+    node.coordinators.groups.submit(cx.into(), &group, Body::JoinGroup(request), now, |response| match response {
         Response::JoinGroup(response) => response,
         other => unreachable!("a JoinGroup was answered with {other:?}"),
     })

@@ -19,10 +19,15 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<LeaveGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.submit_audited(&cx.audit_context(), cx.into(), &group, Body::LeaveGroup(request), now, |response| {
-        match response {
+    node.coordinators.groups.submit_audited(
+        &cx.audit_context(),
+        cx.into(),
+        &group,
+        Body::LeaveGroup(request),
+        now,
+        |response| match response {
             Response::LeaveGroup(response) => response,
             other => unreachable!("a LeaveGroup was answered with {other:?}"),
-        }
-    })
+        },
+    )
 }

@@ -22,7 +22,7 @@ pub(crate) fn handle(
     request: ListGroupsRequest<'_>,
     now: Now,
 ) -> Reply<ListGroupsResponse<'static>> {
-    let tickets = node.groups.submit_to_all(cx.into(), &Body::ListGroups(request), now);
+    let tickets = node.coordinators.groups.submit_to_all(cx.into(), &Body::ListGroups(request), now);
     Gather::reply(tickets, |responses| {
         let mut answer = ListGroupsResponse::default();
         for response in responses {

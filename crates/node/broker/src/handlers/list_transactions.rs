@@ -58,7 +58,7 @@ pub(crate) fn handle(
         matches: &matches,
         room: &room,
     };
-    let host = &node.transactions.runtime;
+    let host = &node.coordinators.transactions.runtime;
     let tickets = host.partitions().into_iter().map(|index| host.submit_to(index, Request::List(filter), now));
     let tickets = tickets.collect::<Vec<_>>();
     if is_too_complex.get() {

@@ -107,8 +107,8 @@ pub(crate) fn handle(
                 if may_create
                     && text != topic_name::REMOTE_LOG_METADATA
                     && image.topics.colliding_with(&text).is_none()
-                    && node.broker.auto_topic_creation.reserved.mirror_of(&image, &text).is_none()
-                    && node.broker.auto_topic_creation.request_topic(
+                    && node.controller_clients.auto_topic_creation.reserved.mirror_of(&image, &text).is_none()
+                    && node.controller_clients.auto_topic_creation.request_topic(
                         node.metadata_cache.config_layers(&image),
                         &text,
                         Some(cx.audit_context()),
@@ -140,7 +140,7 @@ pub(crate) fn handle(
         return response.into();
     }
     let deadline = now.mono.plus_ms(NEW_TOPICS_MS);
-    let ticket = node.broker.auto_topic_creation.wait_for(new, deadline);
+    let ticket = node.controller_clients.auto_topic_creation.wait_for(new, deadline);
     let Some(ticket) = ticket else { return response.into() };
     let (metadata_cache, listener) = (Arc::clone(&node.metadata_cache), Arc::clone(&cx.peer.listener));
     let permissions = cx.permissions.clone();

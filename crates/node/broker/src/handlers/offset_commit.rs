@@ -25,7 +25,14 @@ pub(crate) fn handle(
     };
     // The log never names the commits of members.
     if request.generation_id_or_member_epoch >= 0 {
-        return node.groups.submit(cx.into(), &group, Body::OffsetCommit(request), now, answer);
+        return node.coordinators.groups.submit(cx.into(), &group, Body::OffsetCommit(request), now, answer);
     }
-    node.groups.submit_audited(&cx.audit_context(), cx.into(), &group, Body::OffsetCommit(request), now, answer)
+    node.coordinators.groups.submit_audited(
+        &cx.audit_context(),
+        cx.into(),
+        &group,
+        Body::OffsetCommit(request),
+        now,
+        answer,
+    )
 }

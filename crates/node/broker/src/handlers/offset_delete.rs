@@ -19,10 +19,15 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<OffsetDeleteResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.submit_audited(&cx.audit_context(), cx.into(), &group, Body::OffsetDelete(request), now, |response| {
-        match response {
+    node.coordinators.groups.submit_audited(
+        &cx.audit_context(),
+        cx.into(),
+        &group,
+        Body::OffsetDelete(request),
+        now,
+        |response| match response {
             Response::OffsetDelete(response) => response,
             other => unreachable!("a OffsetDelete was answered with {other:?}"),
-        }
-    })
+        },
+    )
 }

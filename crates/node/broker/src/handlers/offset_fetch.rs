@@ -32,7 +32,7 @@ pub(crate) fn handle(
     let names = if version == 1 { named_partitions(&asked[0]) } else { Vec::new() };
     let tickets = asked.into_iter().map(|group| {
         let id = group.group_id.clone();
-        node.groups.ticket(cx.into(), &id, Body::OffsetFetch { group, require_stable }, now)
+        node.coordinators.groups.ticket(cx.into(), &id, Body::OffsetFetch { group, require_stable }, now)
     });
     Gather::reply(tickets, move |responses| {
         let mut groups = responses.into_iter().map(|response| match response {

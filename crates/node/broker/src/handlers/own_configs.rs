@@ -179,7 +179,7 @@ fn try_own(node: &Node, changes: impl Iterator<Item = Change>) -> Result<(), Str
     }
     let layers = BrokerLayers { per_broker: &own, ..layers };
     if !of_security.is_empty() {
-        node.logins.configs.try_new(layers, &of_security)?;
+        node.clients.logins.configs.try_new(layers, &of_security)?;
     }
     if has_cordons {
         cordoned_log_dirs(layers, &working_dir()).map_err(|error| error.to_string())?;

@@ -345,7 +345,7 @@ fn validate_and_append(
         false => None,
     };
     if let Some(unknown_schemas) = unknown_schemas {
-        let memory = node.verifier.reserve_memory(validated.bytes.len());
+        let memory = node.coordinators.verifier.reserve_memory(validated.bytes.len());
         let memory = memory.ok_or_else(|| {
             schema_ids::schemas_unavailable(&partition, &validated, "too many batches are waiting for validation", now)
         })?;

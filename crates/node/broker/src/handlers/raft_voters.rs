@@ -79,7 +79,7 @@ fn change(
 fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpoint), Refusal> {
     check_cluster(node, request.cluster_id.as_ref())?;
     // The users of SCRAM are in the log that the voters must agree on first.
-    let own = node.logins.credentials(Destination::Bootstrap(0)).ok().flatten();
+    let own = node.clients.logins.credentials(Destination::Bootstrap(0)).ok().flatten();
     if own.is_some_and(|own| matches!(own.mechanism, Mechanism::Scram(_))) {
         let message =
             "controllers cannot use SCRAM to authenticate to each other: set sasl.mechanism.controller.protocol=PLAIN";

@@ -153,10 +153,12 @@ pub(crate) fn handle(
         Ok(member) => member,
         Err((error, message)) => return failed(error, message).into(),
     };
-    if let Err(error) = node.shares.sessions.lock().acknowledge(&member, request.share_session_epoch) {
+    if let Err(error) =
+        node.coordinators.share_partitions.sessions.lock().acknowledge(&member, request.share_session_epoch)
+    {
         return failed(error.code(), Some(error.code().message())).into();
     }
-    let settings = node.shares.settings(&member.group);
+    let settings = node.coordinators.share_partitions.settings(&member.group);
     let said = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
             let said = partition.acknowledgement_batches.iter().map(|batch| Acknowledgement {
@@ -167,9 +169,10 @@ pub(crate) fn handle(
             ((topic.topic_id, partition.partition_index), said.collect())
         })
     });
-    let acknowledged = Acknowledged::begin(&node.shares, &member, said, &settings, request.is_renew_ack, now);
+    let acknowledged =
+        Acknowledged::begin(&node.coordinators.share_partitions, &member, said, &settings, request.is_renew_ack, now);
     Reply::later(Waiting {
-        shares: Arc::clone(&node.shares),
+        shares: Arc::clone(&node.coordinators.share_partitions),
         metadata_cache: Arc::clone(&node.metadata_cache),
         listener: Arc::clone(&cx.peer.listener),
         member,

@@ -84,12 +84,12 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRe
     };
     let acknowledges = session.acknowledges;
     let wanted = {
-        let mut sessions = node.shares.sessions.lock();
+        let mut sessions = node.coordinators.share_partitions.sessions.lock();
         let is_first = session.epoch == INITIAL_EPOCH && !sessions.has_group(&member.group);
         let wanted = sessions.fetch(&member, session);
         drop(sessions);
         if is_first {
-            node.shares.begin_again(&member.group);
+            node.coordinators.share_partitions.begin_again(&member.group);
         }
         wanted
     };
@@ -99,7 +99,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRe
         Err(error @ SessionError::LimitReached) => return Reply::later(Refused { error: error.code(), deadline }),
         Err(error) => return failed(error.code(), Some(error.code().message())).into(),
     };
-    let settings = node.shares.settings(&member.group);
+    let settings = node.coordinators.share_partitions.settings(&member.group);
     let acknowledged = if acknowledges {
         let said = said().filter(|(_, partition)| !partition.acknowledgement_batches.is_empty());
         let said = said.map(|(key, partition)| {
@@ -110,19 +110,19 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRe
             });
             (key, said.collect())
         });
-        Acknowledged::begin(&node.shares, &member, said, &settings, request.is_renew_ack, now)
+        Acknowledged::begin(&node.coordinators.share_partitions, &member, said, &settings, request.is_renew_ack, now)
     } else {
         Acknowledged::default()
     };
     // A consumer in debt acquires nothing, so it loses no delivery attempt.
-    let bytes_max = cx.fetch_bytes_max(&node.quotas, node.settings.fetch_bytes_max, now.mono).unwrap_or(0);
+    let bytes_max = cx.fetch_bytes_max(&node.clients.quotas, node.settings.fetch_bytes_max, now.mono).unwrap_or(0);
     let fetches = !request.is_renew_ack
         && request.share_session_epoch != FINAL_EPOCH
         && request.max_records > 0
         && request.max_bytes.min(bytes_max) > 0
         && !partitions.is_empty();
     Reply::later(Fetching {
-        shares: Arc::clone(&node.shares),
+        shares: Arc::clone(&node.coordinators.share_partitions),
         metadata_cache: Arc::clone(&node.metadata_cache),
         metrics: Arc::clone(&node.metrics),
         replicas: Arc::clone(&node.replicas),

@@ -28,7 +28,7 @@ pub(crate) fn handle(
         return ShareGroupDescribeResponse { groups, ..ShareGroupDescribeResponse::default() }.into();
     }
     let with_operations = request.include_authorized_operations;
-    let ask = |id| node.groups.ticket(cx.into(), id, Body::ShareGroupDescribe(vec![id.clone()]), now);
+    let ask = |id| node.coordinators.groups.ticket(cx.into(), id, Body::ShareGroupDescribe(vec![id.clone()]), now);
     Gather::reply(request.group_ids.iter().map(ask), move |responses| {
         let mut answer = ShareGroupDescribeResponse::default();
         // A request may name thousands of groups: reserve their exact number, as growing could take twice the memory.

@@ -24,8 +24,10 @@ pub(crate) fn handle(
         return ShareGroupHeartbeatResponse { error_code, ..ShareGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.groups.submit(cx.into(), &group, Body::ShareGroupHeartbeat(request), now, |response| match response {
-        Response::ShareGroupHeartbeat(response) => response,
-        other => unreachable!("a ShareGroupHeartbeat was answered with {other:?}"),
+    node.coordinators.groups.submit(cx.into(), &group, Body::ShareGroupHeartbeat(request), now, |response| {
+        match response {
+            Response::ShareGroupHeartbeat(response) => response,
+            other => unreachable!("a ShareGroupHeartbeat was answered with {other:?}"),
+        }
     })
 }

@@ -82,13 +82,13 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
         return Group { group_id, error_code: ErrorCode::UNSUPPORTED_VERSION, ..Group::default() }.into();
     }
     let (shares, outbox, metadata_cache, replicas) = (
-        Arc::clone(&node.shares),
+        Arc::clone(&node.coordinators.share_partitions),
         Arc::clone(&node.outbox),
         Arc::clone(&node.metadata_cache),
         Arc::clone(&node.replicas),
     );
     let (known, unknown) = match &asked.topics {
-        None => (node.groups.submit_share(&asked.group_id, ShareBody::Partitions, now), Vec::new()),
+        None => (node.coordinators.groups.submit_share(&asked.group_id, ShareBody::Partitions, now), Vec::new()),
         Some(topics) => {
             let image = node.image();
             let (mut known, mut unknown) = (Topics::new(), Vec::new());
@@ -268,9 +268,9 @@ pub(crate) fn alter(
     if let Err(error) = check_group(node, &request.group_id) {
         return failed(error, error.message()).into();
     }
-    let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
+    let (shares, groups) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.coordinators.groups));
     let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
-    let begun = node.groups.submit_share(&request.group_id, ShareBody::Alter(&request.topics), now);
+    let begun = node.coordinators.groups.submit_share(&request.group_id, ShareBody::Alter(&request.topics), now);
     begun.then(now, move |response, now| {
         let (state_epoch, starts, others, new_topics, mut responses) = match response {
             ShareResponse::Alter { state_epoch, starts, others, new_topics, response } => {
@@ -356,42 +356,45 @@ pub(crate) fn delete(
     if let Err(error) = check_group(node, &request.group_id) {
         return failed(error, error.message()).into();
     }
-    let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
+    let (shares, groups) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.coordinators.groups));
     let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
     let names = request.topics.iter().map(|topic| topic.topic_name.clone()).collect::<Vec<_>>();
-    node.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now).then(now, move |response, now| {
-        let (topics, mut responses) = match response {
-            ShareResponse::Delete { topics, response } => (topics, response),
-            ShareResponse::Refused(error, message) => return failed(error, message).into(),
-            other => unreachable!("the end of offsets was answered with {other:?}"),
-        };
-        let group = Arc::<str>::from(&*group_id.to_text());
-        let under_way = audit.begin(offsets_deleted(&group_id, topics.values()));
-        let tickets = shares.ask_about(&group, &topics, &Body::Delete, now);
-        Gather::reply(tickets, |results| results).then(now, move |results, now| {
-            let mut results = results.into_iter();
-            let mut deleted = Vec::new();
-            for (id, (name, partitions)) in &topics {
-                let of_topic = results.by_ref().take(partitions.len()).collect::<Vec<_>>();
-                let wrong = of_topic.iter().map(|result| result.error).find(|error| !error.is_none());
-                if wrong.is_none() {
-                    deleted.push(*id);
+    node.coordinators.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now).then(
+        now,
+        move |response, now| {
+            let (topics, mut responses) = match response {
+                ShareResponse::Delete { topics, response } => (topics, response),
+                ShareResponse::Refused(error, message) => return failed(error, message).into(),
+                other => unreachable!("the end of offsets was answered with {other:?}"),
+            };
+            let group = Arc::<str>::from(&*group_id.to_text());
+            let under_way = audit.begin(offsets_deleted(&group_id, topics.values()));
+            let tickets = shares.ask_about(&group, &topics, &Body::Delete, now);
+            Gather::reply(tickets, |results| results).then(now, move |results, now| {
+                let mut results = results.into_iter();
+                let mut deleted = Vec::new();
+                for (id, (name, partitions)) in &topics {
+                    let of_topic = results.by_ref().take(partitions.len()).collect::<Vec<_>>();
+                    let wrong = of_topic.iter().map(|result| result.error).find(|error| !error.is_none());
+                    if wrong.is_none() {
+                        deleted.push(*id);
+                    }
+                    responses.push(DeleteShareGroupOffsetsResponseTopic {
+                        topic_name: Str::from(name.to_string()),
+                        topic_id: *id,
+                        error_code: wrong.unwrap_or(ErrorCode::NONE),
+                        error_message: wrong.map(|error| error.message().into()),
+                    });
                 }
-                responses.push(DeleteShareGroupOffsetsResponseTopic {
-                    topic_name: Str::from(name.to_string()),
-                    topic_id: *id,
-                    error_code: wrong.unwrap_or(ErrorCode::NONE),
-                    error_message: wrong.map(|error| error.message().into()),
-                });
-            }
-            under_way.ended_with(&offsets_deleted(&group_id, deleted.iter().filter_map(|id| topics.get(id))));
-            let noted = groups.submit_share(&group_id, ShareBody::Deleted(&deleted), now);
-            noted.map(move |_| DeleteShareGroupOffsetsResponse {
-                responses,
-                ..DeleteShareGroupOffsetsResponse::default()
+                under_way.ended_with(&offsets_deleted(&group_id, deleted.iter().filter_map(|id| topics.get(id))));
+                let noted = groups.submit_share(&group_id, ShareBody::Deleted(&deleted), now);
+                noted.map(move |_| DeleteShareGroupOffsetsResponse {
+                    responses,
+                    ..DeleteShareGroupOffsetsResponse::default()
+                })
             })
-        })
-    })
+        },
+    )
 }
 
 #[cfg(test)]

@@ -38,11 +38,12 @@ fn ask<R: Send + 'static>(
     for (topic, partitions) in asked {
         let mut indexes = Vec::with_capacity(partitions.len());
         for (partition, body) in partitions {
-            let coordinator = node.share_states.partition_at(beginning.then(&format!("{topic}:{partition}")));
+            let coordinator =
+                node.coordinators.share_state.partition_at(beginning.then(&format!("{topic}:{partition}")));
             let key = SharePartitionKey { group: Arc::clone(&group), topic, partition };
-            let exists = node.shares.exists(topic, partition);
+            let exists = node.coordinators.share_partitions.exists(topic, partition);
             let request = Request::Partition { key, exists, body };
-            tickets.push(node.share_states.submit_to(coordinator.unwrap_or(-1), request, now));
+            tickets.push(node.coordinators.share_state.submit_to(coordinator.unwrap_or(-1), request, now));
             indexes.push(partition);
         }
         topics.push((topic, indexes));

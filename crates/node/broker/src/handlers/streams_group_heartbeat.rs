@@ -42,18 +42,20 @@ pub(crate) fn handle(
         let reason = format!("a Streams application cannot use a topic named {name}");
         return refuse(ErrorCode::STREAMS_INVALID_TOPOLOGY, Some(reason)).into();
     }
-    let (group, failures) = (request.group_id.clone(), node.broker.auto_topic_creation.failures());
-    node.groups.submit(cx.into(), &group, Body::StreamsGroupHeartbeat(request), now, move |response| match response {
-        Response::StreamsGroupHeartbeat(mut response, missing) => {
-            let mut statuses = response.status.iter_mut().flatten();
-            if let Some(status) = statuses.find(|status| status.status_code == MISSING_INTERNAL_TOPICS)
-                && let Some(why) = failures.text(&missing)
-            {
-                status.status_detail = format!("{}{why}", status.status_detail).into();
+    let (group, failures) = (request.group_id.clone(), node.controller_clients.auto_topic_creation.failures());
+    node.coordinators.groups.submit(cx.into(), &group, Body::StreamsGroupHeartbeat(request), now, move |response| {
+        match response {
+            Response::StreamsGroupHeartbeat(mut response, missing) => {
+                let mut statuses = response.status.iter_mut().flatten();
+                if let Some(status) = statuses.find(|status| status.status_code == MISSING_INTERNAL_TOPICS)
+                    && let Some(why) = failures.text(&missing)
+                {
+                    status.status_detail = format!("{}{why}", status.status_detail).into();
+                }
+                *response
             }
-            *response
+            other => unreachable!("a StreamsGroupHeartbeat was answered with {other:?}"),
         }
-        other => unreachable!("a StreamsGroupHeartbeat was answered with {other:?}"),
     })
 }
 

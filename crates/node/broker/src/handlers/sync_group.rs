@@ -19,7 +19,7 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<SyncGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.submit(cx.into(), &group, Body::SyncGroup(request), now, |response| match response {
+    node.coordinators.groups.submit(cx.into(), &group, Body::SyncGroup(request), now, |response| match response {
         Response::SyncGroup(response) => response,
         other => unreachable!("a SyncGroup was answered with {other:?}"),
     })

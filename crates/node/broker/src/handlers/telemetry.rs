@@ -47,10 +47,10 @@ fn with_instance<R>(
     let (name, version) = cx.peer.software.get().map_or(("unknown", "unknown"), |software| software.program());
     let (host, port) = (metadata::authorizer::host(cx.peer.address.ip()), cx.peer.address.port().to_string());
     let client = [id.to_string(), client_id(cx), name.to_owned(), version.to_owned(), host, port];
-    let wanted = node.telemetry.wanted(&node.metadata_cache, &client);
+    let wanted = node.clients.metrics.wanted(&node.metadata_cache, &client);
     let known = &mut *cx.peer.instance.borrow_mut();
     known.take_if(|known| known.id != id);
-    let instance = known.get_or_insert_with(|| ClientInstance::new(&node.telemetry, id, wanted.id));
+    let instance = known.get_or_insert_with(|| ClientInstance::new(&node.clients.metrics, id, wanted.id));
     if std::mem::replace(&mut instance.subscription, wanted.id) != wanted.id {
         instance.heard_at = None;
     }
@@ -148,7 +148,7 @@ fn take(
     };
     let (points, dropped) =
         otlp::read(&bytes, &wanted.metrics).map_err(|otlp::Unreadable| ErrorCode::INVALID_RECORD)?;
-    node.telemetry.drop_points(dropped);
+    node.clients.metrics.drop_points(dropped);
     let (client_id, user) = (Client::shortened(&client_id(cx)), Client::shortened(&cx.peer.principal.name));
     let interval_ms = wanted.interval_ms.unsigned_abs().into();
     instance.keep(Push { instance: instance.id, client_id, user, points, at: now, interval_ms });

@@ -52,11 +52,11 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<TxnOffsetCommitResponse<'static>> {
     let version = cx.version();
-    let partition = node.groups.runtime.partition_of(&request.group_id).unwrap_or(-1);
+    let partition = node.coordinators.groups.runtime.partition_of(&request.group_id).unwrap_or(-1);
     let committing = match begin(node, version, &request, partition, now) {
         Err(code) => return refuse_txn_offset_commit(&request, told(code, version)).into(),
         Ok(Begun::Verified(guard)) => {
-            let ticket = node.groups.submit_transactional(
+            let ticket = node.coordinators.groups.submit_transactional(
                 partition,
                 cx.into(),
                 Body::TxnOffsetCommit(request),
@@ -67,7 +67,7 @@ pub(crate) fn handle(
         }
         Ok(Begun::Asked(verifying)) => Committing::Verifying(Box::new(Parking {
             verifying,
-            groups: Arc::clone(&node.groups),
+            groups: Arc::clone(&node.coordinators.groups),
             partition,
             client_id: cx.client_id.clone().map(Str::into_owned),
             host: cx.peer.host().into(),
@@ -122,7 +122,7 @@ fn begin(
     let offsets = request.topics.iter().flat_map(|topic| &topic.partitions);
     let bytes =
         offsets.map(|offset| size_of_val(offset) + offset.committed_metadata.as_ref().map_or(0, Str::len)).sum();
-    let memory = node.verifier.reserve_memory(bytes).ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
+    let memory = node.coordinators.verifier.reserve_memory(bytes).ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
     let question = VerificationRequest {
         transactional_id: request.transactional_id.clone().into_owned(),
         producer_id: request.producer_id,
@@ -130,7 +130,7 @@ fn begin(
         partitions: vec![(CONSUMER_OFFSETS.into(), index)],
         adds_partitions: adds,
     };
-    let ticket = node.verifier.verify(&node.metadata_cache, question, now.mono);
+    let ticket = node.coordinators.verifier.verify(&node.metadata_cache, question, now.mono);
     Ok(Begun::Asked(Verifying {
         ticket,
         guard,

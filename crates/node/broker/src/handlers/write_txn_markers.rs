@@ -129,7 +129,7 @@ fn write(
 ) -> Result<MarkerResult, ErrorCode> {
     let partition = node.replicas.topics.find_within(topic, index, LockTimeout::Long)?;
     if partition.topic() == CONSUMER_OFFSETS {
-        return node.groups.runtime.mark(index, end, now).map_err(|code| match code {
+        return node.coordinators.groups.runtime.mark(index, end, now).map_err(|code| match code {
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
             | ErrorCode::NOT_COORDINATOR => ErrorCode::NOT_LEADER_OR_FOLLOWER,

@@ -36,7 +36,7 @@ impl Node {
     }
 
     fn super_users_advice(&self) -> Option<String> {
-        self.authorizer.as_ref().filter(|_| !self.metadata_cache.is_loaded())?.advice()
+        self.clients.authorizer.as_ref().filter(|_| !self.metadata_cache.is_loaded())?.advice()
     }
 
     /// A node that does not know the voters may remember a leader, but not its address.
@@ -57,7 +57,7 @@ impl Node {
                 None => format!("node {leader} is the active controller, but its address is unknown"),
             };
         }
-        match self.broker.lifecycle.refusal() {
+        match self.controller_clients.lifecycle.refusal() {
             Some(ErrorCode::DUPLICATE_BROKER_REGISTRATION) => {
                 format!(
                     "another broker with node.id={} is registered with the active controller: it is still running, \
@@ -84,8 +84,11 @@ impl Node {
 
     fn repair_status(&self) -> Option<String> {
         let lost = self.quorum.lost_offsets()?;
-        let first =
-            if self.authorizer.is_some() { "List all controllers in super.users on every controller. " } else { "" };
+        let first = if self.clients.authorizer.is_some() {
+            "List all controllers in super.users on every controller. "
+        } else {
+            ""
+        };
         Some(format!(
             "this node's metadata log is corrupt: it is intact up to offset {} of {}, and the rest must be fetched \
              from a controller. {first}Start all controllers with this release of Milena. If that does not help, see \
@@ -97,7 +100,8 @@ impl Node {
     /// Says so if this broker has no session at a controller. Its metadata may then be outdated.
     #[must_use]
     pub fn why_out_of_touch(&self, now: Monotonic) -> Option<String> {
-        let is_in_touch = !self.config.roles.broker || self.quorum.is_alone() || self.broker.lifecycle.is_in_touch(now);
+        let is_in_touch =
+            !self.config.roles.broker || self.quorum.is_alone() || self.controller_clients.lifecycle.is_in_touch(now);
         (!is_in_touch)
             .then(|| "this broker has no session with a controller, so it cannot tell whether it is in sync".into())
     }

@@ -57,13 +57,13 @@ impl Worker for Logs {
         replicas.report_corruption();
         replicas.update_withdrawals(now);
         if replicas.may_open_late(now) {
-            node.notifies.loading.notify_one();
+            node.coordinators.notifiers.loading.notify_one();
         }
         if is_due(&mut self.check, CHECK_MS, now) {
             self.leader_starts.step(replicas, &node.outbox, now);
             if replicas.resolve_lost_ends() {
                 // A coordinator may be waiting for its log.
-                node.notifies.loading.notify_one();
+                node.coordinators.notifiers.loading.notify_one();
             }
         }
         Step::SleepUntil(self.check)
@@ -83,7 +83,7 @@ impl Worker for LogDir {
         if node.quorum.is_alone() {
             // No other node can change the metadata.
             replicas.advance_grace_clock(Monotonic(u64::MAX));
-        } else if node.broker.lifecycle.is_in_touch(now.mono) {
+        } else if node.controller_clients.lifecycle.is_in_touch(now.mono) {
             replicas.advance_grace_clock(now.mono);
         }
         // This can block, so it follows the grace clock, which all directories share.

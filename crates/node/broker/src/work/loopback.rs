@@ -42,7 +42,7 @@ fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now)
 impl Node {
     /// Whether this node has a broker that may talk to the controller.
     pub(super) fn talks(&self) -> bool {
-        self.config.roles.broker && self.may_join() && (self.is_up() || !self.logins.configs.holds_broker())
+        self.config.roles.broker && self.may_join() && (self.is_up() || !self.clients.logins.configs.holds_broker())
     }
 
     pub(super) fn controller_channel<'a>(&'a self, waker: &'a Waker, now: Now) -> ControllerChannel<'a> {
@@ -50,7 +50,7 @@ impl Node {
             outbox: &self.outbox,
             controller: self.quorum.leader(),
             id: self.broker_id,
-            epoch: self.broker.lifecycle.epoch(),
+            epoch: self.controller_clients.lifecycle.epoch(),
             applied: self.publisher.applied().plus(-1),
             now: now.mono,
             waker,
@@ -81,16 +81,17 @@ impl Node {
     ///
     /// Takes the node's locks, so the caller must hold none of them.
     pub(super) fn talk(&self, now: Now) -> bool {
-        let (mut own, waker, mut is_any) = (self.broker.loopback.lock(), self.publisher.waker(), false);
+        let (mut own, waker, mut is_any) = (self.controller_clients.loopback.lock(), self.publisher.waker(), false);
         loop {
             let channel = self.controller_channel(&waker, now);
-            self.broker.alter_partition.propose(self.replicas.take_isr_proposals());
-            let mut goes_on = self.talks() && self.broker.step(channel, &self.image(), &self.replicas.failures);
+            self.controller_clients.alter_partition.propose(self.replicas.take_isr_proposals());
+            let mut goes_on =
+                self.talks() && self.controller_clients.step(channel, &self.image(), &self.replicas.failures);
             goes_on |= self.may_join() && self.config.roles.controller && self.registrar.step(channel, &self.image());
             if let Some(joiner) = self.auto_join.as_ref().filter(|_| self.may_join()) {
                 goes_on |= joiner.step(channel, self.quorum.voter_change_to_join());
             }
-            for (partition, effects) in self.broker.alter_partition.take_effects() {
+            for (partition, effects) in self.controller_clients.alter_partition.take_effects() {
                 self.apply_effects(&partition, effects);
             }
             goes_on |= self.serve_own(Destination::Controller(self.broker_id), &mut own, &waker, now);

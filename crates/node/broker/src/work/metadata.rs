@@ -47,8 +47,8 @@ impl Node {
         }
         let compare_at = self.controller.compare_logs(&self.outbox, now, &self.publisher.waker());
         self.controller.tick(now);
-        self.logins.tick(now);
-        if let Some(authorizer) = &self.authorizer {
+        self.clients.logins.tick(now);
+        if let Some(authorizer) = &self.clients.authorizer {
             authorizer.tick(now.mono);
         }
         let catch_up_at = self.publisher.in_broker(|| self.catch_up(now));
@@ -56,7 +56,7 @@ impl Node {
             self.quorum.wake();
             return Step::Again;
         }
-        let role = if self.talks() { self.broker.poll_timeout() } else { None };
+        let role = if self.talks() { self.controller_clients.poll_timeout() } else { None };
         let due = [
             role,
             self.registrar.retry_at(now.mono),
@@ -129,7 +129,7 @@ impl Node {
                 || delta.configs_changed.iter().any(|changed| changed.kind == ResourceType::Broker)
             {
                 self.cordon_dirs(now);
-                self.logins.configs.changed();
+                self.clients.logins.configs.changed();
                 self.workers_changed.notify_one();
             }
             // Also while the node starts: it may have stopped before it had deleted their copies.
@@ -140,7 +140,7 @@ impl Node {
             }
             self.publisher.advance(mark.end, mark.end);
             if someone_leaves && self.is_up() {
-                self.broker.lifecycle.confirm(now.mono);
+                self.controller_clients.lifecycle.confirm(now.mono);
             }
         }
         self.publisher.advance(self.metadata_cache.offset(), high_watermark);
@@ -156,7 +156,7 @@ impl Node {
         self.replicas.apply_role_changes(delta, now);
         self.replicas.apply_assignment_changes(delta, now);
         self.coordinators_apply(delta, now);
-        self.mirrors.apply(&self.image(), delta);
+        self.mirroring.tasks.apply(&self.image(), delta);
         self.note_places();
         if self.remote.missing_topic(&self.image()).is_some() {
             // The first topic became tiered, and its copies need `__remote_log_metadata`.

@@ -1,4 +1,4 @@
-//! The workers of [`mirrors`](mirroring).
+//! The workers of [`mirroring.tasks`](mirroring).
 
 use std::{cell::Cell, sync::Arc, task::Waker};
 
@@ -15,17 +15,17 @@ pub(super) fn workers(node: &Node) -> usize {
 }
 
 fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&MirrorContext<'_>) -> Step) -> Step {
-    let generation = node.mirrors.generation();
+    let generation = node.mirroring.tasks.generation();
     step(&MirrorContext {
-        mirrors: &node.mirrors,
+        mirrors: &node.mirroring.tasks,
         generation,
         image: &node.image(),
         metadata_cache: &node.metadata_cache,
         channel: node.controller_channel(&Waker::from(Arc::clone(notify)), now),
         controller_waker: &node.publisher.waker(),
-        groups: &node.groups,
-        new_topics: &node.broker.auto_topic_creation,
-        has_authorizer: node.authorizer.is_some(),
+        groups: &node.coordinators.groups,
+        new_topics: &node.controller_clients.auto_topic_creation,
+        has_authorizer: node.clients.authorizer.is_some(),
         has_remote_storage: node.remote.is_enabled(),
         now,
         next_step: Cell::new(None),
@@ -34,12 +34,12 @@ fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&
 
 impl Worker for MirrorManager {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
-        with_context(node, &node.mirrors.manager_notify, now, |cx| Self::step(self, cx))
+        with_context(node, &node.mirroring.tasks.manager_notify, now, |cx| Self::step(self, cx))
     }
 }
 
 impl Worker for OffsetCopier {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
-        with_context(node, &node.mirrors.offsets_notify, now, |cx| Self::step(self, cx))
+        with_context(node, &node.mirroring.tasks.offsets_notify, now, |cx| Self::step(self, cx))
     }
 }

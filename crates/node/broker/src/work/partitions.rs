@@ -62,7 +62,7 @@ impl Node {
             effects.into_iter().for_each(|effects| self.apply_effects(&partition, effects));
             self.replicas.fetchers.refresh(&partition, self.replicas.fetchers_per_leader(&self.image()));
             if partition.dir().is_some() {
-                self.mirror_fetchers.on_changed(&partition);
+                self.mirroring.fetchers.on_changed(&partition);
             }
             if let Some(dir) = partition.dir().filter(|_| partition.config().remote.is_some()) {
                 // It may just have become tiered: see `Replicas::reconfigure`.
@@ -83,7 +83,7 @@ impl Node {
         let placed = self.replicas.dir_assignments.take();
         let is_any = !placed.is_empty();
         for ((topic_id, index), dir) in placed {
-            self.broker.assignments.placed(dir, topic_id, index);
+            self.controller_clients.assignments.placed(dir, topic_id, index);
         }
         is_any
     }
@@ -101,7 +101,7 @@ impl Node {
             Err(error) => tracing::error!(target: LOG_TARGET, %error, "cannot apply cordoned.log.dirs"),
         }
         let dirs = is_possible.then(|| self.replicas.dirs.cordoned_ids());
-        self.broker.lifecycle.directories_cordoned(dirs, now.mono);
+        self.controller_clients.lifecycle.directories_cordoned(dirs, now.mono);
     }
 
     /// Gives up partitions in log directories that have failed, and reports these directories to the controller.
@@ -114,7 +114,7 @@ impl Node {
         let image = self.image();
         let registered = image.cluster.broker(self.broker_id).map_or(&[][..], |broker| &broker.log_dirs);
         if failed.iter().any(|id| registered.contains(id)) {
-            self.broker.lifecycle.directories_failed(failed, now.mono);
+            self.controller_clients.lifecycle.directories_failed(failed, now.mono);
         }
     }
 }

@@ -34,8 +34,11 @@ impl Node {
     }
 
     fn send_heartbeat(&self, now: Now) -> Option<Monotonic> {
-        let (membership, mut own, waker) =
-            (&self.broker.lifecycle, self.broker.loopback_heartbeats.lock(), self.quorum.waker());
+        let (membership, mut own, waker) = (
+            &self.controller_clients.lifecycle,
+            self.controller_clients.loopback_heartbeats.lock(),
+            self.quorum.waker(),
+        );
         let stalled_since = self.publisher.stalled_since(self.quorum.status().high_watermark, now.mono);
         loop {
             let has_response = membership.step(self.controller_channel(&waker, now), &self.image(), stalled_since);

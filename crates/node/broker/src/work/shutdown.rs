@@ -69,7 +69,7 @@ impl Node {
             *stage = Leaving::AsksToGo(now.mono);
         }
         if let Leaving::AsksToGo(since) = *stage {
-            let membership = &self.broker.lifecycle;
+            let membership = &self.controller_clients.lifecycle;
             if let Some(reason) = gives_up(since, membership.heard_at(), self.quorum.heard_at(), now.mono) {
                 tracing::warn!(target: LOG_TARGET, "{reason}; shutting down anyway");
             } else if !membership.has_left() && self.hands_over() {
@@ -136,7 +136,7 @@ impl Node {
         let metadata_log = self.quorum.stop(now)?;
         self.follow_quorum(now);
         stopped.entry(self.replicas.dirs.metadata().name.clone()).or_default().push(metadata_log);
-        let broker_epoch = self.broker.lifecycle.epoch();
+        let broker_epoch = self.controller_clients.lifecycle.epoch();
         let mut result = Ok(());
         for dir in self.replicas.dirs.all() {
             let stopped = stopped.remove(dir.name.as_str()).unwrap_or_default();
@@ -159,9 +159,9 @@ impl Node {
             return;
         }
         for _ in 0..LEAVING_HEARTBEATS {
-            self.broker.lifecycle.leave(now.mono);
+            self.controller_clients.lifecycle.leave(now.mono);
             self.commit_metadata(now);
-            if self.broker.lifecycle.has_left() {
+            if self.controller_clients.lifecycle.has_left() {
                 return;
             }
         }

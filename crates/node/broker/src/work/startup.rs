@@ -68,7 +68,8 @@ impl Node {
                 return Err(self.quorum.why_no_room().filter(|_| is_full).map_or(error, OpenError::Register));
             }
             if !goes_on {
-                let refusal = self.broker.lifecycle.refusal().map(|code| format!("the controller returned {code}"));
+                let refusal =
+                    self.controller_clients.lifecycle.refusal().map(|code| format!("the controller returned {code}"));
                 let reason = self.quorum.why_no_room().or(refusal).or_else(|| self.trouble());
                 return Err(OpenError::Register(
                     reason.unwrap_or_else(|| "the controller is not responding".to_owned()),
@@ -94,7 +95,7 @@ impl Node {
 
     fn note_loaded(&self) {
         if !self.metadata_cache.is_loaded() {
-            self.logins.configs.caught_up();
+            self.clients.logins.configs.caught_up();
             self.metadata_cache.note_loaded();
             *self.start.local_acls.lock() = None;
         }
@@ -112,7 +113,7 @@ impl Node {
             }
             let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
             let used = partitions.filter_map(|partition| partition.directory(self.broker_id)).collect();
-            let incarnation = self.broker.lifecycle.incarnation();
+            let incarnation = self.controller_clients.lifecycle.incarnation();
             let last = registered.map(|last| &**last);
             match self.replicas.dirs.begin(last, &used, incarnation) {
                 // No estimate comes first: a node frees nothing until it has started, so it must start if it can.
@@ -125,7 +126,7 @@ impl Node {
                 begun => begun?,
             }
             *self.start.retry_at.lock() = None;
-            self.broker.lifecycle.set_previous_epoch(self.replicas.dirs.previous_epoch(last));
+            self.controller_clients.lifecycle.set_previous_epoch(self.replicas.dirs.previous_epoch(last));
             self.cordon_dirs(now);
             self.note_loaded();
             self.start.has_begun.store(true, Ordering::Release);
@@ -134,8 +135,9 @@ impl Node {
         if !self.config.roles.broker {
             return self.take_up(now);
         }
-        let epoch = self.broker.lifecycle.epoch();
-        if self.broker.lifecycle.is_unfenced() && registered.is_some_and(|known| known.epoch == epoch && !known.fenced)
+        let epoch = self.controller_clients.lifecycle.epoch();
+        if self.controller_clients.lifecycle.is_unfenced()
+            && registered.is_some_and(|known| known.epoch == epoch && !known.fenced)
         {
             self.take_up(now)?;
         }

@@ -310,7 +310,7 @@ impl Cluster {
     /// What a person wants to know of the nodes when a test fails.
     fn tell(&self) -> String {
         let line = |(_, node): (_, &Arc<Node>)| {
-            let (status, membership) = (node.quorum.status(), &node.broker.lifecycle);
+            let (status, membership) = (node.quorum.status(), &node.controller_clients.lifecycle);
             format!(
                 "{}: {}, leader {:?}, registered as {} ({:?}), sees {} of {} metadata records, {status:?}\n",
                 node.broker_id,

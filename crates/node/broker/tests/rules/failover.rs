@@ -96,7 +96,7 @@ fn the_lowest_quotas_slow_down_neither_replication_nor_a_failover() {
     let limits = ["producer_byte_rate", "consumer_byte_rate"].map(|key| (key, 1.0));
     let limits = [&limits[..], &[("request_percentage", 0.0001), ("controller_mutation_rate", 0.0001)]].concat();
     assert_eq!(cluster.ask(0, 1, &quotas("user", &limits)).entries[0].error_code, ErrorCode::NONE);
-    cluster.until("all know the quotas", |cluster| cluster.running().all(|(_, node)| node.quotas.has_any()));
+    cluster.until("all know the quotas", |cluster| cluster.running().all(|(_, node)| node.clients.quotas.has_any()));
     let request = ProduceRequest { timeout_ms: 20_000, ..produce_request(-1, &[("t", 0, batch(&["a"; 1000]))]) };
     let since = cluster.now.mono;
     (0..5).for_each(|_| assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE));
@@ -106,7 +106,7 @@ fn the_lowest_quotas_slow_down_neither_replication_nor_a_failover() {
     assert!(without_leader(&mut cluster, dead) < 500);
     cluster.start(dead);
     cluster.until("all is well again", is_whole);
-    let used = cluster.running().flat_map(|(_, node)| node.quotas.usage(cluster.now.mono));
+    let used = cluster.running().flat_map(|(_, node)| node.clients.quotas.usage(cluster.now.mono));
     assert!(used.map(|usage| usage.key.of.key()).all(|key| key == "producer_byte_rate"), "a node has been counted");
 }
 

@@ -40,7 +40,7 @@ impl Door {
     fn new(more: &[(&'static str, &'static str)]) -> Self {
         let settings = [&[SASL, USERS, ("sasl.enabled.mechanisms", "PLAIN")], more].concat();
         let node = TestNode::with(&settings);
-        assert!(node.node.logins.are_needed("PLAINTEXT") && !node.node.logins.are_needed("CONTROLLER"));
+        assert!(node.node.clients.logins.are_needed("PLAINTEXT") && !node.node.clients.logins.are_needed("CONTROLLER"));
         let peer = Peer::new(SocketAddr::from(([10, 0, 0, 9], 1)), "PLAINTEXT".into(), false);
         Self { authenticator: Authenticator::new(node.now().mono), node, peer }
     }

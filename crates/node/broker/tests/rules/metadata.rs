@@ -370,7 +370,7 @@ fn topic_metadata_lists_brokers_even_while_the_whole_cluster_shuts_down() {
     let request = about(Some(vec![topic(Some("orders"), Uuid::ZERO)]));
     for (stopping, expected) in [(4..5, &[4][..]), (3..5, &[4, 5])] {
         cluster.until("the brokers are fenced", |cluster| {
-            stopping.clone().for_each(|at| cluster.node(at).broker.lifecycle.leave(cluster.now.mono));
+            stopping.clone().for_each(|at| cluster.node(at).controller_clients.lifecycle.leave(cluster.now.mono));
             let image = cluster.node(3).image();
             let fenced = image.cluster.brokers.values().filter(|broker| broker.fenced);
             fenced.map(|broker| broker.id.0 as usize - 1).eq(stopping.clone())

@@ -76,7 +76,12 @@ fn state(cluster: &Cluster, topic: &str) -> Option<TopicState> {
 
 fn status(cluster: &Cluster, at: usize, task: SyncTask) -> Option<SyncStatus> {
     let node = cluster.node(at);
-    node.mirrors.statuses(&node.image(), cluster.now.mono).remove("dr")?.into_iter().find(|sync| sync.task == task)
+    node.mirroring
+        .tasks
+        .statuses(&node.image(), cluster.now.mono)
+        .remove("dr")?
+        .into_iter()
+        .find(|sync| sync.task == task)
 }
 
 fn has_fault(cluster: &Cluster, task: SyncTask, kind: MirrorFaultKind) -> bool {
@@ -90,7 +95,11 @@ fn await_offsets(cluster: &mut Cluster) {
         let mut syncs = cluster.running().map(|(at, _)| (at, status(cluster, at, SyncTask::Offsets)));
         let Some((at, sync)) = syncs.find(|(_, sync)| !sync.as_ref().is_some_and(is_done)) else { return };
         drop(syncs);
-        assert!(elapsed_ms < 15_000, "{sync:?} {:?}", cluster.node(at).mirror_fetchers.mirror_topics(cluster.now.mono));
+        assert!(
+            elapsed_ms < 15_000,
+            "{sync:?} {:?}",
+            cluster.node(at).mirroring.fetchers.mirror_topics(cluster.now.mono)
+        );
         cluster.step();
     }
 }

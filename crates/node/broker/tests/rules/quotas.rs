@@ -266,7 +266,7 @@ fn every_request_of_a_client_above_its_request_quota_is_delayed_as_reported() {
 fn a_client_counts_as_throttled_from_its_first_wait_until_shortly_after_its_last() {
     let node = with_topic();
     set(&node, "user", PRODUCE, 1000.0);
-    let is_throttled = || node.node.quotas.usage(node.now().mono)[0].is_throttled_now;
+    let is_throttled = || node.node.clients.quotas.usage(node.now().mono)[0].is_throttled_now;
     write(&node, "a", 5000);
     node.pass_ms(25_000);
     assert!(!is_throttled());
@@ -293,7 +293,7 @@ fn a_client_in_debt_cannot_create_or_delete_partitions_through_any_broker() {
         let mut cluster = Cluster::new(3, &[]);
         cluster.until("a cluster of three", is_agreed);
         assert_eq!(cluster.ask(at, 1, &quotas("client-id=tester", &[(MUTATE, 1.0)])).entries[0].error_code.0, 0);
-        cluster.until("all know the quota", |cluster| cluster.running().all(|(_, node)| node.quotas.has_any()));
+        cluster.until("all know the quota", |cluster| cluster.running().all(|(_, node)| node.clients.quotas.has_any()));
         let checked = cluster.ask(at, 7, &CreateTopicsRequest { validate_only: true, ..create(&["a"], 99) });
         assert_eq!(checked.topics[0].error_code, ErrorCode::NONE);
 
@@ -350,7 +350,7 @@ fn a_wrong_entry_changes_nothing() {
     }
     let checked = node.ask(1, &AlterClientQuotasRequest { validate_only: true, ..quotas("user", &[(PRODUCE, 1.0)]) });
     assert_eq!(checked.entries[0].error_code, ErrorCode::NONE);
-    assert!(!node.node.quotas.has_any());
+    assert!(!node.node.clients.quotas.has_any());
 
     let describe = |types: &[&'static str]| {
         let any = |of: &&'static str| ComponentData { entity_type: (*of).into(), match_type: 2, r#match: None };
@@ -391,5 +391,5 @@ fn a_client_gains_nothing_from_new_ids_once_the_meters_are_used_up() {
     let first = wait(0);
     assert!((1..100_001).map(wait).all(|wait| wait == first));
     assert!(wait(100_001) > 2 * first);
-    assert_eq!(node.node.quotas.usage(node.now().mono).len(), 100_001);
+    assert_eq!(node.node.clients.quotas.usage(node.now().mono).len(), 100_001);
 }

@@ -178,7 +178,7 @@ fn a_follower_that_is_silent_leaves_the_isr_and_returns_once_it_has_everything()
     let mut pair = pair.until_in_sync(&[leader]);
     pair.follow(1);
     let pair = pair.until_in_sync(&[leader, follower]);
-    assert_eq!(pair.cluster.node(leader).broker.alter_partition.changes(), (1, 1), "the metrics count it");
+    assert_eq!(pair.cluster.node(leader).controller_clients.alter_partition.changes(), (1, 1), "the metrics count it");
 }
 
 #[test]

@@ -71,9 +71,9 @@ fn produce(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>], ack
 }
 
 fn run_fetcher(node: &Node, now: Now) {
-    while replica_manager::fetcher_step(&node.replicas, &node.outbox, node.broker.lifecycle.epoch(), now) == Step::Again
-    {
-    }
+    while replica_manager::fetcher_step(&node.replicas, &node.outbox, node.controller_clients.lifecycle.epoch(), now)
+        == Step::Again
+    {}
 }
 
 #[derive(Default)]

@@ -289,7 +289,7 @@ fn a_fetch_waits_for_records_and_for_those_that_others_give_back() {
     s.node.produced("t", batch(&["a"]));
     assert_eq!(s.get(&mut one).0, strings(&["a"]));
     assert_eq!(s.node.elapsed_ms() - before, 500);
-    s.node.node.shares.disconnected(&([127, 0, 0, 1], 50_000).into(), s.node.now());
+    s.node.node.coordinators.share_partitions.disconnected(&([127, 0, 0, 1], 50_000).into(), s.node.now());
     s.node.work();
     other.epoch = 0;
     assert_eq!(s.get(&mut other).0, strings(&["a"]), "the session has ended with its connection");

@@ -67,7 +67,9 @@ fn a_slow_decision_causes_no_election_and_fences_no_broker() {
         hold(&mut cluster, controller, |cluster| {
             for _ in 0..seconds {
                 cluster.pass(1_000);
-                assert!(cluster.running().all(|(_, node)| node.broker.lifecycle.is_in_touch(cluster.now.mono)));
+                assert!(
+                    cluster.running().all(|(_, node)| node.controller_clients.lifecycle.is_in_touch(cluster.now.mono))
+                );
             }
         });
         cluster.pass(3_000);
@@ -104,9 +106,9 @@ fn a_broker_that_is_slow_to_apply_a_change_stays_unfenced_and_knows_that_it_is_b
     let active = cluster.node(controller);
     assert!(active.image().cluster.is_active(slow.broker_id));
     assert_eq!(slow.quorum.status().log_end, active.quorum.status().log_end);
-    assert!(!slow.broker.lifecycle.is_in_touch(cluster.now.mono));
+    assert!(!slow.controller_clients.lifecycle.is_in_touch(cluster.now.mono));
     cluster.blocked = None;
-    cluster.until("it has caught up", |cluster| slow.broker.lifecycle.is_in_touch(cluster.now.mono));
+    cluster.until("it has caught up", |cluster| slow.controller_clients.lifecycle.is_in_touch(cluster.now.mono));
     assert!(slow.replicas.topics.by_name("bills").is_some());
 }
 

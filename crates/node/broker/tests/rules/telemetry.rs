@@ -46,7 +46,14 @@ fn push(node: &TestNode, request: &PushTelemetryRequest<'static>) -> i16 {
 }
 
 fn kept(node: &TestNode) -> Vec<f64> {
-    node.node.telemetry.pushes(node.now().mono).iter().flat_map(|push| &push.points).map(|point| point.value).collect()
+    node.node
+        .clients
+        .metrics
+        .pushes(node.now().mono)
+        .iter()
+        .flat_map(|push| &push.points)
+        .map(|point| point.value)
+        .collect()
 }
 
 #[test]
@@ -139,7 +146,7 @@ fn a_client_cannot_push_what_nobody_asked_for_or_the_metrics_of_others() {
         let node = TestNode::new();
         subscribe(&node, "some", &[("metrics", prefix)]);
         assert_eq!(push(&node, &push_of(&ask(&node, "app", Uuid::ZERO), metrics.clone())), 0);
-        let points = &node.node.telemetry.pushes(node.now().mono)[0].points;
+        let points = &node.node.clients.metrics.pushes(node.now().mono)[0].points;
         assert_eq!(points.iter().map(|point| &*point.name).collect::<Vec<_>>(), expected);
         assert!(points.iter().all(|point| point.labels.is_empty()));
     }
@@ -151,5 +158,5 @@ fn points_beyond_the_limit_are_counted() {
     let names = (0..10_007).map(|number| format!("m{number}")).collect::<Vec<_>>();
     let points = names.iter().map(|name| (name.as_str(), &[][..], 1.0)).collect::<Vec<_>>();
     assert_eq!(push(&node, &push_of(&ask(&node, "app", Uuid::ZERO), build(&points))), 0);
-    assert_eq!((kept(&node).len(), node.node.telemetry.dropped()), (10_000, 7));
+    assert_eq!((kept(&node).len(), node.node.clients.metrics.dropped()), (10_000, 7));
 }

@@ -377,7 +377,7 @@ fn a_transaction_that_no_coordinator_knows_is_found_after_a_crash() {
     assert_eq!(began(&node, 0), 0);
     node.keeps_own_requests.set(false);
     let hanging = |node: &TestNode| {
-        let found = node.node.hanging.hanging(&node.node.replicas);
+        let found = node.node.coordinators.hanging_transactions.hanging(&node.node.replicas);
         found.iter().map(|found| (found.topic.clone(), found.partition, found.open.start.0)).collect::<Vec<_>>()
     };
     let node = node.kill();

@@ -482,5 +482,5 @@ fn a_long_transaction_that_its_coordinator_knows_does_not_hang() {
     // After a crash, the first search is after a minute, and the second half a minute later.
     (0..5).for_each(|_| node.pass_ms(11_000));
     assert_eq!(committed(&node, "a", 0).1, 0, "it is still open");
-    assert_eq!(node.node.hanging.hanging(&node.node.replicas), []);
+    assert_eq!(node.node.coordinators.hanging_transactions.hanging(&node.node.replicas), []);
 }

@@ -105,11 +105,11 @@ pub(super) struct Coordinators {
 
 impl Coordinators {
     pub(super) fn check(&mut self, host: usize, node: &Node, a_disk_failed: bool) -> Result<(), String> {
-        self.groups.check(host, &node.groups.runtime, a_disk_failed)?;
-        self.transactions.check(host, &node.transactions.runtime, a_disk_failed)?;
-        self.shares.check(host, &node.share_states, a_disk_failed)?;
+        self.groups.check(host, &node.coordinators.groups.runtime, a_disk_failed)?;
+        self.transactions.check(host, &node.coordinators.transactions.runtime, a_disk_failed)?;
+        self.shares.check(host, &node.coordinators.share_state, a_disk_failed)?;
         let (mut problem, mut epochs) = (None, SortedMap::new());
-        node.groups.runtime.each(|partition, core, _| {
+        node.coordinators.groups.runtime.each(|partition, core, _| {
             let key = (host, partition.index());
             let now = core.epochs().map(|(id, epoch)| (Arc::clone(id), epoch)).collect::<SortedMap<_, _>>();
             let before = self.epochs.get(&key);
@@ -141,7 +141,7 @@ impl World {
     pub(crate) fn unsettled(&self) -> Option<String> {
         let mut found = None;
         for node in self.hosts.iter().filter_map(|host| host.node.as_ref()) {
-            node.groups.runtime.each(|_, core, _| {
+            node.coordinators.groups.runtime.each(|_, core, _| {
                 if let Some(id) = core.unsettled() {
                     found = Some(format!("group {id} is not settled"));
                 }

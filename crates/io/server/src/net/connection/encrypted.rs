@@ -69,6 +69,7 @@ impl Connection {
         let subject = tls.certificates().first().map(|own| tls::subject(own).unwrap_or_default());
         self.shared
             .node
+            .clients
             .logins
             .certified(&mut self.peer, subject.as_deref(), self.shared.clock.now())
             .map_err(End::Closed)

@@ -168,7 +168,8 @@ impl SourceLink {
         let Session { stream, versions, credentials: Some(credentials), reauthenticate_at } = session else {
             return Ok(());
         };
-        let outcome = authenticate(stream, credentials, self.node.logins.nonce(), host, versions, self.clock).await;
+        let outcome =
+            authenticate(stream, credentials, self.node.clients.logins.nonce(), host, versions, self.clock).await;
         *reauthenticate_at = outcome.map_err(|Unconnected(_, error)| {
             match error.get_ref().and_then(|inner| inner.downcast_ref::<SaslFailure>()) {
                 Some(failure) if !failure.error.is_retriable() => unauthenticated(&failure.to_string()),

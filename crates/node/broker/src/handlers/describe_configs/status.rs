@@ -132,8 +132,8 @@ fn unreadable(node: &Node) -> Vec<UnreadableRecords> {
 }
 
 fn mirrors(node: &Node, now: Monotonic) -> Vec<MirrorStatus> {
-    let mut topics = node.mirror_fetchers.mirror_topics(now);
-    let mirrors = node.mirrors.statuses(&node.image(), now).into_iter();
+    let mut topics = node.mirroring.fetchers.mirror_topics(now);
+    let mirrors = node.mirroring.tasks.statuses(&node.image(), now).into_iter();
     mirrors
         .map(|(name, syncs)| MirrorStatus { topics: topics.remove(&name).unwrap_or_default(), name, syncs })
         .collect()
@@ -152,7 +152,7 @@ fn quota_usage(node: &Node, now: Monotonic) -> Bounded<QuotaUsage> {
         entity_type: entity_type.to_owned(),
         name: name.map(truncated),
     };
-    Bounded::first(ROWS_MAX, node.quotas.usage(now)).map(|usage| {
+    Bounded::first(ROWS_MAX, node.clients.quotas.usage(now)).map(|usage| {
         let Usage { key, entity, limit, rate, waiting, is_throttled_now, .. } = usage;
         let client = [(USER, key.user), (CLIENT_ID, key.client_id), (IP, key.address)];
         QuotaUsage {

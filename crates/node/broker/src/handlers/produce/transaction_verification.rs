@@ -72,6 +72,7 @@ impl UnverifiedBatch {
         }
         // Clients retry this error after a while.
         let memory = node
+            .coordinators
             .verifier
             .reserve_memory(batch.bytes.len())
             .ok_or(ProduceError::Code(ErrorCode::NOT_ENOUGH_REPLICAS))?;
@@ -138,7 +139,7 @@ impl TransactionVerification {
             partitions: unverified.iter().map(partition).collect(),
             adds_partitions: params.version >= ADDS_PARTITIONS_SINCE,
         };
-        let ticket = node.verifier.verify(&node.metadata_cache, question, now.mono);
+        let ticket = node.coordinators.verifier.verify(&node.metadata_cache, question, now.mono);
         // The verifier gives up earlier. This deadline matters only if no worker drives the verifier.
         Some(Self { unverified, ticket, deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS) })
     }

@@ -28,9 +28,13 @@ const CREATE: &[&str] = &[
 /// The state of the group, transaction and share coordinators. The debug output covers indexes and caches, too.
 fn states(node: &MeteredNode) -> [String; 3] {
     let [mut groups, mut transactions, mut shares] = <[String; 3]>::default();
-    node.node.groups.runtime.for_each_loaded(|coordinator| groups = format!("{coordinator:?}"));
-    node.node.transactions.runtime.for_each_loaded(|coordinator| transactions = format!("{coordinator:?}"));
-    node.node.share_states.for_each_loaded(|coordinator| shares = format!("{coordinator:?}"));
+    node.node.coordinators.groups.runtime.for_each_loaded(|coordinator| groups = format!("{coordinator:?}"));
+    node.node
+        .coordinators
+        .transactions
+        .runtime
+        .for_each_loaded(|coordinator| transactions = format!("{coordinator:?}"));
+    node.node.coordinators.share_state.for_each_loaded(|coordinator| shares = format!("{coordinator:?}"));
     [groups, transactions, shares]
 }
 

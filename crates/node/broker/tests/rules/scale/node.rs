@@ -140,7 +140,7 @@ impl MeteredNode {
         let image = self.node.image();
         let epochs = || image.cluster.brokers.values().map(|broker| broker.epoch);
         let mut producer_id = -1;
-        self.node.transactions.runtime.for_each_loaded(|coordinator| {
+        self.node.coordinators.transactions.runtime.for_each_loaded(|coordinator| {
             let known = coordinator.state().get(&format!("tx-{}", self.round));
             producer_id = known.map_or(-1, |(_, transaction)| transaction.producer_id.0);
         });
