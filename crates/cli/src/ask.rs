@@ -4,7 +4,7 @@ use std::io::{self, BufRead as _, IsTerminal as _};
 
 use anyhow::{Result, bail};
 use clap::Args;
-use tools::ToJson;
+use tools_common::ToJson;
 
 use crate::{context::Out, failure::Usage};
 

@@ -2,10 +2,8 @@
 
 use anyhow::Result;
 use client::Admin;
-use tools::{
-    List,
-    deletion::{Deletion, Outcome},
-};
+use tools::deletion::{Deletion, Outcome};
+use tools_common::List;
 
 use crate::context::Out;
 

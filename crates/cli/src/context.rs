@@ -12,7 +12,7 @@ use client::{Admin, Cluster, ClusterOptions, escape};
 pub(crate) use options::{OutputKind, Shared};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
-use tools::{
+use tools_common::{
     List, ToJson,
     error::{Batch, BatchError},
     failure::{Caller, Diagnosis},
@@ -111,7 +111,9 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
         let result = command(&mut context).await;
         // A closed pipe must not hide that the command has failed.
         let flushed = context.out.flush();
-        let Err(error) = result else { return flushed.err().map(|error| Diagnosis::from(tools::Error::from(error))) };
+        let Err(error) = result else {
+            return flushed.err().map(|error| Diagnosis::from(tools_common::Error::from(error)));
+        };
         let error = failure::classify(error).after(&context.options.connect.last_change);
         let is_about_cluster = context.is_about_cluster && !error.is_local_io();
         let error = if target.is_implied() && is_about_cluster { error.prefixed(&target) } else { error };

@@ -1,11 +1,12 @@
 //! Prints why a command failed and what to do next, and returns its exit code.
 
+pub(crate) use tools_common::error::{Listed, Usage};
+
 use std::process::ExitCode;
 
 use anyhow::Result;
 use client::escape;
-pub(crate) use tools::error::{Listed, Usage};
-use tools::{
+use tools_common::{
     ToJson as _,
     failure::{Caller, Diagnosis, Failure},
 };
@@ -16,8 +17,8 @@ use crate::terminal;
 pub(crate) const ERROR_PREFIX: &str = "error: ";
 
 /// Recovers the typed error of a command.
-pub(crate) fn classify(error: anyhow::Error) -> tools::Error {
-    tools::Error::from_chain(error.as_ref())
+pub(crate) fn classify(error: anyhow::Error) -> tools_common::Error {
+    tools_common::Error::from_chain(error.as_ref())
 }
 
 /// Prints the error, if there is one, and returns the exit code.

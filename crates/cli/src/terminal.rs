@@ -6,7 +6,7 @@ use std::{
 };
 
 use client::escape;
-use tools::target::{self, Naming};
+use tools_common::target::{self, Naming};
 
 /// Prints a line to standard error, with its control characters escaped.
 macro_rules! note {

@@ -1,7 +1,8 @@
 //! Tables and numbers for people.
 
+pub(crate) use tools_common::human::{count, counted, duration, first_ranges, list, size};
+
 use client::escape;
-pub(crate) use tools::human::{count, counted, duration, first_ranges, list, size};
 
 /// How the cells of a column are aligned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

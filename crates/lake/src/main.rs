@@ -25,7 +25,7 @@ use anyhow::{Context as _, Result};
 use clap::{Parser, Subcommand};
 use client::escape;
 use options::Sql;
-use tools::{ToJson as _, error::Usage, failure::Failure, schemas::Urls, target::Target};
+use tools_common::{ToJson as _, error::Usage, failure::Failure, schemas::Urls, target::Target};
 
 use crate::sql::{Engine, SqlError};
 
@@ -105,7 +105,7 @@ async fn run(command: &Sql, target: &Target) -> Result<()> {
 
 /// Prints an error with its hint, and returns the exit code.
 fn report(error: &anyhow::Error, target: Option<&Target>, is_json: bool) -> ExitCode {
-    if tools::Error::from_chain(error.as_ref()).is_broken_pipe() {
+    if tools_common::Error::from_chain(error.as_ref()).is_broken_pipe() {
         return ExitCode::SUCCESS;
     }
     let mut failure = match target {

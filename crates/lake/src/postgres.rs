@@ -45,7 +45,7 @@ use tokio::{
     net::TcpListener,
     sync::{Notify, Semaphore},
 };
-use tools::{error::Usage, schemas::Urls};
+use tools_common::{error::Usage, schemas::Urls};
 
 use crate::{
     shell::note,
@@ -131,7 +131,8 @@ pub(crate) async fn serve(
 
 fn acceptor(path: &Path) -> Result<tls::Acceptor> {
     let read = || {
-        let mut properties = Properties::read(&tools::small_file::read(path)?).map_err(|error| error.to_string())?;
+        let mut properties =
+            Properties::read(&tools_common::small_file::read(path)?).map_err(|error| error.to_string())?;
         let written = properties.clone();
         providers::resolve_for_client(&mut properties).map_err(|error| error.to_string())?;
         let others =

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, bail};
 use client::escape;
 use datafusion::arrow::array::RecordBatch;
 use options::Sql;
-use tools::{error::Usage, human, target::Target};
+use tools_common::{error::Usage, human, target::Target};
 
 use crate::{
     output::{self, Printer},

@@ -61,7 +61,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Result, bail};
 use objects::Timeouts;
 use options::{Place, TableAction};
-use tools::{error::Usage, target::Target};
+use tools_common::{error::Usage, target::Target};
 
 pub(crate) use self::{
     catalog::{Catalog, Table, name_of},

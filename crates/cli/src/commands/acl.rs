@@ -3,9 +3,10 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use metadata::authorizer::{ANY, EVERYONE};
-use tools::{
+use tools::acl::{self, Access, AclEntry, AclSpec, AddAcls, Principal, RemoveAcls};
+use tools_common::{
     ToJson as _,
-    acl::{self, Access, AclEntry, AclExt as _, AclSpec, AddAcls, Principal, RemoveAcls},
+    acl_entry::AclExt as _,
     error::Usage,
     plan::{Plan as _, Unattended},
 };

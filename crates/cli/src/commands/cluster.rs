@@ -178,7 +178,7 @@ fn print_problems(out: &mut Out, problems: &[Problem], missing: &[Missing], opti
     missing.iter().try_for_each(|one| paragraph(out, &one.to_string()))?;
     if missing.iter().any(|one| one.is_denied) {
         out.line("")?;
-        tools::failure::acls_to_describe_cluster(options)
+        tools_common::failure::acls_to_describe_cluster(options)
             .lines()
             .try_for_each(|line| out.line(format!("    {line}")))?;
     }
@@ -277,7 +277,7 @@ fn print_report(
         let mut table = Table::new(&["TOPIC", "PARTITIONS", "STATE", "REASON"]);
         let groups = alike(unhealthy);
         for (topic, health, partitions) in groups.iter().take(UNHEALTHY_SHOWN) {
-            let partitions = tools::human::first_ranges(partitions, PARTITIONS_LEN);
+            let partitions = tools_common::human::first_ranges(partitions, PARTITIONS_LEN);
             table.row([(*topic).to_owned(), partitions, health.state.to_string(), health.reasons()]);
         }
         out.table(&table, 2)?;

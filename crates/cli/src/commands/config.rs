@@ -5,10 +5,8 @@ use std::str::FromStr;
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use client::admin::{ConfigChange, ConfigEntry, ConfigOp, ResourceType};
-use tools::{
-    config::{self, AlterPlan, Configs, Selection},
-    plan::{Plan as _, Unattended},
-};
+use tools::config::{self, AlterPlan, Configs, Selection};
+use tools_common::plan::{Plan as _, Unattended};
 
 pub(super) mod retention;
 
@@ -131,7 +129,7 @@ impl Assignment {
     /// The name and value of a config, without the spaces around them, as in a properties file. A value with a unit,
     /// such as `7d`, becomes a number.
     pub(crate) fn config(&self) -> (String, String) {
-        (self.name.trim().to_owned(), tools::config_units::converted(self.name.trim(), self.value.trim()))
+        (self.name.trim().to_owned(), tools_common::config_units::converted(self.name.trim(), self.value.trim()))
     }
 }
 

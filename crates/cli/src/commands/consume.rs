@@ -239,7 +239,7 @@ impl Consume {
     fn decoding(&self, mut printer: Printer, registry: Option<&registry::Client>) -> Printer {
         printer.decode_as(self.types.get());
         if let Some(client) = registry {
-            printer.decode_with(tools::schemas::Decoder::new(Some(client.clone())));
+            printer.decode_with(tools_common::schemas::Decoder::new(Some(client.clone())));
         }
         printer
     }
@@ -355,7 +355,7 @@ async fn consume(context: &mut Context, command: &Consume, topics: Topics, span:
     });
     let time_is_up = |what: &str| {
         let limit = text::duration(command.max_time.unwrap_or_default().as_millis() as u64);
-        Err(tools::Error::interrupted(format!("the time limit of {limit} expired {what}"), TIME_IS_UP).into())
+        Err(tools_common::Error::interrupted(format!("the time limit of {limit} expired {what}"), TIME_IS_UP).into())
     };
     let cluster = tokio::select! {
         cluster = context.cluster_for_records(true) => cluster?,
@@ -418,7 +418,7 @@ impl Run<'_> {
     async fn warn_of_hidden<T>(&self, found: &Result<T, ReadError>) {
         if self.command.regex
             && matches!(found, Ok(_) | Err(ReadError::NoMatch(_)))
-            && tools::hidden::may_hide_topics(&client::Admin::new(self.cluster.clone())).await
+            && tools_common::hidden::may_hide_topics(&client::Admin::new(self.cluster.clone())).await
         {
             note!("warning: ACLs may hide topics from this user; the pattern matches only authorized topics");
         }

@@ -461,7 +461,7 @@ fn own_address(host: &str, port: u16) -> String {
 /// The options that lead to a node, whichever cluster a profile or the environment names.
 fn options_for(host: &str, port: u16) -> String {
     // A file that names no servers of its own counts beside this option.
-    let has_login = tools::target::Naming::of_environment().file.is_some();
+    let has_login = tools_common::target::Naming::of_environment().file.is_some();
     format!("{} --bootstrap-server {host}:{port}", if has_login { " --profile none" } else { "" })
 }
 

@@ -3,9 +3,9 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{Admin, connection::Feature as Levels};
-use tools::{
+use tools::feature::{self, FeaturePlan, Update, Wanted, show_level};
+use tools_common::{
     List,
-    feature::{self, FeaturePlan, Update, Wanted, show_level},
     plan::{Plan as _, Unattended},
 };
 

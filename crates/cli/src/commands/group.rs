@@ -11,11 +11,13 @@ use client::{
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::ErrorCode;
 use tools::{
-    List, ToJson as _,
     cluster::{Part, Total},
     deletion::DeletePlan,
-    error::{Operation, RequiredAcl},
     group::{self, GroupList, GroupReport},
+};
+use tools_common::{
+    ToJson as _,
+    error::{Operation, RequiredAcl},
 };
 
 mod delete_offsets;
@@ -162,7 +164,7 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
         groups => (groups.to_vec(), ""),
     };
     // Coordinators leave out the offsets in topics that the user may not see.
-    let may_hide = tools::hidden::may_hide_topics(admin).await;
+    let may_hide = tools_common::hidden::may_hide_topics(admin).await;
     let mut all = Vec::new();
     for (i, id) in ids.iter().enumerate() {
         let report = group::describe_one_of_many(admin, id, may_hide).await.map_err(|error| match error.code() {
@@ -181,7 +183,7 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
         print_report(out, &report)?;
     }
     if out.is_json() {
-        let mut all = List::from(all);
+        let mut all = group::GroupReport::list(all);
         all.may_be_incomplete = may_be_incomplete;
         out.json(&all.to_json())?;
     } else if ids.is_empty() {

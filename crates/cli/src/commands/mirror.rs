@@ -10,16 +10,14 @@ use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use metadata::mirror::keys;
 use serde_json::json;
-use tools::{
-    mirror::{
-        self, Patterns, Waiting, config_file,
-        recover::RecoverPlan,
-        settings::{self, DeletePlan, Settings},
-        start::StartPlan,
-        stop::StopPlan,
-    },
-    plan::{Plan as _, Progress, Unattended},
+use tools::mirror::{
+    self, Patterns, Waiting, config_file,
+    recover::RecoverPlan,
+    settings::{self, DeletePlan, Settings},
+    start::StartPlan,
+    stop::StopPlan,
 };
+use tools_common::plan::{Plan as _, Progress, Unattended};
 
 use crate::{
     ask::Consent,

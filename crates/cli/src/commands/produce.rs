@@ -27,10 +27,10 @@ use tokio::{
 };
 use tools::{
     produce::{Import, ImportError, Input, Key, Layout, LineSet, Separator},
-    schemas::{Encoder, Part},
     tombstone::{self, IncompleteSearch},
     writer::Placed,
 };
+use tools_common::schemas::{Encoder, Part};
 
 use super::{config::Assignment, data_types::DataTypes};
 use crate::{
@@ -236,7 +236,8 @@ async fn encoders(context: &Context, command: &Produce) -> Result<Vec<Encoder>> 
         let subject = subject.clone().unwrap_or_else(|| registry::subject::of_topic(&command.topic, part == Part::Key));
         let is_in_header = command.id_in == Some(IdIn::Header);
         encoders.push(
-            tools::schemas::encoder(&client, part, (&command.topic, &subject, version), message, is_in_header).await?,
+            tools_common::schemas::encoder(&client, part, (&command.topic, &subject, version), message, is_in_header)
+                .await?,
         );
     }
     if command.avro_json && !encoders.iter_mut().fold(false, |any, encoder| any | encoder.take_avro_json()) {
@@ -347,7 +348,7 @@ async fn produce(context: &mut Context, command: &Produce) -> Result<()> {
     let (missing_keys, result) = match search {
         KeySearch::Skipped => (None, Ok(())),
         KeySearch::Complete { missing_keys } => (Some(missing_keys), Ok(())),
-        KeySearch::Incomplete(incomplete) => (None, Err(Error::from(tools::Error::from(incomplete)))),
+        KeySearch::Incomplete(incomplete) => (None, Err(Error::from(tools_common::Error::from(incomplete)))),
     };
     let reported =
         if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written, missing_keys) };
@@ -394,7 +395,7 @@ async fn tombstones(
     if let Some(incomplete) = placement.incomplete {
         // A transaction writes all tombstones or none.
         if command.transactional_id.is_some() {
-            return Err(tools::Error::from(incomplete).prefixed("no tombstones were written").into());
+            return Err(tools_common::Error::from(incomplete).prefixed("no tombstones were written").into());
         }
         *search = KeySearch::Incomplete(incomplete);
         return Ok(placement.records);
@@ -560,7 +561,7 @@ impl From<WriteError> for Error {
             WriteError::Line(error) => error.into(),
             WriteError::Input(error) => Self::from(error).context("cannot read the records"),
             WriteError::SignalHandler(error) => error.into(),
-            WriteError::Interrupted { exit_code } => tools::Error::interrupted("interrupted", exit_code).into(),
+            WriteError::Interrupted { exit_code } => tools_common::Error::interrupted("interrupted", exit_code).into(),
         }
     }
 }

@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use client::ClusterOptions;
 use serde_json::json;
-use tools::{
+use tools_common::{
     List,
     profile::{self, Access, NONE, ProfileError, Profiles},
     target::{self, Naming},

@@ -6,11 +6,13 @@ use anyhow::Result;
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
 use client::Admin;
 use tools::{
+    quota::{self, AlterQuotas, CLIENT_ID, Entity, IP, QuotaType, Quotas, USER},
+    user,
+};
+use tools_common::{
     ToJson,
     error::Usage,
     plan::{Plan as _, Unattended},
-    quota::{self, AlterQuotas, CLIENT_ID, Entity, IP, QuotaType, Quotas, USER},
-    user,
 };
 
 use crate::{

@@ -10,7 +10,7 @@ use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use registry::{Client, Code};
 use schema::Format;
-use tools::{
+use tools_common::{
     List, ToJson as _,
     schemas::{self, Addition, Files, Reference, SchemaError, Urls, Verdict},
 };

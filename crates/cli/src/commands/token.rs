@@ -7,7 +7,8 @@ use clap::{Args, Subcommand};
 use client::{admin::DelegationToken, instant, units};
 use protocol::types::Timestamp;
 use serde_json::json;
-use tools::{ToJson as _, token, user};
+use tools::{token, user};
+use tools_common::ToJson as _;
 
 use crate::{
     context::{Context, Shared},

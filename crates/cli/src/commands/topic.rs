@@ -10,10 +10,12 @@ use client::{
 };
 use protocol::types::BrokerId;
 use tools::{
-    List,
     cluster::{IF_RUNNING, Part, Total, health::State},
-    plan::{Plan as _, Unattended},
     topic::{self, AlterPlan, CreatePlan, Creation, PartitionDescription, TopicDescription, TopicListing},
+};
+use tools_common::{
+    List,
+    plan::{Plan as _, Unattended},
 };
 
 mod delete;

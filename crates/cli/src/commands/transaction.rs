@@ -5,10 +5,10 @@ use clap::{Args, Subcommand, ValueEnum};
 use client::{Admin, admin::TransactionDescription};
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::types::{Offset, Timestamp, TopicPartition};
-use tools::{
+use tools::transaction::{self, BlockingTransaction, Decision, EndPlan, Ended, TerminatePlan, TransactionList};
+use tools_common::{
     error::ResultExt as _,
     plan::{Plan as _, Unattended},
-    transaction::{self, BlockingTransaction, Decision, EndPlan, Ended, TerminatePlan, TransactionList},
 };
 
 use super::{if_empty, note_hidden, strs, warn_of_offline};

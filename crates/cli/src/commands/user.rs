@@ -5,10 +5,10 @@ use std::io::{self, BufRead as _, IsTerminal as _};
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand, ValueEnum};
 use security::{sasl::scram::Hash, secret::Secret};
-use tools::{
+use tools::user::{self, RemoveUser, SetPassword, UserGuard};
+use tools_common::{
     ToJson as _,
     plan::{Plan as _, Unattended},
-    user::{self, RemoveUser, SetPassword, UserGuard},
 };
 
 use crate::{

@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use client::ClusterOptions;
-use tools::{
+use tools_common::{
     profile::Profiles,
     target::{Naming, Target, TargetError},
 };
@@ -108,7 +108,7 @@ fn note_wait(address: &str, wait: std::time::Duration) {
     if before < NOTED_MS && before + ms >= NOTED_MS {
         // A disk that is nearly full causes waits of up to a second.
         let why = if ms > 1000 { "a quota" } else { "a quota or low disk space" };
-        let wait = tools::human::duration(ms);
+        let wait = tools_common::human::duration(ms);
         _ = writeln!(
             std::io::stderr(),
             "note: {address} is throttling this command because of {why}; the throttle time is {wait}"

@@ -65,7 +65,7 @@ pub enum Dialect {
 }
 
 pub(crate) fn memory(text: &str) -> Result<u64, String> {
-    let bytes = tools::units::size(text, 1).map_err(|error| error.to_string())?;
+    let bytes = tools_common::units::size(text, 1).map_err(|error| error.to_string())?;
     if bytes < MEMORY_MIN { Err("expected a size of at least 256MiB".to_owned()) } else { Ok(bytes) }
 }
 

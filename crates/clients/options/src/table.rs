@@ -172,7 +172,8 @@ fn pattern(text: &str) -> Result<String, &'static str> {
 }
 
 fn days(text: &str) -> Result<Duration, String> {
-    let duration = tools::units::duration(text, Duration::from_secs(86_400)).map_err(|error| error.to_string())?;
+    let duration =
+        tools_common::units::duration(text, Duration::from_secs(86_400)).map_err(|error| error.to_string())?;
     // `6m` is more likely months than minutes.
     let is_sensible = (3600..=86_400 * 365_000).contains(&duration.as_secs());
     if is_sensible { Ok(duration) } else { Err("expected a number of days, or a duration of at least 1h".to_owned()) }

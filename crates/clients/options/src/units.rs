@@ -18,7 +18,7 @@ pub fn limit(text: &str) -> Result<Duration, String> {
 }
 
 fn at_most(text: &str, max: Duration, max_text: &str) -> Result<Duration, String> {
-    let duration = tools::units::duration(text, Duration::from_secs(1)).map_err(|error| error.to_string())?;
+    let duration = tools_common::units::duration(text, Duration::from_secs(1)).map_err(|error| error.to_string())?;
     if duration.is_zero() || duration > max {
         Err(format!("expected a duration from 1ms to {max_text}"))
     } else {

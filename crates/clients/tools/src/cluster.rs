@@ -47,7 +47,7 @@ pub use acl_visibility::{lists_all, may_have_hidden_topics};
 pub use brokers::{BrokerState, Brokers, Downtime};
 pub use can_stop::{Blocker, FileFault, Impact, Renewal, StopWarning, UnfitReplica, can_stop};
 pub use disk_space::DiskTrouble;
-pub use groups::{Arrivals, Group, Groups, LostRecords, Offsets, Place, SlowGroup, TABLE_GROUPS, Uncommitted};
+pub use groups::{Arrivals, Group, Groups, LostRecords, Offsets, Place, SlowGroup, Uncommitted};
 pub(crate) use groups::{log_tails, total_lags};
 pub(crate) use handshakes::why_unreachable;
 pub use holes::DiscardObstacle;

@@ -8,8 +8,7 @@ use client::{
 use metadata::config::{ConfigDef, table};
 use security::secret;
 use serde_json::{Value, json};
-
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Guard, Operation, RequiredAcl, Usage},
 };

@@ -6,8 +6,7 @@ use protocol::{
     types::BrokerId,
 };
 use serde_json::{Value, json};
-
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Guard, Operation, RequiredAcl, ResultExt as _},
     human,

@@ -8,8 +8,9 @@ use client::{
     consumer::{ConsumeError, ConsumedRecord, Rewound},
 };
 use protocol::types::TopicPartition;
+use tools_common::{error::Usage, human};
 
-use crate::{error::Usage, human, offsets::PartitionOffsets};
+use crate::offsets::PartitionOffsets;
 
 mod csv;
 mod decoding;
@@ -42,7 +43,7 @@ pub enum ReadError {
     /// No topic matches these patterns.
     NoMatch(Vec<String>),
     Consume(ConsumeError),
-    Schema(crate::schemas::SchemaError),
+    Schema(tools_common::schemas::SchemaError),
     /// These partitions cannot be read. All others were.
     Unavailable {
         partitions: Vec<TopicPartition>,

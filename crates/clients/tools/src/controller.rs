@@ -10,8 +10,7 @@ use client::{
 };
 use protocol::types::{BrokerId, Timestamp, Uuid};
 use serde_json::{Value, json};
-
-use crate::{Error, ToJson};
+use tools_common::{Error, ToJson};
 
 mod active;
 mod change;

@@ -3,8 +3,7 @@
 use client::{Admin, admin::AdminError};
 use protocol::ErrorCode;
 use serde_json::{Value, json};
-
-use crate::{
+use tools_common::{
     Error, List, ToJson,
     error::{Activity, Batch, BatchError, Operation, RequiredAcl, Resource},
 };

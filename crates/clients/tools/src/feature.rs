@@ -6,8 +6,7 @@ use client::{Admin, admin::AdminError, connection::Feature};
 use metadata::MetadataVersion;
 pub use metadata::controller::update_features::KRAFT_VERSION;
 use serde_json::{Value, json};
-
-use crate::{
+use tools_common::{
     Error, List, ToJson,
     error::{Guard, Operation, RequiredAcl, ResultExt as _},
     plan::{self, Change, Plan, Progress},
@@ -198,17 +197,6 @@ impl Plan for &mut FeaturePlan {
             }
         }
         Ok(())
-    }
-}
-
-impl ToJson for Feature {
-    fn to_json(&self) -> Value {
-        json!({
-            "name": self.name,
-            "level": self.level,
-            "supported_min": self.supported_min,
-            "supported_max": self.supported_max,
-        })
     }
 }
 

@@ -11,11 +11,11 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use serde_json::{Value, json};
+use tools_common::{ToJson, hidden};
 
 use crate::{
-    ToJson,
     cluster::{Total, total_lags},
-    hidden, topic,
+    topic,
 };
 
 mod beyond_end;
@@ -126,12 +126,6 @@ impl ToJson for GroupList {
 /// Whether there is a group with this id. Coordinators describe an unknown group as if it were dead.
 pub async fn exists(admin: &Admin, id: &str) -> Result<bool, AdminError> {
     Ok(admin.list_groups().await?.iter().any(|group| group.id == id))
-}
-
-impl ToJson for GroupListing {
-    fn to_json(&self) -> Value {
-        json!({ "group": self.id, "state": self.state, "type": self.kind, "protocol_type": self.protocol_type })
-    }
 }
 
 fn is_share(group: &GroupDescription) -> bool {

@@ -5,38 +5,23 @@
 //! and the plan's `apply` carries it out.
 
 pub mod acl;
-pub mod base64;
 pub mod cluster;
-pub mod command_config;
 pub mod config;
-pub mod config_units;
 pub mod connections;
 pub mod consume;
 pub mod controller;
-pub mod data_type;
 pub mod deletion;
-pub mod error;
-pub mod failure;
 pub mod feature;
 pub mod group;
-pub mod hidden;
-pub mod human;
-mod json;
-pub mod jvm_options;
 pub mod message;
 pub mod mirror;
 pub mod offsets;
 pub mod pattern;
-pub mod plan;
 pub mod produce;
-pub mod profile;
 pub mod quota;
 pub mod reassignment;
 pub mod record_decoder;
 pub mod retention;
-pub mod schemas;
-pub mod small_file;
-pub mod target;
 pub mod tiered_storage;
 pub mod token;
 pub mod tombstone;
@@ -44,7 +29,3 @@ pub mod topic;
 pub mod transaction;
 pub mod user;
 pub mod writer;
-
-pub use client::units;
-pub use error::Error;
-pub use json::{List, ToJson};

@@ -8,8 +8,7 @@
 use client::admin::{ConfigChange, ConfigOp, ConfigResource, ResourceType};
 use metadata::mirror::{Phase, config_name, keys};
 use protocol::types::BrokerId;
-
-use crate::{
+use tools_common::{
     error::{Guard, Operation, RequiredAcl},
     human,
 };

@@ -13,8 +13,9 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, Timestamp},
 };
+use tools_common::human;
 
-use crate::{human, retention::Expiry, writer::Placed};
+use crate::{retention::Expiry, writer::Placed};
 
 mod csv;
 mod json;
@@ -84,8 +85,8 @@ impl From<ProduceError> for ImportError {
 
 /// Adds what the hint depends on to the error of a producer.
 #[must_use]
-pub fn annotate(error: crate::Error, topic: &str, transactional_id: Option<&str>) -> crate::Error {
-    use crate::error::{Activity, RequiredAcl};
+pub fn annotate(error: tools_common::Error, topic: &str, transactional_id: Option<&str>) -> tools_common::Error {
+    use tools_common::error::{Activity, RequiredAcl};
     // The search for a deleted key has its own ACLs.
     if error.activity().is_some() {
         return error;

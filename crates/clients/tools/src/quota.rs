@@ -12,13 +12,13 @@ use protocol::{
     types::BrokerId,
 };
 use serde_json::{Value, json};
-
-use crate::{
+use tools_common::{
     Error, ToJson,
-    cluster::join_all,
     error::{Operation, RequiredAcl, ResultExt as _},
     human,
 };
+
+use crate::cluster::join_all;
 
 mod alter;
 mod limit;

@@ -37,6 +37,12 @@ mod write_rates;
 
 use std::time::Duration;
 
+use tools_common::{
+    Error,
+    error::{RequiredAcl, ResultExt as _},
+    plan::Progress,
+};
+
 pub use self::{
     balance::{BalancePlan, BalanceProposal, Balanced, BrokerLoad},
     cancel::{ActiveMoves, Cancelled, cancel_all, check_may_cancel},
@@ -54,11 +60,6 @@ pub use self::{
     uncordon::{UncordonDirPlan, UncordonPlan, Uncordoned},
     unregister::UnregisterPlan,
     warning::Warning,
-};
-use crate::{
-    Error,
-    error::{RequiredAcl, ResultExt as _},
-    plan::Progress,
 };
 
 /// What an operation reports while it runs.

@@ -7,8 +7,9 @@ use protocol::{
     stored::split_prefix,
 };
 use serde_json::{Value, json};
+use tools_common::base64;
 
-use crate::{base64, message::frame};
+use crate::message::frame;
 
 /// How to decode keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

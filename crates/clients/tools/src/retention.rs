@@ -15,9 +15,9 @@ pub use metadata::config::retention::RetentionPolicy;
 use metadata::config::{TopicConfig, topic::TimestampType};
 use protocol::types::Timestamp;
 use serde_json::{Value, json};
+use tools_common::{ToJson, error::message};
 
 use self::configs::Defaults;
-use crate::{ToJson, error::message};
 
 mod configs;
 mod estimate;

@@ -7,8 +7,7 @@ use client::{
 };
 use metadata::topic_name::REMOTE_LOG_METADATA;
 use protocol::sorted::SortedMap;
-
-use crate::human;
+use tools_common::human;
 
 /// How many replicas `__remote_log_metadata` gets, if there are so many brokers.
 const REPLICAS: usize = 3;

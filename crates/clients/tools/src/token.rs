@@ -3,9 +3,9 @@
 use client::{Admin, admin::DelegationToken};
 use protocol::types::Timestamp;
 use security::sasl::scram::Hash;
-use serde_json::{Value, json};
+use tools_common::{Error, error::Guard};
 
-use crate::{Error, ToJson, error::Guard, user};
+use crate::user;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TokenGuard {
@@ -36,18 +36,4 @@ pub fn client_properties(token: &DelegationToken, uses_tls: bool) -> [String; 3]
     let password = token.password();
     let options = [("username", token.id.as_str()), ("password", password.reveal()), ("tokenauth", "true")];
     user::client_properties(Hash::Sha512, &options, uses_tls)
-}
-
-/// Without the password.
-impl ToJson for DelegationToken {
-    fn to_json(&self) -> Value {
-        json!({
-            "id": self.id,
-            "owner": self.owner,
-            "renewers": self.renewers,
-            "issued_ms": self.issued.0,
-            "expires_ms": self.expires.0,
-            "renewable_until_ms": self.expires_at_most.0,
-        })
-    }
 }

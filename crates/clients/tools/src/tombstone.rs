@@ -16,8 +16,9 @@ use protocol::{
     types::TopicPartition,
 };
 use tokio::time::timeout;
+use tools_common::{Error, error::Guard, human};
 
-use crate::{Error, consume::POLL, error::Guard, human, offsets::PartitionOffsets, writer::Placed};
+use crate::{consume::POLL, offsets::PartitionOffsets, writer::Placed};
 
 /// Keeps the search within the memory budget of an HTTP request.
 const FETCH_BYTES: i32 = 4 << 20;

@@ -7,12 +7,12 @@ use client::{
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{sorted::SortedSet, types::Timestamp};
 use serde_json::{Value, json};
-
-use crate::{
+use tools_common::{
     Error, List, ToJson,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    topic,
 };
+
+use crate::topic;
 
 mod decision;
 mod end;
@@ -43,7 +43,7 @@ pub struct TransactionList {
 /// The transactional ids in these states, or all if there are no states.
 pub async fn list(admin: &Admin, states: &[&str]) -> Result<TransactionList, AdminError> {
     let items = admin.list_transactions(states, &SortedSet::new()).await?;
-    let may_hide = crate::hidden::may_hide_transactions(admin).await;
+    let may_hide = tools_common::hidden::may_hide_transactions(admin).await;
     Ok(TransactionList { items, may_hide, leaderless: topic::leaderless_partitions(admin, TRANSACTION_STATE).await? })
 }
 
@@ -69,30 +69,4 @@ pub async fn open_before(admin: &Admin, time: Timestamp) -> Result<Vec<Transacti
     open.retain(|one| one.started.is_some_and(|started| started < time));
     open.sort_by_key(|one| one.started);
     Ok(open)
-}
-
-impl ToJson for TransactionListing {
-    fn to_json(&self) -> Value {
-        json!({
-            "transactional_id": self.id,
-            "state": self.state,
-            "producer_id": self.producer_id.0,
-            "coordinator": self.coordinator.0,
-        })
-    }
-}
-
-impl ToJson for TransactionDescription {
-    fn to_json(&self) -> Value {
-        json!({
-            "transactional_id": self.id,
-            "state": self.state,
-            "producer_id": self.producer_id.0,
-            "producer_epoch": self.producer_epoch.0,
-            "coordinator": self.coordinator.0,
-            "timeout_ms": self.timeout_ms,
-            "started_at_ms": self.started.map(|time| time.0),
-            "partitions": self.partitions.to_json(),
-        })
-    }
 }

@@ -15,13 +15,13 @@ use security::{
     secret::Secret,
 };
 use serde_json::json;
-
-use crate::{
+use tools_common::{
     Error, ToJson,
-    acl::USER_PREFIX,
     error::{Guard, RequiredAcl, ResultExt as _, Usage},
     plan::{Change, Plan, Progress, Value},
 };
+
+use crate::acl::USER_PREFIX;
 
 pub const DEFAULT_ITERATIONS: u32 = 8192;
 const DEFAULT_MECHANISM: Hash = Hash::Sha512;
@@ -65,12 +65,6 @@ pub fn parse_name(text: &str) -> Result<String, Usage> {
 /// One entry per user and mechanism.
 pub async fn list(admin: &Admin) -> Result<Vec<ScramUser>, Error> {
     admin.scram_users().await.requires([RequiredAcl::cluster(Operation::Describe)])
-}
-
-impl ToJson for ScramUser {
-    fn to_json(&self) -> serde_json::Value {
-        json!({ "user": self.name, "mechanism": self.mechanism.mechanism(), "rounds": self.rounds })
-    }
 }
 
 /// Creates a user, or changes its password.

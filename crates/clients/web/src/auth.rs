@@ -130,7 +130,7 @@ pub(crate) enum AuthError {
     TooManyRequests,
     #[error("The credentials cannot be verified, because the identity provider is unavailable.")]
     ProviderUnavailable,
-    #[error("The cluster is unreachable: {}.", tools::error::message(.0))]
+    #[error("The cluster is unreachable: {}.", tools_common::error::message(.0))]
     Cluster(AdminError),
 }
 

@@ -6,10 +6,9 @@ use http::{Response, Status};
 use protocol::types::Timestamp;
 use tools::{
     cluster::{ClusterSnapshot, Part, Sentence, Total},
-    error::ErrorKind,
-    human,
     pattern::Pattern,
 };
+use tools_common::{error::ErrorKind, human};
 
 use crate::{
     html,
@@ -76,7 +75,7 @@ pub(crate) enum Failure {
 impl<E: Error + 'static> From<E> for Failure {
     fn from(error: E) -> Self {
         // The address of the page already says what the request was about.
-        let error = tools::Error::from_chain(&error);
+        let error = tools_common::Error::from_chain(&error);
         let text = error.reason().to_owned();
         match error.kind() {
             ErrorKind::Denied => Self::Denied(text),

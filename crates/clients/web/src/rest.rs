@@ -17,10 +17,9 @@ use schema::{framing::SchemaId, json::Node};
 use serde_json::json;
 use tools::{
     consume::Printer,
-    error::ErrorKind,
-    schemas::SchemaError,
     writer::{Fate, Placed, rest_proxy, values_in},
 };
+use tools_common::{error::ErrorKind, schemas::SchemaError};
 
 use crate::{console::schemas::register, memory, site::Visit, state::State};
 
@@ -75,8 +74,8 @@ impl Problem {
         Self::new(Status::NotFound, 2, format!("topic '{topic}' has no partition {partition}"))
     }
 
-    fn of(error: impl Into<tools::Error>) -> Self {
-        let error: tools::Error = error.into();
+    fn of(error: impl Into<tools_common::Error>) -> Self {
+        let error: tools_common::Error = error.into();
         let status = match error.kind() {
             ErrorKind::Denied | ErrorKind::NotFound => Status::of_error(error.http_status()),
             _ => Status::ServiceUnavailable,
@@ -115,7 +114,7 @@ impl From<ConsumeError> for Problem {
 
 impl From<ProduceError> for Problem {
     fn from(error: ProduceError) -> Self {
-        let error = tools::Error::from(error);
+        let error = tools_common::Error::from(error);
         match Status::of_error(error.http_status()) {
             Status::UnprocessableContent => Self::invalid(error.to_string()),
             // Without it on any topic, brokers reject the producer before it names one.
@@ -192,7 +191,7 @@ async fn get(Visit { state, request, arrived, .. }: &Visit, topic: &str) -> Resu
     check_names(request, &["partition", "offset", "limit", "wait", "decode"])?;
     let limit = number("limit", request.trimmed("limit"))?.unwrap_or(LIMIT);
     let wait = Some(request.trimmed("wait")).filter(|it| !it.is_empty()).unwrap_or("0");
-    let wait = tools::units::duration(wait, Duration::from_secs(1)).ok().filter(|wait| *wait <= WAIT_MAX);
+    let wait = tools_common::units::duration(wait, Duration::from_secs(1)).ok().filter(|wait| *wait <= WAIT_MAX);
     let (Some(wait), 1..=LIMIT_MAX) = (wait, limit) else {
         let most = WAIT_MAX.as_secs();
         return Err(Problem::invalid(format!(
@@ -222,10 +221,11 @@ fn registry(state: &State) -> Result<registry::Client, Problem> {
 /// Encodes plain JSON with a version of the topic's subject.
 pub(crate) async fn encoder(state: &State, topic: &str, part: Part, version: &str) -> Result<Encoder, Problem> {
     let subject = registry::subject::of_topic(topic, part == Part::Key);
-    let encoder = tools::schemas::encoder(&registry(state)?, part, (topic, &subject, version), None, false).await;
+    let encoder =
+        tools_common::schemas::encoder(&registry(state)?, part, (topic, &subject, version), None, false).await;
     encoder.map_err(|error| match error {
         SchemaError::Api(error) if error.lacks_right() || error.code == registry::Code::BUSY => error.into(),
-        error => Problem::new(Status::UnprocessableContent, 5, tools::error::message(&error)),
+        error => Problem::new(Status::UnprocessableContent, 5, tools_common::error::message(&error)),
     })
 }
 

@@ -20,9 +20,9 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
 };
-use tools::{
+use tools::offsets::PartitionOffsets;
+use tools_common::{
     data_type::DataType,
-    offsets::PartitionOffsets,
     schemas::{Filter, Selector},
 };
 

@@ -207,7 +207,7 @@ impl Catalog {
             format!(
                 "the catalog is missing the columns of {}, such as '{first}'\nThe columns are not loaded yet, or this \
                  user is not authorized to read them.",
-                tools::human::counted(missing.len() as i64, "topic")
+                tools_common::human::counted(missing.len() as i64, "topic")
             )
         });
         let (state, plan) = shared.plan(&Tables::new(listed), settings, query).await?;

@@ -3,7 +3,7 @@
 use std::io;
 
 use datafusion::{arrow::error::ArrowError, common::DataFusionError};
-use tools::failure::Failure;
+use tools_common::failure::Failure;
 
 use crate::sql::SqlError;
 

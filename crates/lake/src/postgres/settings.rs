@@ -78,7 +78,9 @@ fn find(name: &str) -> Result<(&'static str, &'static str, Takes, bool), PgError
 
 fn timeout(text: &str) -> Option<Duration> {
     let text = text.replace(' ', "").replace("min", "m");
-    tools::units::duration(&text, Duration::from_millis(1)).ok().filter(|time| time.as_millis() <= i32::MAX as u128)
+    tools_common::units::duration(&text, Duration::from_millis(1))
+        .ok()
+        .filter(|time| time.as_millis() <= i32::MAX as u128)
 }
 
 impl Settings {

@@ -128,7 +128,7 @@ fn what_does_not_fit_is_null_and_the_rest_stays() {
         let (rows, _) = rows(&layout, &["a", "b", "kafka_error", "kafka_value"], &[value.as_bytes()]);
         assert_eq!((&rows[0]["a"], &rows[0]["b"]), (&a, &b), "{value}");
         assert!(rows[0]["kafka_error"].as_str().unwrap().contains(error), "{}", rows[0]);
-        assert_eq!(rows[0]["kafka_value"], tools::base64::encode(value.as_bytes()));
+        assert_eq!(rows[0]["kafka_value"], tools_common::base64::encode(value.as_bytes()));
     }
     let twice = br#"{"b":{"c":["1","2"]},"a":1,"b":{"c":["3"]},"a":4,"any":[1.10,{"x":null},[]]}"#;
     let due = json!({ "a": 4, "b": { "c": ["3"] }, "any": r#"[1.10,{"x":null},[]]"#, "kafka_error": null });
@@ -168,7 +168,7 @@ fn outcome(of: Type, value: &str) -> (bool, bool) {
     let layout = Arc::new(Layout::new(Values::Decoded(of)));
     let (rows, _) = rows(&layout, &["kafka_error", "kafka_value"], &[value.as_bytes(), b"null"]);
     assert!(rows[1]["kafka_value"].is_null(), "the next row is not affected");
-    (!rows[0]["kafka_error"].is_null(), rows[0]["kafka_value"] == tools::base64::encode(value.as_bytes()))
+    (!rows[0]["kafka_error"].is_null(), rows[0]["kafka_value"] == tools_common::base64::encode(value.as_bytes()))
 }
 
 #[test]

@@ -18,7 +18,7 @@ use client::{
 };
 use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
-use tools::human::counted;
+use tools_common::human::counted;
 
 use super::{Snapshot, SqlError, User, stored::Stored};
 use crate::{

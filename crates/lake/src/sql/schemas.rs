@@ -14,7 +14,7 @@ use registry::{
 };
 use schema::{Schema, framing::SchemaId};
 use tokio::sync::{mpsc, oneshot};
-use tools::schemas::Urls;
+use tools_common::schemas::Urls;
 
 use super::{SqlError, user};
 use crate::rows::{
@@ -128,8 +128,8 @@ impl Schemas {
         let (mut options, urls) = (self.options.clone(), self.urls.clone());
         options.add_fallbacks(&self.brokers.lock());
         let mut serve = async move || {
-            let client = tools::schemas::remote(&options, urls.as_ref());
-            let client = client.map(|remote| remote.unwrap_or_else(|| tools::schemas::own(&options)));
+            let client = tools_common::schemas::remote(&options, urls.as_ref());
+            let client = client.map(|remote| remote.unwrap_or_else(|| tools_common::schemas::own(&options)));
             let mut parsed = BTreeMap::new();
             while let Some((question, reply)) = queued.recv().await {
                 match &client {

@@ -21,7 +21,7 @@ use datafusion::{
 use iceberg::spec::{DataContentType, Datum, PrimitiveLiteral, PrimitiveType};
 use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition};
-use tools::human::counted;
+use tools_common::human::counted;
 
 use super::{
     SqlError, User, View,

@@ -9,7 +9,7 @@ use client::{
 };
 use parking_lot::Mutex;
 use protocol::ErrorCode;
-use tools::schemas::Urls;
+use tools_common::schemas::Urls;
 
 use super::{Engine, SqlError, sampling::Slot, schemas::Schemas, stored::TableLayouts};
 

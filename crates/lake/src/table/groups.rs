@@ -8,7 +8,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::TopicPartition};
 use tokio::sync::Notify;
-use tools::failure::Failure;
+use tools_common::failure::Failure;
 
 use super::{Offsets, sync::log};
 use crate::sql::User;
@@ -19,7 +19,7 @@ const REPEATED_AFTER_MS: i64 = 3_600_000;
 type Positions = SortedMap<TopicPartition, OffsetAndEpoch>;
 
 pub(super) fn group_of(namespace: &str, table: &str) -> String {
-    format!("{}{namespace}.{table}", tools::cluster::TABLE_GROUPS)
+    format!("{}{namespace}.{table}", tools_common::TABLE_GROUPS)
 }
 
 #[derive(Debug, Default)]

@@ -26,7 +26,7 @@ use futures::StreamExt as _;
 use iceberg::spec::{Operation, TableMetadata};
 use roaring::RoaringBitmap;
 use serde::{Deserialize, Serialize};
-use tools::human::counted;
+use tools_common::human::counted;
 
 pub(super) use self::{
     changes::Changes,

@@ -10,7 +10,7 @@ use anyhow::{Result, bail};
 use client::{Admin, Cluster, escape, instant};
 use protocol::types::Timestamp;
 use serde_json::{Value, json};
-use tools::{error::Usage, failure::Failure, human, target::Target};
+use tools_common::{error::Usage, failure::Failure, human, target::Target};
 
 use super::{Catalog, Deleted, Entry, Manifests, Offsets, Table, TableError, name_of, table_name};
 use crate::{
@@ -256,7 +256,7 @@ pub(super) async fn delete(
             anyhow::Ok(Admin::new(Cluster::connect(target.options.clone()).await?).delete_group(&group).await?)
         };
         if let Err(error) = deleted.await
-            && !tools::Error::from_chain(error.as_ref()).is_not_found()
+            && !tools_common::Error::from_chain(error.as_ref()).is_not_found()
         {
             warn(format!("group '{group}' may still report the table's lag: {}", why(error.as_ref())));
         }

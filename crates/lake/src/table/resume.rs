@@ -12,7 +12,7 @@ use std::io::{self, Write as _};
 use anyhow::{Result, bail};
 use client::{Cluster, cluster::Topic, escape};
 use serde_json::json;
-use tools::{human, target::Target};
+use tools_common::{human, target::Target};
 
 use super::{
     Catalog, Columns, Manifests, Offsets, Table, TableError, cluster,

@@ -16,7 +16,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval, timeout},
 };
-use tools::{error::Usage, failure::Failure, human::counted, target::Target};
+use tools_common::{error::Usage, failure::Failure, human::counted, target::Target};
 
 use super::{
     Catalog, TableError,
@@ -247,7 +247,7 @@ async fn serve(shared: &Arc<Shared>, options: &TableSync, target: &Arc<Target>) 
         }
         let Some(all) = trouble.note("topics", topics(&shared.user, &options.topics).await, target) else { continue };
         if std::mem::take(&mut is_first) {
-            let every = tools::human::duration(options.interval.as_millis() as u64);
+            let every = tools_common::human::duration(options.interval.as_millis() as u64);
             note(&format!(
                 "Syncing {} to tables, committing at most every {every}. Press Ctrl-C to stop.",
                 counted(all.len() as i64, "topic")

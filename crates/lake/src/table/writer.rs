@@ -16,7 +16,7 @@ use client::{
 use iceberg::spec::{DataContentType, Operation};
 use protocol::types::TopicPartition;
 use tokio::sync::{RwLock, Semaphore};
-use tools::human::{self, counted};
+use tools_common::human::{self, counted};
 
 use super::{
     Catalog, Census, Columns, Manifests, Offsets, Table, TableError,

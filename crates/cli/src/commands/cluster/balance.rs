@@ -4,11 +4,8 @@ use anyhow::Result;
 use clap::Args;
 use client::Admin;
 use metadata::balance::Load;
-use tools::{
-    ToJson as _,
-    plan::Plan as _,
-    reassignment::{ActiveMoves, BalancePlan, BalanceProposal, BrokerLoad, cancel_all, parse_rate},
-};
+use tools::reassignment::{ActiveMoves, BalancePlan, BalanceProposal, BrokerLoad, cancel_all, parse_rate};
+use tools_common::{ToJson as _, plan::Plan as _};
 
 use super::reporter::{Reporter, UNCHANGED, print_dry_run, print_summary};
 use crate::{

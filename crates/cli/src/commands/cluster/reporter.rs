@@ -15,10 +15,10 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::Mutex,
 };
-use tools::{
+use tools::reassignment::{Event, Status, Summary, Warning};
+use tools_common::{
     ToJson,
     plan::{Plan, Progress},
-    reassignment::{Event, Status, Summary, Warning},
 };
 
 use crate::{

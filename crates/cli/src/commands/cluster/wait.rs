@@ -8,10 +8,8 @@ use clap::{
     builder::{PossibleValuesParser, TypedValueParser},
 };
 use client::admin::AdminError;
-use tools::{
-    ToJson as _,
-    cluster::{Fact, Kind, ProblemText, Verdict, wait_until_healthy},
-};
+use tools::cluster::{Fact, Kind, ProblemText, Verdict, wait_until_healthy};
+use tools_common::ToJson as _;
 
 use super::{Overdue, print_problems};
 use crate::{context::Context, terminal::note, text};

@@ -115,7 +115,7 @@ impl Secure {
     /// Lets a client log in as the administrator. It reads a file of this start, as the others may be edited.
     pub(super) fn log_in(&self, options: &mut ClusterOptions) -> Result<()> {
         let file = librdkafka_file(&self.dir, ADMIN);
-        tools::command_config::apply(&file, options, false, &mut drop).map_err(anyhow::Error::msg)
+        tools_common::command_config::apply(&file, options, false, &mut drop).map_err(anyhow::Error::msg)
     }
 
     /// How clients log in. The passwords are only in the files, because the output of tests ends up in logs.

@@ -9,10 +9,8 @@ use client::{
 };
 use metadata::topic_name;
 use protocol::sorted::SortedSet;
-use tools::{
-    plan::{Plan as _, Unattended},
-    topic::{self, AlterPlan, CreatePlan, Outcome},
-};
+use tools::topic::{self, AlterPlan, CreatePlan, Outcome};
+use tools_common::plan::{Plan as _, Unattended};
 
 use super::Dev;
 use crate::{commands::config::Assignment, failure::Usage, text::counted};

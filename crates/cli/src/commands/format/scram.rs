@@ -38,7 +38,8 @@ fn record(text: &str) -> Result<MetadataRecord, String> {
         let (key, value) = field.split_once('=').ok_or(FIELDS)?;
         let value = value.trim();
         let value = value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value).to_owned();
-        let bytes = || tools::base64::decode(&value).ok_or_else(|| format!("{} is not valid base64", key.trim()));
+        let bytes =
+            || tools_common::base64::decode(&value).ok_or_else(|| format!("{} is not valid base64", key.trim()));
         match key.trim() {
             "name" => name = Some(value),
             "password" => password = Some(value),

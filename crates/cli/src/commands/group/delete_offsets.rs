@@ -3,10 +3,8 @@
 use anyhow::Result;
 use clap::Args;
 use client::Admin;
-use tools::{
-    group::delete_offsets::DeleteOffsetsPlan,
-    plan::{Plan as _, Unattended},
-};
+use tools::group::delete_offsets::DeleteOffsetsPlan;
+use tools_common::plan::{Plan as _, Unattended};
 
 use crate::{
     ask::Consent,

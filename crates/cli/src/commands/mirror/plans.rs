@@ -1,15 +1,13 @@
 //! The text of the plans of `milena mirror`, and of their outcomes.
 
 use anyhow::Result;
-use tools::{
-    human,
-    mirror::{
-        recover::{Cut, RecoverPlan},
-        settings::DeletePlan,
-        start::StartPlan,
-        stop::{StopPlan, StopPoint},
-    },
+use tools::mirror::{
+    recover::{Cut, RecoverPlan},
+    settings::DeletePlan,
+    start::StartPlan,
+    stop::{StopPlan, StopPoint},
 };
+use tools_common::human;
 
 use crate::{
     context::Out,

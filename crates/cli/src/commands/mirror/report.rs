@@ -1,10 +1,8 @@
 //! The text of `mirror create`, `list` and `describe`.
 
 use anyhow::Result;
-use tools::{
-    List, human,
-    mirror::{Mirror, MirrorPartition, PartitionState},
-};
+use tools::mirror::{Mirror, MirrorPartition, PartitionState};
+use tools_common::{List, human};
 
 use crate::{
     context::Out,

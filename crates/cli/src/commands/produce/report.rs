@@ -9,10 +9,8 @@ use std::{
 use anyhow::Result;
 use client::escape::{for_shell, operands};
 use serde_json::json;
-use tools::{
-    ToJson as _,
-    produce::{Import, ImportError, LineSet, Progress, Written},
-};
+use tools::produce::{Import, ImportError, LineSet, Progress, Written};
+use tools_common::ToJson as _;
 
 use super::{Produce, WriteError};
 use crate::{
@@ -32,7 +30,7 @@ pub(super) fn lines_to_skip(text: &str) -> Result<LineSet, String> {
     match text.strip_prefix('@') {
         None => Ok(text.parse()?),
         Some(path) => {
-            let bytes = tools::small_file::read(Path::new(path))?;
+            let bytes = tools_common::small_file::read(Path::new(path))?;
             Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').parse()?)
         }
     }

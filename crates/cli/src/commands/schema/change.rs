@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use registry::{Client, Code};
 use serde_json::{Map, Value, json};
-use tools::{
+use tools_common::{
     ToJson,
     schemas::{self, SchemaError},
 };
@@ -131,7 +131,7 @@ impl Deletion<'_> {
         format!(
             "version{} {} of {}",
             if numbers.len() == 1 { "" } else { "s" },
-            tools::human::ranges(&numbers),
+            tools_common::human::ranges(&numbers),
             self.subject
         )
     }

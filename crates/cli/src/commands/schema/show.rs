@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use registry::{Client, client::Stored};
 use schema::{Format, Schema};
-use tools::schemas::{self, Addition, Description, SchemaError};
+use tools_common::schemas::{self, Addition, Description, SchemaError};
 
 use super::{Reading, print_or};
 use crate::{

@@ -12,7 +12,7 @@ use metadata::config::{
 use protocol::sorted::{SortedMap, SortedSet};
 use providers::Redaction;
 use security::{Mechanism, jaas::JaasFile};
-use tools::{
+use tools_common::{
     jvm_options::{self, JvmOptions},
     small_file,
 };

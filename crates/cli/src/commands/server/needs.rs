@@ -111,7 +111,7 @@ impl Needs {
             self.advise(&mut listed.items);
             return error;
         }
-        let causes = tools::error::causes(error.as_ref()).map(ToString::to_string);
+        let causes = tools_common::error::causes(error.as_ref()).map(ToString::to_string);
         let plain = causes.collect::<Vec<_>>().join(": ");
         let mut text = plain.clone();
         self.advise([&mut text]);

@@ -17,7 +17,7 @@ use rustix::{fs::Access, io::Errno};
 use security::sasl::scram::{Keys, ROUNDS_MIN};
 use server::runtime;
 use storage::{LogDirError, OsDisk, log_dir::read_meta_properties};
-use tools::small_file;
+use tools_common::small_file;
 
 use super::{
     check::Findings,

@@ -4,10 +4,12 @@ use anyhow::{Result, bail};
 use clap::Args;
 use client::Admin;
 use tools::{
-    List,
     pattern::Pattern,
-    plan::{Plan as _, Unattended},
     topic::{self, DeleteTopicsPlan, InternalTopic, TopicGuard, TopicListing},
+};
+use tools_common::{
+    List,
+    plan::{Plan as _, Unattended},
 };
 
 use crate::{
@@ -57,7 +59,7 @@ async fn by_name(out: &mut Out, admin: &Admin, command: &Delete) -> Result<Optio
         let topics = topic::list_matching(admin, |topic| names.contains(&topic.name)).await?;
         let is_missing = |name: &&String| !topics.items.iter().any(|one| one.topic.name == **name);
         if let Some(name) = names.iter().find(is_missing).filter(|_| !command.if_exists) {
-            bail!(tools::Error::from(TopicGuard::UnknownTopic(name.clone())));
+            bail!(tools_common::Error::from(TopicGuard::UnknownTopic(name.clone())));
         }
         warnings.iter().for_each(|topic| note!("warning: {topic}"));
         return command.consent.only_shows(out, &topics, print_plan).map(|_| None);

@@ -7,9 +7,9 @@ use clap::Args;
 use client::Admin;
 use tools::{
     cluster::Part,
-    human,
     topic::discard_lost::{DiscardPlan, ReplicasLeft},
 };
+use tools_common::human;
 
 use crate::{
     ask::Consent,

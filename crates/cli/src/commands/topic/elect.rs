@@ -75,7 +75,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Elect) -> Result
 }
 
 /// Fails if a partition may still need an election.
-fn conclude(plan: &ElectPlan, whole: Result<(), tools::Error>) -> Result<()> {
+fn conclude(plan: &ElectPlan, whole: Result<(), tools_common::Error>) -> Result<()> {
     let impossible = plan.elections.iter().filter_map(|election| match &election.outcome {
         Outcome::Impossible(why) => Some(format!("{}: {why}", election.partition)),
         _ => None,

@@ -6,10 +6,8 @@ use anyhow::Result;
 use clap::Args;
 use client::Admin;
 use protocol::types::{BrokerId, Offset, Timestamp};
-use tools::{
-    error::ErrorKind,
-    topic::trim::{Before, Cut, PartitionsLeft, TrimPlan},
-};
+use tools::topic::trim::{Before, Cut, PartitionsLeft, TrimPlan};
+use tools_common::error::ErrorKind;
 
 use crate::{
     ask::Consent,

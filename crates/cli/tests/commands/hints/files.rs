@@ -69,7 +69,7 @@ fn a_key_store_in_the_wrong_form_is_named() {
 
     for (label, named) in [("CERTIFICATE", "a DER certificate"), ("PRIVATE KEY", "a DER private key")] {
         let base64 = pem.split(&format!("BEGIN {label}-----")).nth(1).unwrap().split('-').next().unwrap();
-        server.shell.write("node.der", tools::base64::decode(&base64.replace(['\r', '\n'], "")).unwrap());
+        server.shell.write("node.der", tools_common::base64::decode(&base64.replace(['\r', '\n'], "")).unwrap());
         let (_, said) = check("ssl.keystore.location=node.der");
         assert!(said.contains(named), "{said}");
     }

@@ -12,10 +12,10 @@ use testkit::{
     process::{Process, Signal},
     wait::eventually,
 };
-use tools::{
+use tools::reassignment::{BalancePlan, DrainPlan};
+use tools_common::{
     error::ErrorKind,
     plan::{Plan as _, Unattended},
-    reassignment::{BalancePlan, DrainPlan},
 };
 
 use super::{Cluster, MILENA};

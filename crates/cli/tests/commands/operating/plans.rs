@@ -4,14 +4,16 @@ use client::{Admin, ClusterOptions};
 use protocol::types::BrokerId;
 use serde_json::json;
 use tools::{
-    error::ErrorKind,
     group::{
         delete_offsets::DeleteOffsetsPlan,
         reset_offsets::{ResetPlan, Scope, Target},
     },
-    plan::{Plan as _, Unattended},
     quota::{AlterQuotas, Entity, QuotaType, USER},
     reassignment::{BalancePlan, DrainPlan, ReplicasPlan, Wanted},
+};
+use tools_common::{
+    error::ErrorKind,
+    plan::{Plan as _, Unattended},
 };
 
 use super::Cluster;

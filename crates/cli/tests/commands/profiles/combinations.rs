@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf};
 
 use client::ClusterOptions;
-use tools::{
+use tools_common::{
     profile::Profiles,
     target::{Naming, Target, TargetError},
 };

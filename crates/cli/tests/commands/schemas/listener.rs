@@ -5,7 +5,7 @@ use std::fs;
 use super::*;
 
 fn login(user: &str, password: &str) -> String {
-    format!("Authorization: Basic {}\r\n", tools::base64::encode(format!("{user}:{password}").as_bytes()))
+    format!("Authorization: Basic {}\r\n", tools_common::base64::encode(format!("{user}:{password}").as_bytes()))
 }
 
 /// A node whose first listener is open to the tests, and whose second has logins.

@@ -5,7 +5,7 @@ use super::*;
 /// A line for `produce --input json` with these bytes after the byte 0 and an id.
 fn framed(id: &Value, data: &[u8]) -> String {
     let bytes = [&[0][..], &(id.as_i64().unwrap() as i32).to_be_bytes(), data].concat();
-    format!("{}\n", json!({ "value_base64": tools::base64::encode(&bytes) }))
+    format!("{}\n", json!({ "value_base64": tools_common::base64::encode(&bytes) }))
 }
 
 #[test]

@@ -10,15 +10,16 @@ use client::{
 };
 use metadata::authorizer::{EVERYONE, Operation};
 use serde_json::json;
-
-use super::{AclEntry, AclExt as _, AclGuard, AclSpec, AclWarning, Principal, list, warning};
-use crate::{
+use tools_common::{
     Error, ToJson,
+    acl_entry::AclExt as _,
     error::{RequiredAcl, ResultExt as _},
     failure::is_denied,
     human::counted,
     plan::{Change, Fingerprint, Plan, Progress, Value},
 };
+
+use super::{AclEntry, AclGuard, AclSpec, AclWarning, Principal, list, warning};
 
 fn required_acls() -> [RequiredAcl; 1] {
     [RequiredAcl::cluster(Operation::Alter)]

@@ -6,9 +6,9 @@ use metadata::{
     image::ReplayError,
 };
 use protocol::types::Uuid;
+use tools_common::error::Guard;
 
 use super::AclEntry;
-use crate::error::Guard;
 
 #[derive(Debug, thiserror::Error)]
 pub enum AclGuard {

@@ -5,12 +5,12 @@ use std::{fmt, net::IpAddr};
 use client::Admin;
 use metadata::authorizer::{self, ANY, Asker, Operation, Resource, ResourceKind};
 use serde_json::{Value, json};
-
-use super::{
-    Access, AclEntry, AclExt as _, AclGuard, Host, Principal, authorizer::Authorizer, host_clause, list,
-    resource_type_name,
+use tools_common::{
+    Error, ToJson,
+    acl_entry::{AclExt as _, host_clause, resource_type_name},
 };
-use crate::{Error, ToJson};
+
+use super::{Access, AclEntry, AclGuard, Host, Principal, authorizer::Authorizer, list};
 
 /// What a [`Decision`] cannot take into account.
 pub const CHECK_CAVEAT: &str = "(this check ignores the broker configs super.users and allow.everyone.if.no.acl.found)";

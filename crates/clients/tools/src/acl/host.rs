@@ -3,8 +3,7 @@
 use std::{fmt, net::IpAddr, str::FromStr};
 
 use metadata::{authorizer, network::Network};
-
-use crate::error::Usage;
+use tools_common::error::Usage;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Host {

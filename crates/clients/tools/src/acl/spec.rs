@@ -4,9 +4,12 @@ use std::fmt;
 
 use client::escape::for_shell;
 use metadata::authorizer::{ANY, CLUSTER, EVERYONE, Operation, PatternType, Permission, Resource, ResourceKind};
+use tools_common::{
+    acl_entry::{AclExt as _, resource_type_name},
+    error::Usage,
+};
 
-use super::{AclEntry, AclExt as _, Host, resource_type_name};
-use crate::error::Usage;
+use super::{AclEntry, Host};
 
 /// What precedes a user's name in its principal.
 pub const USER_PREFIX: &str = "User:";

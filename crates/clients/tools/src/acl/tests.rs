@@ -1,10 +1,12 @@
 use metadata::authorizer::{
     CLUSTER,
     Operation::{All, AlterConfigs, Describe, Read, Write},
+    ResourceKind,
 };
+use serde_json::json;
+use tools_common::{ToJson, acl_entry::AclExt, plan::Plan as _};
 
 use super::*;
-use crate::plan::Plan as _;
 
 fn allow(user: &str, access: Access) -> AclSpec {
     AclSpec { principal: Principal::user(user), host: None, access, is_prefixed: false, is_deny: false }

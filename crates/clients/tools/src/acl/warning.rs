@@ -8,9 +8,10 @@ use metadata::{
     metadata_version::MetadataVersion,
 };
 use protocol::types::BrokerId;
+use tools_common::{acl_entry::AclExt as _, human};
 
-use super::{AclEntry, AclExt as _, AclGuard, AclSpec, Host, Principal, authorizer::Authorizer};
-use crate::{cluster::NodeStatuses, human};
+use super::{AclEntry, AclGuard, AclSpec, Host, Principal, authorizer::Authorizer};
+use crate::cluster::NodeStatuses;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AclWarning {

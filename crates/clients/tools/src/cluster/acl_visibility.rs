@@ -8,9 +8,9 @@ use client::{
 };
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{ErrorCode, sorted::SortedSet, types::BrokerId};
+use tools_common::{hidden, human};
 
 use super::Brokers;
-use crate::{hidden, human};
 
 /// Checks that we see all topics. Only ACLs can tell that for a broker that is down, and for a failed disk.
 pub(super) async fn of_topics(

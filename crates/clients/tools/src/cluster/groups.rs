@@ -9,6 +9,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Offset, Timestamp, TopicPartition},
 };
+use tools_common::TABLE_GROUPS;
 
 use super::{ClusterSnapshot, Total};
 use crate::group::{
@@ -30,9 +31,6 @@ pub(super) use log_offsets::measure;
 pub(super) use offsets::{End, by_leader, call, ends, starts};
 pub use offsets::{Offsets, Place};
 pub(crate) use totals::total_lags;
-
-/// The prefix of the groups in which `milena table sync` publishes its offsets.
-pub const TABLE_GROUPS: &str = "milena-table-";
 
 /// A group, as its coordinator reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,12 +9,12 @@ use protocol::{
     types::BrokerId,
 };
 use serde_json::{Value, json};
+use tools_common::ToJson;
 
 use super::{
     ClusterReport, ClusterSnapshot, Impact, Missing, Part, Problem, ProblemText, Sentence, Verdict,
     health::{Health, State, Why},
 };
-use crate::ToJson;
 
 impl ToJson for ClusterReport {
     fn to_json(&self) -> Value {

@@ -6,10 +6,10 @@ use protocol::{
     status::{LogCheck, LogFault, RemoteStorageFailure, RepairState, Sections, UnreadableRecords},
     types::{BrokerId, TopicPartition},
 };
+use tools_common::Error;
 
 pub(crate) use super::render::logs::SEE_DESCRIBE;
 use super::{Brokers, ClusterSnapshot, DiscardObstacle, holes, join_all, node_status::NodeStatuses, response_timeout};
-use crate::Error;
 
 /// The reports of some brokers. Nothing is known about one that does not respond, denies access, or runs Apache Kafka.
 #[derive(Debug, Default)]

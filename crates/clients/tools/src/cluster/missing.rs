@@ -2,8 +2,7 @@
 
 use client::admin::AdminError;
 use protocol::types::BrokerId;
-
-use crate::failure::is_denied;
+use tools_common::failure::is_denied;
 
 /// A fact that is missing from a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]

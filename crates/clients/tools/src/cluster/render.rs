@@ -6,6 +6,7 @@
 use std::fmt;
 
 use protocol::sorted::SortedSet;
+use tools_common::human;
 
 use super::{
     Fact, Missing, MissingReason, Part, Sentence,
@@ -13,7 +14,6 @@ use super::{
     problems::{Detail, Nodes, Partitions, Problem, Remedy, Severity},
     sentence::say,
 };
-use crate::human;
 
 mod acls;
 mod can_stop;

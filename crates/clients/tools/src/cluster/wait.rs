@@ -5,9 +5,9 @@ use std::time::Duration;
 use client::{Admin, Cluster, ClusterOptions, admin::AdminError, cluster::ClusterError, connection::ConnectError};
 use protocol::types::BrokerId;
 use tokio::time::{Instant, sleep};
+use tools_common::Error;
 
 use super::{Blocker, ClusterSnapshot, Impact, Kind, Verdict, can_stop, describe_with};
-use crate::Error;
 
 /// How long one attempt waits for a silent broker, so that the next can try another.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

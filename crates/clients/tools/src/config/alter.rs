@@ -10,12 +10,14 @@ use metadata::config::{ConfigDef, def::Mode, suggestion::Suggestion, table};
 use protocol::ErrorCode;
 use security::secret;
 use serde_json::{Value, json};
-
-use super::{baseline::Baseline, explained, is_of_all_brokers, is_secret, label, min_racks};
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Operation, Usage},
     plan::{self, Change, Fingerprint, Plan, Progress},
+};
+
+use super::{baseline::Baseline, explained, is_of_all_brokers, is_secret, label, min_racks};
+use crate::{
     retention::{self, RetentionPlan, RetentionWarning},
     tiered_storage,
 };

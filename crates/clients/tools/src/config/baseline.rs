@@ -5,12 +5,12 @@ use client::{
     admin::{ConfigResource, ResourceType},
 };
 use protocol::sorted::SortedMap;
-
-use super::{is_secret, label, own_source};
-use crate::{
+use tools_common::{
     Error,
     plan::{self, TopicIds, Value},
 };
+
+use super::{is_secret, label, own_source};
 
 #[derive(Default, Hash)]
 pub(super) struct Baseline {

@@ -9,8 +9,9 @@ use client::{
 };
 use metadata::racks::MIN_INSYNC_RACKS;
 use protocol::ErrorCode;
+use tools_common::human;
 
-use crate::{human, mirror::report::statuses};
+use crate::mirror::report::statuses;
 
 /// Checks the names and values that a request sets. Brokers that do not report their status pass.
 pub(crate) async fn check_support<'a>(

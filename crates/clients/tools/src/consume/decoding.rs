@@ -5,8 +5,7 @@ use std::borrow::Cow;
 use client::consumer::ConsumedRecord;
 use registry::codec::Decoded;
 use schema::{framing::SchemaId, json::write_text};
-
-use crate::{
+use tools_common::{
     data_type::{DataType, RecordTypes},
     schemas::{Decoder, Part},
 };

@@ -153,7 +153,7 @@ pub(super) fn json(record: &ConsumedRecord) -> Value {
         let mut header = Map::new();
         header.insert("key".to_owned(), json!(String::from_utf8_lossy(key)));
         if std::str::from_utf8(key).is_err() {
-            header.insert("key_base64".to_owned(), json!(crate::base64::encode(key)));
+            header.insert("key_base64".to_owned(), json!(tools_common::base64::encode(key)));
         }
         insert_bytes(&mut header, "value", value.as_deref());
         Value::Object(header)
@@ -166,7 +166,7 @@ fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]
     let text = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
     object.insert(name.to_owned(), json!(text));
     if let (Some(bytes), None) = (bytes, text) {
-        object.insert(format!("{name}_base64"), json!(crate::base64::encode(bytes)));
+        object.insert(format!("{name}_base64"), json!(tools_common::base64::encode(bytes)));
     }
 }
 

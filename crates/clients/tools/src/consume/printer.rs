@@ -13,15 +13,15 @@ use client::{
 };
 use schema::json::escaped_len;
 use serde_json::Value;
+use tools_common::{
+    data_type::RecordTypes,
+    schemas::{Decoder, SchemaError},
+};
 
 use super::{
     csv,
     decoding::Decoding,
     format::{self, Format},
-};
-use crate::{
-    data_type::RecordTypes,
-    schemas::{Decoder, SchemaError},
 };
 
 /// Decoding takes longer than fetching and writing together, so up to this many threads share a large poll.

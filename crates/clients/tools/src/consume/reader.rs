@@ -15,12 +15,13 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Offset, TopicPartition, Uuid},
 };
+use tools_common::{error::Usage, human};
 
 use super::{
     End, LOOK_INTERVAL, POLL, Printer, ReadError, Span, Start, Topics, by_partition, has_reached, last, recreated,
     rewound,
 };
-use crate::{error::Usage, human, offsets::PartitionOffsets};
+use crate::offsets::PartitionOffsets;
 
 /// What to read.
 #[derive(Debug)]

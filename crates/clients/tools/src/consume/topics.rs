@@ -1,14 +1,14 @@
 //! The topics to read: by name, or by regular expression.
 
 use client::{Cluster, cluster::Topic};
-
-use super::{LOOK_INTERVAL, ReadError};
-use crate::{
+use tools_common::{
     Error,
     error::{Activity, RequiredAcl, Usage},
     failure::LOOKUP_TIMEOUT,
-    pattern::Pattern,
 };
+
+use super::{LOOK_INTERVAL, ReadError};
+use crate::pattern::Pattern;
 
 /// Names of topics, or patterns.
 #[derive(Clone, Debug)]

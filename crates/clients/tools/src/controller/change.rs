@@ -13,14 +13,14 @@ use client::{
 };
 use protocol::types::{BrokerId, Uuid};
 use serde_json::{Value, json};
-
-use super::{QuorumGuard, endpoints, is_dynamic, quorum, time_of};
-use crate::{
+use tools_common::{
     Error, ToJson,
-    cluster::Brokers,
     error::{Operation, RequiredAcl, ResultExt as _},
     plan::{self, Change, Plan, Progress},
 };
+
+use super::{QuorumGuard, endpoints, is_dynamic, quorum, time_of};
+use crate::cluster::Brokers;
 
 /// A node that runs fetches twice a second. After this time without a fetch, it counts as down.
 pub(super) const SILENT_FOR: Duration = Duration::from_secs(3);

@@ -12,9 +12,9 @@ use protocol::{
     status::{ControllerEndpoint, Sections},
     types::BrokerId,
 };
+use tools_common::Error;
 
 use super::QuorumGuard;
-use crate::Error;
 
 /// The listeners of all registered controllers; `None` if no broker shows them.
 pub(super) async fn registered(admin: &Admin) -> Option<SortedMap<BrokerId, Vec<Endpoint>>> {

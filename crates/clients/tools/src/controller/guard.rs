@@ -1,8 +1,9 @@
 //! Why the voters of the metadata quorum are not changed.
 
 use protocol::types::BrokerId;
+use tools_common::error::Guard;
 
-use crate::{cluster::DiskTrouble, error::Guard};
+use crate::cluster::DiskTrouble;
 
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumGuard {

@@ -5,13 +5,13 @@ use std::convert::Infallible;
 use client::Admin;
 use protocol::types::{Offset, TopicPartition};
 use serde_json::{Value, json};
-
-use super::{GroupGuard, is_share, positions};
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     plan::{self, Change, Plan, Progress},
 };
+
+use super::{GroupGuard, is_share, positions};
 
 /// The offsets to delete.
 #[derive(Debug)]

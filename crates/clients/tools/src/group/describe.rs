@@ -16,16 +16,15 @@ use protocol::{
     types::TopicPartition,
 };
 use tokio::time::Instant;
+use tools_common::{Error, error::Resource, hidden};
 
 use super::{
     Activity, GroupGuard, GroupReport, LogOffsets, PartitionReport, Progress, divergence, is_share,
     progress::{Position, SignsOfLife, may_be_only_markers},
 };
 use crate::{
-    Error,
     cluster::{Brokers, ages_ms, log_tails},
-    error::Resource,
-    hidden, offsets, transaction,
+    offsets, transaction,
 };
 
 /// How long to wait for the next records of a group. Without their ages, the rest of the description is still correct.

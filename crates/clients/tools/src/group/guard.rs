@@ -2,8 +2,7 @@
 
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{ErrorCode, types::TopicPartition};
-
-use crate::error::Guard;
+use tools_common::error::Guard;
 
 #[derive(Debug, thiserror::Error)]
 pub enum GroupGuard {

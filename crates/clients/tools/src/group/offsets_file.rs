@@ -7,8 +7,9 @@ use std::path::Path;
 
 use protocol::types::{Offset, TopicPartition};
 use serde_json::Value;
+use tools_common::{error::Usage, small_file};
 
-use crate::{error::Usage, offsets::PartitionOffsets, small_file};
+use crate::offsets::PartitionOffsets;
 
 /// What a file says.
 #[derive(Debug)]

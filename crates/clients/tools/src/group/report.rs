@@ -3,9 +3,10 @@
 use client::admin::{GroupDescription, GroupMember, GroupPosition};
 use protocol::types::{Offset, Timestamp, TopicPartition};
 use serde_json::{Value, json};
+use tools_common::{List, ToJson, human};
 
 use super::{Activity, BeyondEnd, Progress};
-use crate::{List, ToJson, cluster::Total, human, transaction::BlockingTransaction};
+use crate::{cluster::Total, transaction::BlockingTransaction};
 
 /// The most partitions that a remark lists.
 const LISTED_MAX: usize = 10;
@@ -119,9 +120,10 @@ impl GroupReport {
     }
 }
 
-impl From<Vec<GroupReport>> for List<GroupReport> {
-    fn from(reports: Vec<GroupReport>) -> Self {
-        Self::new("groups", reports)
+impl GroupReport {
+    #[must_use]
+    pub fn list(reports: Vec<Self>) -> List<Self> {
+        List::new("groups", reports)
     }
 }
 

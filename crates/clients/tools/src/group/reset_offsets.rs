@@ -8,17 +8,16 @@ use protocol::{
     types::{Offset, Timestamp, TopicPartition},
 };
 use serde_json::{Value, json};
-
-use super::{GroupGuard, is_share, positions};
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     failure::LOOKUP_TIMEOUT,
     hidden::may_hide_topics,
-    offsets::PartitionOffsets,
     plan::{self, Change, Fingerprint, Plan, Progress, TopicIds},
-    topic::TopicGuard,
 };
+
+use super::{GroupGuard, is_share, positions};
+use crate::{offsets::PartitionOffsets, topic::TopicGuard};
 
 /// The partitions whose offsets move.
 #[derive(Clone, Copy, Debug)]

@@ -9,8 +9,7 @@ use protocol::{
     types::Uuid,
 };
 use serde_json::{Map, Number, Value};
-
-use crate::base64;
+use tools_common::base64;
 
 /// The fields of a version, or all fields if `version` is `None`.
 pub fn of(value: &dyn Struct, version: Option<i16>) -> Value {

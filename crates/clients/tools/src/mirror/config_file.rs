@@ -6,9 +6,9 @@ use metadata::{
     config::properties::{Properties, Property},
     mirror::{MirrorConfig, keys},
 };
+use tools_common::{Error, command_config, small_file};
 
 use super::settings::Settings;
-use crate::{Error, command_config, small_file};
 
 const OWN_KEYS: [&str; 6] = [
     keys::BOOTSTRAP_SERVERS,

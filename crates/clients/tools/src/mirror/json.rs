@@ -2,9 +2,9 @@
 
 use protocol::status::{MirrorFaultKind, SyncTask};
 use serde_json::{Value, json};
+use tools_common::ToJson;
 
 use super::{Mirror, MirrorPartition, MirrorTopic};
-use crate::ToJson;
 
 pub(super) fn task_name(task: SyncTask) -> &'static str {
     match task {

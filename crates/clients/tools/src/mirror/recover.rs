@@ -11,17 +11,17 @@ use protocol::{
 };
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
+use tools_common::{
+    Error, ToJson,
+    error::{Resource, ResultExt as _},
+    plan::{self, Change, Plan, Progress, Value},
+};
 
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
     recover_groups::{LoweredGroup, groups_to_lower},
     report::describe_one,
     transition::{confirm, poll, reasons, write},
-};
-use crate::{
-    Error, ToJson,
-    error::{Resource, ResultExt as _},
-    plan::{self, Change, Plan, Progress, Value},
 };
 
 /// How many partitions of a topic one run truncates, which keeps the config within its size limit.

@@ -10,13 +10,13 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, TopicPartition},
 };
-
-use super::{MirrorGuard, recover::Cut};
-use crate::{
+use tools_common::{
     Error,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    group,
 };
+
+use super::{MirrorGuard, recover::Cut};
+use crate::group;
 
 /// A group whose committed offsets are beyond records that it has to read.
 #[derive(Clone, Debug)]

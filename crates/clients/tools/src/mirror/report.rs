@@ -13,14 +13,14 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, SyncFault, SyncStatus},
     types::{BrokerId, LeaderEpoch, Offset, Uuid},
 };
-
-use super::{MirrorGuard, cluster_defaults};
-use crate::{
+use tools_common::{
     Error, List,
-    cluster::{join_all, response_timeout},
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     human,
 };
+
+use super::{MirrorGuard, cluster_defaults};
+use crate::cluster::{join_all, response_timeout};
 
 #[derive(Clone, Debug)]
 pub struct Mirror {

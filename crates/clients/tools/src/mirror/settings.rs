@@ -10,16 +10,16 @@ use metadata::mirror::{MirrorConfig, Phase, TopicMirror, config_name, keys};
 use protocol::sorted::SortedMap;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
+use tools_common::{
+    Error, ToJson,
+    error::{ResultExt as _, Usage},
+    plan::{Change, Plan, Progress, Value},
+};
 
 use super::{
     Mirror, MirrorGuard, acls_to_change, cluster_defaults, config_change,
     report::{describe_one, statuses, stored, stored_one},
     transition::update,
-};
-use crate::{
-    Error, ToJson,
-    error::{ResultExt as _, Usage},
-    plan::{Change, Plan, Progress, Value},
 };
 
 /// How long to wait for all brokers to know a change, so that the next command sees it.

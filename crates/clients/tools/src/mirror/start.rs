@@ -5,16 +5,16 @@ use std::{convert::Infallible, time::Duration};
 use client::Admin;
 use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, config_name, keys};
 use serde_json::{Value as Json, json};
+use tools_common::{
+    Error, ToJson,
+    error::ResultExt as _,
+    plan::{self, Change, Plan, Progress, Value},
+};
 
 use super::{
     MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change,
     report::{memberships, stored_one},
     transition::{confirm, update},
-};
-use crate::{
-    Error, ToJson,
-    error::ResultExt as _,
-    plan::{self, Change, Plan, Progress, Value},
 };
 
 #[derive(Debug)]

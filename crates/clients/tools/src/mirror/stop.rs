@@ -14,15 +14,15 @@ use protocol::{
 };
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
+use tools_common::{
+    Error, ToJson,
+    plan::{self, Change, Plan, Progress, Value},
+};
 
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
     report::describe_one,
     transition::{confirm, poll, reasons, set_phase, update},
-};
-use crate::{
-    Error, ToJson,
-    plan::{self, Change, Plan, Progress, Value},
 };
 
 /// A partition as it was last seen before the stop.

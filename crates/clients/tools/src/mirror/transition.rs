@@ -9,16 +9,16 @@ use client::{
 use metadata::mirror::{Patterns, Phase, TOPIC_CONFIG, TopicMirror, TopicState};
 use protocol::sorted::{SortedMap, SortedSet};
 use tokio::time::{Instant, sleep};
-
-use super::{
-    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, acls_to_change, cluster_defaults, config_change, phase_change,
-    report::{describe_one, memberships},
-};
-use crate::{
+use tools_common::{
     Error,
     error::{Resource, ResultExt as _},
     human,
     plan::Progress,
+};
+
+use super::{
+    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, acls_to_change, cluster_defaults, config_change, phase_change,
+    report::{describe_one, memberships},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -96,7 +96,7 @@ impl<R: BufRead> CsvRows<R> {
             (Some(delimiter), _) | (None, &[delimiter]) => delimiter,
             (None, []) => b',',
             (None, several) => {
-                let names = crate::human::list(several.iter().map(|byte| format!("'{}'", byte.escape_ascii())));
+                let names = tools_common::human::list(several.iter().map(|byte| format!("'{}'", byte.escape_ascii())));
                 return Err(invalid(format!(
                     "the header has several possible delimiters ({names}); choose one with --delimiter"
                 )));
@@ -163,10 +163,10 @@ impl<R: BufRead> CsvRows<R> {
         }
         let mut wanted = self.options.key_column.iter().chain(&self.options.value_column);
         match wanted.find(|name| !names.contains(&name.as_str())) {
-            Some(name) => {
-                Err(self
-                    .error(&format!("the header has no column '{name}', only {}", crate::human::abridged(&columns))))
-            }
+            Some(name) => Err(self.error(&format!(
+                "the header has no column '{name}', only {}",
+                tools_common::human::abridged(&columns)
+            ))),
             None => Ok(columns),
         }
     }

@@ -5,8 +5,7 @@
 use client::producer::NewRecord;
 use protocol::types::Timestamp;
 use serde_json::{Map, Value, json};
-
-use crate::base64;
+use tools_common::base64;
 
 /// What says where a record was. The broker decides that anew.
 const IGNORED: [&str; 3] = ["topic", "offset", "timestamp_type"];

@@ -3,13 +3,13 @@
 use std::str::FromStr;
 
 use client::producer::NewRecord;
-
-use super::json;
-use crate::{
+use tools_common::{
     data_type::DataType,
     error::Usage,
     schemas::{Encoder, Part},
 };
+
+use super::json;
 
 /// What the lines of an input mean.
 #[derive(Clone, Debug)]

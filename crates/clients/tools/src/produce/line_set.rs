@@ -3,8 +3,7 @@
 use std::{fmt, ops::Range, str::FromStr};
 
 use serde_json::{Value, json};
-
-use crate::ToJson;
+use tools_common::ToJson;
 
 /// Ascending ranges with gaps between them. The first line is 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,14 +8,14 @@ use metadata::{
     image::QuotasImage,
 };
 use serde_json::json;
-
-use super::{Entity, IP, QuotaType, amount, entity_json, format_limit, image};
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Guard, RequiredAcl, ResultExt as _},
     failure::is_denied,
     plan::{Change, Plan, Progress, Value},
 };
+
+use super::{Entity, IP, QuotaType, amount, entity_json, format_limit, image};
 
 #[derive(Debug, thiserror::Error)]
 pub enum QuotaGuard {

@@ -1,7 +1,8 @@
 //! Quota limits in the notation of command options and form fields.
 
+use tools_common::{error::Usage, units};
+
 use super::QuotaType;
-use crate::{error::Usage, units};
 
 /// Parses a limit such as `10MiB/s`, `50%` or `0.5`.
 pub fn parse_limit(of: QuotaType, text: &str) -> Result<f64, Usage> {

@@ -6,6 +6,10 @@ use client::Admin;
 use metadata::balance::{self, Disk, Load, Plan as Moves, Role};
 use protocol::{sorted::SortedSet, types::BrokerId};
 use tokio::time::Instant;
+use tools_common::{
+    Error,
+    plan::{Change, Fingerprint, Plan, Progress},
+};
 
 use super::{
     Event, Moved, Warning,
@@ -16,10 +20,6 @@ use super::{
     throttle::Throttle,
     warn, with_acls,
     write_rates::WriteRates,
-};
-use crate::{
-    Error,
-    plan::{Change, Fingerprint, Plan, Progress},
 };
 
 /// With the default disk reserve, a follower that paused on a full disk resumes once this much is free.

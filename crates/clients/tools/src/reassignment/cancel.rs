@@ -11,12 +11,12 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
+use tools_common::{Error, plan::Progress};
 
 use super::{
     CancelFailure, Event, ReassignmentGuard, Warning, log_dirs::is_replica_gone, snapshot::Snapshot, throttle,
     throttled_replicas::ThrottledReplicas, warn, with_acls,
 };
-use crate::{Error, plan::Progress};
 
 /// What [`cancel_all`] would cancel.
 #[derive(Debug)]

@@ -12,6 +12,10 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, TopicPartition},
 };
+use tools_common::{
+    Error,
+    plan::{Change, Fingerprint, Plan, Progress, Value},
+};
 
 use super::{
     Estimate, Event, Moved, ReassignmentGuard, Warning, cordon,
@@ -24,11 +28,7 @@ use super::{
     warn, with_acls,
     write_rates::WriteRates,
 };
-use crate::{
-    Error,
-    cluster::{Faults, holes, log_faults::partition_of},
-    plan::{Change, Fingerprint, Plan, Progress, Value},
-};
+use crate::cluster::{Faults, holes, log_faults::partition_of};
 
 /// Lets brokers serve clients between two batches of leader changes.
 const LEADER_BATCH_PAUSE: Duration = Duration::from_millis(100);

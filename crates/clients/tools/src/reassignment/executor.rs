@@ -13,6 +13,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use tokio::time::Instant;
+use tools_common::{Error, plan::Progress};
 
 use super::{
     Event, MoveFailure, Moved, RETRY_TIMEOUT, ReassignmentGuard, STALL_TIMEOUT, Warning,
@@ -30,7 +31,7 @@ use super::{
     warn,
     write_rates::WriteRates,
 };
-use crate::{Error, cluster::Faults, plan::Progress};
+use crate::cluster::Faults;
 
 /// Brokers lag behind the controller's metadata. An unexpected assignment is only believed after this long.
 const PROPAGATION_DELAY: Duration = Duration::from_secs(5);

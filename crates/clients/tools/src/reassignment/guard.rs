@@ -9,12 +9,12 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
+use tools_common::{Error, error::Guard, human};
 
 use super::{
     STALL_TIMEOUT, StallCause, StaticCordon,
     text::{abridged, counted, duration, plural, size},
 };
-use crate::{Error, error::Guard, human};
 
 const FAILURES_LISTED_MAX: usize = 10;
 const TO_ZERO: &str = "to 0 bytes per second, so nothing would move; set a higher throttle, as in --max 64MiB";

@@ -2,12 +2,12 @@
 
 use metadata::balance::Plan as Moves;
 use serde_json::{Value, json};
+use tools_common::ToJson;
 
 use super::{
     ActiveMoves, BalanceProposal, Cancelled, DirDrained, DrainDirPlan, DrainPlan, Drained, ReplicasPlan,
     UncordonDirPlan, UncordonPlan, Uncordoned, UnregisterPlan, log_dirs::LogDirMoves,
 };
-use crate::ToJson;
 
 /// The file format of kafka-reassign-partitions.sh, which ignores the additional `log_dir_moves`.
 fn reassignment_file(moves: &Moves, log_dirs: &[LogDirMoves]) -> Value {

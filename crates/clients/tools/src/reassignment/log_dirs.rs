@@ -16,13 +16,13 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
+use tools_common::{Error, plan::Progress};
 
 use super::{
     Event, Moved, ReassignmentGuard, Warning, log_dir_path,
     snapshot::{Snapshot, disk},
     throttle::Throttle,
 };
-use crate::{Error, plan::Progress};
 
 pub(super) struct LogDirs {
     pub(super) broker: BrokerId,

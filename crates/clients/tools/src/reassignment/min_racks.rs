@@ -6,9 +6,9 @@ use metadata::{
     racks::{MIN_INSYNC_RACKS, ReplicaRacks},
 };
 use protocol::types::BrokerId;
+use tools_common::Error;
 
 use super::ReassignmentGuard;
-use crate::Error;
 
 pub(super) async fn check(admin: &Admin, cluster: &Cluster, moves: &Moves) -> Result<(), Error> {
     let racks =

@@ -7,9 +7,9 @@ use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep},
 };
+use tools_common::{Error, plan::Progress};
 
 use super::{Event, RETRY_TIMEOUT, ReassignmentGuard};
-use crate::{Error, plan::Progress};
 
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// Polling a large cluster is expensive, so the interval is a multiple of the time that the last poll took.

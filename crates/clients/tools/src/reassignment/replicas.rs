@@ -16,6 +16,12 @@ use protocol::{
     types::{BrokerId, TopicPartition, Uuid},
 };
 use tokio::time::Instant;
+use tools_common::{
+    Error,
+    error::{Resource, ResultExt as _},
+    human,
+    plan::{self, Change, Plan, Progress, Value},
+};
 
 pub use self::guard::{ReplicasGuard, ReplicasWarning};
 use self::integrity::Integrity;
@@ -28,14 +34,7 @@ use super::{
     warn, with_acls,
     write_rates::WriteRates,
 };
-use crate::{
-    Error,
-    cluster::log_faults,
-    error::{Resource, ResultExt as _},
-    human,
-    plan::{self, Change, Plan, Progress, Value},
-    topic::select_one,
-};
+use crate::{cluster::log_faults, topic::select_one};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Wanted<'a> {

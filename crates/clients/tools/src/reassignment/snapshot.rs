@@ -13,13 +13,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
+use tools_common::{Error, hidden::may_hide_topics};
 
 use super::{ReassignmentGuard, Warning, throttle};
-use crate::{
-    Error,
-    cluster::{lists_all, may_have_hidden_topics},
-    hidden::may_hide_topics,
-};
+use crate::cluster::{lists_all, may_have_hidden_topics};
 
 /// Why a broker takes no part in reassignments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

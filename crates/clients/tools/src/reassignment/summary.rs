@@ -5,6 +5,10 @@ use std::fmt;
 use client::escape::for_shell;
 use metadata::balance::Load;
 use protocol::types::BrokerId;
+use tools_common::{
+    human,
+    plan::{Change, Value},
+};
 
 use super::{
     ActiveMoves, BalancePlan, BalanceProposal, Balanced, BrokerLoad, Cancelled, Destination, DirDrained, DrainDirPlan,
@@ -13,10 +17,6 @@ use super::{
     balance::full_brokers,
     log_dirs::LogDirMoves,
     text::{abridged, counted, duration, plural, size},
-};
-use crate::{
-    human,
-    plan::{Change, Value},
 };
 
 pub trait Summary {

@@ -3,6 +3,10 @@ use std::{pin::Pin, sync::mpsc, time::Duration};
 use metadata::balance::{Broker, Cluster, Partition, Plan as Moves, Role, drain::Refusal};
 use protocol::types::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
+use tools_common::{
+    error::ErrorKind,
+    plan::{Fingerprint, Progress, Unattended},
+};
 
 use super::{
     Event, RETRY_TIMEOUT, ReassignmentGuard, STALL_TIMEOUT, StallCause,
@@ -11,10 +15,6 @@ use super::{
     snapshot::Snapshot,
     stall::{StallReporter, diagnose},
     tracker::Tracker,
-};
-use crate::{
-    error::ErrorKind,
-    plan::{Fingerprint, Progress, Unattended},
 };
 
 fn orders() -> TopicPartition {

@@ -1,9 +1,10 @@
 //! Formatting shared by this module's messages.
 
+pub(super) use tools_common::human::abridged;
+
 use std::time::Duration;
 
-use crate::human;
-pub(super) use crate::human::abridged;
+use tools_common::human;
 
 pub(super) fn plural<'a>(count: usize, one: &'a str, many: &'a str) -> &'a str {
     if count == 1 { one } else { many }

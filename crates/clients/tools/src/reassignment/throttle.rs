@@ -10,9 +10,9 @@ use client::{
 };
 use metadata::balance::{Cluster, Plan as Moves};
 use protocol::{sorted::SortedSet, types::BrokerId};
+use tools_common::{Error, units};
 
 use super::{ReassignmentGuard, Warning};
-use crate::{Error, units};
 
 const REPLICATION_RATES: &[&str] = &["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const LOG_DIR_RATES: &[&str] = &["replica.alter.log.dirs.io.max.bytes.per.second"];

@@ -4,13 +4,13 @@ use std::convert::Infallible;
 
 use client::Admin;
 use protocol::types::BrokerId;
-
-use super::{Event, ReassignmentGuard, StaticCordon, Warning, cordon, log_dirs::LogDirs, with_acls};
-use crate::{
+use tools_common::{
     Error,
     error::ResultExt as _,
     plan::{Change, Plan, Progress, Value},
 };
+
+use super::{Event, ReassignmentGuard, StaticCordon, Warning, cordon, log_dirs::LogDirs, with_acls};
 
 #[derive(Debug)]
 pub struct UncordonPlan {

@@ -5,13 +5,13 @@ use std::{convert::Infallible, time::Duration};
 use client::{Admin, admin::AdminError};
 use protocol::{ErrorCode, types::BrokerId};
 use tokio::time::{Instant, sleep};
-
-use super::{Event, ReassignmentGuard, Warning, cordon, snapshot::Snapshot};
-use crate::{
+use tools_common::{
     Error,
     error::{Operation, RequiredAcl, ResultExt as _},
     plan::{Change, Plan, Progress, Value},
 };
+
+use super::{Event, ReassignmentGuard, Warning, cordon, snapshot::Snapshot};
 
 /// A killed broker is fenced when its session expires, after 9 seconds by default.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(30);

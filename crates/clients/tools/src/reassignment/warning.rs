@@ -7,12 +7,13 @@ use client::{
     cluster::ClusterError,
 };
 use protocol::types::{BrokerId, TopicPartition};
+use tools_common::Error;
 
 use super::{
     Exclusion, RETRY_TIMEOUT, RackLoss, STALL_TIMEOUT, Stall, StallCause, StaticCordon, Summary,
     text::{abridged, counted, duration, plural, size},
 };
-use crate::{Error, cluster::IF_RUNNING};
+use crate::cluster::IF_RUNNING;
 
 #[derive(Clone, Debug)]
 pub enum Warning {

@@ -15,9 +15,9 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, Timestamp, TopicPartition},
 };
+use tools_common::plan::Progress;
 
 use super::{Event, Warning, snapshot::Snapshot};
-use crate::plan::Progress;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Avoids extrapolating from a new log whose records all arrived within a second.

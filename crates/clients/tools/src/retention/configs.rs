@@ -15,9 +15,9 @@ use protocol::{
     status::Sections,
     types::BrokerId,
 };
+use tools_common::{hidden, human};
 
 use super::{Grace, RetentionPlan, TopicLoss, step};
-use crate::{hidden, human};
 
 /// The topic configs that make up a [`RetentionPolicy`].
 const POLICY: [&str; 5] =

@@ -7,10 +7,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Offset, Timestamp, TopicPartition},
 };
+use tools_common::human;
 
 use super::{RetentionPlan, TopicLoss, step};
 use crate::{
-    human,
     offsets::PartitionOffsets,
     topic::readers::{self, Readers},
 };

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use protocol::sorted::SortedSet;
+use tools_common::{human, plan::Fingerprint};
 
 use super::{Grace, RetentionPlan, RetentionPolicy, TopicLoss};
-use crate::{human, plan::Fingerprint};
 
 /// How many topics, and groups of each topic, the warnings list. JSON has all of them.
 const LISTED_MAX: usize = 10;

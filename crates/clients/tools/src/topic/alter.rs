@@ -9,13 +9,16 @@ use client::{
 use metadata::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use protocol::sorted::SortedSet;
 use serde_json::{Value, json};
-
-use super::{TopicGuard, select_one};
-use crate::{
-    Error, ToJson, config,
+use tools_common::{
+    Error, ToJson,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     human,
     plan::{self, Change, Fingerprint, Plan, Progress},
+};
+
+use super::{TopicGuard, select_one};
+use crate::{
+    config,
     retention::{RetentionPlan, RetentionWarning},
 };
 

@@ -8,15 +8,14 @@ use client::{
 };
 use protocol::ErrorCode;
 use serde_json::{Value, json};
-
-use crate::{
+use tools_common::{
     Error, List, ToJson,
-    config::min_racks,
     error::{Activity, Batch, BatchError, Operation, RequiredAcl, Resource},
     human,
     plan::{self, Change, Plan, Progress},
-    tiered_storage,
 };
+
+use crate::{config::min_racks, tiered_storage};
 
 /// The topics to create. The controller has the guards, and a dry run asks it.
 #[derive(Debug)]

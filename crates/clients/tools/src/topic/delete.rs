@@ -4,14 +4,14 @@ use std::{convert::Infallible, fmt};
 
 use client::Admin;
 use metadata::topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE};
-
-use super::TopicListing;
-use crate::{
+use tools_common::{
     Error,
-    deletion::{DeletePlan, Deletion},
     error::Batch,
     plan::{Change, Fingerprint, Plan, Progress, TopicIds, Value},
 };
+
+use super::TopicListing;
+use crate::deletion::{DeletePlan, Deletion};
 
 /// What happens without the records of `_schemas`.
 pub const SCHEMAS_LOST: &str = "the registry loses schemas and their IDs. Consumers can no longer decode \

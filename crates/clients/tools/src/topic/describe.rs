@@ -17,12 +17,14 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use tools_common::{
+    Error, List, ToJson,
+    error::{Operation, RequiredAcl, ResultExt as _},
+};
 
 use super::replication_factor;
 use crate::{
-    Error, List, ToJson,
     cluster::{Brokers, Faults, LagQuery, MinIsr, explain, health::Health, json::replicas, why_unreachable},
-    error::{Operation, RequiredAcl, ResultExt as _},
     offsets, tiered_storage,
 };
 
@@ -117,7 +119,7 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
 }
 
 async fn describe_topics(admin: &Admin, names: &[&str]) -> Result<List<TopicDescription>, AdminError> {
-    let may_hide = if names.is_empty() { Some(crate::hidden::may_hide_topics(admin).await) } else { None };
+    let may_hide = if names.is_empty() { Some(tools_common::hidden::may_hide_topics(admin).await) } else { None };
     let topics = find(admin, names).await?;
     let nodes = admin.describe_cluster().await?.nodes;
     let mut brokers = Brokers::of(&nodes, instant::now());

@@ -15,15 +15,15 @@ use protocol::{
 };
 use serde_json::json;
 use tokio::time::{Instant, sleep};
-
-use super::{TopicGuard, select::select_one};
-use crate::{
+use tools_common::{
     Error, ToJson,
-    cluster::{Faults, holes, json::offset_ranges},
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     human,
     plan::{self, Change, Fingerprint, Plan, Progress, Value},
 };
+
+use super::{TopicGuard, select::select_one};
+use crate::cluster::{Faults, holes, json::offset_ranges};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A broker forgets a request if it restarts, or if a source fails to respond once more.

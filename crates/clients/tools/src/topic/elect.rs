@@ -16,6 +16,12 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Offset, TopicPartition},
 };
 use serde_json::{Value, json};
+use tools_common::{
+    Error, ToJson,
+    error::{Operation, RequiredAcl, ResultExt as _},
+    hidden::may_hide_topics,
+    plan::{self, Change, Plan, Progress},
+};
 
 use super::{
     TopicGuard,
@@ -23,12 +29,8 @@ use super::{
     select::{select, tiered_among},
 };
 use crate::{
-    Error, ToJson,
     cluster::{Brokers, NewLeaderWarning, log_faults, lost_ends},
-    error::{Operation, RequiredAcl, ResultExt as _},
     group::BeyondEnd,
-    hidden::may_hide_topics,
-    plan::{self, Change, Plan, Progress},
 };
 
 mod groups;

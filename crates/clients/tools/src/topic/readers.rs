@@ -11,11 +11,11 @@ use protocol::{
     types::{Offset, TopicPartition},
 };
 use tokio::time::Instant;
+use tools_common::human;
 
 use crate::{
     cluster::log_tails,
     group::{self, LogOffsets, Progress, progress::Position},
-    human,
 };
 
 /// How long to wait for the end offsets. Without them, a plan at worst overstates what is unread.
@@ -55,7 +55,7 @@ impl Readers {
                 }
                 Ok(None) => {}
                 Err(AdminError::Refused(refusal)) => readers.unknown.push(format!("group '{}': {refusal}", listed.id)),
-                Err(error) if crate::failure::is_denied(&error) => readers.unknown.push(error.to_string()),
+                Err(error) if tools_common::failure::is_denied(&error) => readers.unknown.push(error.to_string()),
                 // Each of the others could take as long to fail.
                 Err(error) => {
                     let left = human::counted((all.items.len() - done) as i64, "group");

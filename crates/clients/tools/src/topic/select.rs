@@ -5,9 +5,9 @@ use client::{
     cluster::{ClusterError, Topic},
 };
 use protocol::sorted::SortedSet;
+use tools_common::Error;
 
 use super::TopicGuard;
-use crate::Error;
 
 /// These topics, or all if there is no name, each with only these partitions, or all. It does not wait for leaders.
 pub(super) async fn select(admin: &Admin, names: &[&str], partitions: &[i32]) -> Result<Vec<Topic>, Error> {

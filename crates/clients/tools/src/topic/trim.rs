@@ -18,19 +18,19 @@ use protocol::{
     types::{BrokerId, Offset, Timestamp, TopicPartition, Uuid},
 };
 use serde_json::{Value, json};
+use tools_common::{
+    Error, ToJson,
+    error::{Operation, RequiredAcl, Resource, ResultExt as _},
+    human,
+    plan::{self, Change, Fingerprint, Plan, Progress},
+};
 
 use super::{
     TopicGuard,
     readers::{self, Readers},
     select::{select_one, tiered_among},
 };
-use crate::{
-    Error, ToJson,
-    cluster::response_timeout,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    human,
-    plan::{self, Change, Fingerprint, Plan, Progress},
-};
+use crate::cluster::response_timeout;
 
 /// How many partitions one request names.
 const CUTS_MAX: usize = 500;

@@ -21,9 +21,9 @@ use protocol::{
     types::{ProducerId, Timestamp, TopicPartition},
 };
 use tokio::time::{Duration, Instant};
+use tools_common::Error;
 
 use super::TransactionGuard;
-use crate::Error;
 
 /// How a transaction has to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

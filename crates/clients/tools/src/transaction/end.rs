@@ -14,15 +14,15 @@ use protocol::{
     types::{Offset, TopicPartition},
 };
 use serde_json::{Value, json};
-
-use super::{
-    BlockingTransaction, Decision, ONGOING, TransactionGuard, acls_to_find_open, decision::decisions, open::find_where,
-};
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Operation, RequiredAcl, Resource, ResultExt as _},
     human,
     plan::{self, Change, Fingerprint, Plan, Progress},
+};
+
+use super::{
+    BlockingTransaction, Decision, ONGOING, TransactionGuard, acls_to_find_open, decision::decisions, open::find_where,
 };
 
 /// Aborts the open transaction of a transactional id, and fences its producer.

@@ -2,9 +2,9 @@
 
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::types::{Offset, TopicPartition};
+use tools_common::error::Guard;
 
 use super::{Decision, Doubt};
-use crate::error::Guard;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TransactionGuard {

@@ -11,15 +11,15 @@ use protocol::{
     types::TopicPartition,
 };
 use serde_json::{Value, json};
-
-use super::decision::{Decision, decisions};
-use crate::{
+use tools_common::{
     Error, ToJson,
     error::{Operation, RequiredAcl, ResultExt as _},
     failure::is_denied,
     hidden,
-    topic::leaderless_partitions,
 };
+
+use super::decision::{Decision, decisions};
+use crate::topic::leaderless_partitions;
 
 /// A transaction that has been open for longer than this is worth a look.
 const LONG_MS: i64 = 5000;

@@ -5,9 +5,9 @@ use schema::{
     Invalid, Scalar,
     json::{Json, Node, Reader},
 };
+use tools_common::base64;
 
 use super::{Fate, Placed};
-use crate::base64;
 
 const RECORDS_MAX: usize = 50_000;
 

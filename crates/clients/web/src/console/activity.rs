@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use tools::human;
+use tools_common::human;
 
 use super::{
     charts, group, groups, rate,

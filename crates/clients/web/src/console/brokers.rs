@@ -1,9 +1,7 @@
 //! The brokers and their disks.
 
-use tools::{
-    cluster::{BrokerState, ClusterSnapshot},
-    human,
-};
+use tools::cluster::{BrokerState, ClusterSnapshot};
+use tools_common::human;
 
 use super::{
     Failure, Page, action, heading, moves, only_visible, state_of,

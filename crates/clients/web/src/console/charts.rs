@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use client::Admin;
 use tokio::time::timeout;
-use tools::{cluster::Total, human, topic::TopicDescription};
+use tools::{cluster::Total, topic::TopicDescription};
+use tools_common::human;
 
 use super::{ago, rate, unknown};
 use crate::{

@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use client::admin::{ConfigEntry, ConfigSource, ResourceType};
 use http::Request;
-use tools::{
-    config::{self, Selection},
-    config_units,
-};
+use tools::config::{self, Selection};
+use tools_common::config_units;
 
 use super::{
     Failure, Page, action, heading,

@@ -8,10 +8,9 @@ use protocol::sorted::SortedMap;
 use tokio::time::timeout;
 use tools::{
     cluster::{Arrivals, ClusterSnapshot, Groups, Total},
-    failure::is_absent,
     group::Activity,
-    human,
 };
+use tools_common::{failure::is_absent, human};
 
 use super::{
     Failure, Page, action, ago, charts, count, group, heading,

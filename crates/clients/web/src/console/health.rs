@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use registry::Trouble;
-use tools::{
-    cluster::{Missing, Problem, ProblemText, Sentence, Severity, Total},
-    human,
-};
+use tools::cluster::{Missing, Problem, ProblemText, Sentence, Severity, Total};
+use tools_common::human;
 
 use super::{Failure, Page, activity, brokers, count, only_visible, rate, sentence, taken, time, total, totals};
 use crate::{

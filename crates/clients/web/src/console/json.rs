@@ -3,12 +3,11 @@
 use client::{Admin, admin::AdminError, escape};
 use http::{Request, Response, Status};
 use tools::{
-    Error, List, ToJson, cluster,
+    cluster,
     config::{self, Selection},
-    error::ErrorKind,
-    failure::Failure,
-    group, schemas, topic, transaction,
+    group, topic, transaction,
 };
+use tools_common::{Error, ToJson, error::ErrorKind, failure::Failure, schemas};
 
 use crate::{site::Visit, state::State};
 
@@ -63,7 +62,9 @@ async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJs
             groups.measure_lag(&admin).await?;
             Box::new(groups)
         }
-        "/console/group" => Box::new(List::from(vec![group::describe(&admin().await?, request.get("id")).await?])),
+        "/console/group" => {
+            Box::new(group::GroupReport::list(vec![group::describe(&admin().await?, request.get("id")).await?]))
+        }
         "/console/schemas" => Box::new(schemas::list(&registry()?, "", false).await?),
         "/console/schema" => {
             Box::new(schemas::describe(&registry()?, or("subject", "?"), or("version", "latest")).await?)

@@ -120,7 +120,7 @@ impl<'a> List<'a> {
         let (count, pages) = (all.len(), all.len().div_ceil(ROWS).max(1));
         let page = self.page.min(pages);
         let rows = all.into_iter().skip((page - 1) * ROWS).take(ROWS).collect::<Vec<_>>();
-        let count = tools::human::counted(count as i64, noun);
+        let count = tools_common::human::counted(count as i64, noun);
         if pages == 1 {
             let class = if rows.is_empty() { "empty" } else { "quiet" };
             return (rows, html!("<p class=\"{}\">{}</p>", class, count));

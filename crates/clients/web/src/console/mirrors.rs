@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use client::admin::ConfigEntry;
 use metadata::mirror::{TOPIC_CONFIG, TopicMirror};
-use tools::{
-    human,
-    mirror::{self, Mirror, PartitionState, TopicState},
-};
+use tools::mirror::{self, Mirror, PartitionState, TopicState};
+use tools_common::human;
 
 use super::{
     Failure, Page, alert, count, state_of,

@@ -8,10 +8,10 @@ use tokio::{
     task::spawn_local,
     time::{Instant, timeout},
 };
-use tools::{
+use tools::reassignment::{Event, Status, Summary, check_may_cancel};
+use tools_common::{
     human,
     plan::{Plan, Progress},
-    reassignment::{Event, Status, Summary, check_may_cancel},
 };
 
 use super::{

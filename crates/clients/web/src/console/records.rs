@@ -11,7 +11,8 @@ use client::{
 use http::{Body, Bytes, Request, Response, Status};
 use protocol::types::{Timestamp, TopicPartition};
 use tokio::{sync::mpsc, task::spawn_local, time::timeout};
-use tools::{human, schemas::Counts, topic::TopicDescription};
+use tools::topic::TopicDescription;
+use tools_common::{human, schemas::Counts};
 
 use super::{Around, HTML, action, alert, frame::frame, heading, html_page, time, topics, zone};
 use crate::{

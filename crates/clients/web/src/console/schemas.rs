@@ -6,7 +6,7 @@ use http::Request;
 use registry::{ApiError, Call, Client, Code, client::Stored, subject};
 use schema::Format;
 use serde_json::Value;
-use tools::{
+use tools_common::{
     human,
     schemas::{self, Description, Difference},
 };

@@ -9,11 +9,8 @@ use client::{
 };
 use http::Request;
 use protocol::{sorted::SortedMap, types::BrokerId};
-use tools::{
-    cluster::{ClusterSnapshot, Group, Total, health::State as Health},
-    failure::is_absent,
-    human,
-};
+use tools::cluster::{ClusterSnapshot, Group, Total, health::State as Health};
+use tools_common::{failure::is_absent, human};
 
 use super::{
     Failure, Page, action, ago, charts, configs, count, group, groups, heading,

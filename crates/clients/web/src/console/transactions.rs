@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use protocol::{sorted::SortedMap, types::Timestamp};
-use tools::{human, transaction};
+use tools::transaction;
+use tools_common::human;
 
 use super::{
     Failure, Page, action, ago, only_visible, state_of,

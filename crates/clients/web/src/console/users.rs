@@ -7,10 +7,10 @@ use http::Request;
 use metadata::authorizer::{ANY, EVERYONE, Resource};
 use protocol::sorted::SortedMap;
 use tools::{
-    acl::{AclEntry, AclExt as _, Principal, USER_PREFIX},
-    failure::is_denied,
+    acl::{AclEntry, Principal, USER_PREFIX},
     quota::{self, Entity, Quota, USER},
 };
+use tools_common::{acl_entry::AclExt as _, failure::is_denied};
 
 use super::{
     Failure, Page, action, count, heading,

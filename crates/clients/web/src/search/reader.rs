@@ -15,10 +15,8 @@ use protocol::{
     types::{BrokerId, Offset, TopicPartition},
 };
 use tokio::time::Instant;
-use tools::{
-    offsets::{self, PartitionOffsets},
-    schemas::{Counts, Selector},
-};
+use tools::offsets::{self, PartitionOffsets};
+use tools_common::schemas::{Counts, Selector};
 
 use super::{Cursor, FETCH_BYTES, FOUND_MAX, Gaps, POLL_BYTES, Pace, Query};
 

@@ -145,7 +145,7 @@ fn a_value_that_its_column_cannot_hold_keeps_the_original() {
     ] {
         for value in values.split(' ') {
             let topic = topic_of(&field, value);
-            let original = tools::base64::encode(&topic.values[0]);
+            let original = tools_common::base64::encode(&topic.values[0]);
             assert_eq!(topic.rows(&["kafka_value"]), [format!(r#"{{"kafka_value":"{original}"}}"#)], "{value} {field}");
         }
     }

@@ -38,7 +38,7 @@ pub(super) async fn retention_ms(cluster: &Cluster, topic: &str) -> (Option<i64>
             let compacted = configs.get(topic).filter(|[policy, _]| policy.contains("compact"));
             (compacted.map(|[_, retention]| retention.parse().unwrap_or(DEFAULT_RETENTION_MS)), None)
         }
-        Err(error) => (Some(DEFAULT_RETENTION_MS), Some(tools::failure::Failure::of(&error).message)),
+        Err(error) => (Some(DEFAULT_RETENTION_MS), Some(tools_common::failure::Failure::of(&error).message)),
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use client::{Cluster, cluster::Topic};
-use tools::human::counted;
+use tools_common::human::counted;
 
 use super::{Changes, Keyed, Retained, Verification, tombstones};
 use crate::{

@@ -98,7 +98,7 @@ impl Session {
     }
 
     fn read(file: &Path) -> Result<Self, String> {
-        let mut all = Properties::read(&tools::small_file::read(file)?).map_err(|error| error.to_string())?;
+        let mut all = Properties::read(&tools_common::small_file::read(file)?).map_err(|error| error.to_string())?;
         providers::resolve_for_client(&mut all).map_err(|error| error.to_string())?;
         let (mut properties, mut headers, mut secrets) = (BTreeMap::new(), HeaderMap::new(), Vec::new());
         headers.insert("x-iceberg-access-delegation", HeaderValue::from_static("vended-credentials"));

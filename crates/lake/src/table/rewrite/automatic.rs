@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use client::{Cluster, cluster::Topic, escape::operands};
-use tools::human;
+use tools_common::human;
 
 use super::{AUTOMATIC_BYTES_MAX, Due, Progress, Rewrite, due, is_paused};
 use crate::{

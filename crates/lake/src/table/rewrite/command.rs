@@ -13,7 +13,7 @@ use client::escape;
 use iceberg::TableUpdate;
 use options::TableRewrite;
 use serde_json::json;
-use tools::{human::counted, target::Target};
+use tools_common::{human::counted, target::Target};
 
 use super::{PAUSE_MS, PAUSED_UNTIL, Progress, Rewrite};
 use crate::{
@@ -208,7 +208,8 @@ async fn report(outcome: &Outcome, is_dry_run: bool, is_json: bool) -> Result<()
     } else {
         let rows = described["rows"].as_i64().map_or("its rows".to_owned(), |rows| counted(rows, "row"));
         let errors = described["rows_with_errors"].as_i64().filter(|count| *count > 0);
-        let errors = errors.map(|count| format!(", {} with errors", tools::human::count(count))).unwrap_or_default();
+        let errors =
+            errors.map(|count| format!(", {} with errors", tools_common::human::count(count))).unwrap_or_default();
         let summary = match (is_needed, is_dry_run) {
             (false, _) => format!("Table {name} already has the right columns, so it needs no rewrite."),
             (true, true) => format!("This would rewrite table {name} with {rows}{errors}. No changes were made."),

@@ -560,7 +560,7 @@ fn a_test_message_does_not_leave_a_table_undecoded() {
     topic.check_query();
     assert!(topic.sync());
     assert_eq!(topic.column("amount"), [Value::Null, json!("5"), json!("5"), json!("5")]);
-    assert_eq!(topic.column("kafka_value")[0], tools::base64::encode(b"hello"));
+    assert_eq!(topic.column("kafka_value")[0], tools_common::base64::encode(b"hello"));
 }
 
 #[test]
@@ -577,7 +577,7 @@ fn numbers_fit_text_and_are_numbers_again_if_they_prevail() {
     topic.produce(2, r#"{"zip":1}"#);
     assert!(topic.sync());
     assert_eq!(topic.column("zip")[..2], [json!("10115"), Value::Null]);
-    assert_eq!(topic.column("kafka_value")[1], tools::base64::encode(br#"{"zip":"01067"}"#));
+    assert_eq!(topic.column("kafka_value")[1], tools_common::base64::encode(br#"{"zip":"01067"}"#));
 }
 
 #[test]
@@ -592,7 +592,7 @@ fn a_value_without_fields_and_an_object_that_was_empty_get_fields() {
     }
     assert_eq!(topic.column("any")[1..3], [json!({}), json!({ "n": "1" })]);
     assert_eq!(topic.column("list")[2..], ["x", "y"]);
-    assert_eq!(topic.column("kafka_value")[0], tools::base64::encode(br#"{"milena.rebuilt":"$bytes:/wA="}"#));
+    assert_eq!(topic.column("kafka_value")[0], tools_common::base64::encode(br#"{"milena.rebuilt":"$bytes:/wA="}"#));
 }
 
 fn debezium_event(column: &Value, value: &str) -> String {

@@ -65,7 +65,7 @@ fn the_table_of_601674fe_is_read_appended_to_and_maintained() {
         let values = |at: usize| json!(["price", "log_level", "to", "extra"].map(|column| &rows[at][column]));
         assert_eq!(values(0), json!([2.0, "info", null, null]));
         assert_eq!(values(4), json!([2.5, null, { "city": "Lyon" }, "{}"]));
-        assert_eq!(rows[7]["kafka_value"], tools::base64::encode(br#"{"f0":7,"price":"free"}"#));
+        assert_eq!(rows[7]["kafka_value"], tools_common::base64::encode(br#"{"f0":7,"price":"free"}"#));
     };
     check(8);
 

@@ -1,13 +1,12 @@
 //! ACLs with an address range.
 
+use tools_common::human;
+
 use super::counted;
-use crate::{
-    cluster::{
-        Sentence,
-        problems::acls::{AclProblem, AclRemedy},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    Sentence,
+    problems::acls::{AclProblem, AclRemedy},
+    sentence::say,
 };
 
 pub(super) fn describe(problem: &AclProblem) -> (Sentence, Sentence) {

@@ -6,12 +6,10 @@ use protocol::{
     status::{ConnectStage, PeerFailure},
     types::{BrokerId, TopicPartition},
 };
+use tools_common::human;
 
 use super::{UNKNOWN_FAULT, connections::cannot, partitions, verb, when};
-use crate::{
-    cluster::{Blocker, FileFault, Impact, Renewal, StopWarning, UnfitReplica},
-    human,
-};
+use crate::cluster::{Blocker, FileFault, Impact, Renewal, StopWarning, UnfitReplica};
 
 const SEE_DESCRIBE: &str = "Run `milena cluster describe` to see how to fix this";
 

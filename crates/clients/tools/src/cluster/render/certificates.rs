@@ -1,16 +1,15 @@
 //! Certificates and key stores.
 
+use tools_common::human;
+
 use super::{counted, name};
-use crate::{
-    cluster::{
-        Sentence,
-        problems::{
-            Nodes,
-            certificates::{CertificateProblem, CertificateRemedy},
-        },
-        sentence::say,
+use crate::cluster::{
+    Sentence,
+    problems::{
+        Nodes,
+        certificates::{CertificateProblem, CertificateRemedy},
     },
-    human,
+    sentence::say,
 };
 
 /// How many certificates a problem describes.

@@ -2,6 +2,7 @@
 
 use client::escape::{for_shell, operands};
 use protocol::{sorted::SortedSet, types::TopicPartition};
+use tools_common::human;
 
 use super::{partitions, topics_of, verb};
 use crate::{
@@ -11,7 +12,6 @@ use crate::{
         sentence::say,
     },
     group::BeyondEnd,
-    human,
 };
 
 /// The most topics for which a remedy spells out a command.

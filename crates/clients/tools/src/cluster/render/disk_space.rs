@@ -2,16 +2,14 @@
 
 use client::escape::{for_shell, operands};
 use protocol::types::BrokerId;
+use tools_common::human;
 
 use super::{name, replication, verb, when};
-use crate::{
-    cluster::{
-        Part, Sentence,
-        brokers::CROWDED_PERCENT,
-        problems::disk_space::{ClosedLogs, DiskUsage, FreeSpace, SpaceProblem, SpaceRemedy, UsedBy, WriteImpact},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    Part, Sentence,
+    brokers::CROWDED_PERCENT,
+    problems::disk_space::{ClosedLogs, DiskUsage, FreeSpace, SpaceProblem, SpaceRemedy, UsedBy, WriteImpact},
+    sentence::say,
 };
 
 pub(super) fn describe(problem: &SpaceProblem) -> (Sentence, Sentence) {

@@ -9,16 +9,14 @@ use protocol::{
     status::{LogFault, LogFaultKind, RepairState, RepairStatus},
     types::BrokerId,
 };
+use tools_common::human;
 
 use super::{UNKNOWN_FAULT, counted, name, partitions, topics_of, verb, when};
-use crate::{
-    cluster::{
-        DiscardObstacle, Part, Sentence,
-        log_faults::{NewLeaderWarning, Unverified, partition_of},
-        problems::logs::{LogCondition, LogProblem, LogRemedy},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    DiscardObstacle, Part, Sentence,
+    log_faults::{NewLeaderWarning, Unverified, partition_of},
+    problems::logs::{LogCondition, LogProblem, LogRemedy},
+    sentence::say,
 };
 
 /// How many logs a problem lists.

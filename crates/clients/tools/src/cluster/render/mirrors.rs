@@ -1,18 +1,16 @@
 //! Mirrors.
 
 use protocol::status::SyncTask;
+use tools_common::human;
 
 use super::{counted, name, topics_of};
-use crate::{
-    cluster::{
-        Sentence,
-        problems::{
-            Partitions,
-            mirrors::{MirrorProblem, MirrorRemedy, MirrorTrouble},
-        },
-        sentence::say,
+use crate::cluster::{
+    Sentence,
+    problems::{
+        Partitions,
+        mirrors::{MirrorProblem, MirrorRemedy, MirrorTrouble},
     },
-    human,
+    sentence::say,
 };
 
 pub(super) fn describe(MirrorProblem { mirror, trouble }: &MirrorProblem) -> (Sentence, Sentence) {

@@ -2,15 +2,13 @@
 
 use metadata::topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use protocol::status::{FailedOperation, RecurringFailure};
+use tools_common::human;
 
 use super::{counted, name, partitions};
-use crate::{
-    cluster::{
-        Part, Sentence,
-        problems::operations::{OperationProblem, OperationRemedy},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    Part, Sentence,
+    problems::operations::{OperationProblem, OperationRemedy},
+    sentence::say,
 };
 
 pub(super) fn describe(problem: &OperationProblem) -> (Sentence, Sentence) {

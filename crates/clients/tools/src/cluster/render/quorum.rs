@@ -1,6 +1,7 @@
 //! The metadata quorum.
 
 use protocol::types::BrokerId;
+use tools_common::human;
 
 use super::{
     counted,
@@ -8,13 +9,10 @@ use super::{
     root_cause::{HAVE_TO_RUN, if_running},
     verb,
 };
-use crate::{
-    cluster::{
-        Sentence,
-        problems::quorum::{QuorumProblem, QuorumRemedy},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    Sentence,
+    problems::quorum::{QuorumProblem, QuorumRemedy},
+    sentence::say,
 };
 
 pub(super) fn describe(problem: &QuorumProblem) -> (Sentence, Sentence) {

@@ -2,14 +2,12 @@
 
 use client::escape::operands;
 use protocol::status::{UnreadableRecords, UntrackedSegments};
+use tools_common::human;
 
-use crate::{
-    cluster::{
-        Part, Sentence,
-        problems::remote_storage::{DiskForecast, RemoteStorageProblem, RemoteStorageRemedy},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    Part, Sentence,
+    problems::remote_storage::{DiskForecast, RemoteStorageProblem, RemoteStorageRemedy},
+    sentence::say,
 };
 
 pub(super) fn describe(problem: &RemoteStorageProblem) -> (Sentence, Sentence) {

@@ -5,11 +5,9 @@ use protocol::{
     status::{RepairTotals, ScrubStatus},
     types::BrokerId,
 };
+use tools_common::human;
 
-use crate::{
-    cluster::{ClusterSnapshot, Part},
-    human,
-};
+use crate::cluster::{ClusterSnapshot, Part};
 
 impl ClusterSnapshot {
     fn scrub(&self, id: BrokerId) -> Option<ScrubStatus> {

@@ -8,16 +8,14 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, TopicPartition},
 };
+use tools_common::human;
 
 use super::{disks, name, partitions, states::reason, verb, when};
-use crate::{
-    cluster::{
-        BrokerState, Downtime, Part, Sentence,
-        health::Why,
-        problems::replication::{Effects, MissingReplicas, ReplicationProblem, ReplicationRemedy},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    BrokerState, Downtime, Part, Sentence,
+    health::Why,
+    problems::replication::{Effects, MissingReplicas, ReplicationProblem, ReplicationRemedy},
+    sentence::say,
 };
 
 /// How many topics or partitions a problem lists.

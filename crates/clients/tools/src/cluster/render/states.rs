@@ -6,14 +6,12 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::BrokerId,
 };
+use tools_common::human;
 
-use crate::{
-    cluster::{
-        ClusterSnapshot, DiskTrouble, Downtime, Lag, Sentence,
-        health::{Health, State, UnhealthyPartition, Why},
-        sentence::say,
-    },
-    human,
+use crate::cluster::{
+    ClusterSnapshot, DiskTrouble, Downtime, Lag, Sentence,
+    health::{Health, State, UnhealthyPartition, Why},
+    sentence::say,
 };
 
 impl ClusterSnapshot {

@@ -11,20 +11,22 @@ use protocol::{
     types::{BrokerId, Timestamp},
 };
 use tokio::time::{Instant, sleep};
-
-use super::{ClusterSnapshot, Scope, collect::until};
-use crate::{
+use tools_common::{
     Error,
-    cluster::{
-        Fact, TopicSettings, acl_visibility, can_stop::StopCheck, handshakes, join_all, missing::keep,
-        node_status::NodeStatuses, response_timeout,
-    },
-    controller::{active, after_election},
     error::{
         Guard,
         Operation::{Describe, DescribeConfigs},
         RequiredAcl, ResultExt as _,
     },
+};
+
+use super::{ClusterSnapshot, Scope, collect::until};
+use crate::{
+    cluster::{
+        Fact, TopicSettings, acl_visibility, can_stop::StopCheck, handshakes, join_all, missing::keep,
+        node_status::NodeStatuses, response_timeout,
+    },
+    controller::{active, after_election},
 };
 
 /// How long to wait for the next fetch of the voters. They fetch twice a second, unless they have just crashed.

@@ -8,14 +8,14 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, TopicPartition},
 };
-
-use super::{LogDirMoves, LogDirs, executor};
-use crate::{
+use tools_common::{
     Error,
     plan::{Change, Fingerprint, Plan, Progress, Value},
-    reassignment::{
-        Estimate, Event, Moved, ReassignmentGuard, Warning, cordon, poll::run_planner, throttle::Throttle, with_acls,
-    },
+};
+
+use super::{LogDirMoves, LogDirs, executor};
+use crate::reassignment::{
+    Estimate, Event, Moved, ReassignmentGuard, Warning, cordon, poll::run_planner, throttle::Throttle, with_acls,
 };
 
 /// The goal of an empty, cordoned log directory.

@@ -12,18 +12,15 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use tokio::time::Instant;
+use tools_common::{Error, plan::Progress};
 
 use super::{LogDirs, is_replica_gone};
-use crate::{
-    Error,
-    plan::Progress,
-    reassignment::{
-        Event, MoveFailure, Moved, ReassignmentGuard, STALL_TIMEOUT,
-        executor::{Assignments, targets},
-        guard::check_all_moved,
-        poll::{Ending, poll_until_done, run_planner},
-        tracker::Tracker,
-    },
+use crate::reassignment::{
+    Event, MoveFailure, Moved, ReassignmentGuard, STALL_TIMEOUT,
+    executor::{Assignments, targets},
+    guard::check_all_moved,
+    poll::{Ending, poll_until_done, run_planner},
+    tracker::Tracker,
 };
 
 /// A replica may briefly be listed in its old directory after the future replica has replaced it.

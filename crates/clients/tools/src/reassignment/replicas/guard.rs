@@ -1,11 +1,10 @@
 //! Why a change of a topic's replicas is rejected or risky.
 
 use protocol::types::{BrokerId, TopicPartition};
+use tools_common::{error::Guard, human::ranges};
 
 use crate::{
     cluster::{NewLeaderWarning, Unverified, log_faults::SEE_DESCRIBE},
-    error::Guard,
-    human::ranges,
     reassignment::{
         ReassignmentGuard,
         text::{counted, size},

@@ -5,12 +5,10 @@
 
 use client::Admin;
 use protocol::{sorted::SortedMap, types::LeaderEpoch};
+use tools_common::TABLE_GROUPS;
 
 use super::{Election, Outcome};
-use crate::{
-    cluster::TABLE_GROUPS,
-    group::{BeyondEnd, epoch_end},
-};
+use crate::group::{BeyondEnd, epoch_end};
 
 /// Fills [`Election::groups_ahead`]. Returns why there may be more.
 pub(super) async fn find(admin: &Admin, elections: &mut [Election]) -> Vec<String> {

@@ -1,7 +1,8 @@
 //! The forms that add, check and remove the ACLs of a user.
 
 use metadata::authorizer::{Operation, ResourceKind};
-use tools::acl::{self, Access, AclExt, AclSpec, AddAcls, Principal, RemoveAcls};
+use tools::acl::{self, Access, AclSpec, AddAcls, Principal, RemoveAcls};
+use tools_common::acl_entry::AclExt;
 
 use super::{
     CommandLine, Done, Form, FormError, Proposal, connect,

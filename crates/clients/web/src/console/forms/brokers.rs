@@ -1,10 +1,8 @@
 //! Balances the brokers, drains one, and stops that.
 
 use protocol::types::BrokerId;
-use tools::{
-    plan::Plan,
-    reassignment::{BalancePlan, DrainPlan, Event, Summary, UncordonPlan, cancel_all, parse_rate},
-};
+use tools::reassignment::{BalancePlan, DrainPlan, Event, Summary, UncordonPlan, cancel_all, parse_rate};
+use tools_common::plan::Plan;
 
 use super::{
     CommandLine, Done, Form, FormError, Kind, Preview, Proposal, connect,

@@ -3,10 +3,8 @@
 use client::admin::{ConfigChange, ConfigOp, ResourceType};
 use protocol::sorted::SortedMap;
 use security::secret;
-use tools::{
-    config::{self, AlterPlan, Selection, is_secret},
-    config_units,
-};
+use tools::config::{self, AlterPlan, Selection, is_secret};
+use tools_common::config_units;
 
 use super::{
     CommandLine, Done, Failure, Form, FormError, Proposal, connect,

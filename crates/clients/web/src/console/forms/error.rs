@@ -1,7 +1,7 @@
 //! Why a form has failed, and how a page shows that.
 
 use client::{Cluster, admin::AdminError, cluster::ClusterError};
-use tools::{
+use tools_common::{
     error::{ErrorKind, Usage},
     failure::{self, Failure},
 };
@@ -38,7 +38,7 @@ pub(crate) enum FormError {
     /// The console itself rejects the input.
     Rejected(Rejection),
     /// An operation has failed. Its hint may depend on the cluster, so it is computed later.
-    Operation(tools::Error),
+    Operation(tools_common::Error),
 }
 
 macro_rules! convert {
@@ -51,7 +51,7 @@ macro_rules! convert {
     )*};
 }
 convert!(Rejected: Rejection, String);
-convert!(Operation: tools::Error, AdminError, ClusterError, Usage);
+convert!(Operation: tools_common::Error, AdminError, ClusterError, Usage);
 
 impl FormError {
     /// Adds the same hint as the command line gives.

@@ -3,6 +3,8 @@
 use tools::{
     deletion::DeletePlan,
     group::{self, Activity},
+};
+use tools_common::{
     human,
     plan::{Change, Fingerprint, Value},
 };

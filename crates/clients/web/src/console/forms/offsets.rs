@@ -2,10 +2,8 @@
 
 use client::instant;
 use protocol::{sorted::SortedSet, types::Offset};
-use tools::{
-    group::reset_offsets::{ResetPlan, Scope, Target},
-    plan::{Change, Plan as _},
-};
+use tools::group::reset_offsets::{ResetPlan, Scope, Target};
+use tools_common::plan::{Change, Plan as _};
 
 use super::{
     CommandLine, Done, Form, FormError, Proposal, connect,

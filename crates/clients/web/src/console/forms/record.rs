@@ -6,11 +6,8 @@ use client::{consumer::ConsumedRecord, escape, producer::NewRecord, search::With
 use http::Status;
 use registry::codec::{Encoder, Framed, Known, Part};
 use tokio::time::timeout;
-use tools::{
-    data_type::DataType,
-    human,
-    tombstone::{self, Placement},
-};
+use tools::tombstone::{self, Placement};
+use tools_common::{data_type::DataType, human};
 
 use super::{
     Done, Failure, Form, FormError, Preview, Proposal, Rejection, connect,
@@ -268,7 +265,7 @@ async fn delete_key<'a>(visit: &'a Visit, name: &'a str, record: NewRecord) -> R
                 true => "no tombstone was produced".to_owned(),
                 false => format!("a tombstone was produced only to {}", partitions(&written)),
             };
-            return Err(tools::Error::from(incomplete).prefixed(outcome).into());
+            return Err(tools_common::Error::from(incomplete).prefixed(outcome).into());
         }
         let warning = fallback.map(|why| format!("{why}, so {}. ", tombstone::FALLBACK)).unwrap_or_default();
         let status = format!("{warning}Produced a tombstone to {name}, {}.", partitions(&written));

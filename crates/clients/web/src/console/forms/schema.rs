@@ -2,7 +2,7 @@
 
 use registry::ApiError;
 use serde_json::{Value, json};
-use tools::plan::{self, Change, Fingerprint};
+use tools_common::plan::{self, Change, Fingerprint};
 
 use super::{
     CommandLine, Done, Failure, Form, FormError, Preview, Proposal, Rejection,
@@ -17,7 +17,7 @@ fn refused(error: ApiError) -> Rejection {
 
 pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
     let (subject, client) = (visit.request.get("subject"), schemas::client(&visit.state)?);
-    let latest = tools::schemas::describe(&client, subject, "latest").await.map_err(schemas::failed)?;
+    let latest = tools_common::schemas::describe(&client, subject, "latest").await.map_err(schemas::failed)?;
     let hint = format!("{}, with the references of version {}.", latest.format(), latest.shown.version());
     let field = Field::new("schema", "Schema", Control::Lines).with(latest.text()).hint(hint).required().tracked();
     let back = link("/console/schema", &[("subject", subject)]);

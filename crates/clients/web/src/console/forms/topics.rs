@@ -6,9 +6,11 @@ use client::{
 };
 use tools::{
     cluster::Total,
+    topic::{AlterPlan, CreatePlan, DeleteTopicsPlan, creation_summary, discard_lost::DiscardPlan},
+};
+use tools_common::{
     config_units, human,
     plan::{Plan as _, Unattended},
-    topic::{AlterPlan, CreatePlan, DeleteTopicsPlan, creation_summary, discard_lost::DiscardPlan},
 };
 
 use super::{

@@ -1,11 +1,11 @@
 //! Empties a topic.
 
 use protocol::types::Offset;
-use tools::{
+use tools::topic::trim::{Before, TrimPlan};
+use tools_common::{
     error::ResultExt as _,
     human,
     plan::{Plan as _, Unattended},
-    topic::trim::{Before, TrimPlan},
 };
 
 use super::{CommandLine, Done, Failure, Form, FormError, Input, Preview, Proposal, connect, topics, wrong};

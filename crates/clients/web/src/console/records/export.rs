@@ -6,7 +6,8 @@ use budget::Account;
 use http::{Request, Response, Status};
 use registry::codec::Decoder;
 use tokio::time::timeout;
-use tools::{consume::Printer, data_type::RecordTypes};
+use tools::consume::Printer;
+use tools_common::data_type::RecordTypes;
 
 use super::{
     BUSY,

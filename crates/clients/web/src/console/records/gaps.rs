@@ -2,7 +2,7 @@
 
 use http::Request;
 use protocol::{sorted::SortedMap, types::TopicPartition};
-use tools::human;
+use tools_common::human;
 
 use super::plan::link_but;
 use crate::{

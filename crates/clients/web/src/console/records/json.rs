@@ -10,7 +10,7 @@ use client::search::{Excerpt, FoundRecord, Typed, WithSchema};
 use http::{Request, Status};
 use serde_json::{Value, json};
 use tokio::time::timeout;
-use tools::{ToJson as _, base64, failure::Failure};
+use tools_common::{ToJson as _, base64, failure::Failure};
 
 use super::{
     BUSY,

@@ -3,7 +3,8 @@
 use std::{borrow::Cow, ops::Range};
 
 use client::search::{Excerpt, FoundRecord, Piece, Typed, WithSchema, readable_json, unescape};
-use tools::{human, record_decoder};
+use tools::record_decoder;
+use tools_common::human;
 
 use super::{indent, types};
 use crate::{

@@ -9,7 +9,7 @@ use client::{
 use http::{Body, Response, Status};
 use protocol::types::Offset;
 use registry::codec::{Decoder, Part};
-use tools::human;
+use tools_common::human;
 
 use super::{link_to, record, types};
 use crate::{

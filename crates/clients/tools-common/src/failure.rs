@@ -21,8 +21,7 @@ mod render;
 #[cfg(test)]
 mod tests;
 
-pub use diagnosis::Diagnosis;
-pub(crate) use diagnosis::LOOKUP_TIMEOUT;
+pub use diagnosis::{Diagnosis, LOOKUP_TIMEOUT};
 use hint::Hint;
 pub use origin::Origin;
 

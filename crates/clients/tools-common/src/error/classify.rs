@@ -19,7 +19,7 @@ use crate::schemas::SchemaError;
 
 /// The innermost error. A [`ClusterError`] is always `Cluster`, whichever client wrapped it.
 #[derive(Clone, Debug)]
-pub(crate) enum Source {
+pub enum Source {
     Cluster(ClusterError),
     Admin(Refusal),
     Produce(ProduceError),
@@ -69,7 +69,7 @@ impl Source {
     }
 
     /// The topic for which a broker returned the error code.
-    pub(crate) fn topic(&self) -> Option<&str> {
+    pub fn topic(&self) -> Option<&str> {
         match self {
             Self::Cluster(ClusterError::Topic { topic, .. }) => Some(topic),
             Self::Produce(ProduceError::Refused { partition, .. })

@@ -40,7 +40,7 @@ impl BatchError {
     /// # Arguments
     /// - `verb`: such as `deleted`.
     /// - `open`: what the request was about, such as `topic 'orders'`.
-    pub(crate) fn interrupted(verb: &str, done: &[&str], open: &str, error: impl Into<Error>) -> Self {
+    pub fn interrupted(verb: &str, done: &[&str], open: &str, error: impl Into<Error>) -> Self {
         let error: Error = error.into();
         let was_sent = matches!(error.cluster_error(), Some(ClusterError::Call(call)) if call.is_retriable());
         let open = if was_sent { format!("{open} may or may not have been {verb}") } else { open.to_owned() };
@@ -48,7 +48,7 @@ impl BatchError {
         Self::Interrupted(error.prefixed(prefix))
     }
 
-    pub(crate) fn refused(refused: Vec<Error>) -> Option<Self> {
+    pub fn refused(refused: Vec<Error>) -> Option<Self> {
         (!refused.is_empty()).then_some(Self::Refused(refused))
     }
 }

@@ -24,7 +24,7 @@ pub enum RequiredAcl {
 
 impl RequiredAcl {
     /// How many topics a hint lists that the user has not named. For more, it shows a placeholder.
-    pub(crate) const TOPICS_MAX: usize = 10;
+    pub const TOPICS_MAX: usize = 10;
 
     #[must_use]
     pub fn cluster(operation: Operation) -> Self {

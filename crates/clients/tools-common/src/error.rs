@@ -127,7 +127,7 @@ impl fmt::Display for Resource {
 
 /// The operations in which an error code calls for a hint of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Activity {
+pub enum Activity {
     CreateTopic { replication_factor: Option<i64> },
     DeleteTopic,
     Produce,
@@ -188,7 +188,7 @@ impl Error {
         self
     }
 
-    pub(crate) fn during(mut self, activity: Activity) -> Self {
+    pub fn during(mut self, activity: Activity) -> Self {
         self.0.activity = Some(activity);
         self
     }
@@ -271,11 +271,11 @@ impl Error {
         guard.downcast_ref()
     }
 
-    pub(crate) fn typed_source(&self) -> &Source {
+    pub fn typed_source(&self) -> &Source {
         &self.0.source
     }
 
-    pub(crate) fn activity(&self) -> Option<Activity> {
+    pub fn activity(&self) -> Option<Activity> {
         self.0.activity
     }
 

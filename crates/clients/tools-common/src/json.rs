@@ -3,6 +3,8 @@
 use protocol::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
+mod admin;
+
 /// A result that programs can read.
 pub trait ToJson {
     fn to_json(&self) -> Value;
@@ -19,7 +21,7 @@ pub struct List<T> {
 }
 
 impl<T> List<T> {
-    pub(crate) fn new(key: &'static str, items: Vec<T>) -> Self {
+    pub fn new(key: &'static str, items: Vec<T>) -> Self {
         Self { key, items, may_be_incomplete: None }
     }
 

@@ -114,7 +114,7 @@ impl DataType {
     }
 
     /// Whether a result of [`Self::decode`] is a number in JSON, rather than a string.
-    pub(crate) fn is_json_number(self, decoded: &str) -> bool {
+    pub fn is_json_number(self, decoded: &str) -> bool {
         !matches!(self, Self::Uuid | Self::Hex) && decoded.ends_with(|c: char| c.is_ascii_digit())
     }
 
@@ -123,7 +123,7 @@ impl DataType {
     }
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
     bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }

@@ -10,10 +10,10 @@ use crate::Error;
 
 /// The IDs of a plan's topics. It omits those that are missing or hidden: the change itself reports that better.
 #[derive(Debug, Default, Hash)]
-pub(crate) struct TopicIds(SortedMap<String, Uuid>);
+pub struct TopicIds(SortedMap<String, Uuid>);
 
 impl TopicIds {
-    pub(crate) async fn read(admin: &Admin, names: impl IntoIterator<Item = &str>) -> Result<Self, Error> {
+    pub async fn read(admin: &Admin, names: impl IntoIterator<Item = &str>) -> Result<Self, Error> {
         let names = names.into_iter().collect::<SortedSet<_>>().into_iter().collect::<Vec<_>>();
         if names.is_empty() {
             return Ok(Self::default());
@@ -22,11 +22,11 @@ impl TopicIds {
         Ok(Self::of(topics.iter()))
     }
 
-    pub(crate) fn of<'a>(topics: impl Iterator<Item = &'a Topic>) -> Self {
+    pub fn of<'a>(topics: impl Iterator<Item = &'a Topic>) -> Self {
         Self(topics.filter(|topic| !topic.id.is_zero()).map(|topic| (topic.name.clone(), topic.id)).collect())
     }
 
-    pub(crate) async fn verify(&self, admin: &Admin) -> Result<(), Error> {
+    pub async fn verify(&self, admin: &Admin) -> Result<(), Error> {
         let now = Self::read(admin, self.0.keys().map(String::as_str)).await?;
         match now.0.iter().find(|(name, id)| self.0.get(*name) != Some(id)) {
             Some((name, _)) => {

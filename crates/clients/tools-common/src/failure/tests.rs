@@ -12,10 +12,13 @@ use protocol::{
 };
 
 use super::*;
-use crate::{
-    error::{Activity, BatchError, Listed, Resource},
-    topic::TopicGuard,
-};
+use crate::error::{Activity, BatchError, Guard, Listed, Resource};
+
+#[derive(Debug, thiserror::Error)]
+#[error("no controller is responding")]
+struct Unsafe;
+
+impl Guard for Unsafe {}
 
 fn rejected(topic: &str, code: ErrorCode) -> Error {
     Error::from(Refusal { code, message: String::new() }).about(Resource::topic(topic))
@@ -42,7 +45,7 @@ fn exit_code_and_http_status_follow_from_the_kind() {
         (ErrorCode::MESSAGE_TOO_LARGE.into(), (1, 413)),
         (ErrorCode::INVALID_CONFIG.into(), (1, 422)),
         (ErrorCode::REQUEST_TIMED_OUT.into(), (1, 503)),
-        (TopicGuard::NoController.into(), (1, 422)),
+        (Unsafe.into(), (1, 422)),
         (Error::stale_plan("it changed"), (1, 409)),
         (Error::interrupted("interrupted", 130), (130, 503)),
         (registry::Code::INCOMPATIBLE.because("No.").into(), (1, 409)),

@@ -42,7 +42,7 @@ pub async fn may_hide_transactions(admin: &Admin) -> bool {
 }
 
 /// Fails if ACLs are known to hide transactional ids. An ACL that denies one shows only to a user who may read ACLs.
-pub(crate) async fn check_transactions(admin: &Admin) -> Result<(), AdminError> {
+pub async fn check_transactions(admin: &Admin) -> Result<(), AdminError> {
     match examples(admin, TRANSACTIONAL_ID).await {
         Ok(ids) => check_ids(admin, &ids).await,
         Err(error) if is_without_acls(&error) => Ok(()),

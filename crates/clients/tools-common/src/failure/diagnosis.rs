@@ -12,7 +12,7 @@ use protocol::ErrorCode;
 use crate::Error;
 
 /// How long a failed operation waits for a response that only improves its hint.
-pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An error, and the state of the cluster as far as its hint depends on that.
 #[derive(Debug)]

@@ -102,7 +102,7 @@ pub(crate) fn servers(path: &Path) -> Result<Vec<String>, String> {
 }
 
 /// The same configs with librdkafka's names replaced by Java's, for a broker that connects as this client.
-pub(crate) fn in_java_terms(properties: &Properties) -> Result<Properties, String> {
+pub fn in_java_terms(properties: &Properties) -> Result<Properties, String> {
     let mut translated = librdkafka::Translated::of(properties);
     let mut added = translated.tls()?;
     added.extend(translated.servers().map(|servers| ("bootstrap.servers", servers.to_owned())));

@@ -19,7 +19,7 @@ use crate::{Error, error::Guard, human};
 
 mod topic_ids;
 
-pub(crate) use topic_ids::TopicIds;
+pub use topic_ids::TopicIds;
 
 /// A change that has passed its guards.
 ///
@@ -149,7 +149,7 @@ pub struct Cancelled;
 impl Guard for Cancelled {}
 
 /// Drops `work` when the user cancels, so it must record its progress before each request.
-pub(crate) async fn cancellable<E>(
+pub async fn cancellable<E>(
     progress: &dyn Progress<E>,
     work: impl Future<Output = Result<(), Error>>,
 ) -> Result<(), Error> {
@@ -159,6 +159,6 @@ pub(crate) async fn cancellable<E>(
     }
 }
 
-pub(crate) fn stale(subject: impl fmt::Display) -> Error {
+pub fn stale(subject: impl fmt::Display) -> Error {
     Error::stale_plan(format!("{subject} has changed since the plan was made"))
 }
