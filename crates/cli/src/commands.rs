@@ -60,7 +60,7 @@ fn note_hidden<T>(may_hide: bool, items: &[T], what: &str) {
 
 /// What to say about an empty list: `none`, or `none_visible` if ACLs may have left something out of it.
 async fn if_empty<T>(admin: &Admin, items: &[T], [none, none_visible]: [&'static str; 2]) -> &'static str {
-    if items.is_empty() && tools::cluster::may_hide(admin).await { none_visible } else { none }
+    if items.is_empty() && ::health::may_hide(admin).await { none_visible } else { none }
 }
 
 fn print_deletions(out: &mut Out, deletions: &List<Deletion>) -> Result<()> {

@@ -5,14 +5,12 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{ClusterOptions, admin::Quorum, escape};
-use protocol::types::BrokerId;
-use tools::{
-    cluster::{
-        ClusterReport, ClusterSnapshot, Missing, Problem, ProblemText, Verdict,
-        health::{alike, summary},
-    },
-    tiered_storage,
+use health::{
+    ClusterReport, ClusterSnapshot, Missing, Problem, ProblemText, Verdict,
+    partitions::{alike, summary},
 };
+use protocol::types::BrokerId;
+use tools::tiered_storage;
 
 use crate::{
     context::{Context, Out, Shared},
@@ -135,7 +133,7 @@ pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> 
     let admin = context.admin().await?;
     match &command.action {
         Action::Describe(Overdue { overdue }) => {
-            let report = tools::cluster::describe_with(&admin, *overdue).await?;
+            let report = health::describe_with(&admin, *overdue).await?;
             context.out.print(&report, |out, report| print_report(out, report, admin.cluster().options()))
         }
         Action::Wait(_) => unreachable!("it connects by itself"),

@@ -8,10 +8,10 @@ use client::{
     Admin,
     admin::{GroupDescription, GroupMember},
 };
+use health::{Part, Total};
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::ErrorCode;
 use tools::{
-    cluster::{Part, Total},
     deletion::DeletePlan,
     group::{self, GroupList, GroupReport},
 };

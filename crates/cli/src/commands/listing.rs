@@ -1,7 +1,8 @@
 //! The options that `topic list` and `group list` share.
 
 use clap::Args;
-use tools::{cluster::Total, pattern::Pattern};
+use health::Total;
+use tools::pattern::Pattern;
 
 use crate::failure::Usage;
 

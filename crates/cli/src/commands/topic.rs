@@ -8,11 +8,9 @@ use client::{
     admin::{ConfigOp, NewTopic},
     escape,
 };
+use health::{IF_RUNNING, Part, Total, partitions::State};
 use protocol::types::BrokerId;
-use tools::{
-    cluster::{IF_RUNNING, Part, Total, health::State},
-    topic::{self, AlterPlan, CreatePlan, Creation, PartitionDescription, TopicDescription, TopicListing},
-};
+use tools::topic::{self, AlterPlan, CreatePlan, Creation, PartitionDescription, TopicDescription, TopicListing};
 use tools_common::{
     List,
     plan::{Plan as _, Unattended},

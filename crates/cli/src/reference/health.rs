@@ -1,6 +1,6 @@
 //! Generates `docs/reference/health.md` from the list of problem kinds.
 
-use tools::cluster::Kind;
+use health::Kind;
 
 use super::page::{self, row};
 
@@ -94,5 +94,5 @@ fn health_page() {
         out.push_str(&row(&[&link, &severities.join(" or "), kind.summary()]));
     }
     out.push_str(ENDPOINTS);
-    page::check("health", "crates/clients/tools/src/cluster/problems/kind.rs", &out);
+    page::check("health", "crates/clients/health/src/problems/kind.rs", &out);
 }

@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path};
 
-use tools::cluster::Kind;
+use health::Kind;
 
 mod acls;
 mod brokers;

@@ -12,12 +12,12 @@ use protocol::types::{BrokerId, Timestamp, Uuid};
 use serde_json::{Value, json};
 use tools_common::{Error, ToJson};
 
-mod active;
 mod change;
 mod endpoints;
 mod guard;
 
-pub use active::{active, after_election};
+pub use health::active_controller::{active, after_election};
+
 pub use change::{Step, VoterPlan};
 pub use guard::QuorumGuard;
 

@@ -5,6 +5,7 @@ use client::{
     Admin,
     admin::{AdminError, GroupDescription, GroupListing, GroupPosition},
 };
+use health::{Total, total_lags};
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     sorted::SortedMap,
@@ -13,25 +14,22 @@ use protocol::{
 use serde_json::{Value, json};
 use tools_common::{ToJson, hidden};
 
-use crate::{
-    cluster::{Total, total_lags},
-    topic,
-};
+use crate::topic;
 
-mod beyond_end;
 pub mod delete_offsets;
 mod describe;
 mod guard;
 pub mod offsets_file;
-pub(crate) mod progress;
 mod report;
 pub mod reset_offsets;
 
-pub use beyond_end::BeyondEnd;
-pub(crate) use beyond_end::{divergence, epoch_end};
+pub use health::{
+    beyond_end::BeyondEnd,
+    group_progress::{Activity, LogOffsets, Progress},
+};
+
 pub use describe::{describe, describe_briefly, describe_one_of_many};
 pub use guard::GroupGuard;
-pub use progress::{Activity, LogOffsets, Progress};
 pub use report::{GroupReport, PartitionReport};
 
 /// The groups that have a coordinator, by id.

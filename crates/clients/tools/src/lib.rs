@@ -5,7 +5,6 @@
 //! and the plan's `apply` carries it out.
 
 pub mod acl;
-pub mod cluster;
 pub mod config;
 pub mod connections;
 pub mod consume;

@@ -6,15 +6,13 @@ use client::{
     cluster::{Partition, Topic},
     instant,
 };
+use health::{
+    Brokers, MinIsr, TopicSettings, Total, log_faults,
+    partitions::{Health, State},
+};
 use protocol::sorted::{SortedMap, SortedSet};
 use serde_json::{Value, json};
 use tools_common::{List, ToJson};
-
-use crate::cluster::{
-    Brokers, MinIsr, TopicSettings, Total,
-    health::{Health, State},
-    log_faults,
-};
 
 mod alter;
 mod create;

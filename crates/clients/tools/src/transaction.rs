@@ -4,6 +4,7 @@ use client::{
     Admin,
     admin::{AdminError, TransactionDescription, TransactionListing},
 };
+use health::OPEN_STATES;
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{sorted::SortedSet, types::Timestamp};
 use serde_json::{Value, json};
@@ -26,9 +27,6 @@ pub use open::{BlockingTransaction, Doubt, OpenTransactions, acls_to_find_open, 
 
 /// The state of a transaction whose end is not decided.
 pub const ONGOING: &str = "Ongoing";
-
-/// The states of a transaction that has not ended.
-pub(crate) const OPEN_STATES: [&str; 3] = [ONGOING, "PrepareCommit", "PrepareAbort"];
 
 /// The transactional ids that have a coordinator.
 #[derive(Debug)]

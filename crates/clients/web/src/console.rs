@@ -4,10 +4,7 @@ use std::{error::Error, sync::Arc};
 
 use http::{Response, Status};
 use protocol::types::Timestamp;
-use tools::{
-    cluster::{ClusterSnapshot, Part, Sentence, Total},
-    pattern::Pattern,
-};
+use tools::pattern::Pattern;
 use tools_common::{error::ErrorKind, human};
 
 use crate::{
@@ -39,6 +36,7 @@ mod topics;
 mod transactions;
 mod users;
 
+use ::health::{ClusterSnapshot, Part, Sentence, Total};
 pub(crate) use frame::Around;
 use frame::whole;
 

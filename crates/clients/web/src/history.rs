@@ -6,11 +6,12 @@
 use std::{collections::VecDeque, ops::Range};
 
 use client::{Admin, admin::OffsetSpec};
+use health::Total;
 use protocol::{
     sorted::SortedMap,
     types::{Offset, Timestamp, TopicPartition, Uuid},
 };
-use tools::{cluster::Total, topic::TopicDescription};
+use tools::topic::TopicDescription;
 
 use crate::state::{CachedSnapshot, State, lock};
 

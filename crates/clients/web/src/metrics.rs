@@ -6,15 +6,12 @@
 use std::sync::Arc;
 
 use client::{admin::AdminError, cluster::Partition};
+use health::{ClusterSnapshot, Offsets, Place, group_progress::Progress};
 use http::{
     Response, Status,
     metrics::{Family, Format, Writer},
 };
 use protocol::{sorted::SortedMap, types::Offset};
-use tools::{
-    cluster::{ClusterSnapshot, Offsets, Place},
-    group::Progress,
-};
 
 use crate::state::State;
 

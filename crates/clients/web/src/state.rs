@@ -15,11 +15,11 @@ use client::{
     cluster::{AdvertisedBrokers, ClusterError},
     connection::ConnectError,
 };
+use health::{ClusterReport, Total};
 use metadata::config::server::Anonymous;
 use protocol::{ErrorCode, sorted::SortedMap};
 use security::Principal;
 use tokio::{sync::Mutex, task::spawn_local, time::timeout};
-use tools::cluster::{self, ClusterReport, Total};
 
 use crate::{Authority, Options, auth::User, history::History, rest::Writers, search::Pace};
 
@@ -404,7 +404,7 @@ impl State {
             return Err(error.clone());
         }
         let began = Instant::now();
-        let taken = async { cluster::describe(&self.reconnect().await?).await };
+        let taken = async { health::describe(&self.reconnect().await?).await };
         let report = taken.await.inspect_err(|error| *failed = Some((Instant::now(), error.clone())))?;
         let rates = self.last().map(|last| report.snapshot.rates(&last.report.snapshot)).unwrap_or_default();
         *lock(&self.cluster_id) = Some(report.snapshot.cluster.id.clone());

@@ -6,8 +6,8 @@
 
 use anyhow::{Result, bail};
 use client::Admin;
+use health::{Blocker, check_stop};
 use protocol::types::BrokerId;
-use tools::cluster::{Blocker, check_stop};
 
 use crate::{context::Context, terminal::note};
 

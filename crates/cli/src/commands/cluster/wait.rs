@@ -8,7 +8,7 @@ use clap::{
     builder::{PossibleValuesParser, TypedValueParser},
 };
 use client::admin::AdminError;
-use tools::cluster::{Fact, Kind, ProblemText, Verdict, wait_until_healthy};
+use health::{Fact, Kind, ProblemText, Verdict, wait_until_healthy};
 use tools_common::ToJson as _;
 
 use super::{Overdue, print_problems};

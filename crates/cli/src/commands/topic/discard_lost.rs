@@ -5,10 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use clap::Args;
 use client::Admin;
-use tools::{
-    cluster::Part,
-    topic::discard_lost::{DiscardPlan, ReplicasLeft},
-};
+use health::Part;
+use tools::topic::discard_lost::{DiscardPlan, ReplicasLeft};
 use tools_common::human;
 
 use crate::{

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use client::{Admin, admin::AdminError};
+use health::NodeStatuses;
 use metadata::{
     authorizer::{ANY, Asker, EVERYONE, Operation, Resource, ResourceKind},
     metadata_version::MetadataVersion,
@@ -11,7 +12,6 @@ use protocol::types::BrokerId;
 use tools_common::{acl_entry::AclExt as _, human};
 
 use super::{AclEntry, AclGuard, AclSpec, Host, Principal, authorizer::Authorizer};
-use crate::cluster::NodeStatuses;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AclWarning {

@@ -11,6 +11,7 @@ use client::{
     admin::{Endpoint, Quorum, QuorumReplica},
     cluster::Retry,
 };
+use health::Brokers;
 use protocol::types::{BrokerId, Uuid};
 use serde_json::{Value, json};
 use tools_common::{
@@ -20,7 +21,6 @@ use tools_common::{
 };
 
 use super::{QuorumGuard, endpoints, is_dynamic, quorum, time_of};
-use crate::cluster::Brokers;
 
 /// A node that runs fetches twice a second. After this time without a fetch, it counts as down.
 pub(super) const SILENT_FOR: Duration = Duration::from_secs(3);

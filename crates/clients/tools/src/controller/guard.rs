@@ -1,9 +1,8 @@
 //! Why the voters of the metadata quorum are not changed.
 
+use health::DiskTrouble;
 use protocol::types::BrokerId;
 use tools_common::error::Guard;
-
-use crate::cluster::DiskTrouble;
 
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumGuard {

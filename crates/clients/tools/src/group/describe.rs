@@ -9,6 +9,12 @@ use client::{
     consumer::Isolation,
     instant::now,
 };
+use health::{
+    Brokers, ages_ms,
+    beyond_end::divergence,
+    group_progress::{Activity, LogOffsets, Position, Progress, SignsOfLife, may_be_only_markers},
+    log_tails,
+};
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     ErrorCode,
@@ -18,14 +24,8 @@ use protocol::{
 use tokio::time::Instant;
 use tools_common::{Error, error::Resource, hidden};
 
-use super::{
-    Activity, GroupGuard, GroupReport, LogOffsets, PartitionReport, Progress, divergence, is_share,
-    progress::{Position, SignsOfLife, may_be_only_markers},
-};
-use crate::{
-    cluster::{Brokers, ages_ms, log_tails},
-    offsets, transaction,
-};
+use super::{GroupGuard, GroupReport, PartitionReport, is_share};
+use crate::{offsets, transaction};
 
 /// How long to wait for the next records of a group. Without their ages, the rest of the description is still correct.
 const AGES_TIMEOUT: Duration = Duration::from_secs(3);

@@ -1,12 +1,16 @@
 //! A described group, as commands and the console display it.
 
 use client::admin::{GroupDescription, GroupMember, GroupPosition};
+use health::{
+    Total,
+    beyond_end::BeyondEnd,
+    group_progress::{Activity, Progress},
+};
 use protocol::types::{Offset, Timestamp, TopicPartition};
 use serde_json::{Value, json};
 use tools_common::{List, ToJson, human};
 
-use super::{Activity, BeyondEnd, Progress};
-use crate::{cluster::Total, transaction::BlockingTransaction};
+use crate::transaction::BlockingTransaction;
 
 /// The most partitions that a remark lists.
 const LISTED_MAX: usize = 10;

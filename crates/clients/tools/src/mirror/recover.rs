@@ -3,6 +3,7 @@
 use std::{convert::Infallible, time::Duration};
 
 use client::{Admin, admin::OffsetSpec};
+use health::problems::can_fix;
 use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode,
@@ -262,13 +263,6 @@ impl RecoverPlan {
             (_, reasons) => Err(MirrorGuard::Unconfirmed { mirror: name, reasons }.into()),
         }
     }
-}
-
-pub(crate) fn can_fix(fault: MirrorFaultKind) -> bool {
-    matches!(
-        fault,
-        MirrorFaultKind::Diverged { .. } | MirrorFaultKind::TopicRecreated | MirrorFaultKind::MissedCompaction
-    )
 }
 
 /// Whether the source has fallen silent since a comparison failed. The records to delete may then be the last copy.

@@ -6,6 +6,7 @@ use client::{
     Admin,
     admin::{ConfigResource, ResourceType},
 };
+use health::{join_all, response_timeout};
 use metadata::mirror::{MirrorConfig, Patterns, TOPIC_CONFIG, TopicMirror, TopicState, keys, split_config_name};
 use protocol::{
     ErrorCode,
@@ -20,7 +21,6 @@ use tools_common::{
 };
 
 use super::{MirrorGuard, cluster_defaults};
-use crate::cluster::{join_all, response_timeout};
 
 #[derive(Clone, Debug)]
 pub struct Mirror {
@@ -79,7 +79,7 @@ impl MirrorPartition {
     /// Whether `recover` can fix its fault.
     #[must_use]
     pub fn is_recoverable(&self) -> bool {
-        self.fault().is_some_and(|fault| super::recover::can_fix(fault.kind))
+        self.fault().is_some_and(|fault| health::problems::can_fix(fault.kind))
     }
 
     /// In offsets. `None` if it is unknown, or meaningless because the two logs are not known to be the same.

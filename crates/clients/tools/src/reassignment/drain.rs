@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::{Admin, admin::AdminError};
+use health::{Faults, holes, log_faults::partition_of};
 use metadata::balance::{
     Plan as Moves, Role,
     batch::LEADERS_MAX,
@@ -28,7 +29,6 @@ use super::{
     warn, with_acls,
     write_rates::WriteRates,
 };
-use crate::cluster::{Faults, holes, log_faults::partition_of};
 
 /// Lets brokers serve clients between two batches of leader changes.
 const LEADER_BATCH_PAUSE: Duration = Duration::from_millis(100);

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use client::{Admin, admin::ElectionType};
+use health::Faults;
 use metadata::balance::{self, Change, Cluster, Plan as Moves, Role, batch};
 use protocol::{
     ErrorCode,
@@ -31,7 +32,6 @@ use super::{
     warn,
     write_rates::WriteRates,
 };
-use crate::cluster::Faults;
 
 /// Brokers lag behind the controller's metadata. An unexpected assignment is only believed after this long.
 const PROPAGATION_DELAY: Duration = Duration::from_secs(5);

@@ -9,6 +9,7 @@ mod placement;
 use std::time::Duration;
 
 use client::{Admin, admin::ElectionType};
+use health::log_faults;
 use metadata::balance::{Cluster, Plan as Moves};
 use protocol::{
     ErrorCode,
@@ -34,7 +35,7 @@ use super::{
     warn, with_acls,
     write_rates::WriteRates,
 };
-use crate::{cluster::log_faults, topic::select_one};
+use crate::topic::select_one;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Wanted<'a> {

@@ -7,6 +7,7 @@ use client::{
     admin::{AdminError, ClusterNode, LogDir},
     cluster::{ClusterError, Topic},
 };
+use health::{lists_all, may_have_hidden_topics};
 use metadata::balance::{self, Broker, Described, Disk, Plan as Moves, Role};
 use protocol::{
     ErrorCode,
@@ -16,7 +17,6 @@ use protocol::{
 use tools_common::{Error, hidden::may_hide_topics};
 
 use super::{ReassignmentGuard, Warning, throttle};
-use crate::cluster::{lists_all, may_have_hidden_topics};
 
 /// Why a broker takes no part in reassignments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

@@ -6,6 +6,7 @@ use client::{
     admin::{AdminError, Refusal},
     cluster::ClusterError,
 };
+use health::IF_RUNNING;
 use protocol::types::{BrokerId, TopicPartition};
 use tools_common::Error;
 
@@ -13,7 +14,6 @@ use super::{
     Exclusion, RETRY_TIMEOUT, RackLoss, STALL_TIMEOUT, Stall, StallCause, StaticCordon, Summary,
     text::{abridged, counted, duration, plural, size},
 };
-use crate::cluster::IF_RUNNING;
 
 #[derive(Clone, Debug)]
 pub enum Warning {

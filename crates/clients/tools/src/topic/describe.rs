@@ -9,6 +9,7 @@ use client::{
     consumer::Isolation,
     instant,
 };
+use health::{Brokers, Faults, LagQuery, MinIsr, explain, json::replicas, partitions::Health, why_unreachable};
 use metadata::{racks::MIN_INSYNC_RACKS, topic_name::TRANSACTION_STATE};
 use protocol::{
     ErrorCode,
@@ -23,10 +24,7 @@ use tools_common::{
 };
 
 use super::replication_factor;
-use crate::{
-    cluster::{Brokers, Faults, LagQuery, MinIsr, explain, health::Health, json::replicas, why_unreachable},
-    offsets, tiered_storage,
-};
+use crate::{offsets, tiered_storage};
 
 /// How long to look for the reasons of problems.
 const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(5);

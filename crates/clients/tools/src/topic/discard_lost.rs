@@ -6,6 +6,7 @@
 use std::{fmt, ops::Range, time::Duration};
 
 use client::{Admin, admin::AdminError, cluster::Topic};
+use health::{Faults, holes, json::offset_ranges};
 use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     ErrorCode,
@@ -23,7 +24,6 @@ use tools_common::{
 };
 
 use super::{TopicGuard, select::select_one};
-use crate::cluster::{Faults, holes, json::offset_ranges};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A broker forgets a request if it restarts, or if a source fails to respond once more.

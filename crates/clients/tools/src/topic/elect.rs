@@ -10,6 +10,7 @@ use client::{
     admin::{AdminError, ElectionType},
     cluster::{Partition, Topic},
 };
+use health::{Brokers, NewLeaderWarning, beyond_end::BeyondEnd, log_faults, lost_ends};
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
@@ -27,10 +28,6 @@ use super::{
     TopicGuard,
     readers::Readers,
     select::{select, tiered_among},
-};
-use crate::{
-    cluster::{Brokers, NewLeaderWarning, log_faults, lost_ends},
-    group::BeyondEnd,
 };
 
 mod groups;

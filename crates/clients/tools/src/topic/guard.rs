@@ -1,9 +1,8 @@
 //! Why a change to a topic is refused before it is sent.
 
+use health::DiscardObstacle;
 use protocol::types::{BrokerId, Offset};
 use tools_common::{error::Guard, human};
-
-use crate::cluster::DiscardObstacle;
 
 /// A message that does not name the topic follows its name.
 #[derive(Debug, thiserror::Error)]

@@ -6,6 +6,10 @@ use client::{
     Admin,
     admin::{AdminError, GroupListing},
 };
+use health::{
+    group_progress::{LogOffsets, Position, Progress},
+    log_tails,
+};
 use protocol::{
     sorted::SortedMap,
     types::{Offset, TopicPartition},
@@ -13,10 +17,7 @@ use protocol::{
 use tokio::time::Instant;
 use tools_common::human;
 
-use crate::{
-    cluster::log_tails,
-    group::{self, LogOffsets, Progress, progress::Position},
-};
+use crate::group;
 
 /// How long to wait for the end offsets. Without them, a plan at worst overstates what is unread.
 const ENDS_TIMEOUT: Duration = Duration::from_secs(2);

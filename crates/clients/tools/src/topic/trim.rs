@@ -11,6 +11,7 @@ use client::{
     cluster::Topic,
     consumer::Isolation,
 };
+use health::response_timeout;
 use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     ErrorCode,
@@ -30,7 +31,6 @@ use super::{
     readers::{self, Readers},
     select::{select_one, tiered_among},
 };
-use crate::cluster::response_timeout;
 
 /// How many partitions one request names.
 const CUTS_MAX: usize = 500;

@@ -1,6 +1,6 @@
 //! The brokers and their disks.
 
-use tools::cluster::{BrokerState, ClusterSnapshot};
+use health::{BrokerState, ClusterSnapshot};
 use tools_common::human;
 
 use super::{

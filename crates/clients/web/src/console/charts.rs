@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use client::Admin;
+use health::Total;
 use tokio::time::timeout;
-use tools::{cluster::Total, topic::TopicDescription};
+use tools::topic::TopicDescription;
 use tools_common::human;
 
 use super::{ago, rate, unknown};

@@ -3,13 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use client::Admin;
+use health::{Arrivals, ClusterSnapshot, Groups, Total, group_progress::Activity};
 use http::Request;
 use protocol::sorted::SortedMap;
 use tokio::time::timeout;
-use tools::{
-    cluster::{Arrivals, ClusterSnapshot, Groups, Total},
-    group::Activity,
-};
 use tools_common::{failure::is_absent, human};
 
 use super::{

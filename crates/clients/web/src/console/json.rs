@@ -3,7 +3,6 @@
 use client::{Admin, admin::AdminError, escape};
 use http::{Request, Response, Status};
 use tools::{
-    cluster,
     config::{self, Selection},
     group, topic, transaction,
 };
@@ -48,7 +47,7 @@ async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJs
         state.registry().ok_or_else(|| registry::Code::FORBIDDEN.because("Schemas are not available in this console."))
     };
     Ok(Some(match request.path.trim_end_matches('/') {
-        "" | "/console" | "/console/brokers" => Box::new(cluster::describe(&admin().await?).await?),
+        "" | "/console" | "/console/brokers" => Box::new(health::describe(&admin().await?).await?),
         "/console/topics" => Box::new(topic::list(&admin().await?, false).await?),
         "/console/topic" => {
             // A repeated name would multiply the response.

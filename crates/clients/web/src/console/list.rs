@@ -2,8 +2,9 @@
 
 use std::cmp::Reverse;
 
+use health::Total;
 use http::Request;
-use tools::{cluster::Total, pattern::Pattern};
+use tools::pattern::Pattern;
 
 use super::table::{Column, ROWS, with_headers};
 use crate::{

@@ -7,9 +7,9 @@ use client::{
     admin::{ConfigResource, ResourceType},
     cluster::{Partition, Topic},
 };
+use health::{ClusterSnapshot, Group, Total, partitions::State as Health};
 use http::Request;
 use protocol::{sorted::SortedMap, types::BrokerId};
-use tools::cluster::{ClusterSnapshot, Group, Total, health::State as Health};
 use tools_common::{failure::is_absent, human};
 
 use super::{

@@ -1,14 +1,12 @@
 //! Why a change of a topic's replicas is rejected or risky.
 
+use health::{NewLeaderWarning, Unverified, log_faults::SEE_DESCRIBE};
 use protocol::types::{BrokerId, TopicPartition};
 use tools_common::{error::Guard, human::ranges};
 
-use crate::{
-    cluster::{NewLeaderWarning, Unverified, log_faults::SEE_DESCRIBE},
-    reassignment::{
-        ReassignmentGuard,
-        text::{counted, size},
-    },
+use crate::reassignment::{
+    ReassignmentGuard,
+    text::{counted, size},
 };
 
 const SEE_REMEDY: &str = "run `milena cluster describe` for next steps";

@@ -1,6 +1,7 @@
 //! Checks the logs and disks of a topic's replicas, so that a change does not delete the only intact one.
 
 use client::{Admin, admin::AdminError, cluster::Topic};
+use health::{Brokers, DiskTrouble, Unverified, holes, log_faults};
 use metadata::balance::{Cluster, Plan as Moves, Role};
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -9,7 +10,6 @@ use protocol::{
 };
 
 use super::{ReplicasGuard, ReplicasWarning, Wanted, placement::before_move};
-use crate::cluster::{Brokers, DiskTrouble, Unverified, holes, log_faults};
 
 /// What is wrong with a replica that may still be in the ISR, in ascending severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

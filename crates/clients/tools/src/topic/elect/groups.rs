@@ -4,11 +4,11 @@
 //! a later leader wrote at the same offsets. Only leader epochs show where the two logs part.
 
 use client::Admin;
+use health::beyond_end::{BeyondEnd, epoch_end};
 use protocol::{sorted::SortedMap, types::LeaderEpoch};
 use tools_common::TABLE_GROUPS;
 
 use super::{Election, Outcome};
-use crate::group::{BeyondEnd, epoch_end};
 
 /// Fills [`Election::groups_ahead`]. Returns why there may be more.
 pub(super) async fn find(admin: &Admin, elections: &mut [Election]) -> Vec<String> {

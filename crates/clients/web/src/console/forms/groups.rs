@@ -1,9 +1,7 @@
 //! Deletes a group.
 
-use tools::{
-    deletion::DeletePlan,
-    group::{self, Activity},
-};
+use health::group_progress::Activity;
+use tools::{deletion::DeletePlan, group};
 use tools_common::{
     human,
     plan::{Change, Fingerprint, Value},

@@ -4,10 +4,8 @@ use client::{
     admin::{ConfigResource, NewTopic, ResourceType},
     cluster::Topic,
 };
-use tools::{
-    cluster::Total,
-    topic::{AlterPlan, CreatePlan, DeleteTopicsPlan, creation_summary, discard_lost::DiscardPlan},
-};
+use health::Total;
+use tools::topic::{AlterPlan, CreatePlan, DeleteTopicsPlan, creation_summary, discard_lost::DiscardPlan};
 use tools_common::{
     config_units, human,
     plan::{Plan as _, Unattended},

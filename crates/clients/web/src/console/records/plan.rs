@@ -90,7 +90,7 @@ impl Plan {
         let unmatched = unmatched.map(str::to_owned).collect();
         // Brokers list only the topics that the user may see.
         let are_found = patterns().all(|name| topics.iter().any(|topic| topic.name == name));
-        let may_lack_topics = !are_found && tools::cluster::may_hide(&admin).await;
+        let may_lack_topics = !are_found && health::may_hide(&admin).await;
         let (text, is_key) = (request.trimmed("text"), !request.trimmed("key").is_empty());
         let ignores_case = !request.trimmed("ignore-case").is_empty();
         let key = types[0].map_or_else(|| Some(text.into()), |data_type| data_type.encode(text.as_bytes()).ok());
