@@ -263,7 +263,7 @@ mod tests {
     fn has_bug_switches(selection: &[&str]) -> bool {
         let tree = ["tree", "--locked", "--edges=normal,build", "--prefix=none", "--format={lib} {f}"];
         let tree = output_of(cargo().args(tree).args(selection)).unwrap();
-        let mut features = tree.lines().filter_map(|line| line.strip_prefix("milena_protocol "));
+        let mut features = tree.lines().filter_map(|line| line.strip_prefix("milena_bug_switches "));
         features.any(|features| features.split([',', ' ']).any(|feature| feature == "bugs"))
     }
 

@@ -13,7 +13,9 @@ const CRATES: &[(&str, &str)] = &[
     ("pure/protocol-derive", ""),
     // Other crates use it through `protocol`.
     ("pure/wire", "protocol-derive"),
-    ("pure/protocol", "wire"),
+    ("pure/bug-switches", ""),
+    ("pure/collections", ""),
+    ("pure/protocol", "wire bug-switches collections"),
     ("pure/raft", "protocol"),
     ("pure/replication", "protocol"),
     ("pure/security", "protocol"),

@@ -33,11 +33,21 @@ impl TestTarget {
             ("server", Some(_)) => &["server"],
             ("storage", Some(_)) => &["storage"],
             ("tls", Some("chains")) => &["unit", "certificate-chains"],
-            ("broker", _) => &["broker"],
+            (
+                "broker"
+                | "coordinator-runtime"
+                | "mirroring"
+                | "quorum"
+                | "replica-manager"
+                | "server-common"
+                | "tiered-storage",
+                _,
+            ) => &["broker"],
             ("sim", Some("seeds")) => &["simulator", "seeds"],
             ("sim", _) => &["simulator"],
             (
-                "coordinator" | "metadata" | "protocol" | "raft" | "registry" | "replication" | "schema" | "storage",
+                "collections" | "coordinator" | "metadata" | "protocol" | "raft" | "registry" | "replication"
+                | "schema" | "storage",
                 _,
             ) => &["deterministic"],
             _ => &["unit"],
