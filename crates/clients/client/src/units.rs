@@ -1,26 +1,17 @@
 //! Sizes and durations as people type them: `100MB`, `1.5GiB`, `7d`, `1h30m`.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 /// Why a text is no size or duration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnitError {
+    #[error("expected a size such as 500kB, 100MB or 1.5GiB")]
     NoSize,
+    #[error("expected a duration such as 500ms, 30s, 5m, 1h30m or 7d")]
     NoDuration,
+    #[error("the value is too large")]
     TooLarge,
 }
-
-impl fmt::Display for UnitError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NoSize => "expected a size such as 500kB, 100MB or 1.5GiB",
-            Self::NoDuration => "expected a duration such as 500ms, 30s, 5m, 1h30m or 7d",
-            Self::TooLarge => "the value is too large",
-        })
-    }
-}
-
-impl std::error::Error for UnitError {}
 
 /// A number of bytes. `MB` is 1000², `MiB` and `M` are 1024², and a number without a unit counts in `bare` bytes.
 pub fn size(text: &str, bare: u64) -> Result<u64, UnitError> {

@@ -53,7 +53,8 @@ impl Code {
 }
 
 /// Why the registry has refused a request, or could not answer it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", &.message)]
 pub struct ApiError {
     pub code: Code,
     pub message: String,
@@ -150,14 +151,6 @@ impl ApiError {
         self.detail == Some(Detail::StoreDenied)
     }
 }
-
-impl fmt::Display for ApiError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for ApiError {}
 
 /// As much of a client's text as a message repeats.
 pub(crate) fn excerpt(text: &str) -> &str {

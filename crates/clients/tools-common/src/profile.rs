@@ -5,7 +5,7 @@
 
 use std::{
     error::Error,
-    fmt::{self, Write as _},
+    fmt::Write as _,
     fs::{self, DirBuilder, OpenOptions},
     io::{self, ErrorKind, Write as _},
     os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
@@ -28,42 +28,28 @@ const SERVERS: &str = "bootstrap.servers";
 const EXTENSION: &str = ".properties";
 
 /// Why a profile cannot be read or changed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ProfileError {
     /// The name would not be the name of a file, or is [`NONE`].
+    #[error(
+        "a profile name must be 1 to 100 characters from a-z A-Z 0-9 . _ -, must begin with a letter or digit, and \
+         cannot be '{NONE}'"
+    )]
     Name,
+    #[error("cannot locate the profile directory: set HOME or XDG_CONFIG_HOME")]
     NoDirectory,
+    #[error("profile '{0}' does not exist; `milena profile list` shows all profiles")]
     Absent(String),
+    #[error("profile '{0}' already exists; use --replace to overwrite it")]
     Exists(String),
+    #[error("a profile requires --bootstrap-server, or a file that sets bootstrap.servers")]
     NoServers,
     /// What is wrong with a file; it has no secret.
+    #[error("{0}")]
     Content(String),
+    #[error("{}: {error}", .0.display(), error = .1)]
     Io(PathBuf, io::Error),
 }
-
-impl fmt::Display for ProfileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Name => write!(
-                f,
-                "a profile name must be 1 to 100 characters from a-z A-Z 0-9 . _ -, must begin with a letter or \
-                 digit, and cannot be '{NONE}'"
-            ),
-            Self::NoDirectory => f.write_str("cannot locate the profile directory: set HOME or XDG_CONFIG_HOME"),
-            Self::Absent(name) => {
-                write!(f, "profile '{name}' does not exist; `milena profile list` shows all profiles")
-            }
-            Self::Exists(name) => write!(f, "profile '{name}' already exists; use --replace to overwrite it"),
-            Self::NoServers => {
-                f.write_str("a profile requires --bootstrap-server, or a file that sets bootstrap.servers")
-            }
-            Self::Content(problem) => f.write_str(problem),
-            Self::Io(path, error) => write!(f, "{}: {error}", path.display()),
-        }
-    }
-}
-
-impl Error for ProfileError {}
 
 /// A profile, without its secrets.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@
 //! request follows a handshake with the current certificates and lists of revoked ones.
 
 use std::{
-    fmt, mem,
+    mem,
     pin::Pin,
     sync::{
         Mutex,
@@ -33,27 +33,18 @@ const HEAD_MAX: usize = 16 * 1024;
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a client did not get a whole page.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ExchangeError {
     /// It did not send its request in time.
+    #[error("the client sent no complete request in {CLIENT_TIMEOUT:?}")]
     SlowRequest,
     /// It did not take the response in time.
+    #[error("the client did not read the response in {CLIENT_TIMEOUT:?}")]
     SlowResponse,
     /// It left, or sent something that is not HTTP.
+    #[error("{0}")]
     Protocol(hyper::Error),
 }
-
-impl fmt::Display for ExchangeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::SlowRequest => write!(f, "the client sent no complete request in {CLIENT_TIMEOUT:?}"),
-            Self::SlowResponse => write!(f, "the client did not read the response in {CLIENT_TIMEOUT:?}"),
-            Self::Protocol(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for ExchangeError {}
 
 impl ExchangeError {
     /// The response for a client whose request hyper has not accepted; `None` if the client has left.

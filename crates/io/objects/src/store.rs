@@ -7,7 +7,7 @@
 //! Without `s3:ListBucket`, uploads and reads still work if the bucket is in the node's own AWS account. `--restore`
 //! and `milena storage check` always need that permission.
 
-use std::{fmt, str::FromStr, time::Duration};
+use std::{str::FromStr, time::Duration};
 
 use object_store::{
     BackoffConfig, Certificate, ClientOptions, RetryConfig,
@@ -58,35 +58,18 @@ impl Settings {
 }
 
 /// Why there is no store at a URL.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreUrlError {
     /// It is not `s3://…`, `gs://…` or `az://…`, or it has no bucket.
+    #[error("{0} is not an object store URL; use s3://bucket/prefix, gs://bucket/prefix or az://container/prefix")]
     Url(String),
     /// The environment variables do not fit together.
+    #[error("cannot use {url}: {reason}; check this process's environment variables")]
     Environment { url: String, reason: String },
     /// The system refused threads.
+    #[error("cannot start threads for the object store: {0}")]
     System(String),
 }
-
-impl fmt::Display for StoreUrlError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Url(url) => {
-                write!(
-                    f,
-                    "{url} is not an object store URL; use s3://bucket/prefix, gs://bucket/prefix or \
-                     az://container/prefix"
-                )
-            }
-            Self::Environment { url, reason } => {
-                write!(f, "cannot use {url}: {reason}; check this process's environment variables")
-            }
-            Self::System(reason) => write!(f, "cannot start threads for the object store: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for StoreUrlError {}
 
 /// Splits `s3://bucket/prefix` into `s3` and `bucket`.
 pub(crate) fn parse(url: &str) -> Result<(&str, &str), StoreUrlError> {

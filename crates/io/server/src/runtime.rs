@@ -146,43 +146,33 @@ pub fn new_uuid() -> Uuid {
 }
 
 /// Why a server did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A listener could not be bound.
+    #[error("{0}")]
     Bind(BindError),
     /// A listener cannot use TLS.
-    Certificate(CertificateError),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
     /// A listener cannot accept tickets, for this reason.
+    #[error("{0}")]
     Kerberos(String),
     /// A log directory is unusable, or the metadata log failed to open.
-    Open(OpenError),
+    #[error(transparent)]
+    Open(#[from] OpenError),
     /// The remote store of tiered topics cannot be used.
-    Store(StoreError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
     /// The metadata have configs for this node that decide who gets in, and that Milena cannot follow.
+    #[error(
+        "this node has dynamic configs that Milena does not support; start it as before and remove them:\n  {}",
+        .0.join("\n  ")
+    )]
     Configs(Vec<String>),
     /// The system refused threads or descriptors.
+    #[error("operating system error: {0}")]
     System(io::Error),
 }
-
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Bind(error) => error.fmt(f),
-            Self::Certificate(error) => error.fmt(f),
-            Self::Kerberos(reason) => f.write_str(reason),
-            Self::Open(error) => error.fmt(f),
-            Self::Store(error) => error.fmt(f),
-            Self::Configs(refused) => write!(
-                f,
-                "this node has dynamic configs that Milena does not support; start it as before and remove them:\n  {}",
-                refused.join("\n  ")
-            ),
-            Self::System(error) => write!(f, "operating system error: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for StartError {}
 
 impl StartError {
     /// Whether the log directory was never formatted.
@@ -195,24 +185,6 @@ impl StartError {
 impl From<BindError> for StartError {
     fn from(error: BindError) -> Self {
         Self::Bind(error)
-    }
-}
-
-impl From<CertificateError> for StartError {
-    fn from(error: CertificateError) -> Self {
-        Self::Certificate(error)
-    }
-}
-
-impl From<OpenError> for StartError {
-    fn from(error: OpenError) -> Self {
-        Self::Open(error)
-    }
-}
-
-impl From<StoreError> for StartError {
-    fn from(error: StoreError) -> Self {
-        Self::Store(error)
     }
 }
 

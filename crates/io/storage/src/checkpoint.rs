@@ -60,24 +60,15 @@ impl Checkpoint {
 }
 
 /// Why a checkpoint is not valid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
     /// This line, counted from 1, is malformed, or the file is not UTF-8.
+    #[error("line {0} is invalid for a version 0 checkpoint")]
     Line(usize),
     /// The number of lines differs from the count.
+    #[error("the number of entries does not match the header")]
     Count,
 }
-
-impl fmt::Display for CheckpointError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Line(line) => write!(f, "line {line} is invalid for a version 0 checkpoint"),
-            Self::Count => f.write_str("the number of entries does not match the header"),
-        }
-    }
-}
-
-impl std::error::Error for CheckpointError {}
 
 /// Parses the lines of a checkpoint, each with `parse`.
 pub(crate) fn parse_lines<T>(bytes: &[u8], parse: impl Fn(&str) -> Option<T>) -> Result<Vec<T>, CheckpointError> {

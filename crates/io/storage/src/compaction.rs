@@ -28,8 +28,6 @@
 //!
 //! Source: Kafka `LogCleaner`, `Cleaner`, `LogCleanerManager`; KIP-58 (minimum lag), KIP-354 (maximum lag), KIP-534.
 
-use std::fmt;
-
 use protocol::types::Offset;
 
 use crate::disk::DiskError;
@@ -105,35 +103,20 @@ pub struct CleanLimits {
 pub type Pace<'a> = &'a mut dyn FnMut(u64) -> bool;
 
 /// Why a cleaning ended early. Some groups of segments may already be clean; the rest of the log is unchanged.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum CleanError {
     /// It was cancelled, or the log was truncated, deleted or stopped.
+    #[error("compaction was aborted")]
     Aborted,
     /// A batch is damaged or inconsistent. Another attempt would fail too.
-    Unreadable(Unreadable),
+    #[error(transparent)]
+    Unreadable(#[from] Unreadable),
     /// The new segments would take space that producers need. Another attempt may succeed.
+    #[error("no space is left on the disk")]
     DiskFull,
     /// The disk failed, or no file could be opened: see [`Log::clean_failed`](crate::Log::clean_failed).
+    #[error("{0}")]
     Disk(DiskError),
-}
-
-impl fmt::Display for CleanError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Aborted => f.write_str("compaction was aborted"),
-            Self::Unreadable(error) => error.fmt(f),
-            Self::DiskFull => f.write_str("no space is left on the disk"),
-            Self::Disk(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for CleanError {}
-
-impl From<Unreadable> for CleanError {
-    fn from(error: Unreadable) -> Self {
-        Self::Unreadable(error)
-    }
 }
 
 impl From<DiskError> for CleanError {

@@ -109,16 +109,9 @@ impl DiskError {
 }
 
 /// See [`DiskError::far`].
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("bytes {} to {} are not fetched yet", .0.start, .0.end)]
 struct Far(Range<u64>);
-
-impl fmt::Display for Far {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "bytes {} to {} are not fetched yet", self.0.start, self.0.end)
-    }
-}
-
-impl std::error::Error for Far {}
 
 impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

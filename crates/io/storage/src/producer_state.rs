@@ -32,8 +32,6 @@
 //!
 //! Source: Kafka `ProducerStateManager`, `ProducerStateEntry`, `ProducerAppendInfo`; KIP-98, KIP-185.
 
-use std::fmt;
-
 use protocol::{
     bugs,
     records::{
@@ -188,9 +186,10 @@ impl<'a> AppendOrigin<'a> {
 }
 
 /// Why a producer's batch is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SequenceError {
     /// Records before it are missing, or it overlaps with earlier ones. Kafka code 45.
+    #[error("producer {producer_id} sent sequence number {found}, but {expected} was expected")]
     OutOfOrder {
         /// The producer.
         producer_id: ProducerId,
@@ -200,6 +199,7 @@ pub enum SequenceError {
         expected: i32,
     },
     /// A newer instance of the producer has written or taken over. Kafka code 47, `INVALID_PRODUCER_EPOCH`.
+    #[error("producer {producer_id} wrote with epoch {found}, but the current epoch is {current}")]
     StaleEpoch {
         /// The producer.
         producer_id: ProducerId,
@@ -209,17 +209,23 @@ pub enum SequenceError {
         current: ProducerEpoch,
     },
     /// The producer has an open transaction, but the batch does not belong to it. Kafka code 48, `INVALID_TXN_STATE`.
+    #[error("producer {producer_id} has an open transaction and wrote outside of it")]
     OpenTransaction {
         /// The producer.
         producer_id: ProducerId,
     },
     /// The batch would begin a transaction, and its coordinator has not confirmed that this is open, or the transaction
     /// was ended meanwhile. Kafka code 48, `INVALID_TXN_STATE`.
+    #[error("the records of producer {producer_id} are not part of an open transaction")]
     Unverified {
         /// The producer.
         producer_id: ProducerId,
     },
     /// A newer transaction coordinator has written the last marker. Kafka code 52, `TRANSACTION_COORDINATOR_FENCED`.
+    #[error(
+        "a coordinator with epoch {found} ended a transaction of producer {producer_id}, but the current epoch is \
+         {current}"
+    )]
     FencedCoordinator {
         /// The producer.
         producer_id: ProducerId,
@@ -229,34 +235,6 @@ pub enum SequenceError {
         current: i32,
     },
 }
-
-impl fmt::Display for SequenceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OutOfOrder { producer_id, found, expected } => {
-                write!(f, "producer {producer_id} sent sequence number {found}, but {expected} was expected")
-            }
-            Self::StaleEpoch { producer_id, found, current } => {
-                write!(f, "producer {producer_id} wrote with epoch {found}, but the current epoch is {current}")
-            }
-            Self::OpenTransaction { producer_id } => {
-                write!(f, "producer {producer_id} has an open transaction and wrote outside of it")
-            }
-            Self::Unverified { producer_id } => {
-                write!(f, "the records of producer {producer_id} are not part of an open transaction")
-            }
-            Self::FencedCoordinator { producer_id, found, current } => {
-                write!(
-                    f,
-                    "a coordinator with epoch {found} ended a transaction of producer {producer_id}, but the current \
-                     epoch is {current}"
-                )
-            }
-        }
-    }
-}
-
-impl std::error::Error for SequenceError {}
 
 /// The content of a transaction marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

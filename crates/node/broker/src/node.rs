@@ -67,52 +67,25 @@ pub struct Settings {
 }
 
 /// Why a node did not open.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    Dir(LogDirError),
-    Metadata(LoadError),
+    #[error(transparent)]
+    Dir(#[from] LogDirError),
+    #[error(transparent)]
+    Metadata(#[from] LoadError),
+    #[error("{0}")]
     Disk(DiskError),
     /// This node leads the metadata quorum, but its controller could not start.
-    Controller(ControllerStartError),
+    #[error(transparent)]
+    Controller(#[from] ControllerStartError),
     /// This node could not be registered. Contains the reason.
+    #[error("this node cannot be registered: {0}")]
     Register(String),
-}
-
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Dir(error) => error.fmt(f),
-            Self::Metadata(error) => error.fmt(f),
-            Self::Disk(error) => error.fmt(f),
-            Self::Controller(error) => error.fmt(f),
-            Self::Register(reason) => write!(f, "this node cannot be registered: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for OpenError {}
-
-impl From<LogDirError> for OpenError {
-    fn from(error: LogDirError) -> Self {
-        Self::Dir(error)
-    }
-}
-
-impl From<LoadError> for OpenError {
-    fn from(error: LoadError) -> Self {
-        Self::Metadata(error)
-    }
 }
 
 impl From<DiskError> for OpenError {
     fn from(error: DiskError) -> Self {
         Self::Disk(error)
-    }
-}
-
-impl From<ControllerStartError> for OpenError {
-    fn from(error: ControllerStartError) -> Self {
-        Self::Controller(error)
     }
 }
 
@@ -393,25 +366,10 @@ impl Node {
 }
 
 /// Why a shutdown was not clean.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum CloseError {
-    Append(AppendFailed),
+    #[error(transparent)]
+    Append(#[from] AppendFailed),
+    #[error("{0}")]
     Disk(DiskError),
-}
-
-impl fmt::Display for CloseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Append(error) => error.fmt(f),
-            Self::Disk(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for CloseError {}
-
-impl From<AppendFailed> for CloseError {
-    fn from(error: AppendFailed) -> Self {
-        Self::Append(error)
-    }
 }

@@ -236,27 +236,18 @@ fn level_of(controller: &Controller, records: &[MetadataRecord]) -> metadata::Me
 }
 
 /// Why a controller could not become active.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ControllerStartError {
     /// The levels of the cluster, or the records of its formatter, are not usable.
+    #[error("{0}")]
     Activation(ActivationError),
     /// The metadata log cannot be written.
+    #[error("the metadata log cannot be written: {0}")]
     Append(AppendFailed),
     /// The metadata log cannot be read.
+    #[error("{0}")]
     Load(LoadError),
 }
-
-impl std::fmt::Display for ControllerStartError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Activation(error) => error.fmt(f),
-            Self::Append(error) => write!(f, "the metadata log cannot be written: {error}"),
-            Self::Load(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for ControllerStartError {}
 
 /// The controller of this node, active or not.
 pub struct QuorumController {

@@ -13,7 +13,7 @@
 //!
 //! Source: Kafka `Formatter`.
 
-use std::{fmt, path::Path};
+use std::path::Path;
 
 use metadata::{
     MetadataRecord, MetadataVersion, config::ServerConfig, controller::bootstrap, topic_name::CLUSTER_METADATA,
@@ -31,8 +31,12 @@ use storage::{
 };
 
 /// Why nothing was formatted.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum FormatError {
+    #[error(
+        "{path} is already formatted, for cluster {cluster_id}; use --ignore-formatted to skip it and format the \
+         other directories"
+    )]
     Formatted {
         /// The directory.
         path: String,
@@ -40,28 +44,12 @@ pub enum FormatError {
         cluster_id: String,
     },
     /// A directory has unreadable content, or belongs to another node or cluster.
+    #[error("{0}")]
     Dir(LogDirError),
     /// The disk failed.
+    #[error("{0}")]
     Disk(DiskError),
 }
-
-impl fmt::Display for FormatError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Formatted { path, cluster_id } => {
-                write!(
-                    f,
-                    "{path} is already formatted, for cluster {cluster_id}; use --ignore-formatted to skip it and \
-                     format the other directories"
-                )
-            }
-            Self::Dir(error) => error.fmt(f),
-            Self::Disk(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for FormatError {}
 
 impl From<DiskError> for FormatError {
     fn from(error: DiskError) -> Self {

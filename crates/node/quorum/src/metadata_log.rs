@@ -165,33 +165,26 @@ impl std::fmt::Debug for Quorum {
     }
 }
 
-/// Why records could not be appended.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why records could not be appended. Nothing has changed, unless the log is broken.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendFailed {
-    /// This node no longer leads, or leads in another epoch. Nothing has changed.
+    /// This node no longer leads, or leads in another epoch.
+    #[error("this node is not the leader of the metadata quorum")]
     NotLeader,
-    /// The disk is full, including the reserve. Nothing has changed, and a later attempt may succeed.
+    /// A later attempt may succeed.
+    #[error("no space is left on the disk, including the reserve")]
     NoRoom,
-    /// The records do not fit into one batch, and must not be split. Nothing has changed.
+    /// The records must not be split.
+    #[error("the change does not fit in one metadata batch")]
     TooLarge,
     /// The log can no longer be used, for this reason.
+    #[error("{0}")]
     Broken(String),
 }
 
 impl AppendFailed {
     pub fn broken(error: &dyn std::fmt::Display) -> Self {
         Self::Broken(error.to_string())
-    }
-}
-
-impl std::fmt::Display for AppendFailed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NotLeader => f.write_str("this node is not the leader of the metadata quorum"),
-            Self::NoRoom => f.write_str("no space is left on the disk, including the reserve"),
-            Self::TooLarge => f.write_str("the change does not fit in one metadata batch"),
-            Self::Broken(reason) => f.write_str(reason),
-        }
     }
 }
 

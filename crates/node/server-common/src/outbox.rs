@@ -197,45 +197,36 @@ impl OutgoingRequest {
 }
 
 /// Why a request gets no response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoResponse {
     /// The deadline has passed.
+    #[error("the request timed out")]
     TimedOut,
     /// The host name has no address.
+    #[error("the host name cannot be resolved")]
     Unresolved,
     /// The host is up, but no process listens on the port.
+    #[error("the connection was refused")]
     Refused,
     /// The other node cannot be reached, or the connection was closed.
+    #[error("the connection was closed without a response")]
     Disconnected,
     /// Too many requests wait for that destination already.
+    #[error("too many requests are waiting to be sent")]
     Full,
     /// The other node refuses this one, or this one has no certificate, token or ticket for it.
+    #[error("authentication with the other node failed")]
     NotLoggedIn,
     /// The request is for a controller, but something else listens there.
+    #[error("the address is not a controller listener")]
     NoController,
     /// The other node does not know the request.
+    #[error("the other node does not support the request")]
     Unsupported,
     /// The response cannot be decoded.
+    #[error("the response cannot be decoded")]
     Unreadable,
 }
-
-impl fmt::Display for NoResponse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::TimedOut => "the request timed out",
-            Self::Unresolved => "the host name cannot be resolved",
-            Self::Refused => "the connection was refused",
-            Self::Disconnected => "the connection was closed without a response",
-            Self::Full => "too many requests are waiting to be sent",
-            Self::NotLoggedIn => "authentication with the other node failed",
-            Self::NoController => "the address is not a controller listener",
-            Self::Unsupported => "the other node does not support the request",
-            Self::Unreadable => "the response cannot be decoded",
-        })
-    }
-}
-
-impl std::error::Error for NoResponse {}
 
 /// An encoded response.
 #[derive(Debug)]

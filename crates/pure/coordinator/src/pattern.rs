@@ -11,8 +11,6 @@
 //!
 //! Source: RE2/J 1.8; Kafka `Utils.throwIfRegularExpressionIsInvalid`, `TopicRegexResolver`.
 
-use std::fmt;
-
 use regex_automata::{
     Anchored, Input,
     hybrid::dfa::{Cache, DFA},
@@ -31,59 +29,49 @@ const CACHE_SIZE: usize = 4 << 20;
 /// After this many clearings, the expression counts as too complex.
 const MOST_CLEARINGS: usize = 16;
 
-/// Why an expression is refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why an expression is refused. The messages are those of RE2/J, which follow the expression in Kafka's error.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatternError {
     /// `[b-a]`, or a class with an unknown name.
+    #[error("invalid character class range")]
     InvalidCharRange,
     /// `\y`
+    #[error("invalid escape sequence")]
     InvalidEscape,
     /// `(?P<a-b>x)`
+    #[error("invalid named capture")]
     InvalidNamedCapture,
     /// `(?x)a`
+    #[error("invalid or unsupported Perl syntax")]
     InvalidPerlOperator,
     /// `a**`
+    #[error("invalid nested repetition operator")]
     InvalidRepeatOperator,
     /// `a{2,1}`
+    #[error("invalid repeat count")]
     InvalidRepeatCount,
     /// `[a`
+    #[error("missing closing ]")]
     MissingBracket,
     /// `(a`
+    #[error("missing closing )")]
     MissingParenthesis,
     /// `a)`
+    #[error("unexpected )")]
     UnexpectedParenthesis,
     /// `*`
+    #[error("missing argument to repetition operator")]
     MissingRepeatArgument,
     /// `a\`
+    #[error("trailing backslash at end of expression")]
     TrailingBackslash,
     /// `(?P<a>x)(?P<a>y)`
+    #[error("duplicate capture group name")]
     DuplicateNamedCapture,
     /// Too large, or too deeply nested. Apache Kafka would accept it.
+    #[error("the expression is too large or too complex")]
     TooLarge,
 }
-
-impl fmt::Display for PatternError {
-    /// The words of RE2/J, which follow the expression in Kafka's error message.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::InvalidCharRange => "invalid character class range",
-            Self::InvalidEscape => "invalid escape sequence",
-            Self::InvalidNamedCapture => "invalid named capture",
-            Self::InvalidPerlOperator => "invalid or unsupported Perl syntax",
-            Self::InvalidRepeatOperator => "invalid nested repetition operator",
-            Self::InvalidRepeatCount => "invalid repeat count",
-            Self::MissingBracket => "missing closing ]",
-            Self::MissingParenthesis => "missing closing )",
-            Self::UnexpectedParenthesis => "unexpected )",
-            Self::MissingRepeatArgument => "missing argument to repetition operator",
-            Self::TrailingBackslash => "trailing backslash at end of expression",
-            Self::DuplicateNamedCapture => "duplicate capture group name",
-            Self::TooLarge => "the expression is too large or too complex",
-        })
-    }
-}
-
-impl std::error::Error for PatternError {}
 
 /// A compiled expression.
 #[derive(Clone, Debug)]

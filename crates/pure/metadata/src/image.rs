@@ -7,7 +7,7 @@
 //!
 //! Source: Kafka `MetadataImage`, `MetadataDelta`.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use protocol::types::{BrokerId, Uuid};
 
@@ -174,29 +174,34 @@ impl Image {
 }
 
 /// Why a record cannot be applied to the image.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
     /// A topic with this name exists.
+    #[error("topic '{name}' already exists")]
     TopicExists {
         /// The name.
         name: String,
     },
     /// A topic with this id exists.
+    #[error("a topic with ID {id} already exists")]
     TopicIdExists {
         /// The id.
         id: Uuid,
     },
     /// No topic has this id.
+    #[error("no topic with ID {id} exists")]
     UnknownTopic {
         /// The id.
         id: Uuid,
     },
     /// No topic has this name.
+    #[error("topic '{name}' does not exist")]
     UnknownTopicName {
         /// The name.
         name: String,
     },
     /// The topic has no such partition.
+    #[error("the topic with ID {topic} has no partition {partition}")]
     UnknownPartition {
         /// The topic.
         topic: Uuid,
@@ -204,11 +209,13 @@ pub enum ReplayError {
         partition: i32,
     },
     /// No broker of this id is registered.
+    #[error("broker {id} is not registered")]
     UnknownBroker {
         /// The id.
         id: BrokerId,
     },
     /// The record is for another incarnation of the broker.
+    #[error("broker {id} is registered with epoch {registered}, not {epoch}")]
     BrokerEpoch {
         /// The broker.
         id: BrokerId,
@@ -218,6 +225,7 @@ pub enum ReplayError {
         registered: i64,
     },
     /// A field has an invalid value.
+    #[error("{field} cannot be {value}")]
     Value {
         /// The field.
         field: &'static str,
@@ -225,33 +233,12 @@ pub enum ReplayError {
         value: i64,
     },
     /// A transaction begins within another one, or ends without a beginning.
+    #[error("unexpected {record}")]
     Transaction {
         /// The kind of record.
         record: &'static str,
     },
 }
-
-impl fmt::Display for ReplayError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TopicExists { name } => write!(f, "topic '{name}' already exists"),
-            Self::TopicIdExists { id } => write!(f, "a topic with ID {id} already exists"),
-            Self::UnknownTopic { id } => write!(f, "no topic with ID {id} exists"),
-            Self::UnknownTopicName { name } => write!(f, "topic '{name}' does not exist"),
-            Self::UnknownPartition { topic, partition } => {
-                write!(f, "the topic with ID {topic} has no partition {partition}")
-            }
-            Self::UnknownBroker { id } => write!(f, "broker {id} is not registered"),
-            Self::BrokerEpoch { id, epoch, registered } => {
-                write!(f, "broker {id} is registered with epoch {registered}, not {epoch}")
-            }
-            Self::Value { field, value } => write!(f, "{field} cannot be {value}"),
-            Self::Transaction { record } => write!(f, "unexpected {record}"),
-        }
-    }
-}
-
-impl std::error::Error for ReplayError {}
 
 #[cfg(test)]
 mod tests;

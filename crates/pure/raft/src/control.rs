@@ -7,7 +7,7 @@
 //!
 //! Source: Kafka `KRaftControlRecordStateMachine`, `VoterSetHistory`.
 
-use std::{fmt, ops::Bound};
+use std::ops::Bound;
 
 use protocol::{
     records::RecordBatch,
@@ -363,9 +363,10 @@ fn supported(level: i16) -> Result<i16, LoadError> {
 }
 
 /// Why a snapshot or batch of the metadata log cannot be processed. Nothing after it can be trusted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
     /// The batch does not begin where the previous one ended.
+    #[error("the log continues at offset {found} instead of {expected}")]
     Gap {
         /// The expected offset.
         expected: Offset,
@@ -373,11 +374,13 @@ pub enum LoadError {
         found: Offset,
     },
     /// The checksum of the batch is wrong.
+    #[error("the batch at offset {at} is corrupt: checksum mismatch")]
     Crc {
         /// The offset of the batch.
         at: Offset,
     },
     /// The epoch decreased, or is the highest possible one.
+    #[error("the batch at offset {at} has an invalid epoch, {epoch}")]
     Epoch {
         /// The offset of the batch.
         at: Offset,
@@ -385,6 +388,7 @@ pub enum LoadError {
         epoch: LeaderEpoch,
     },
     /// A record cannot be read.
+    #[error("the batch at offset {at} cannot be read: {reason}")]
     Record {
         /// The offset of the batch.
         at: Offset,
@@ -392,27 +396,9 @@ pub enum LoadError {
         reason: String,
     },
     /// This version does not support the level of `kraft.version`.
+    #[error("kraft.version is {level}; this version supports {} to {}", KRAFT_VERSIONS.start(), KRAFT_VERSIONS.end())]
     KRaftVersion {
         /// The level.
         level: i16,
     },
 }
-
-impl fmt::Display for LoadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Gap { expected, found } => write!(f, "the log continues at offset {found} instead of {expected}"),
-            Self::Crc { at } => write!(f, "the batch at offset {at} is corrupt: checksum mismatch"),
-            Self::Epoch { at, epoch } => write!(f, "the batch at offset {at} has an invalid epoch, {epoch}"),
-            Self::Record { at, reason } => write!(f, "the batch at offset {at} cannot be read: {reason}"),
-            Self::KRaftVersion { level } => write!(
-                f,
-                "kraft.version is {level}; this version supports {} to {}",
-                KRAFT_VERSIONS.start(),
-                KRAFT_VERSIONS.end()
-            ),
-        }
-    }
-}
-
-impl std::error::Error for LoadError {}

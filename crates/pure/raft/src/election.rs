@@ -17,8 +17,6 @@
 //!
 //! Source: Kafka `FileQuorumStateStore`, `ElectionState`.
 
-use std::fmt;
-
 use protocol::types::{BrokerId, LeaderEpoch, Uuid};
 use serde_json::Value;
 
@@ -138,41 +136,30 @@ fn id(value: &Value, name: &'static str) -> Result<Option<BrokerId>, QuorumState
 }
 
 /// Why `quorum-state` is invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuorumStateError {
     /// The first line does not match the checksum in the second.
+    #[error("{QUORUM_STATE_FILE} does not match its checksum")]
     Checksum,
     /// The first line is not JSON.
+    #[error("{QUORUM_STATE_FILE} is not JSON (column {column})")]
     Json {
         /// The position, counted from 1.
         column: usize,
     },
     /// The version is not supported.
+    #[error("{QUORUM_STATE_FILE} has data_version {version}; only 0 and 1 are supported")]
     Version {
         /// The file's `data_version`.
         version: i64,
     },
     /// A field is missing or invalid.
+    #[error("{QUORUM_STATE_FILE} has no valid '{name}'")]
     Field {
         /// Its name.
         name: &'static str,
     },
 }
-
-impl fmt::Display for QuorumStateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Checksum => write!(f, "{QUORUM_STATE_FILE} does not match its checksum"),
-            Self::Json { column } => write!(f, "{QUORUM_STATE_FILE} is not JSON (column {column})"),
-            Self::Version { version } => {
-                write!(f, "{QUORUM_STATE_FILE} has data_version {version}; only 0 and 1 are supported")
-            }
-            Self::Field { name } => write!(f, "{QUORUM_STATE_FILE} has no valid '{name}'"),
-        }
-    }
-}
-
-impl std::error::Error for QuorumStateError {}
 
 #[cfg(test)]
 mod tests {

@@ -15,8 +15,6 @@
 //!
 //! Source: Kafka `RecordsSnapshotWriter`, `RecordsSnapshotReader`, `Snapshots`, `KafkaRaftLog.maybeClean`; KIP-630.
 
-use std::fmt;
-
 use protocol::{
     records::{BatchError, CompressionType, RecordBatch, next_batch},
     types::{LeaderEpoch, Offset, Timestamp},
@@ -240,11 +238,13 @@ fn check_values(batch: &RecordBatch<'_>) -> Result<(), String> {
 }
 
 /// Why a checkpoint file is invalid.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// Something is not a batch, or the last one is truncated.
+    #[error("{0}")]
     Batch(BatchError),
     /// A batch is invalid.
+    #[error("the batch at byte {at}: {reason}")]
     Content {
         /// The position of the batch in bytes.
         at: usize,
@@ -252,23 +252,12 @@ pub enum SnapshotError {
         reason: String,
     },
     /// It does not begin with a SnapshotHeader.
+    #[error("the snapshot does not begin with a header")]
     NoHeader,
     /// It does not end with a SnapshotFooter, so it is truncated.
+    #[error("the snapshot is truncated: it has no footer")]
     NoFooter,
 }
-
-impl fmt::Display for SnapshotError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Batch(error) => error.fmt(f),
-            Self::Content { at, reason } => write!(f, "the batch at byte {at}: {reason}"),
-            Self::NoHeader => f.write_str("the snapshot does not begin with a header"),
-            Self::NoFooter => f.write_str("the snapshot is truncated: it has no footer"),
-        }
-    }
-}
-
-impl std::error::Error for SnapshotError {}
 
 /// How long to keep old snapshots, and the log before them. The latest snapshot is always kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

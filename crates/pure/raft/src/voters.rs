@@ -8,7 +8,7 @@
 //!
 //! Source: Kafka `VoterSet`, `ReplicaKey`, `QuorumConfig.parseVoterConnections`; KIP-853.
 
-use std::{fmt, ops::RangeInclusive};
+use std::ops::RangeInclusive;
 
 use protocol::{
     sorted::SortedMap,
@@ -257,35 +257,21 @@ fn initial_voter(entry: &str, listener: &str) -> Option<Voter> {
 }
 
 /// Why a list of voters is invalid.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VotersError {
     /// Not `id@host:port`.
+    #[error("'{0}' is not a valid voter: use id@host:port, as in 1@localhost:9093")]
     Static(String),
     /// Not `id@host:port:directory`.
+    #[error(
+        "'{entry}' is not a valid voter: use id@host:port:directory, as in 1@localhost:9093:{}",
+        Uuid([7; 16]), entry = .0
+    )]
     Initial(String),
     /// An id occurs twice.
+    #[error("voter {0} is listed twice")]
     Twice(BrokerId),
 }
-
-impl fmt::Display for VotersError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Static(entry) => {
-                write!(f, "'{entry}' is not a valid voter: use id@host:port, as in 1@localhost:9093")
-            }
-            Self::Initial(entry) => {
-                write!(
-                    f,
-                    "'{entry}' is not a valid voter: use id@host:port:directory, as in 1@localhost:9093:{}",
-                    Uuid([7; 16])
-                )
-            }
-            Self::Twice(id) => write!(f, "voter {id} is listed twice"),
-        }
-    }
-}
-
-impl std::error::Error for VotersError {}
 
 #[cfg(test)]
 mod tests {

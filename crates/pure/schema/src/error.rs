@@ -45,13 +45,17 @@ impl fmt::Display for Invalid {
 impl std::error::Error for Invalid {}
 
 /// Why bytes cannot be decoded with a schema.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Undecodable {
     /// They are not a value of the schema. The text says where, and why.
+    #[error("{0}")]
     Malformed(String),
     /// The schema has no message with the indexes of the record.
+    #[error("the record names a message that the schema does not have")]
     NoMessage,
+    #[error("the value has more than {} levels", crate::VALUE_DEPTH_MAX)]
     TooDeep,
+    #[error("the decoded value has more than {} MiB", crate::DECODED_BYTES_MAX >> 20)]
     TooLarge,
 }
 
@@ -60,19 +64,6 @@ impl From<Full> for Undecodable {
         Self::TooLarge
     }
 }
-
-impl fmt::Display for Undecodable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Malformed(why) => f.write_str(why),
-            Self::NoMessage => f.write_str("the record names a message that the schema does not have"),
-            Self::TooDeep => write!(f, "the value has more than {} levels", crate::VALUE_DEPTH_MAX),
-            Self::TooLarge => write!(f, "the decoded value has more than {} MiB", crate::DECODED_BYTES_MAX >> 20),
-        }
-    }
-}
-
-impl std::error::Error for Undecodable {}
 
 /// Why JSON cannot be encoded with a schema.
 #[derive(Clone, Debug, PartialEq, Eq)]

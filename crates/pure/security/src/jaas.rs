@@ -13,7 +13,7 @@
 //!
 //! Source: Kafka `JaasConfig`, `JaasContext`; Java's `ConfigFile`, `PropertyExpander` and `StreamTokenizer`.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
 use crate::{Secret, secret};
 
@@ -121,16 +121,9 @@ impl JaasFile {
 }
 
 /// What is wrong with a JAAS text. It never contains the value of an option, nor a word that may be a part of one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", &.0)]
 pub struct JaasError(String);
-
-impl fmt::Display for JaasError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for JaasError {}
 
 /// Replaces each `${name}` by that system property, and `${/}` by a slash. `${{…}}` stays as it is.
 ///

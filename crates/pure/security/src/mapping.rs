@@ -60,35 +60,18 @@ enum Case {
 }
 
 /// What is wrong with the rules.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MappingError {
     /// It is neither `DEFAULT` nor `RULE:pattern/replacement/`, perhaps with L or U at its end.
+    #[error("{rule} is not a valid rule; expected DEFAULT or RULE:pattern/replacement/")]
     Form { rule: String },
     /// The pattern is not a regular expression, or has something that Milena's do not have.
+    #[error("the pattern {pattern} cannot be used: {reason}")]
     Pattern { pattern: String, reason: String },
     /// A `$` that names no group, or a backslash at the end.
+    #[error("in {replacement}, each $ must be followed by a group number or {{name}}, or be escaped with a backslash")]
     Replacement { replacement: String },
 }
-
-impl fmt::Display for MappingError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Form { rule } => {
-                write!(f, "{rule} is not a valid rule; expected DEFAULT or RULE:pattern/replacement/")
-            }
-            Self::Pattern { pattern, reason } => write!(f, "the pattern {pattern} cannot be used: {reason}"),
-            Self::Replacement { replacement } => {
-                write!(
-                    f,
-                    "in {replacement}, each $ must be followed by a group number or {{name}}, or be escaped with a \
-                     backslash"
-                )
-            }
-        }
-    }
-}
-
-impl std::error::Error for MappingError {}
 
 impl Rules {
     /// Reads rules, with commas between them.

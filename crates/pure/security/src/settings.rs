@@ -1,7 +1,7 @@
 //! The three places that configure a login by OAUTHBEARER or GSSAPI: Kafka's configs, the options of the login module,
 //! and Java's system properties.
 
-use std::{fmt, str::FromStr};
+use std::str::FromStr;
 
 use protocol::sorted::SortedMap;
 
@@ -32,16 +32,9 @@ pub struct Settings<'a> {
 }
 
 /// What is wrong with the settings. It names the config, and never contains a secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", &.0)]
 pub struct SettingError(pub(crate) String);
-
-impl fmt::Display for SettingError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for SettingError {}
 
 pub(crate) fn wrong<T>(reason: impl Into<String>) -> Result<T, SettingError> {
     Err(SettingError(reason.into()))

@@ -5,7 +5,7 @@
 //!
 //! Source: Kafka `SslConfigs`, `DefaultSslEngineFactory.createKeystore` and `createTruststore`.
 
-use std::{fmt, path::PathBuf};
+use std::path::PathBuf;
 
 use crate::Secret;
 
@@ -76,27 +76,18 @@ pub enum ClientAuth {
 }
 
 /// What is wrong with the configs `ssl.*`. It never contains a password.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SslConfigError {
     /// The first config has no meaning without the second one.
+    #[error("{config} also requires {other}")]
     Needs { config: &'static str, other: &'static str },
     /// Only one of both may be there.
+    #[error("{config} and {other} are mutually exclusive; remove one")]
     Excludes { config: &'static str, other: &'static str },
     /// No such value is possible.
+    #[error("{config}={value} is invalid: {hint}")]
     Value { config: &'static str, value: String, hint: &'static str },
 }
-
-impl fmt::Display for SslConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Needs { config, other } => write!(f, "{config} also requires {other}"),
-            Self::Excludes { config, other } => write!(f, "{config} and {other} are mutually exclusive; remove one"),
-            Self::Value { config, value, hint } => write!(f, "{config}={value} is invalid: {hint}"),
-        }
-    }
-}
-
-impl std::error::Error for SslConfigError {}
 
 /// The config for lists of revoked certificates. Apache Kafka has none.
 pub const CRL: &str = "milena.ssl.crl.location";

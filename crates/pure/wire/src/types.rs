@@ -187,16 +187,9 @@ impl fmt::Debug for Uuid {
 }
 
 /// The text is not 22 characters of URL-safe base64.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("an ID must consist of 22 letters, digits, '-' or '_'")]
 pub struct ParseUuidError;
-
-impl fmt::Display for ParseUuidError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an ID must consist of 22 letters, digits, '-' or '_'")
-    }
-}
-
-impl std::error::Error for ParseUuidError {}
 
 impl std::str::FromStr for Uuid {
     type Err = ParseUuidError;

@@ -1,6 +1,6 @@
 //! `milena server --check`: the errors and warnings of a start, without starting.
 
-use std::{fmt, io::ErrorKind, path::Path};
+use std::{io::ErrorKind, path::Path};
 
 use anyhow::{Result, bail};
 use metadata::config::{BrokerLayers, ServerConfig};
@@ -23,16 +23,9 @@ pub(super) struct Findings {
 }
 
 /// The verdict of a check that found only warnings, with their count in words. It fails, but is not shown as an error.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("valid, with {0}")]
 pub(super) struct ValidWithWarnings(String);
-
-impl fmt::Display for ValidWithWarnings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "valid, with {}", self.0)
-    }
-}
-
-impl std::error::Error for ValidWithWarnings {}
 
 /// Prints all errors and warnings. Fails if there are any.
 pub(super) fn run(command: &Server, path: &Path, needs: &mut Needs) -> Result<()> {

@@ -3,35 +3,24 @@
 //! People copy such a list from a config file, from `advertised.listeners` or from a variable. So it may contain a
 //! listener's name (`PLAINTEXT://host:9092`), spaces, a line end, and addresses without a port.
 
-use std::{fmt, net::Ipv6Addr};
+use std::net::Ipv6Addr;
 
 /// The port of an address that does not have one.
 const DEFAULT_PORT: u16 = 9092;
 
 /// Why a list of servers is invalid.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
     /// The list is empty.
+    #[error("no server was specified; expected host:port, such as localhost:9092")]
     Empty,
     /// A server is not in the form `host:port`.
+    #[error("invalid address '{server}'; expected host:port, such as localhost:9092")]
     Address {
         /// The server as given.
         server: String,
     },
 }
-
-impl fmt::Display for BootstrapError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Empty => f.write_str("no server was specified; expected host:port, such as localhost:9092"),
-            Self::Address { server } => {
-                write!(f, "invalid address '{server}'; expected host:port, such as localhost:9092")
-            }
-        }
-    }
-}
-
-impl std::error::Error for BootstrapError {}
 
 /// The addresses in a list, each as `host:port`.
 pub(super) fn parse(servers: &str) -> Result<Vec<String>, BootstrapError> {

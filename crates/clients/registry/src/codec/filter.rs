@@ -3,7 +3,7 @@
 //! A condition holds if any value at its path meets it; a path goes through lists. So a field that is absent meets
 //! none. A key or value without a schema counts as JSON if it is that, and else as one text.
 
-use std::{cmp::Ordering, fmt, str::FromStr};
+use std::{cmp::Ordering, str::FromStr};
 
 use client::consumer::ConsumedRecord;
 use schema::{Full, Nested, Scalar, Sink, json::Node};
@@ -29,16 +29,9 @@ struct Condition {
     is_quoted: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}. Example filter: value.customer.id = 7 and key ~ eu")]
 pub struct FilterError(String);
-
-impl fmt::Display for FilterError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}. Example filter: value.customer.id = 7 and key ~ eu", self.0)
-    }
-}
-
-impl std::error::Error for FilterError {}
 
 /// Takes text in quotes, or up to a character that ends it.
 fn word(rest: &mut &str, ends: fn(char) -> bool) -> Result<(String, bool), FilterError> {

@@ -55,21 +55,14 @@ impl LastWrite {
 }
 
 /// A batch with a valid checksum but inconsistent content, so that we cannot tell which records to keep.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the batch at offset {base} cannot be read: {reason}")]
 pub struct Unreadable {
     /// The batch's base offset.
     pub base: Offset,
     /// What is wrong.
     pub reason: String,
 }
-
-impl fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the batch at offset {} cannot be read: {}", self.base, self.reason)
-    }
-}
-
-impl std::error::Error for Unreadable {}
 
 /// What to keep of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Appends batches to the log.
 
-use std::{fmt, io::IoSlice, sync::Arc};
+use std::{io::IoSlice, sync::Arc};
 
 use protocol::{
     bugs,
@@ -38,11 +38,13 @@ pub struct Appended {
 }
 
 /// Why a batch was not appended. The log is unchanged, except after [`AppendError::Offline`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// The producer's sequence number or epoch is wrong: Kafka codes 45, 47 or 48.
-    Sequence(SequenceError),
+    #[error(transparent)]
+    Sequence(#[from] SequenceError),
     /// The batch has an offset that does not follow the end of the log: a bug in the caller, or a faulty peer.
+    #[error("a batch starts at offset {base}, but the next offset is {expected}")]
     OutOfPlace {
         /// The batch's offset.
         base: Offset,
@@ -50,12 +52,16 @@ pub enum AppendError {
         expected: Offset,
     },
     /// The bytes are not valid batches.
+    #[error("{0}")]
     Malformed(BatchError),
     /// The disk is full. Kafka code 56, which clients retry.
+    #[error("no space is left on the disk")]
     DiskFull,
     /// The process cannot open a file at the moment. Kafka code 56, which clients retry.
+    #[error("{0}")]
     Shortage(Arc<str>),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
+    #[error("the log is offline: {0}")]
     Offline(Arc<str>),
 }
 
@@ -64,29 +70,6 @@ impl AppendError {
     #[must_use]
     pub fn may_pass(&self) -> bool {
         matches!(self, Self::DiskFull | Self::Shortage(_))
-    }
-}
-
-impl fmt::Display for AppendError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Sequence(error) => error.fmt(f),
-            Self::OutOfPlace { base, expected } => {
-                write!(f, "a batch starts at offset {base}, but the next offset is {expected}")
-            }
-            Self::Malformed(error) => error.fmt(f),
-            Self::DiskFull => f.write_str("no space is left on the disk"),
-            Self::Shortage(reason) => f.write_str(reason),
-            Self::Offline(reason) => write!(f, "the log is offline: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for AppendError {}
-
-impl From<SequenceError> for AppendError {
-    fn from(error: SequenceError) -> Self {
-        Self::Sequence(error)
     }
 }
 

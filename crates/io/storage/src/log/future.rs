@@ -6,7 +6,7 @@
 //!
 //! [`super::moving`] describes how it is created and how it gets its final name.
 
-use std::{fmt, path::Path};
+use std::path::Path;
 
 use protocol::{
     records::next_stored,
@@ -31,24 +31,15 @@ use crate::{
 const UNSYNCED_BYTES_MAX: u64 = 64 << 20;
 
 /// Why a copy cannot continue.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CopyError {
     /// The log cannot be read: its disk failed, a part of it is damaged, or it was deleted or stopped.
+    #[error("the log cannot be copied: {0}")]
     Source(ReadError),
     /// The copy cannot be written. It [may work later](AppendError::may_pass).
+    #[error("the copy cannot be written: {0}")]
     Target(AppendError),
 }
-
-impl fmt::Display for CopyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Source(error) => write!(f, "the log cannot be copied: {error}"),
-            Self::Target(error) => write!(f, "the copy cannot be written: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for CopyError {}
 
 impl From<ReadError> for CopyError {
     fn from(error: ReadError) -> Self {

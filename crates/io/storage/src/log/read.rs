@@ -1,6 +1,6 @@
 //! Reads records: finds their range in a file without copying them.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use protocol::{
     bugs,
@@ -18,9 +18,10 @@ use crate::{
 };
 
 /// Why an offset cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// It is not in the log. Kafka code 1.
+    #[error("the log's offset range is {start} to {end}")]
     OutOfRange {
         /// The start of the log.
         start: Offset,
@@ -28,33 +29,24 @@ pub enum ReadError {
         end: Offset,
     },
     /// It is in a hole. Kafka code 56. Everything before and after can be read.
+    #[error("{0}")]
     Damaged(Box<Damage>),
     /// A file is missing or unreadable, and has yet to be [examined](crate::LogDir::take_suspects). Kafka code 56.
+    #[error("{0}")]
     Unreadable(Arc<str>),
     /// A batch on the way cannot be decompressed, or is inconsistent. Kafka code 2.
+    #[error("the batch at offset {base} is corrupt")]
     Corrupt {
         /// The batch's base offset.
         base: Offset,
     },
     /// The process cannot open a file at the moment. Kafka code 56.
+    #[error("{0}")]
     Shortage(Arc<str>),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
+    #[error("the log is offline: {0}")]
     Offline(Arc<str>),
 }
-
-impl fmt::Display for ReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OutOfRange { start, end } => write!(f, "the log's offset range is {start} to {end}"),
-            Self::Damaged(damage) => damage.fmt(f),
-            Self::Corrupt { base } => write!(f, "the batch at offset {base} is corrupt"),
-            Self::Shortage(reason) | Self::Unreadable(reason) => f.write_str(reason),
-            Self::Offline(reason) => write!(f, "the log is offline: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for ReadError {}
 
 /// The result of a read.
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 //!
 //! Source: Kafka `UnifiedLog.truncateTo`, `UnifiedLog.truncateFullyAndStartAt`.
 
-use std::{fmt, ops::RangeInclusive, sync::Arc};
+use std::{ops::RangeInclusive, sync::Arc};
 
 use protocol::{
     bugs,
@@ -22,31 +22,22 @@ use crate::{
 };
 
 /// Why the start or the end of a log could not be moved.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TruncateError {
     /// The offset is above the end of the log. Kafka code 1.
+    #[error("the log ends at {end}")]
     OutOfRange {
         /// The end of the log.
         end: Offset,
     },
     /// Space or a descriptor is missing at the moment. The end has not moved, unless the log is
     /// [suspended](Log::is_suspended). Kafka code 56.
+    #[error("{0}")]
     NotNow(AppendError),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
+    #[error("the log is offline: {0}")]
     Offline(Arc<str>),
 }
-
-impl fmt::Display for TruncateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OutOfRange { end } => write!(f, "the log ends at {end}"),
-            Self::NotNow(error) => error.fmt(f),
-            Self::Offline(reason) => write!(f, "the log is offline: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for TruncateError {}
 
 impl From<AppendError> for TruncateError {
     fn from(error: AppendError) -> Self {

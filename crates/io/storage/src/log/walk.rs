@@ -16,11 +16,13 @@ const READ_BYTES: u32 = 4 << 20;
 const DECOMPRESSED_MAX: usize = 64 << 20;
 
 /// Why a log could not be read to its end.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum WalkError {
     /// The disk failed.
+    #[error("{0}")]
     Disk(DiskError),
     /// The batch at this offset is missing or damaged, or the caller refused it.
+    #[error("at offset {offset}: {reason}")]
     At {
         /// The offset.
         offset: Offset,
@@ -28,17 +30,6 @@ pub enum WalkError {
         reason: String,
     },
 }
-
-impl fmt::Display for WalkError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk(error) => error.fmt(f),
-            Self::At { offset, reason } => write!(f, "at offset {offset}: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for WalkError {}
 
 /// Calls `each` with every batch from `from` to `end`. Batches of old formats are converted to v2.
 ///

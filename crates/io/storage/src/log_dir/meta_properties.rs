@@ -5,7 +5,7 @@
 //!
 //! Source: Kafka `MetaProperties`; KIP-631, KIP-858.
 
-use std::{fmt, fmt::Write as _, path::Path};
+use std::{fmt::Write as _, path::Path};
 
 use protocol::{
     sorted::SortedMap,
@@ -26,16 +26,19 @@ pub struct MetaProperties {
 }
 
 /// Why a `meta.properties` is invalid.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MetaPropertiesError {
     /// It is not UTF-8.
+    #[error("the file is not valid UTF-8")]
     NotText,
     /// A property is missing.
+    #[error("{key} is missing")]
     Missing {
         /// Its name.
         key: &'static str,
     },
     /// A property has an invalid value.
+    #[error("{key} cannot be {value:?}")]
     Value {
         /// Its name.
         key: &'static str,
@@ -43,18 +46,6 @@ pub enum MetaPropertiesError {
         value: String,
     },
 }
-
-impl fmt::Display for MetaPropertiesError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotText => f.write_str("the file is not valid UTF-8"),
-            Self::Missing { key } => write!(f, "{key} is missing"),
-            Self::Value { key, value } => write!(f, "{key} cannot be {value:?}"),
-        }
-    }
-}
-
-impl std::error::Error for MetaPropertiesError {}
 
 impl MetaProperties {
     /// The file's name.

@@ -22,8 +22,6 @@
 //!
 //! Source: Kafka `ProducerStateManager.readSnapshot`, `ProducerSnapshot.json`.
 
-use std::fmt;
-
 use protocol::types::{Offset, ProducerEpoch, ProducerId, Timestamp, Uuid};
 
 use super::{BATCHES_MAX, BatchMeta, Producer, ProducerStates};
@@ -37,27 +35,18 @@ const OWN_MAGIC: &[u8] = b"MPRD";
 const OWN_VERSION: u16 = 1;
 
 /// Why a file is invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerFileError {
     /// Another version, or another kind of file.
+    #[error("unsupported version")]
     Version,
     /// The checksum does not match.
+    #[error("checksum mismatch")]
     Crc,
     /// The length or a value is invalid.
+    #[error("its content is inconsistent")]
     Content,
 }
-
-impl fmt::Display for ProducerFileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Version => "unsupported version",
-            Self::Crc => "checksum mismatch",
-            Self::Content => "its content is inconsistent",
-        })
-    }
-}
-
-impl std::error::Error for ProducerFileError {}
 
 /// An entry of a `.snapshot` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -66,19 +66,12 @@ pub fn blanks_after_backslashes(file: &[u8]) -> Vec<usize> {
 }
 
 /// A `\u` without four hexadecimal digits.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: \\u must be followed by four hexadecimal digits; a literal backslash is \\\\")]
 pub struct MalformedEscape {
     /// The line on which the entry begins, counted from 1.
     pub line: usize,
 }
-
-impl fmt::Display for MalformedEscape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: \\u must be followed by four hexadecimal digits; a literal backslash is \\\\", self.line)
-    }
-}
-
-impl std::error::Error for MalformedEscape {}
 
 impl Properties {
     /// How [`nameless`](Self::nameless) describes the location of overrides.

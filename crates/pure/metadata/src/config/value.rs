@@ -56,9 +56,10 @@ fn write_double(f: &mut fmt::Formatter<'_>, value: f64) -> fmt::Result {
 }
 
 /// Why a text is not a valid value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidValue {
     /// The value is not valid.
+    #[error("Invalid value {value} for configuration {name}: {reason}")]
     Value {
         /// The config.
         name: String,
@@ -68,6 +69,7 @@ pub enum InvalidValue {
         reason: String,
     },
     /// A list breaks a rule about lists.
+    #[error("Configuration '{name}' {reason}")]
     List {
         /// The config.
         name: String,
@@ -75,19 +77,6 @@ pub enum InvalidValue {
         reason: String,
     },
 }
-
-impl fmt::Display for InvalidValue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Value { name, value, reason } => {
-                write!(f, "Invalid value {value} for configuration {name}: {reason}")
-            }
-            Self::List { name, reason } => write!(f, "Configuration '{name}' {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for InvalidValue {}
 
 /// Parses the value of a config.
 ///

@@ -10,8 +10,6 @@
 //!
 //! Source: Kafka `ConfigurationControlManager`, `ConfigAdminManager`.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode, bugs,
     messages::{
@@ -37,32 +35,40 @@ use crate::{
 };
 
 /// Why the configs of a resource were not changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AlterConfigsError {
     /// The request names the resource twice.
+    #[error("Each resource must appear at most once.")]
     Duplicate,
     /// Resources of this type have no configs.
+    #[error("Unknown resource type {resource_type}")]
     UnknownType {
         /// The type.
         resource_type: i8,
     },
     /// The name of the topic is not valid.
+    #[error("{0}")]
     InvalidName(InvalidTopicName),
     /// There is no such topic.
+    #[error("The topic '{name}' does not exist.")]
     UnknownTopic {
         /// The name.
         name: String,
     },
     /// There is no such broker.
+    #[error("No broker with id {id} found.")]
     UnknownBroker {
         /// The id.
         id: BrokerId,
     },
     /// A config cannot be changed like this.
+    #[error("{0}")]
     Config(AlterError),
     /// It would break a rule for topics.
+    #[error("{0}")]
     Rule(Violation),
     /// It would break a rule for mirrors.
+    #[error("{0}")]
     Mirror(MirrorError),
 }
 
@@ -81,23 +87,6 @@ impl AlterConfigsError {
         }
     }
 }
-
-impl fmt::Display for AlterConfigsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Duplicate => f.write_str("Each resource must appear at most once."),
-            Self::UnknownType { resource_type } => write!(f, "Unknown resource type {resource_type}"),
-            Self::InvalidName(error) => error.fmt(f),
-            Self::UnknownTopic { name } => write!(f, "The topic '{name}' does not exist."),
-            Self::UnknownBroker { id } => write!(f, "No broker with id {id} found."),
-            Self::Rule(violation) => violation.fmt(f),
-            Self::Mirror(error) => error.fmt(f),
-            Self::Config(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for AlterConfigsError {}
 
 /// A resource as a request names it.
 type Named<'a> = (i8, &'a Str<'a>);

@@ -19,8 +19,6 @@
 //! Source: KIP-455, KIP-860; Kafka `ReplicationControlManager.alterPartitionReassignments`,
 //! `PartitionReassignmentRevert`.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode,
     messages::{
@@ -50,14 +48,16 @@ use crate::{
 };
 
 /// Why a partition was not reassigned.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReassignmentError {
     /// There is no such topic.
+    #[error("Unable to find a topic named {name}.")]
     UnknownTopic {
         /// The name.
         name: String,
     },
     /// The topic has no such partition.
+    #[error("Unable to find partition {name}:{partition}.")]
     UnknownPartition {
         /// The topic.
         name: String,
@@ -65,10 +65,16 @@ pub enum ReassignmentError {
         partition: i32,
     },
     /// The request names the partition twice.
+    #[error("Each partition must appear at most once.")]
     Duplicate,
     /// The request cancels a reassignment, but there is none.
+    #[error("No partition reassignment is in progress.")]
     NotInProgress,
     /// Only new replicas are in sync, so the old ones may lack records.
+    #[error(
+        "Unable to revert partition assignment for {name}:{partition} because it would require an unclean leader \
+         election."
+    )]
     UncleanRevert {
         /// The topic.
         name: String,
@@ -76,6 +82,11 @@ pub enum ReassignmentError {
         partition: i32,
     },
     /// Without the new replicas, fewer than `min.insync.replicas` would have the acknowledged records.
+    #[error(
+        "Without the new replicas, fewer than min.insync.replicas brokers would have the records of \
+         {name}-{partition}. Wait until the original replicas are in sync, or temporarily set the topic's \
+         min.insync.replicas to 1 while all of its partitions have leaders."
+    )]
     TooFewCopies {
         /// The topic.
         name: String,
@@ -83,6 +94,10 @@ pub enum ReassignmentError {
         partition: i32,
     },
     /// Fewer racks than `milena.min.insync.racks` would have the acknowledged records.
+    #[error(
+        "Fewer than milena.min.insync.racks racks would have the records of {name}-{partition}. Keep in-sync \
+         replicas in enough racks, or lower that config first."
+    )]
     TooFewRacks {
         /// The topic.
         name: String,
@@ -90,10 +105,13 @@ pub enum ReassignmentError {
         partition: i32,
     },
     /// The partition cannot have these brokers.
+    #[error("{0}")]
     Assignment(AssignmentError),
     /// It would break a rule for topics.
+    #[error("{0}")]
     Rule(Violation),
     /// The number of replicas would change.
+    #[error("The replication factor is changed from {from} to {to}")]
     Factor {
         /// How many there are.
         from: usize,
@@ -118,38 +136,6 @@ impl ReassignmentError {
         }
     }
 }
-
-impl fmt::Display for ReassignmentError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownTopic { name } => write!(f, "Unable to find a topic named {name}."),
-            Self::UnknownPartition { name, partition } => write!(f, "Unable to find partition {name}:{partition}."),
-            Self::Rule(violation) => violation.fmt(f),
-            Self::Duplicate => f.write_str("Each partition must appear at most once."),
-            Self::NotInProgress => f.write_str("No partition reassignment is in progress."),
-            Self::UncleanRevert { name, partition } => write!(
-                f,
-                "Unable to revert partition assignment for {name}:{partition} because it would require an unclean \
-                 leader election."
-            ),
-            Self::TooFewCopies { name, partition } => write!(
-                f,
-                "Without the new replicas, fewer than min.insync.replicas brokers would have the records of \
-                 {name}-{partition}. Wait until the original replicas are in sync, or temporarily set the topic's \
-                 min.insync.replicas to 1 while all of its partitions have leaders."
-            ),
-            Self::TooFewRacks { name, partition } => write!(
-                f,
-                "Fewer than milena.min.insync.racks racks would have the records of {name}-{partition}. Keep in-sync \
-                 replicas in enough racks, or lower that config first."
-            ),
-            Self::Assignment(error) => error.fmt(f),
-            Self::Factor { from, to } => write!(f, "The replication factor is changed from {from} to {to}"),
-        }
-    }
-}
-
-impl std::error::Error for ReassignmentError {}
 
 impl Controller {
     /// Decides on AlterPartitionReassignments.

@@ -6,8 +6,6 @@
 //!
 //! Source: Kafka `ActivationRecordsGenerator`, `BootstrapMetadata`.
 
-use std::fmt;
-
 use protocol::{
     sorted::SortedMap,
     stored::metadata::{
@@ -23,30 +21,21 @@ use super::{
 use crate::{Delta, Image, MetadataRecord, MetadataVersion, config::ResourceType, image::ReplayError};
 
 /// Why a controller cannot become active.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ActivationError {
     /// This version does not support a feature level.
+    #[error("{0}")]
     Level(UnsupportedLevel),
     /// The formatter's records do not contain a `metadata.version`.
+    #[error(
+        "the metadata log is empty and the directory's bootstrap records do not specify metadata.version; was the \
+         directory formatted?"
+    )]
     NoLevel,
     /// A record of the formatter is not valid.
+    #[error("the directory's bootstrap records are inconsistent: {0}")]
     Bootstrap(ReplayError),
 }
-
-impl fmt::Display for ActivationError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Level(error) => error.fmt(f),
-            Self::NoLevel => f.write_str(
-                "the metadata log is empty and the directory's bootstrap records do not specify metadata.version; was \
-                 the directory formatted?",
-            ),
-            Self::Bootstrap(error) => write!(f, "the directory's bootstrap records are inconsistent: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for ActivationError {}
 
 /// The records that a formatter writes for the latest level, as `kafka-storage format` does.
 #[must_use]

@@ -66,26 +66,31 @@ pub enum Former {
 }
 
 /// Why a broker is not registered.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegisterBrokerError {
     /// Another incarnation may still be running.
+    #[error("another broker is registered with ID {id}")]
     Duplicate {
         /// The broker.
         id: BrokerId,
     },
     /// It has no log directory.
+    #[error("the broker did not specify a log directory")]
     NoDirectories,
     /// A log directory has a reserved id.
+    #[error("directory ID {directory} is reserved")]
     ReservedDirectory {
         /// The id.
         directory: Uuid,
     },
     /// Two log directories have the same id.
+    #[error("two log directories have the ID {directory}")]
     DuplicateDirectory {
         /// The id.
         directory: Uuid,
     },
     /// A log directory has the same id as one of another broker.
+    #[error("broker {broker} already registered log directory {directory}")]
     ForeignDirectory {
         /// The id.
         directory: Uuid,
@@ -93,8 +98,10 @@ pub enum RegisterBrokerError {
         broker: BrokerId,
     },
     /// It does not say which levels of `metadata.version` it supports.
+    #[error("the broker did not report which levels of {} it supports", MetadataVersion::FEATURE)]
     NoMetadataVersion,
     /// It does not support a finalized level.
+    #[error("the broker does not support the finalized level {level} of {feature}")]
     Feature {
         /// The feature.
         feature: String,
@@ -102,6 +109,7 @@ pub enum RegisterBrokerError {
         level: i16,
     },
     /// It does not support mirrors, and would accept writes to a read-only topic.
+    #[error("the broker does not support mirrors, but {topic} is a mirror topic")]
     Mirrors {
         /// One such topic.
         topic: String,
@@ -119,29 +127,6 @@ impl RegisterBrokerError {
         }
     }
 }
-
-impl fmt::Display for RegisterBrokerError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Duplicate { id } => write!(f, "another broker is registered with ID {id}"),
-            Self::NoDirectories => f.write_str("the broker did not specify a log directory"),
-            Self::ReservedDirectory { directory } => write!(f, "directory ID {directory} is reserved"),
-            Self::DuplicateDirectory { directory } => write!(f, "two log directories have the ID {directory}"),
-            Self::ForeignDirectory { directory, broker } => {
-                write!(f, "broker {broker} already registered log directory {directory}")
-            }
-            Self::NoMetadataVersion => {
-                write!(f, "the broker did not report which levels of {} it supports", MetadataVersion::FEATURE)
-            }
-            Self::Feature { feature, level } => {
-                write!(f, "the broker does not support the finalized level {level} of {feature}")
-            }
-            Self::Mirrors { topic } => write!(f, "the broker does not support mirrors, but {topic} is a mirror topic"),
-        }
-    }
-}
-
-impl std::error::Error for RegisterBrokerError {}
 
 /// The broker is not registered with this epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,6 @@
 //!
 //! Source: Kafka `ReplicationControlManager.createPartitions`, `ControllerApis.createPartitions`.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode,
     messages::create_partitions::{
@@ -25,16 +23,22 @@ use crate::{
 };
 
 /// What is wrong with a manual assignment of brokers to new partitions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AssignmentError {
     /// A partition has two assignments.
+    #[error("Found multiple manual partition assignments for partition {partition}")]
     Twice {
         /// The partition.
         partition: i32,
     },
     /// The partitions are not numbered from 0 without gaps.
+    #[error("partitions should be a consecutive 0-based integer sequence")]
     Gap,
     /// The number of assignments differs from the number of new partitions.
+    #[error(
+        "Attempted to add {additional} additional partition(s), but only {assignments} assignment(s) were \
+         specified."
+    )]
     Count {
         /// The number of new partitions.
         additional: i32,
@@ -42,23 +46,31 @@ pub enum AssignmentError {
         assignments: usize,
     },
     /// A partition has no replicas.
+    #[error("The manual partition assignment includes an empty replica list.")]
     Empty,
     /// The broker is not registered.
+    #[error("The manual partition assignment includes broker {broker}, but no such broker is registered.")]
     UnknownBroker {
         /// Its id.
         broker: BrokerId,
     },
     /// The broker accepts no new partitions.
+    #[error("The manual partition assignment includes broker {broker}, but all its log directories are cordoned.")]
     Cordoned {
         /// Its id.
         broker: BrokerId,
     },
     /// A partition has the same broker twice.
+    #[error("The manual partition assignment includes the broker {broker} more than once.")]
     BrokerTwice {
         /// Its id.
         broker: BrokerId,
     },
     /// The number of replicas differs from that of the other partitions.
+    #[error(
+        "The manual partition assignment includes a partition with {replicas} replica(s), but this is not consistent \
+         with previous partitions, which have {others} replica(s)."
+    )]
     Factor {
         /// How many it has.
         replicas: usize,
@@ -66,68 +78,39 @@ pub enum AssignmentError {
         others: usize,
     },
     /// No broker of the assignment can lead.
+    #[error(
+        "All brokers specified in the manual partition assignment for partition {partition} are fenced or in \
+         controlled shutdown."
+    )]
     AllFenced {
         /// The partition.
         partition: i32,
     },
 }
 
-impl fmt::Display for AssignmentError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Twice { partition } => {
-                write!(f, "Found multiple manual partition assignments for partition {partition}")
-            }
-            Self::Gap => f.write_str("partitions should be a consecutive 0-based integer sequence"),
-            Self::Count { additional, assignments } => write!(
-                f,
-                "Attempted to add {additional} additional partition(s), but only {assignments} assignment(s) were \
-                 specified."
-            ),
-            Self::Empty => f.write_str("The manual partition assignment includes an empty replica list."),
-            Self::UnknownBroker { broker } => {
-                write!(f, "The manual partition assignment includes broker {broker}, but no such broker is registered.")
-            }
-            Self::Cordoned { broker } => write!(
-                f,
-                "The manual partition assignment includes broker {broker}, but all its log directories are cordoned."
-            ),
-            Self::BrokerTwice { broker } => {
-                write!(f, "The manual partition assignment includes the broker {broker} more than once.")
-            }
-            Self::Factor { replicas, others } => write!(
-                f,
-                "The manual partition assignment includes a partition with {replicas} replica(s), but this is not \
-                 consistent with previous partitions, which have {others} replica(s)."
-            ),
-            Self::AllFenced { partition } => write!(
-                f,
-                "All brokers specified in the manual partition assignment for partition {partition} are fenced or in \
-                 controlled shutdown."
-            ),
-        }
-    }
-}
-
-impl std::error::Error for AssignmentError {}
-
 /// Why a topic got no more partitions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CreatePartitionsError {
     /// The request had timed out before it was handled.
+    #[error("{}", self.code().message())]
     TimedOut,
     /// The request asks for more than [`PARTITIONS_MAX`] new partitions.
+    #[error("Excessively large number of partitions per request.")]
     TooManyPartitions,
     /// The request names the topic twice.
+    #[error("Duplicate topic name.")]
     Duplicate,
     /// There is no such topic.
+    #[error("This server does not host this topic-partition.")]
     UnknownTopic,
     /// It already has this many.
+    #[error("Topic already has {count} partition(s).")]
     Same {
         /// How many.
         count: usize,
     },
     /// It already has more.
+    #[error("The topic {name} currently has {current} partition(s); {count} would not be an increase.")]
     Fewer {
         /// The topic.
         name: String,
@@ -137,16 +120,22 @@ pub enum CreatePartitionsError {
         count: i32,
     },
     /// It has the remote log metadata. With more partitions, brokers would look in the wrong one.
+    #[error("Adding partitions to the remote log metadata topic would make existing remote segments unreachable.")]
     RemoteLogMetadata,
     /// The assignment is not valid.
+    #[error("{0}")]
     Assignment(AssignmentError),
     /// It would break a rule for topics.
+    #[error("{0}")]
     Rule(Violation),
     /// It is a read-only mirror topic.
+    #[error("{0}")]
     Mirror(MirrorError),
     /// The client has used up its quota.
+    #[error("{}", quotas::IN_DEBT)]
     InDebt,
     /// There are not enough brokers.
+    #[error("Unable to replicate the partition {replication_factor} time(s): {error}")]
     Placement {
         /// The replication factor.
         replication_factor: i16,
@@ -174,33 +163,6 @@ impl CreatePartitionsError {
         }
     }
 }
-
-impl fmt::Display for CreatePartitionsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TimedOut => f.write_str(self.code().message()),
-            Self::UnknownTopic => f.write_str("This server does not host this topic-partition."),
-            Self::TooManyPartitions => f.write_str("Excessively large number of partitions per request."),
-            Self::Rule(violation) => violation.fmt(f),
-            Self::Mirror(error) => error.fmt(f),
-            Self::InDebt => f.write_str(quotas::IN_DEBT),
-            Self::Duplicate => f.write_str("Duplicate topic name."),
-            Self::RemoteLogMetadata => f.write_str(
-                "Adding partitions to the remote log metadata topic would make existing remote segments unreachable.",
-            ),
-            Self::Same { count } => write!(f, "Topic already has {count} partition(s)."),
-            Self::Fewer { name, current, count } => {
-                write!(f, "The topic {name} currently has {current} partition(s); {count} would not be an increase.")
-            }
-            Self::Assignment(error) => error.fmt(f),
-            Self::Placement { replication_factor, error } => {
-                write!(f, "Unable to replicate the partition {replication_factor} time(s): {error}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for CreatePartitionsError {}
 
 impl Controller {
     /// Decides on CreatePartitions.

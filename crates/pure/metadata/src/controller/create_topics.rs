@@ -8,8 +8,6 @@
 //!
 //! Source: Kafka `ReplicationControlManager.createTopics`, `ControllerApis.createTopics`.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode,
     messages::create_topics::{
@@ -44,24 +42,31 @@ use crate::{
 pub const PARTITIONS_MAX: usize = 10_000;
 
 /// Why a topic was not created.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CreateTopicError {
     /// The request had timed out before it was handled.
+    #[error("{}", ErrorCode::REQUEST_TIMED_OUT.message())]
     TimedOut,
     /// The request asks for more than [`PARTITIONS_MAX`] partitions.
+    #[error("Excessively large number of partitions per request.")]
     TooManyPartitions,
     /// The request names the topic twice.
+    #[error("Duplicate topic name.")]
     Duplicate,
     /// The metadata log is not a topic that clients can create.
+    #[error("Creation of internal topic {} is prohibited.", topic_name::CLUSTER_METADATA)]
     ClusterMetadata,
     /// A topic of this name exists.
+    #[error("Topic '{name}' already exists.")]
     Exists {
         /// The name.
         name: String,
     },
     /// The name is not valid.
+    #[error("{0}")]
     InvalidName(InvalidTopicName),
     /// The name differs from an existing one only in `.` and `_`.
+    #[error("Topic '{name}' collides with existing topic: {existing}")]
     Collides {
         /// The name.
         name: String,
@@ -69,29 +74,40 @@ pub enum CreateTopicError {
         existing: String,
     },
     /// Configs without a value.
+    #[error("Null value not supported for topic configs: {}", .names.join(","))]
     NullConfigs {
         /// Their names.
         names: Vec<String>,
     },
     /// A config is not valid.
+    #[error("{0}")]
     Config(AlterError),
     /// The request has both an assignment and a replication factor.
+    #[error("A manual partition assignment was specified, but replication factor was not set to -1.")]
     AssignmentAndFactor,
     /// The request has both an assignment and a number of partitions.
+    #[error("A manual partition assignment was specified, but numPartitions was not set to -1.")]
     AssignmentAndPartitions,
     /// The assignment is not valid.
+    #[error("{0}")]
     Assignment(AssignmentError),
     /// The replication factor is 0 or below -1.
+    #[error("Replication factor must be larger than 0, or -1 to use the default value.")]
     ReplicationFactor,
     /// The number of partitions is 0 or below -1.
+    #[error("Number of partitions was set to an invalid non-positive value.")]
     Partitions,
     /// It would break a rule for topics.
+    #[error("{0}")]
     Rule(Violation),
     /// Its `milena.mirror` is not acceptable.
+    #[error("{0}")]
     Mirror(MirrorError),
     /// The client has used up its quota.
+    #[error("{}", quotas::IN_DEBT)]
     InDebt,
     /// There are not enough brokers.
+    #[error("Unable to replicate the partition {replication_factor} time(s): {error}")]
     Placement {
         /// The replication factor.
         replication_factor: i16,
@@ -131,47 +147,6 @@ impl CreateTopicError {
         }
     }
 }
-
-impl fmt::Display for CreateTopicError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TimedOut => f.write_str(ErrorCode::REQUEST_TIMED_OUT.message()),
-            Self::TooManyPartitions => f.write_str("Excessively large number of partitions per request."),
-            Self::Rule(violation) => violation.fmt(f),
-            Self::Mirror(error) => error.fmt(f),
-            Self::InDebt => f.write_str(quotas::IN_DEBT),
-            Self::Duplicate => f.write_str("Duplicate topic name."),
-            Self::ClusterMetadata => {
-                write!(f, "Creation of internal topic {} is prohibited.", topic_name::CLUSTER_METADATA)
-            }
-            Self::Exists { name } => write!(f, "Topic '{name}' already exists."),
-            Self::InvalidName(error) => error.fmt(f),
-            Self::Collides { name, existing } => {
-                write!(f, "Topic '{name}' collides with existing topic: {existing}")
-            }
-            Self::NullConfigs { names } => {
-                write!(f, "Null value not supported for topic configs: {}", names.join(","))
-            }
-            Self::Config(error) => error.fmt(f),
-            Self::AssignmentAndFactor => {
-                f.write_str("A manual partition assignment was specified, but replication factor was not set to -1.")
-            }
-            Self::AssignmentAndPartitions => {
-                f.write_str("A manual partition assignment was specified, but numPartitions was not set to -1.")
-            }
-            Self::Assignment(error) => error.fmt(f),
-            Self::ReplicationFactor => {
-                f.write_str("Replication factor must be larger than 0, or -1 to use the default value.")
-            }
-            Self::Partitions => f.write_str("Number of partitions was set to an invalid non-positive value."),
-            Self::Placement { replication_factor, error } => {
-                write!(f, "Unable to replicate the partition {replication_factor} time(s): {error}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for CreateTopicError {}
 
 /// A topic that can be created.
 struct NewTopic {

@@ -4,8 +4,6 @@
 //!
 //! Source: Kafka `ControllerApis.deleteTopics`, `ReplicationControlManager.deleteTopics`.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode,
     messages::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse},
@@ -17,29 +15,40 @@ use protocol::{
 use super::{Controller, Mutations, Outcome, quotas};
 
 /// Why a topic was not deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeleteTopicError {
     /// `delete.topic.enable` is false.
+    #[error("{}", self.code().message())]
     Disabled,
     /// The request had timed out before it was handled.
+    #[error("{}", self.code().message())]
     TimedOut,
     /// The topic has neither a name nor an id.
+    #[error("Neither topic name nor id were specified.")]
     Unnamed,
     /// The topic has both a name and an id.
+    #[error("You may not specify both topic name and topic id.")]
     NameAndId,
     /// The request has the name twice.
+    #[error("Duplicate topic name.")]
     DuplicateName,
     /// The request has the id twice.
+    #[error("Duplicate topic id.")]
     DuplicateId,
     /// The request has the topic both by name and by id.
+    #[error("The provided topic name maps to an ID that was already supplied.")]
     NameOfGivenId,
     /// No topic has this name.
+    #[error("{}", self.code().message())]
     UnknownName,
     /// No topic has this id.
+    #[error("{}", self.code().message())]
     UnknownId,
     /// It has the remote log metadata.
+    #[error("This topic stores the remote log metadata, which tiered topics require.")]
     RemoteLogMetadata,
     /// The client has used up its quota.
+    #[error("{}", quotas::IN_DEBT)]
     InDebt,
 }
 
@@ -60,23 +69,6 @@ impl DeleteTopicError {
         }
     }
 }
-
-impl fmt::Display for DeleteTopicError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Disabled | Self::TimedOut | Self::UnknownName | Self::UnknownId => self.code().message(),
-            Self::InDebt => quotas::IN_DEBT,
-            Self::Unnamed => "Neither topic name nor id were specified.",
-            Self::NameAndId => "You may not specify both topic name and topic id.",
-            Self::DuplicateName => "Duplicate topic name.",
-            Self::DuplicateId => "Duplicate topic id.",
-            Self::RemoteLogMetadata => "This topic stores the remote log metadata, which tiered topics require.",
-            Self::NameOfGivenId => "The provided topic name maps to an ID that was already supplied.",
-        })
-    }
-}
-
-impl std::error::Error for DeleteTopicError {}
 
 /// How a request names a topic.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,8 +3,6 @@
 //!
 //! Source: Kafka `ReplicationControlManager.electLeaders`, `maybeBalancePartitionLeaders`, `maybeElectUncleanLeaders`.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode,
     messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult},
@@ -26,14 +24,16 @@ use crate::{
 pub const ELECTIONS_MAX: usize = 1000;
 
 /// Why a partition got no new leader.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ElectionError {
     /// There is no such topic.
+    #[error("No such topic as {name}")]
     UnknownTopic {
         /// The name.
         name: String,
     },
     /// The topic has no such partition.
+    #[error("No such partition as {name}-{partition}")]
     UnknownPartition {
         /// The topic.
         name: String,
@@ -41,10 +41,13 @@ pub enum ElectionError {
         partition: i32,
     },
     /// The partition already has the leader that the election would give it.
+    #[error("Leader election not needed for topic partition.")]
     NotNeeded,
     /// The preferred leader is not in sync or not available.
+    #[error("The preferred leader was not available.")]
     PreferredNotAvailable,
     /// No replica is available.
+    #[error("Eligible topic partition leaders are not available.")]
     NoneAvailable,
 }
 
@@ -61,31 +64,10 @@ impl ElectionError {
     }
 }
 
-impl fmt::Display for ElectionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownTopic { name } => write!(f, "No such topic as {name}"),
-            Self::UnknownPartition { name, partition } => write!(f, "No such partition as {name}-{partition}"),
-            Self::NotNeeded => f.write_str("Leader election not needed for topic partition."),
-            Self::PreferredNotAvailable => f.write_str("The preferred leader was not available."),
-            Self::NoneAvailable => f.write_str("Eligible topic partition leaders are not available."),
-        }
-    }
-}
-
-impl std::error::Error for ElectionError {}
-
 /// The type of election does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("Unknown election type {0}")]
 pub struct UnknownElectionType(pub i8);
-
-impl fmt::Display for UnknownElectionType {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Unknown election type {}", self.0)
-    }
-}
-
-impl std::error::Error for UnknownElectionType {}
 
 impl Controller {
     /// Decides on ElectLeaders.

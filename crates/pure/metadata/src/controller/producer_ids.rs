@@ -4,7 +4,7 @@
 //!
 //! Source: KIP-730; Kafka `ProducerIdControlManager`.
 
-use std::{fmt, ops::Range};
+use std::ops::Range;
 
 use protocol::{ErrorCode, bugs, stored::metadata::ProducerIdsRecord, types::BrokerId};
 
@@ -15,11 +15,13 @@ use super::{Controller, Outcome, brokers::StaleBrokerEpoch};
 pub const BLOCK_SIZE: i64 = 1000;
 
 /// Why a broker got no ids.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AllocateProducerIdsError {
     /// Another incarnation of the broker is registered.
+    #[error("{0}")]
     Broker(StaleBrokerEpoch),
     /// All ids have been assigned.
+    #[error("all producer IDs have been assigned")]
     Exhausted,
 }
 
@@ -33,17 +35,6 @@ impl AllocateProducerIdsError {
         }
     }
 }
-
-impl fmt::Display for AllocateProducerIdsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Broker(error) => error.fmt(f),
-            Self::Exhausted => f.write_str("all producer IDs have been assigned"),
-        }
-    }
-}
-
-impl std::error::Error for AllocateProducerIdsError {}
 
 impl Controller {
     /// Decides on the next block of ids for a broker.

@@ -5,14 +5,13 @@
 //!
 //! Source: Kafka `ReplicationControlManager.unregisterBroker`.
 
-use std::fmt;
-
 use protocol::{ErrorCode, stored::metadata::UnregisterBrokerRecord, types::BrokerId};
 
 use super::{Controller, Outcome, leader_and_isr::Event};
 
 /// No broker is registered with this id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("Broker ID {0} is not currently registered")]
 pub struct NotRegistered(pub BrokerId);
 
 impl NotRegistered {
@@ -22,14 +21,6 @@ impl NotRegistered {
         ErrorCode::BROKER_ID_NOT_REGISTERED
     }
 }
-
-impl fmt::Display for NotRegistered {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Broker ID {} is not currently registered", self.0)
-    }
-}
-
-impl std::error::Error for NotRegistered {}
 
 impl Controller {
     /// Decides on UnregisterBroker.

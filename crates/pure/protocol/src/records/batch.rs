@@ -3,7 +3,7 @@
 //! This module does not decompress or check records, so what a header says may be wrong; [`validate`](super::validate)
 //! checks it for a leader. Arithmetic on received fields wraps, and never panics.
 
-use std::{borrow::Cow, fmt, ops::Deref};
+use std::{borrow::Cow, ops::Deref};
 
 use super::{
     Attributes, TimestampType,
@@ -70,10 +70,11 @@ pub const fn decrement_sequence(sequence: i32, decrement: i32) -> i32 {
 }
 
 /// Why bytes are not a batch of format v2.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The bytes end within the batch. This is normal for the last batch of a Fetch response, or in a log after a power
     /// cut.
+    #[error("the batch requires {needed} bytes, but only {remaining} remain")]
     Short {
         /// How many bytes it has, or needs at least.
         needed: usize,
@@ -81,30 +82,18 @@ pub enum BatchError {
         remaining: usize,
     },
     /// `batch length` is shorter than the rest of a header.
+    #[error("invalid batch length {length}")]
     Length {
         /// The length.
         length: i32,
     },
     /// Another format than v2. Formats 0 and 1 cannot be produced since Kafka 4.0, and there are no others.
+    #[error("batches with magic {magic} are not supported")]
     Magic {
         /// The magic.
         magic: i8,
     },
 }
-
-impl fmt::Display for BatchError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Short { needed, remaining } => {
-                write!(f, "the batch requires {needed} bytes, but only {remaining} remain")
-            }
-            Self::Length { length } => write!(f, "invalid batch length {length}"),
-            Self::Magic { magic } => write!(f, "batches with magic {magic} are not supported"),
-        }
-    }
-}
-
-impl std::error::Error for BatchError {}
 
 /// The header of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

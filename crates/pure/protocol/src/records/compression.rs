@@ -167,33 +167,24 @@ impl Compression {
 }
 
 /// Why the body of a batch could not be decompressed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecompressError {
     /// The attributes contain an unknown codec.
+    #[error("the batch uses an unknown compression codec")]
     UnknownCodec,
     /// The body is not valid for this codec, or is truncated.
+    #[error("the batch's records cannot be decompressed as {codec}")]
     Corrupt {
         /// The codec.
         codec: CompressionType,
     },
     /// The decompressed body is larger than the limit.
+    #[error("the batch's records decompress to more than {limit} bytes")]
     TooLarge {
         /// The limit in bytes.
         limit: usize,
     },
 }
-
-impl fmt::Display for DecompressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownCodec => f.write_str("the batch uses an unknown compression codec"),
-            Self::Corrupt { codec } => write!(f, "the batch's records cannot be decompressed as {codec}"),
-            Self::TooLarge { limit } => write!(f, "the batch's records decompress to more than {limit} bytes"),
-        }
-    }
-}
-
-impl std::error::Error for DecompressError {}
 
 /// Decompresses `body`. If it is not compressed, the result borrows from it.
 ///

@@ -14,7 +14,7 @@
 //!
 //! Source: Kafka `LegacyRecord`, `AbstractLegacyRecordBatch`; KIP-31, KIP-32.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
 
 use super::{
     Attributes, BatchBuilder, BatchError, BatchHeader, Compression, CompressionType, DecompressError, RecordBatch,
@@ -33,24 +33,15 @@ const ATTRIBUTES_AT: usize = 17;
 const TIMESTAMP_AT: usize = 18;
 
 /// Why a batch of an old format cannot be read, although its checksum may be right.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LegacyError {
     /// The content cannot be decompressed.
+    #[error("{0}")]
     Decompress(DecompressError),
     /// The content is not a series of records with increasing offsets.
+    #[error("the batch is not a valid legacy message set")]
     Malformed,
 }
-
-impl fmt::Display for LegacyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Decompress(error) => error.fmt(f),
-            Self::Malformed => f.write_str("the batch is not a valid legacy message set"),
-        }
-    }
-}
-
-impl std::error::Error for LegacyError {}
 
 /// The checksum of the old formats, over the bytes from the magic on, which can be added in parts.
 #[derive(Debug, Default)]

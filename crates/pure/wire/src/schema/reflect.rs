@@ -3,7 +3,7 @@
 //! Every type of a field implements [`Reflect`]: you can read it ([`Value`]), set it ([`Scalar`]), or access its parts
 //! as a [`List`] or a [`Struct`]. An `Option` is either null or the value inside.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
 
 use super::{Kind, StructSchema};
 use crate::{
@@ -81,16 +81,9 @@ pub enum Scalar {
 }
 
 /// The value has another type, or is a number that does not fit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the value does not fit the type of the field")]
 pub struct Misfit;
-
-impl fmt::Display for Misfit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the value does not fit the type of the field")
-    }
-}
-
-impl std::error::Error for Misfit {}
 
 /// A field, or part of one.
 pub trait Reflect {
