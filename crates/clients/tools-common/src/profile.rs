@@ -4,7 +4,6 @@
 //! `current` beside them names the one that commands use unless something else names a cluster.
 
 use std::{
-    error::Error,
     fmt::Write as _,
     fs::{self, DirBuilder, OpenOptions},
     io::{self, ErrorKind, Write as _},

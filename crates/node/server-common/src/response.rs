@@ -278,7 +278,7 @@ impl ResponseFrame {
     }
 
     /// The bytes of the frame, with those of the ranges.
-    pub fn len(&self) -> u64 {
+    pub fn size(&self) -> u64 {
         self.bytes.len() as u64 + self.ranges.iter().map(|(_, range)| range.len).sum::<u64>()
     }
 

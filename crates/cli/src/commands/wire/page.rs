@@ -79,5 +79,5 @@ fn line(page: &mut String, cells: &[&str]) {
 
 #[test]
 fn protocol_page() {
-    crate::reference::page::check("protocol", "crates/pure/wire and crates/node/broker/src/request.rs", &page());
+    crate::reference::page::check("protocol", "crates/pure/wire and crates/node/server-common/src/request.rs", &page());
 }

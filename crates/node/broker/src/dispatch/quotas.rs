@@ -54,11 +54,11 @@ pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer,
         let for_bytes = fetches.and_then(|(meter, quotas, turn_at)| {
             // The records are locked until their acknowledgement, which needs this connection. The next fetch waits.
             if to.api.key == ApiKey::SHARE_FETCH && turn_at.is_none() {
-                meter.count(response.len() as f64, now);
+                meter.count(response.size() as f64, now);
                 return None;
             }
             // If empty answers counted, they could keep a low quota in debt for ever.
-            let bytes = if turn_at.is_some() { 0.0 } else { response.len() as f64 };
+            let bytes = if turn_at.is_some() { 0.0 } else { response.size() as f64 };
             quotas.charge(&meter, bytes, now).map(|until| turn_at.map_or(until, |at| at.min(until)))
         });
         let wait = until.max(for_bytes.unwrap_or(now)).since(now);
