@@ -173,7 +173,7 @@ fn url(address: SocketAddr, has_tls: bool) -> String {
 /// Lets a listener show the certificates of one of the node's.
 fn certificates(server: &Server, listener: &str) -> Arc<web::Certificates> {
     let (certificates, listener) = (Arc::clone(server.certificates()), listener.to_owned());
-    Arc::new(move || certificates.of(&listener))
+    Arc::new(move || certificates.server_configs(&listener))
 }
 
 /// The console and the registry of development nodes.

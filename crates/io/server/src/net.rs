@@ -85,7 +85,7 @@ pub struct Shared {
     pub quotas: Arc<connection_quotas::ConnectionQuotas>,
     pub creation_rate: creation_rate::CreationRate,
     /// `None` if the node serves no metrics.
-    pub requests: Option<request_times::RequestMetrics>,
+    pub request_metrics: Option<request_times::RequestMetrics>,
     /// The limits for each connection.
     pub limits: Limits,
     /// How many connections the limit on open files allows.
@@ -95,13 +95,13 @@ pub struct Shared {
     /// The number of open connections.
     pub connections: AtomicUsize,
     /// The same by listener.
-    pub of_listeners: Mutex<SortedMap<Arc<str>, Connections>>,
+    pub connections_by_listener: Mutex<SortedMap<Arc<str>, Connections>>,
     /// The threads that serve clients.
     pub clients: Arc<pool::Pool>,
     /// The threads that serve the listeners of the controller.
     pub controllers: Arc<pool::Pool>,
     /// The threads that wait for an object store, for responses whose records have left its cache.
-    pub downloads: tokio::runtime::Handle,
+    pub download_runtime: tokio::runtime::Handle,
 }
 
 /// How many connections the limit on open files allows.

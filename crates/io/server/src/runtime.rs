@@ -362,7 +362,7 @@ impl Server {
         }
         let threads = Threads::start(&node, clock)?;
         let shared = Arc::new(Shared {
-            requests: node.config.http_listener.is_some().then(<_>::default),
+            request_metrics: node.config.http_listener.is_some().then(<_>::default),
             creation_rate: <_>::default(),
             node,
             certificates,
@@ -378,10 +378,10 @@ impl Server {
             connection_limits,
             seats_of_clients: ConnectionSlots::new(connection_limits.of_clients),
             connections: AtomicUsize::new(0),
-            of_listeners: Mutex::default(),
+            connections_by_listener: Mutex::default(),
             clients: Arc::clone(&runtimes.pools.clients),
             controllers: Arc::clone(&runtimes.pools.controllers),
-            downloads: runtimes.downloads.handle().clone(),
+            download_runtime: runtimes.downloads.handle().clone(),
         });
         for controller in controllers {
             runtimes.nodes.spawn(controller.run(Arc::clone(&shared)));

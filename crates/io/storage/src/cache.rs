@@ -159,7 +159,7 @@ pub(crate) struct SegmentFiles {
 
 /// Who wants to keep a file open until a response is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reader {
+pub(crate) enum ReaderKind {
     Follower,
     Other,
 }
@@ -212,8 +212,8 @@ impl SegmentFiles {
     }
 
     /// Whether another file may be opened for a reader, if necessary after unused ones were closed.
-    pub(crate) fn make_room(&self, reader: Reader) -> bool {
-        let max = self.open_max - if reader == Reader::Follower { 0 } else { self.of_followers };
+    pub(crate) fn make_room(&self, reader: ReaderKind) -> bool {
+        let max = self.open_max - if reader == ReaderKind::Follower { 0 } else { self.of_followers };
         let open = {
             let mut opened = self.opened.lock();
             if opened.files.len() < max { opened.files.len() } else { opened.count() }

@@ -103,7 +103,7 @@ impl DiskError {
 
     /// The bytes that have to be fetched first, if that is all that is wrong.
     #[must_use]
-    pub fn far_bytes(&self) -> Option<Range<u64>> {
+    pub fn missing_range(&self) -> Option<Range<u64>> {
         self.source.get_ref()?.downcast_ref().map(|Far(bytes)| bytes.clone())
     }
 }

@@ -44,7 +44,7 @@ use crate::{
     LogConfig,
     disk::{DiskError, FileRange},
     epochs::{EpochCheck, EpochTrust, LeaderEpochs},
-    producer_state::{ProducerStates, Refused, Verifications},
+    producer_state::{ProducerStates, RejectedFirstBatches, Verifications},
     segment::Segment,
     segment_list::SegmentList,
     shared::Shared,
@@ -104,7 +104,7 @@ pub use truncation::{TRUNCATION_REMNANT_BYTES, TruncateError};
 pub use walk::{WalkError, walk};
 
 pub(crate) use listed::ListSwap;
-pub(crate) use read::{first_by_header, first_record};
+pub(crate) use read::{first_record_from_header, first_record_since};
 pub(crate) use recovery::OpenInput;
 pub(crate) use truncation::truncate_segment;
 
@@ -143,7 +143,7 @@ pub struct Log {
     skipped_hole: Offset,
     producers: ProducerStates,
     verifications: Verifications,
-    refused: Refused,
+    rejected_first_batches: RejectedFirstBatches,
     sync: sync::SyncState,
     cleaning: cleaning::CleaningState,
     moving: moving::MoveState,
@@ -242,7 +242,7 @@ impl Log {
     pub fn expire_producers(&mut self, now: Timestamp) {
         self.producers.remove_expired(now, self.config.producer_id_expiration_ms);
         self.verifications.remove_expired(now, self.config.producer_id_expiration_ms);
-        self.refused.remove_expired(now, self.config.producer_id_expiration_ms);
+        self.rejected_first_batches.remove_expired(now, self.config.producer_id_expiration_ms);
     }
 
     /// The current settings.

@@ -52,7 +52,7 @@ mod tests;
 mod verification;
 
 pub use files::{OWN_FILE_NAME, OwnFile, ProducerFileError, SnapshotEntry, read_snapshot, snapshot_bytes};
-pub(crate) use refused::Refused;
+pub(crate) use refused::RejectedFirstBatches;
 pub use verification::VerificationGuard;
 pub(crate) use verification::{Verification, Verifications, comes_after};
 
@@ -325,7 +325,7 @@ impl ProducerStates {
         header: &BatchHeader,
         origin: AppendOrigin<'_>,
         begun: Option<&Verification>,
-        refused: &Refused,
+        refused: &RejectedFirstBatches,
     ) -> Result<Option<BatchMeta>, SequenceError> {
         let is_numbered = matches!(origin, AppendOrigin::Client(_));
         let producer_id = header.producer_id;

@@ -20,7 +20,7 @@ use crate::{
     LogRead, TimestampOffset,
     disk::{DiskError, DiskFile, FileRange, read_exact},
     index::{OffsetEntry, SegmentIndex, relative},
-    log::{first_by_header, first_record},
+    log::{first_record_from_header, first_record_since},
     scan::{Found, Step, Walk},
     txn_index::{self, AbortedTxn},
 };
@@ -107,7 +107,7 @@ pub enum RemoteSegmentError {
 
 impl From<DiskError> for RemoteSegmentError {
     fn from(error: DiskError) -> Self {
-        error.far_bytes().map_or(Self::Disk(error), Self::Far)
+        error.missing_range().map_or(Self::Disk(error), Self::Far)
     }
 }
 
@@ -201,7 +201,7 @@ impl RemoteSegment {
             return Err(RemoteSegmentError::Damaged);
         }
         let range = FileRange { file, position, len: end.position - position };
-        Ok(LogRead { base: first.header.base_offset, range, first_len })
+        Ok(LogRead { base: first.header.base_offset, range, first_batch_size: first_len })
     }
 
     /// The offset after the last batch that begins before `position`, as precisely as the index knows it. `None` if
@@ -235,12 +235,12 @@ impl RemoteSegment {
                 from = at.offset.map_or(self.listing.offsets.end, |next| next.max(from.plus(1)));
                 continue;
             };
-            if let Some(record) = first_by_header(&found.header, timestamp, start) {
+            if let Some(record) = first_record_from_header(&found.header, timestamp, start) {
                 return Ok(Some(record));
             }
             let mut bytes = vec![0; found.header.size()];
             read_exact(&*self.file, found.position, &mut bytes)?;
-            match first_record(&bytes, found.header.base_offset, timestamp, start) {
+            match first_record_since(&bytes, found.header.base_offset, timestamp, start) {
                 Ok(None) => from = found.header.next_offset(),
                 Ok(record) => return Ok(record),
                 Err(_) => return Err(RemoteSegmentError::Undecodable(found.header.base_offset)),

@@ -64,11 +64,11 @@ pub(crate) struct Segment {
     /// timestamp.
     pub(crate) created: Timestamp,
     /// When a batch was last appended, or the log was opened. Used if batches have no timestamps.
-    pub(crate) touched: Timestamp,
+    pub(crate) last_append_time: Timestamp,
     /// All offsets of the segment are below this one: where the next segment begins, or the log ends.
-    pub(crate) next: Offset,
+    pub(crate) next_offset: Offset,
     /// Whether compaction may have left gaps between its batches.
-    pub(crate) gaps: bool,
+    pub(crate) may_have_gaps: bool,
     /// How much space is allocated for the file; less than `size` if none was requested.
     pub(crate) allocated: u64,
     file: Arc<Slot<Arc<dyn DiskFile>>>,
@@ -215,20 +215,20 @@ struct Recent {
 
 /// The position of a batch in its segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct BatchPosition {
     pub(crate) base: Offset,
     pub(crate) position: u64,
     pub(crate) size: u64,
 }
 
-impl From<Found> for Place {
+impl From<Found> for BatchPosition {
     fn from(found: Found) -> Self {
         Self { base: found.header.base_offset, position: found.position, size: found.header.size() as u64 }
     }
 }
 
-impl From<Place> for Cursor {
-    fn from(place: Place) -> Self {
+impl From<BatchPosition> for Cursor {
+    fn from(place: BatchPosition) -> Self {
         Self { position: place.position, next: place.base }
     }
 }
@@ -255,16 +255,16 @@ impl Segment {
         Ok(segment)
     }
 
-    /// A segment whose file exists. Call [`note`](Self::note) for its batches.
+    /// A segment whose file exists. Call [`track_batch`](Self::track_batch) for its batches.
     pub(crate) fn found(base: Offset, now: Timestamp) -> Self {
         Self {
             base,
             size: 0,
             first_timestamp: None,
             created: now,
-            touched: now,
-            next: base,
-            gaps: false,
+            last_append_time: now,
+            next_offset: base,
+            may_have_gaps: false,
             allocated: 0,
             file: Slot::empty(),
             pinned: None,
@@ -289,7 +289,15 @@ impl Segment {
     pub(crate) fn stored(base: Offset, next: Offset, size: u64, now: Timestamp) -> Self {
         let index = Index::Stored { slot: Slot::empty(), largest: OnceLock::new() };
         let examined = Mutex::new(Examined::new(base, false));
-        Self { size, next, index, aborted: Aborted::stored(), examined, digest: None, ..Self::found(base, now) }
+        Self {
+            size,
+            next_offset: next,
+            index,
+            aborted: Aborted::stored(),
+            examined,
+            digest: None,
+            ..Self::found(base, now)
+        }
     }
 
     /// Takes the checksums of a stored segment's index files.
@@ -314,10 +322,10 @@ impl Segment {
     }
 
     pub(crate) fn listed(&self) -> Seal {
-        Seal { next: self.next, size: self.size, checksums: self.checksums }
+        Seal { next: self.next_offset, size: self.size, checksums: self.checksums }
     }
 
-    /// The digest of its batches, if all were [added](Self::note).
+    /// The digest of its batches, if all were [added](Self::track_batch).
     pub(crate) fn digest(&self) -> Option<u64> {
         self.digest.map(|digest| digest.0)
     }
@@ -343,9 +351,9 @@ impl Segment {
         self.flags.has_lost_page.load(Ordering::Relaxed)
     }
 
-    /// Loads a saved index into the segment, to continue with [`note`](Self::note) at the batch of its last entry.
+    /// Loads a saved index into the segment, to continue with [`track_batch`](Self::track_batch) at the batch of its last entry.
     pub(crate) fn resume(&mut self, index: PagedIndex, Cursor { position, next }: Cursor) {
-        self.next = next;
+        self.next_offset = next;
         self.entries_to_last_gap = if index.layout == Layout::Indexed { index.offsets.len() } else { 0 };
         let largest = index.times.last().map(|last| (last.timestamp, self.base.plus(i64::from(last.relative_offset))));
         self.index = Index::Held { index, largest };
@@ -418,7 +426,7 @@ impl Segment {
     /// What compaction needs to read the segment, which ends before `next`.
     pub(crate) fn source(&self, next: Offset) -> Source {
         let view = self.view(Expected::HEADERS_ONLY);
-        Source { base: self.base, next, size: self.size, touched: self.touched, file: self.slot(), view }
+        Source { base: self.base, next, size: self.size, touched: self.last_append_time, file: self.slot(), view }
     }
 
     /// The file, if it is open.
@@ -436,13 +444,14 @@ impl Segment {
     }
 
     /// Adds a batch at the end of the file.
-    pub(crate) fn note(&mut self, header: &BatchHeader, index_interval: u32) {
+    pub(crate) fn track_batch(&mut self, header: &BatchHeader, index_interval: u32) {
         let (last, position, size) = (header.last_offset(), self.size, header.size() as u64);
         let batch = Recent { base: header.base_offset, last, position, size };
         // A hole may hide a gap.
-        let follows_hole =
-            self.gaps && self.is_damaged() && self.recent.back().is_none_or(|it| it.last.plus(1) < self.next);
-        if header.base_offset != self.next || follows_hole {
+        let follows_hole = self.may_have_gaps
+            && self.is_damaged()
+            && self.recent.back().is_none_or(|it| it.last.plus(1) < self.next_offset);
+        if header.base_offset != self.next_offset || follows_hole {
             self.note_gap(Some(batch));
         }
         let Index::Held { index, largest } = &mut self.index else { unreachable!("only the active segment grows") };
@@ -450,7 +459,7 @@ impl Segment {
             *largest = Some((header.max_timestamp, last));
         }
         let has_entry = self.bytes_since_entry > u64::from(index_interval);
-        if !has_entry || header.base_offset != self.next {
+        if !has_entry || header.base_offset != self.next_offset {
             self.dense_from = position + size;
         }
         if has_entry {
@@ -470,11 +479,11 @@ impl Segment {
         }
         self.recent.push_back(batch);
         self.size += size;
-        self.next = header.next_offset();
+        self.next_offset = header.next_offset();
         let examined = self.examined.get_mut();
         examined.has_transactions |= header.attributes.is_transactional();
         if examined.whole.end == position {
-            (examined.whole.end, examined.next) = (self.size, self.next);
+            (examined.whole.end, examined.next) = (self.size, self.next_offset);
         }
     }
 
@@ -488,7 +497,7 @@ impl Segment {
         self.entries_to_last_gap = index.offsets.len();
     }
 
-    /// Limits the memory of the index after batches were [added](Self::note).
+    /// Limits the memory of the index after batches were [added](Self::track_batch).
     pub(crate) fn spill_index(&mut self, shared: &Shared) {
         if let Index::Held { index, .. } = &mut self.index {
             index.spill(shared);
@@ -499,11 +508,11 @@ impl Segment {
     pub(crate) fn note_hole(&mut self, hole: Hole) {
         assert_eq!(hole.positions.start, self.size, "a hole is where the next batch should be");
         (self.size, self.dense_from) = (hole.positions.end, hole.positions.end);
-        self.next = self.next.max(hole.offsets.end);
+        self.next_offset = self.next_offset.max(hole.offsets.end);
         self.bytes_since_entry += hole.positions.end - hole.positions.start;
         let examined = self.examined.get_mut();
         if examined.whole.end == hole.positions.start {
-            (examined.whole.end, examined.next) = (self.size, self.next);
+            (examined.whole.end, examined.next) = (self.size, self.next_offset);
         }
         self.digest = self.digest.filter(|_| hole.positions.is_empty());
         examined.add(hole);
@@ -570,7 +579,13 @@ impl Segment {
     ///
     /// # Returns
     /// Where the valid chain ends, at most `to`.
-    pub(crate) fn examine(&self, shared: &Shared, dir: &Path, from: Place, to: u64) -> Result<u64, DiskError> {
+    pub(crate) fn validate_chain(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        from: BatchPosition,
+        to: u64,
+    ) -> Result<u64, DiskError> {
         let whole = self.examined.lock().whole.clone();
         let is_examined = whole.contains(&from.position) && to <= whole.end;
         let view = (!is_examined).then(|| self.view(Expected::HEADERS_ONLY));
@@ -608,16 +623,16 @@ impl Segment {
         Ok(end.map_or(to, |end| end.min(to)))
     }
 
-    /// Notes where the next segment begins, after all batches were [added](Self::note).
+    /// Notes where the next segment begins, after all batches were [added](Self::track_batch).
     pub(crate) fn end_at(&mut self, next: Offset) {
-        if self.gaps && next > self.next {
+        if self.may_have_gaps && next > self.next_offset {
             self.note_gap(None);
         }
-        self.examined.get_mut().has_checked_end = next <= self.next;
-        self.next = next;
+        self.examined.get_mut().has_checked_end = next <= self.next_offset;
+        self.next_offset = next;
     }
 
-    /// Whether any batch that was appended or [examined](Self::examine) belongs to a transaction.
+    /// Whether any batch that was appended or [examined](Self::validate_chain) belongs to a transaction.
     pub(crate) fn has_transactions(&self) -> bool {
         self.examined.lock().has_transactions
     }
@@ -626,7 +641,7 @@ impl Segment {
     /// was cut, or somebody has deleted the segments in between.
     pub(crate) fn check_end(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
         // Compaction leaves gaps on purpose.
-        if self.gaps || self.examined.lock().has_checked_end {
+        if self.may_have_gaps || self.examined.lock().has_checked_end {
             return Ok(());
         }
         let check = |file: Arc<dyn DiskFile>| {
@@ -664,7 +679,7 @@ impl Segment {
         let Index::Held { index, .. } = &self.index else { return false };
         let entries_max = |size: usize| (bytes_max as usize / size).max(1);
         // A gap also adds an entry for the batch before it, and sealing adds one for the largest timestamp.
-        index.offsets.len() + pending + usize::from(self.gaps) >= entries_max(OFFSET_ENTRY_SIZE)
+        index.offsets.len() + pending + usize::from(self.may_have_gaps) >= entries_max(OFFSET_ENTRY_SIZE)
             || index.times.len() + pending + 1 >= entries_max(TIME_ENTRY_SIZE)
     }
 

@@ -219,10 +219,12 @@ impl Shared {
 
     /// Converts the error of an operation that has changed nothing. This takes the directory offline, unless only space
     /// or a descriptor was missing, or a repair can help.
-    pub(crate) fn refusal(&self, error: &DiskError) -> AppendError {
+    pub(crate) fn to_append_error(&self, error: &DiskError) -> AppendError {
         match () {
             () if error.is_full() => AppendError::DiskFull,
-            () if error.is_shortage() || self.is_repairable(error) => AppendError::Shortage(error.to_string().into()),
+            () if error.is_shortage() || self.is_repairable(error) => {
+                AppendError::ResourceShortage(error.to_string().into())
+            }
             () => AppendError::Offline(self.fail(error)),
         }
     }

@@ -133,7 +133,7 @@ impl Space {
     }
 
     /// Counts `bytes` for a producer's batch; `false` if it must be refused.
-    pub(crate) fn take(&self, bytes: u64) -> bool {
+    pub(crate) fn try_reserve(&self, bytes: u64) -> bool {
         self.take_above(bytes, 0)
     }
 
@@ -248,19 +248,19 @@ mod tests {
         let space = Space::new();
         let status = space.look(&disk, root, 1000).unwrap();
         assert_eq!((status.level, status.free), (SpaceLevel::Ok, 63_000), "the reserve is taken");
-        assert!(space.take(62_000) && !space.take(1));
+        assert!(space.try_reserve(62_000) && !space.try_reserve(1));
         let file = disk.open(Path::new("/data"), Open::New).unwrap();
         file.write_at(0, &mut [std::io::IoSlice::new(&[1; 62_500])]).unwrap();
         let status = space.look(&disk, root, 1000).unwrap();
         assert_eq!((status.level, status.free), (SpaceLevel::ReadOnly, 500));
-        assert!(!space.take(1));
+        assert!(!space.try_reserve(1));
         assert!(file.write_at(62_500, &mut [std::io::IoSlice::new(&[1; 600])]).unwrap_err().is_full());
         space.release(&disk, root);
         file.write_at(62_500, &mut [std::io::IoSlice::new(&[1; 600])]).unwrap();
         file.truncate(1000).unwrap();
         let status = space.look(&disk, root, 1000).unwrap();
         assert_eq!((status.level, status.free), (SpaceLevel::Ok, 62_000), "and taken again");
-        assert!(space.take(60_000));
+        assert!(space.try_reserve(60_000));
     }
 
     #[test]
@@ -272,9 +272,9 @@ mod tests {
         disk.set_capacity(1000);
         // For metadata, before anybody has looked again.
         space.release(&disk, root);
-        assert!(!space.take(1));
+        assert!(!space.try_reserve(1));
         disk.set_capacity(64_000);
         space.look(&disk, root, 1000).unwrap();
-        assert!(space.take(1));
+        assert!(space.try_reserve(1));
     }
 }

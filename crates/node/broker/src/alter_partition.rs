@@ -15,7 +15,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Uuid},
 };
 use replica_manager::{Partition, PartitionEffects};
-use replication::isr::{Proposal, Verdict};
+use replication::isr::{AlterPartitionResult, IsrProposal};
 use server_common::{
     controller_channel::ControllerChannel,
     failures::{FailureTracker, Operation},
@@ -35,7 +35,7 @@ struct State {
     /// Partitions whose proposals have yet to be sent.
     proposing: SortedMap<Key, Arc<Partition>>,
     /// The proposals in the last request, until they are answered, each with the size of the ISR at that time.
-    sent: SortedMap<Key, (Arc<Partition>, Proposal, usize)>,
+    sent: SortedMap<Key, (Arc<Partition>, IsrProposal, usize)>,
     slot: RequestSlot,
     /// Effects of the controller's answers, for the caller to apply.
     effects: Vec<(Arc<Partition>, PartitionEffects)>,
@@ -97,7 +97,7 @@ impl State {
         while self.sent.len() < PARTITIONS_MAX
             && let Some((key, partition)) = self.proposing.pop_first()
         {
-            match partition.try_proposal() {
+            match partition.try_isr_proposal() {
                 Some(Some((proposal, in_sync))) => _ = self.sent.insert(key, (partition, proposal, in_sync)),
                 // New metadata were quicker, or another node leads.
                 Some(None) => {}
@@ -150,7 +150,7 @@ impl State {
                 let key = (topic.topic_id, answered.partition_index);
                 let Some((partition, proposal, in_sync)) = self.sent.remove(&key) else { continue };
                 let verdict = verdict(answered);
-                if let Verdict::Agreed { isr, .. } = &verdict {
+                if let AlterPartitionResult::Agreed { isr, .. } = &verdict {
                     self.shrinks += u64::from(isr.len() < in_sync);
                     self.expands += u64::from(isr.len() > in_sync);
                 }
@@ -170,7 +170,7 @@ impl State {
 
 fn request_partition(
     partition_index: i32,
-    proposal: &Proposal,
+    proposal: &IsrProposal,
     channel: ControllerChannel<'_>,
 ) -> RequestPartitionData {
     let state = |(broker_id, broker_epoch): (BrokerId, i64)| BrokerState { broker_id, broker_epoch };
@@ -186,13 +186,13 @@ fn request_partition(
     }
 }
 
-fn verdict(answered: ResponsePartitionData) -> Verdict {
+fn verdict(answered: ResponsePartitionData) -> AlterPartitionResult {
     match answered.error_code {
-        ErrorCode::NONE => Verdict::Agreed {
+        ErrorCode::NONE => AlterPartitionResult::Agreed {
             leader_epoch: answered.leader_epoch,
             partition_epoch: answered.partition_epoch,
             isr: answered.isr,
         },
-        code => Verdict::Refused(code),
+        code => AlterPartitionResult::Refused(code),
     }
 }

@@ -39,7 +39,7 @@ use security::{
 };
 use server_common::{
     request::Peer,
-    response::{Answer, DelayedOperation, DelayedResponse, Reply, RequestInfo, ResponseBody, ResponseFrame},
+    response::{DelayedOperation, DelayedResponse, Reply, RequestInfo, ResponseAction, ResponseBody, ResponseFrame},
 };
 
 mod configs;
@@ -54,13 +54,13 @@ pub use logins::{Authorities, Counts, Logins};
 pub const FRAME_MAX: usize = 16 * 1024;
 
 /// How long a login may take, a TLS handshake included.
-pub const LOGIN_MS: u64 = 30_000;
+pub const AUTHENTICATION_TIMEOUT_MS: u64 = 30_000;
 
 /// The reason for closing a connection after a failed login, which [`Logins`] has logged.
-pub const FAILED: &str = "authentication failed";
+pub const AUTHENTICATION_FAILED_REASON: &str = "authentication failed";
 
 /// The same for a client that has not even tried.
-pub const NO_LOGIN: &str = "unexpected request before authentication";
+pub const UNAUTHENTICATED_REQUEST_REASON: &str = "unexpected request before authentication";
 
 /// How often a client may ask for versions before its login. Once is enough, and once more if the first version was too
 /// new.
@@ -119,14 +119,14 @@ impl Exchange {
     }
 
     /// `lifetime_ms` is 0 unless the login is over, and ends.
-    fn say(&self, message: Vec<u8>, lifetime_ms: u64) -> Answer {
+    fn say(&self, message: Vec<u8>, lifetime_ms: u64) -> ResponseAction {
         let response = SaslAuthenticateResponse {
             auth_bytes: message.into(),
             session_lifetime_ms: i64::try_from(lifetime_ms).unwrap_or(i64::MAX),
             error_message: None,
             ..SaslAuthenticateResponse::default()
         };
-        self.respond(response).map_or(Answer::Close("cannot encode a response"), Answer::Send)
+        self.respond(response).map_or(ResponseAction::Close("cannot encode a response"), ResponseAction::Send)
     }
 
     fn refusal(&self, message: String) -> Option<ResponseFrame> {
@@ -154,7 +154,7 @@ impl Authenticator {
     #[must_use]
     pub fn new(now: Monotonic) -> Self {
         let state = State::Begins { versions_asked: 0 };
-        Self { state, frame_max: FRAME_MAX, is_again: false, deadline: now.plus_ms(LOGIN_MS) }
+        Self { state, frame_max: FRAME_MAX, is_again: false, deadline: now.plus_ms(AUTHENTICATION_TIMEOUT_MS) }
     }
 
     /// The largest request until the client has logged in.
@@ -170,7 +170,7 @@ impl Authenticator {
     }
 
     /// The answer to a request that has waited, once there is one. Call it before the next request starts.
-    pub fn resume(&mut self, logins: &Logins, peer: &mut Peer, now: Now) -> Option<Answer> {
+    pub fn resume(&mut self, logins: &Logins, peer: &mut Peer, now: Now) -> Option<ResponseAction> {
         let State::Waits(_, place) = &self.state else { return None };
         let reply = place.lock().take()?;
         let State::Waits(mut exchange, _) = std::mem::replace(&mut self.state, State::Over) else { return None };
@@ -191,7 +191,7 @@ impl Authenticator {
     }
 
     /// Handles a request of the login. `None` if it is an ordinary request that may be served.
-    pub fn handle(&mut self, logins: &Logins, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Answer> {
+    pub fn handle(&mut self, logins: &Logins, peer: &mut Peer, frame: &[u8], now: Now) -> Option<ResponseAction> {
         if matches!(&self.state, State::Exchanges(exchange) if !exchange.are_requests) {
             return Some(self.exchange(logins, peer, frame, None, now));
         }
@@ -217,7 +217,7 @@ impl Authenticator {
             | (State::Exchanges(_), ApiKey::SASL_AUTHENTICATE | ApiKey::API_VERSIONS) => {}
             (_, key) => {
                 logins.note_unauthenticated(peer, key, now);
-                return Some(self.close(NO_LOGIN));
+                return Some(self.close(UNAUTHENTICATED_REQUEST_REASON));
             }
         }
         let Some(api) = Api::of(header.api_key).filter(|api| api.has_version(header.api_version)) else {
@@ -250,13 +250,13 @@ impl Authenticator {
         })
     }
 
-    fn close(&mut self, reason: &'static str) -> Answer {
+    fn close(&mut self, reason: &'static str) -> ResponseAction {
         self.state = State::Over;
-        Answer::Close(reason)
+        ResponseAction::Close(reason)
     }
 
     /// Answers SaslHandshake.
-    fn choose(&mut self, logins: &Logins, peer: &Peer, name: &str, to: RequestInfo, now: Now) -> Answer {
+    fn choose(&mut self, logins: &Logins, peer: &Peer, name: &str, to: RequestInfo, now: Now) -> ResponseAction {
         let enabled = logins.enabled(&peer.listener);
         let chosen = Mechanism::from_name(name).filter(|mechanism| enabled.contains(mechanism));
         let last = match self.state {
@@ -278,7 +278,7 @@ impl Authenticator {
                         Exchange { mechanism, server, number, are_requests, to: None, since, is_refused: false };
                     (self.state, self.frame_max) =
                         (State::Exchanges(exchange.into()), logins.frame_max(&peer.listener, mechanism));
-                    Answer::from_reply(response.into(), to)
+                    ResponseAction::from_reply(response.into(), to)
                 }
                 Err(error) => self.give_up(logins, peer, &error.to_string(), now),
             },
@@ -298,9 +298,9 @@ impl Authenticator {
         message: &[u8],
         to: Option<RequestInfo>,
         now: Now,
-    ) -> Answer {
+    ) -> ResponseAction {
         let State::Exchanges(mut exchange) = std::mem::replace(&mut self.state, State::Over) else {
-            return Answer::Close("unexpected SASL message outside of authentication");
+            return ResponseAction::Close("unexpected SASL message outside of authentication");
         };
         exchange.to = to;
         if exchange.is_refused {
@@ -318,7 +318,7 @@ impl Authenticator {
         mut exchange: Box<Exchange>,
         step: Step,
         now: Now,
-    ) -> Answer {
+    ) -> ResponseAction {
         let challenge = match step {
             Step::Challenge(challenge) => challenge,
             // The client may leave without its next message.
@@ -336,9 +336,9 @@ impl Authenticator {
                     Reply::Later(wait) => {
                         let place = Arc::default();
                         self.state = State::Waits(exchange, Arc::clone(&place));
-                        Answer::Delay(Box::new(Asked { wait, place }))
+                        ResponseAction::Delay(Box::new(Asked { wait, place }))
                     }
-                    Reply::None | Reply::Close(_) => self.close("the credential check returned no result"),
+                    Reply::NoResponse | Reply::Close(_) => self.close("the credential check returned no result"),
                 };
             }
             Step::Done(admitted) => return self.admit(logins, peer, &exchange, admitted, now),
@@ -350,7 +350,14 @@ impl Authenticator {
         answer
     }
 
-    fn admit(&mut self, logins: &Logins, peer: &mut Peer, exchange: &Exchange, admitted: Admitted, now: Now) -> Answer {
+    fn admit(
+        &mut self,
+        logins: &Logins,
+        peer: &mut Peer,
+        exchange: &Exchange,
+        admitted: Admitted,
+        now: Now,
+    ) -> ResponseAction {
         let (Admitted { user, last, ends_at, by_token }, Exchange { mechanism, since, .. }) = (admitted, exchange);
         let principal = Principal { by_token, ..Principal::user(&user) };
         if self.is_again && principal != *peer.principal {
@@ -369,18 +376,25 @@ impl Authenticator {
         logins.succeeded(peer, self.is_again);
         match (mechanism, exchange.to) {
             // It has no last message.
-            (Mechanism::Gssapi, None) => Answer::Send(ResponseFrame::default()),
+            (Mechanism::Gssapi, None) => ResponseAction::Send(ResponseFrame::default()),
             _ => exchange.say(last, lifetime_ms.unwrap_or(0)),
         }
     }
 
     /// Closes without an error: clients give up after a failed login, but connect again after this.
-    fn give_up(&mut self, logins: &Logins, peer: &Peer, reason: &str, now: Now) -> Answer {
+    fn give_up(&mut self, logins: &Logins, peer: &Peer, reason: &str, now: Now) -> ResponseAction {
         logins.failed(peer, "cannot verify credentials", reason, now);
-        self.close(FAILED)
+        self.close(AUTHENTICATION_FAILED_REASON)
     }
 
-    fn refuse(&mut self, logins: &Logins, peer: &Peer, exchange: &Exchange, refusal: &Refusal, now: Now) -> Answer {
+    fn refuse(
+        &mut self,
+        logins: &Logins,
+        peer: &Peer,
+        exchange: &Exchange,
+        refusal: &Refusal,
+        now: Now,
+    ) -> ResponseAction {
         let (during, mechanism) =
             (if self.is_again { "re-authentication" } else { "authentication" }, exchange.mechanism);
         let usual = || {
@@ -397,15 +411,18 @@ impl Authenticator {
         reason: &str,
         response: Option<ResponseFrame>,
         now: Now,
-    ) -> Answer {
+    ) -> ResponseAction {
         self.state = State::Over;
         logins.failed(peer, "failed authentication", reason, now);
         delayed(logins, response, now)
     }
 }
 
-fn delayed(logins: &Logins, response: Option<ResponseFrame>, now: Now) -> Answer {
-    Answer::SendAndClose(Box::new(DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) }), FAILED)
+fn delayed(logins: &Logins, response: Option<ResponseFrame>, now: Now) -> ResponseAction {
+    ResponseAction::SendAndClose(
+        Box::new(DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) }),
+        AUTHENTICATION_FAILED_REASON,
+    )
 }
 
 /// Waits for the reply to a question, and puts it in its place.
@@ -426,7 +443,7 @@ impl DelayedResponse for Asked {
         self.wait.deadline()
     }
 
-    fn has_appended_all(&self) -> bool {
+    fn allows_pipelining(&self) -> bool {
         false
     }
 }
@@ -449,7 +466,7 @@ impl DelayedResponse for DelayedFailure {
         Some(self.at)
     }
 
-    fn has_appended_all(&self) -> bool {
+    fn allows_pipelining(&self) -> bool {
         false
     }
 }

@@ -39,7 +39,7 @@ use server_common::{
     request::{
         FORWARDED_APIS, ListenerType, Peer, Permissions, RequestContext, SERVED_APIS, is_served, served_versions,
     },
-    response::{Answer, Reply, RequestInfo, ResponseBody, ResponseBudget},
+    response::{Reply, RequestInfo, ResponseAction, ResponseBody, ResponseBudget},
 };
 
 use crate::{
@@ -48,7 +48,7 @@ use crate::{
         self as h,
         authorization::{Authorization, Authorize, check, handle_authorized},
     },
-    loggers::REQUESTS,
+    loggers::REQUEST_LOGGER,
     node::Node,
 };
 
@@ -64,17 +64,17 @@ pub use quotas::{expects_no_response, partial_throttled_until, record_handler_ti
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
 /// [names](server_common::request::Outdated) that client.
-pub const OUTDATED: &str = "unsupported API version";
+pub const UNSUPPORTED_VERSION_REASON: &str = "unsupported API version";
 
 /// Handles one request of a connection. On a listener with logins, its `authenticator` sees the request first.
 #[must_use]
-pub fn receive(
+pub fn handle_request(
     node: &Node,
     peer: &mut Peer,
     authenticator: Option<&mut Authenticator>,
     frame: &[u8],
     now: Now,
-) -> Answer {
+) -> ResponseAction {
     let mut is_authenticated = true;
     if let Some(authenticator) = authenticator {
         if let Some(action) = authenticator.handle(&node.clients.logins, peer, frame, now) {
@@ -84,26 +84,32 @@ pub fn receive(
     }
     match node_claim::check(node, peer, frame, is_authenticated, now) {
         Ok(()) => dispatch(node, peer, frame, now),
-        Err(reason) => Answer::Close(reason),
+        Err(reason) => ResponseAction::Close(reason),
     }
 }
 
 /// Handles one request. `frame` comes without its size.
 #[must_use]
-pub fn dispatch(node: &Node, peer: &Peer, frame: &[u8], now: Now) -> Answer {
+pub fn dispatch(node: &Node, peer: &Peer, frame: &[u8], now: Now) -> ResponseAction {
     dispatch_with_image(node, &|| node.image(), peer, frame, now)
 }
 
 /// Like [`dispatch`], with the sender's rights by `image`. The metadata can change at any time after a thread has taken
 /// the image, so tests pass an older one.
 #[must_use]
-pub fn dispatch_with_image(node: &Node, image: &dyn Fn() -> Arc<Image>, peer: &Peer, frame: &[u8], now: Now) -> Answer {
+pub fn dispatch_with_image(
+    node: &Node,
+    image: &dyn Fn() -> Arc<Image>,
+    peer: &Peer,
+    frame: &[u8],
+    now: Now,
+) -> ResponseAction {
     match try_dispatch(node, Some(image), peer, frame, now) {
         Ok(action) => action,
         Err(error) => {
             tracing::debug!(address = %peer.address, %error, "cannot decode a request");
             node.metrics.requests_refused.add(1);
-            Answer::Close("cannot decode a request")
+            ResponseAction::Close("cannot decode a request")
         }
     }
 }
@@ -111,13 +117,13 @@ pub fn dispatch_with_image(node: &Node, image: &dyn Fn() -> Arc<Image>, peer: &P
 /// Handles a request that this node sent to itself without a connection, either to its controller or as one broker to
 /// another.
 #[must_use]
-pub(crate) fn dispatch_loopback(node: &Node, is_controller: bool, frame: &[u8], now: Now) -> Answer {
+pub(crate) fn dispatch_loopback(node: &Node, is_controller: bool, frame: &[u8], now: Now) -> ResponseAction {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let listener = if is_controller { "CONTROLLER" } else { node.config.inter_broker_listener_name.as_str() };
     let peer = Peer::new(address, listener.into(), is_controller);
     try_dispatch(node, None, &peer, frame, now).unwrap_or_else(|error| {
         tracing::error!(%error, "this node cannot decode its own request");
-        Answer::Close("malformed request")
+        ResponseAction::Close("malformed request")
     })
 }
 
@@ -128,12 +134,12 @@ fn try_dispatch(
     peer: &Peer,
     frame: &[u8],
     now: Now,
-) -> Result<Answer, DecodeError> {
+) -> Result<ResponseAction, DecodeError> {
     let mut reader = Reader::new(frame);
     let mut header = RequestHeader::decode_start(&mut reader)?;
     let api = match Api::of(header.api_key) {
-        Some(api) if is_served(header.api_key, peer.is_controller) => api,
-        _ => return Ok(Answer::Close("unsupported API")),
+        Some(api) if is_served(header.api_key, peer.is_controller_listener) => api,
+        _ => return Ok(ResponseAction::Close("unsupported API")),
     };
     let version = header.api_version;
     header.decode_rest(&mut reader, api.request_header_version(version))?;
@@ -142,13 +148,13 @@ fn try_dispatch(
     let to = RequestInfo { api, version, correlation_id: header.correlation_id, counts_errors };
     if !served.contains(&version) {
         if header.api_key == ApiKey::API_VERSIONS {
-            return Ok(Answer::from_reply(
+            return Ok(ResponseAction::from_reply(
                 h::api_versions::unsupported_version().into(),
                 RequestInfo { version: 0, ..to },
             ));
         }
         node.clients.outdated.report(peer, &header, api, &served);
-        return Ok(Answer::Close(OUTDATED));
+        return Ok(ResponseAction::Close(UNSUPPORTED_VERSION_REASON));
     }
     let is_between_nodes =
         || api.key == ApiKey::API_VERSIONS || SERVED_APIS.contains(&(api.key, ListenerType::Controller));
@@ -156,20 +162,20 @@ fn try_dispatch(
     let permissions = match image.map(|image| permissions_of(node, image, peer, api, now)) {
         Some(Ok(permissions)) => permissions,
         Some(Err(NotLoaded::Unverified)) if api.key == ApiKey::VOTE => {
-            return Ok(Answer::from_reply(h::quorum::postpone_vote(node, peer, version).into(), to));
+            return Ok(ResponseAction::from_reply(h::quorum::postpone_vote(node, peer, version).into(), to));
         }
-        Some(Err(_)) => return Ok(Answer::Close(NOT_LOADED)),
+        Some(Err(_)) => return Ok(ResponseAction::Close(METADATA_NOT_LOADED_REASON)),
         None => None,
     };
-    let may_block = peer.is_controller
+    let may_block = peer.is_controller_listener
         && image.is_some()
         && !(startup::is_raft(peer, api.key) || is_handshake(api.key) || api.key == ApiKey::BROKER_HEARTBEAT);
     let permit = may_block.then(|| node.controller.admission.try_acquire());
     if matches!(permit, Some(None)) {
-        return Ok(Answer::Close("too many requests are waiting for the controller"));
+        return Ok(ResponseAction::Close("too many requests are waiting for the controller"));
     }
-    let is_own =
-        image.is_none() || peer.is_controller && is_between_nodes() && node.outbox.is_own_connection(&peer.address);
+    let is_own = image.is_none()
+        || peer.is_controller_listener && is_between_nodes() && node.outbox.is_own_connection(&peer.address);
     let room = ResponseBudget::new(node.settings.response_bytes_max);
     let cx = RequestContext {
         header: to,
@@ -184,11 +190,11 @@ fn try_dispatch(
     if !is_own {
         node.metrics.requests.count(header.api_key);
     }
-    if !is_own && tracing::enabled!(target: REQUESTS, tracing::Level::DEBUG) {
+    if !is_own && tracing::enabled!(target: REQUEST_LOGGER, tracing::Level::DEBUG) {
         let (principal, client_id) = (truncate(&peer.principal.to_string()), cx.audit_context().client_id);
         let (address, listener, bytes) = (peer.address, &*peer.listener, frame.len());
         tracing::debug!(
-            target: REQUESTS,
+            target: REQUEST_LOGGER,
             api = api.name, version, principal, client_id, %address, listener, bytes,
             "request"
         );
@@ -196,7 +202,8 @@ fn try_dispatch(
     Ok(quotas::apply_quotas(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
 }
 
-const NOT_LOADED: &str = "this node serves only super users and the quorum until it has loaded the metadata";
+const METADATA_NOT_LOADED_REASON: &str =
+    "this node serves only super users and the quorum until it has loaded the metadata";
 
 /// The rights of a request's sender; `None` without an authorizer.
 fn permissions_of(
@@ -227,7 +234,7 @@ fn decode_and_handle<'f, Q, R>(
     reader: &mut Reader<'f>,
     now: Now,
     handler: impl FnOnce(&Node, &RequestContext<'_>, Q, Now) -> Reply<R>,
-) -> Result<Answer, DecodeError>
+) -> Result<ResponseAction, DecodeError>
 where
     Q: Message + Decode<'f> + Authorize<R>,
     R: ResponseBody + Send + 'static,
@@ -235,16 +242,22 @@ where
     let request = codec::decode_from::<Q>(reader, cx.version())?;
     let (reply, to) = (handle_authorized(node, cx, request, |request| handler(node, cx, request, now)), cx.header);
     Ok(match cx.envelope {
-        Some(envelope) => {
-            Answer::from_reply(reply.map(move |response| forwarding::envelope_response(Some(response), to)), envelope)
-        }
-        None => Answer::from_reply(reply, to),
+        Some(envelope) => ResponseAction::from_reply(
+            reply.map(move |response| forwarding::envelope_response(Some(response), to)),
+            envelope,
+        ),
+        None => ResponseAction::from_reply(reply, to),
     })
 }
 
-fn route(node: &Node, cx: &RequestContext<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
+fn route(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    reader: &mut Reader<'_>,
+    now: Now,
+) -> Result<ResponseAction, DecodeError> {
     match cx.header.api.key {
-        ApiKey::FETCH if cx.peer.is_controller => decode_and_handle(node, cx, reader, now, h::quorum::fetch),
+        ApiKey::FETCH if cx.peer.is_controller_listener => decode_and_handle(node, cx, reader, now, h::quorum::fetch),
         ApiKey::VOTE => decode_and_handle(node, cx, reader, now, h::quorum::vote),
         ApiKey::BEGIN_QUORUM_EPOCH => decode_and_handle(node, cx, reader, now, h::quorum::begin_quorum_epoch),
         ApiKey::END_QUORUM_EPOCH => decode_and_handle(node, cx, reader, now, h::quorum::end_quorum_epoch),
@@ -337,7 +350,7 @@ fn route_forwarded(
     cx: &RequestContext<'_>,
     reader: &mut Reader<'_>,
     now: Now,
-) -> Result<Answer, DecodeError> {
+) -> Result<ResponseAction, DecodeError> {
     match cx.header.api.key {
         ApiKey::CREATE_DELEGATION_TOKEN => handle_on_controller(node, cx, reader, now, h::delegation_tokens::create),
         ApiKey::RENEW_DELEGATION_TOKEN => handle_on_controller(node, cx, reader, now, h::delegation_tokens::renew),
@@ -353,7 +366,7 @@ fn route_forwarded(
         ApiKey::ALTER_CONFIGS => {
             let request = codec::decode_from::<AlterConfigsRequest<'_>>(&mut reader.clone(), cx.version())?;
             match h::own_configs::refuse(node, cx, &request) {
-                Some(response) => Ok(Answer::from_reply(response.into(), cx.header)),
+                Some(response) => Ok(ResponseAction::from_reply(response.into(), cx.header)),
                 None => handle_on_controller(node, cx, reader, now, h::alter_configs::handle),
             }
         }
@@ -370,7 +383,7 @@ fn route_forwarded(
         ApiKey::UNREGISTER_BROKER => handle_on_controller(node, cx, reader, now, h::unregister_broker::handle),
         ApiKey::ADD_RAFT_VOTER => handle_on_controller(node, cx, reader, now, h::raft_voters::add),
         ApiKey::REMOVE_RAFT_VOTER => handle_on_controller(node, cx, reader, now, h::raft_voters::remove),
-        _ => Ok(Answer::Close("unsupported API")),
+        _ => Ok(ResponseAction::Close("unsupported API")),
     }
 }
 
@@ -380,14 +393,14 @@ fn alter_incrementally(
     cx: &RequestContext<'_>,
     reader: &mut Reader<'_>,
     now: Now,
-) -> Result<Answer, DecodeError> {
+) -> Result<ResponseAction, DecodeError> {
     let mut request = codec::decode_from::<IncrementalAlterConfigsRequest<'_>>(&mut reader.clone(), cx.version())?;
     if let Some(response) = h::own_configs::refuse(node, cx, &request) {
-        return Ok(Answer::from_reply(response.into(), cx.header));
+        return Ok(ResponseAction::from_reply(response.into(), cx.header));
     }
     let responses = if cx.envelope.is_none() { h::loggers::alter(node, cx, &mut request) } else { Vec::new() };
     let decide = |cx: &RequestContext<'_>, reader: &mut Reader<'_>| match mirror_trial::begin(node, cx, &request, now) {
-        Some(reply) => Ok(Answer::from_reply(reply, cx.header)),
+        Some(reply) => Ok(ResponseAction::from_reply(reply, cx.header)),
         None => handle_on_controller(node, cx, reader, now, h::incremental_alter_configs::handle),
     };
     if responses.is_empty() {
@@ -395,10 +408,10 @@ fn alter_incrementally(
     }
     let (whole, to) = (IncrementalAlterConfigsResponse { responses, throttle_time_ms: 0 }, cx.header);
     if request.resources.is_empty() {
-        return Ok(Answer::from_reply(whole.into(), to));
+        return Ok(ResponseAction::from_reply(whole.into(), to));
     }
     let Ok(frame) = api::request_frame(&request, to.version, to.correlation_id, cx.client_id.clone()) else {
-        return Ok(Answer::Close("a request cannot be forwarded"));
+        return Ok(ResponseAction::Close("a request cannot be forwarded"));
     };
     let (frame, room) = (&frame[FRAME_SIZE_LEN..], ResponseBudget::new(node.settings.response_bytes_max));
     let reader = &mut Reader::new(frame);
@@ -429,7 +442,7 @@ fn handle_on_controller<'f, Q, R>(
     reader: &mut Reader<'f>,
     now: Now,
     handler: impl FnOnce(&Node, &RequestContext<'_>, Q, Now) -> Reply<Decision<R>>,
-) -> Result<Answer, DecodeError>
+) -> Result<ResponseAction, DecodeError>
 where
     Q: Message + Decode<'f> + Refuse<Response = R> + Authorize<R>,
     R: ResponseBody + Send + 'static,
@@ -456,16 +469,22 @@ where
         let to = cx.header;
         let reply =
             if node.quorum.status().is_active { handler(node, cx, request, now) } else { Err(NotController).into() };
-        return Ok(Answer::from_reply(
+        return Ok(ResponseAction::from_reply(
             reply.map(move |decision| forwarding::envelope_response(decision.ok(), to)),
             envelope,
         ));
     }
-    if !cx.peer.is_controller && !node.quorum.is_alone() {
-        return Ok(Answer::from_reply(node.controller_clients.forwarding.forward(cx, &request, now.mono), cx.header));
+    if !cx.peer.is_controller_listener && !node.quorum.is_alone() {
+        return Ok(ResponseAction::from_reply(
+            node.controller_clients.forwarding.forward(cx, &request, now.mono),
+            cx.header,
+        ));
     }
     let refusal = NotController::refuse(&request);
-    Ok(Answer::from_reply(handler(node, cx, request, now).map(|decision| decision.unwrap_or(refusal)), cx.header))
+    Ok(ResponseAction::from_reply(
+        handler(node, cx, request, now).map(|decision| decision.unwrap_or(refusal)),
+        cx.header,
+    ))
 }
 
 /// Answers a request that a broker forwards for its client. If the request inside is unknown or unreadable, the answer
@@ -475,11 +494,11 @@ fn handle_envelope(
     cx: &RequestContext<'_>,
     reader: &mut Reader<'_>,
     now: Now,
-) -> Result<Answer, DecodeError> {
+) -> Result<ResponseAction, DecodeError> {
     let envelope = codec::decode_from::<EnvelopeRequest<'_>>(reader, cx.version())?;
     if !cx.authorize(Operation::ClusterAction, Resource::CLUSTER) {
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
-        return Ok(Answer::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header));
+        return Ok(ResponseAction::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header));
     }
     let action = forwarding::parse_envelope(&envelope).and_then(|(principal, address)| {
         let unsupported = |_| ErrorCode::UNSUPPORTED_VERSION;
@@ -495,7 +514,8 @@ fn handle_envelope(
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         header.decode_rest(&mut reader, api.request_header_version(version)).map_err(unsupported)?;
-        let peer = Peer::new(address, cx.peer.listener.clone(), cx.peer.is_controller).with_principal(principal);
+        let peer =
+            Peer::new(address, cx.peer.listener.clone(), cx.peer.is_controller_listener).with_principal(principal);
         let cx = RequestContext {
             header: RequestInfo { api, version, correlation_id: header.correlation_id, counts_errors: false },
             client_id: header.client_id,
@@ -511,6 +531,6 @@ fn handle_envelope(
         route_forwarded(node, &cx, &mut reader, now).map_err(unsupported)
     });
     Ok(action.unwrap_or_else(|error_code| {
-        Answer::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header)
+        ResponseAction::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header)
     }))
 }

@@ -13,10 +13,10 @@ use tracing::level_filters::LevelFilter;
 pub const ROOT: &str = "root";
 
 /// At DEBUG, this has a line for each request.
-pub const REQUESTS: &str = "kafka.request.logger";
+pub const REQUEST_LOGGER: &str = "kafka.request.logger";
 
 /// At DEBUG, this also says what was allowed.
-pub const AUTHORIZER: &str = "kafka.authorizer.logger";
+pub const AUTHORIZER_LOGGER: &str = "kafka.authorizer.logger";
 
 /// Apache Kafka's levels. The last name of a filter is the one that is shown for it.
 pub const LEVELS: [(&str, LevelFilter); 6] = [
@@ -63,7 +63,7 @@ const QUOTAS: &[&str] = &["milena_broker::quotas"];
 /// Apache Kafka's names, with the targets of their lines here.
 const OF_KAFKA: [(&str, &[&str]); 27] = [
     ("kafka", &["milena"]),
-    (AUTHORIZER, &[AUTHORIZER]),
+    (AUTHORIZER_LOGGER, &[AUTHORIZER_LOGGER]),
     ("kafka.cluster.Replica", &["milena_broker::replicas::partition"]),
     ("kafka.controller", CONTROLLER),
     ("kafka.coordinator", &["milena_broker::coordinators"]),
@@ -71,7 +71,7 @@ const OF_KAFKA: [(&str, &[&str]); 27] = [
     ("kafka.network.Processor", NETWORK),
     ("kafka.network.RequestChannel$", NETWORK),
     ("kafka.network.SocketServer", NETWORK),
-    (REQUESTS, &[REQUESTS]),
+    (REQUEST_LOGGER, &[REQUEST_LOGGER]),
     ("kafka.server.ControllerServer", CONTROLLER),
     ("kafka.server.KafkaApis", HANDLERS),
     ("kafka.server.KafkaRequestHandler", HANDLERS),

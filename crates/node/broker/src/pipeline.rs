@@ -20,11 +20,11 @@ use protocol::{
     api::ApiKey,
     types::{Monotonic, Now},
 };
-use server_common::response::{Answer, DelayedResponse, ResponseFrame};
+use server_common::response::{DelayedResponse, ResponseAction, ResponseFrame};
 
 /// Once the answers that are ready have this many bytes, they are sent before another request starts. Otherwise a
 /// client that does not read could fill the memory with small requests.
-const READY_MAX: usize = 1 << 20;
+const READY_BYTES_MAX: usize = 1 << 20;
 
 enum Slot {
     Ready(ResponseFrame),
@@ -36,7 +36,7 @@ enum Slot {
 pub struct Pipeline {
     slots: VecDeque<Slot>,
     /// The bytes of the answers that are ready.
-    ready: usize,
+    ready_bytes: usize,
     closing: Option<&'static str>,
     muted_until: Option<Monotonic>,
 }
@@ -51,7 +51,7 @@ impl Pipeline {
     /// Whether the next request may start now. `frame` comes without its size.
     #[must_use]
     pub fn may_start(&self, frame: &[u8]) -> bool {
-        if self.closing.is_some() || self.is_muted() || self.ready >= READY_MAX {
+        if self.closing.is_some() || self.is_muted() || self.ready_bytes >= READY_BYTES_MAX {
             return false;
         }
         let mut waiting = self.slots.iter().filter_map(|slot| match slot {
@@ -62,27 +62,27 @@ impl Pipeline {
             None => true,
             Some(first) => {
                 frame.starts_with(&ApiKey::PRODUCE.0.to_be_bytes())
-                    && first.has_appended_all()
-                    && waiting.all(|pending| pending.has_appended_all())
+                    && first.allows_pipelining()
+                    && waiting.all(|pending| pending.allows_pipelining())
             }
         }
     }
 
     /// Adds the answer to the request that was started last.
-    pub fn push(&mut self, action: Answer) {
+    pub fn push(&mut self, action: ResponseAction) {
         match action {
-            Answer::Send(response) => {
+            ResponseAction::Send(response) => {
                 self.mute(response.muted_until);
-                self.ready += response.bytes.len();
+                self.ready_bytes += response.bytes.len();
                 self.slots.push_back(Slot::Ready(response));
             }
-            Answer::Delay(pending) => self.slots.push_back(Slot::Waiting(pending)),
-            Answer::NoResponse => {}
-            Answer::SendAndClose(pending, reason) => {
+            ResponseAction::Delay(pending) => self.slots.push_back(Slot::Waiting(pending)),
+            ResponseAction::NoResponse => {}
+            ResponseAction::SendAndClose(pending, reason) => {
                 self.slots.push_back(Slot::Waiting(pending));
                 self.close(reason);
             }
-            Answer::Close(reason) => self.close(reason),
+            ResponseAction::Close(reason) => self.close(reason),
         }
     }
 
@@ -126,7 +126,7 @@ impl Pipeline {
             {
                 let response = ResponseFrame { ready_at: Some(now.mono), ..action? };
                 muted_until = muted_until.max(response.muted_until);
-                self.ready += response.bytes.len();
+                self.ready_bytes += response.bytes.len();
                 *slot = Slot::Ready(response);
             }
         }
@@ -145,7 +145,7 @@ impl Pipeline {
     pub fn pop(&mut self) -> Option<ResponseFrame> {
         match self.slots.pop_front()? {
             Slot::Ready(response) => {
-                self.ready -= response.bytes.len();
+                self.ready_bytes -= response.bytes.len();
                 Some(response)
             }
             waiting @ Slot::Waiting(_) => {
@@ -198,7 +198,7 @@ mod tests {
             Some(Monotonic(self.action.into()))
         }
 
-        fn has_appended_all(&self) -> bool {
+        fn allows_pipelining(&self) -> bool {
             self.is_appended
         }
     }
@@ -214,7 +214,7 @@ mod tests {
             None
         }
 
-        fn has_appended_all(&self) -> bool {
+        fn allows_pipelining(&self) -> bool {
             true
         }
     }
@@ -226,8 +226,8 @@ mod tests {
         ResponseFrame { bytes: vec![byte], ..ResponseFrame::default() }
     }
 
-    fn wait(action: u8, is_appended: bool) -> Answer {
-        Answer::Delay(Box::new(Wait { action, is_appended }))
+    fn wait(action: u8, is_appended: bool) -> ResponseAction {
+        ResponseAction::Delay(Box::new(Wait { action, is_appended }))
     }
 
     fn ask_at(pipeline: &mut Pipeline, time: u64) {
@@ -242,9 +242,9 @@ mod tests {
     fn answers_leave_in_the_order_of_their_requests() {
         let mut pipeline = Pipeline::default();
         pipeline.push(wait(7, true));
-        pipeline.push(Answer::NoResponse);
+        pipeline.push(ResponseAction::NoResponse);
         pipeline.push(wait(5, true));
-        pipeline.push(Answer::Send(response(9)));
+        pipeline.push(ResponseAction::Send(response(9)));
         assert_eq!((pipeline.deadline(), pipeline.is_ready()), (Some(Monotonic(5)), false));
         ask_at(&mut pipeline, 6);
         assert!(sent(&mut pipeline).is_empty());
@@ -259,7 +259,7 @@ mod tests {
         let mut pipeline = Pipeline::default();
         let may_start = |pipeline: &Pipeline| (pipeline.may_start(PRODUCE), pipeline.may_start(FETCH));
         assert_eq!(may_start(&pipeline), (true, true));
-        pipeline.push(Answer::Send(response(1)));
+        pipeline.push(ResponseAction::Send(response(1)));
         assert_eq!(may_start(&pipeline), (true, true), "an answer that is there holds up nobody");
         pipeline.push(wait(9, true));
         assert_eq!(may_start(&pipeline), (true, false));
@@ -274,7 +274,7 @@ mod tests {
     #[test]
     fn after_a_response_that_mutes_nothing_starts_for_a_while() {
         let mut pipeline = Pipeline::default();
-        pipeline.push(Answer::Send(ResponseFrame { muted_until: Monotonic(9), ..response(1) }));
+        pipeline.push(ResponseAction::Send(ResponseFrame { muted_until: Monotonic(9), ..response(1) }));
         assert_eq!((sent(&mut pipeline), pipeline.is_empty()), (vec![1], true), "it is sent at once");
         assert_eq!((pipeline.may_start(PRODUCE), pipeline.deadline()), (false, Some(Monotonic(9))));
         ask_at(&mut pipeline, 8);
@@ -287,7 +287,7 @@ mod tests {
     fn what_was_started_is_answered_before_the_connection_closes() {
         let mut pipeline = Pipeline::default();
         pipeline.push(wait(1, true));
-        pipeline.push(Answer::Close("enough"));
+        pipeline.push(ResponseAction::Close("enough"));
         pipeline.close("something else");
         assert_eq!((pipeline.close_reason(), pipeline.may_start(PRODUCE)), (Some("enough"), false));
         ask_at(&mut pipeline, 1);
@@ -297,7 +297,8 @@ mod tests {
     #[test]
     fn nothing_starts_while_a_client_has_much_to_read() {
         let mut pipeline = Pipeline::default();
-        let large = || Answer::Send(ResponseFrame { bytes: vec![0; READY_MAX / 2], ..ResponseFrame::default() });
+        let large =
+            || ResponseAction::Send(ResponseFrame { bytes: vec![0; READY_BYTES_MAX / 2], ..ResponseFrame::default() });
         pipeline.push(large());
         assert!(pipeline.may_start(FETCH));
         pipeline.push(large());
@@ -309,7 +310,7 @@ mod tests {
     #[test]
     fn an_answer_that_never_comes_ends_the_connection() {
         let mut pipeline = Pipeline::default();
-        pipeline.push(Answer::Delay(Box::new(Broken)));
+        pipeline.push(ResponseAction::Delay(Box::new(Broken)));
         assert_eq!(pipeline.poll(Now::default(), Waker::noop()), Err("it broke"));
     }
 }

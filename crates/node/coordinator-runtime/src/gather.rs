@@ -107,7 +107,7 @@ pub fn all<R: Send + 'static>(replies: Vec<Reply<R>>) -> Reply<Vec<R>> {
     let parts = replies.into_iter().map(|reply| match reply {
         Reply::Now(answer) => (Some(answer), None),
         Reply::Later(wait) => (None, Some(wait)),
-        Reply::None | Reply::Close(_) => (None, None),
+        Reply::NoResponse | Reply::Close(_) => (None, None),
     });
     Reply::later(All(parts.collect()))
 }

@@ -211,7 +211,9 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
 
     /// Fetches the high watermark from the partition.
     pub(crate) fn look_at_commits(&mut self) {
-        if let Some(high_watermark) = self.is_loaded().then(|| self.partition.committed_in(self.epoch)).flatten() {
+        if let Some(high_watermark) =
+            self.is_loaded().then(|| self.partition.high_watermark_in_epoch(self.epoch)).flatten()
+        {
             self.committed(high_watermark);
         }
     }

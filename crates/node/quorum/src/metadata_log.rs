@@ -286,7 +286,7 @@ impl Quorum {
                 is_done
             }
             // There was no descriptor for the files beside the records. The thread tries again soon.
-            Err(error) if error.may_pass() => false,
+            Err(error) if error.is_transient() => false,
             Err(error) => {
                 self.failed(AppendFailed::broken(&error));
                 false

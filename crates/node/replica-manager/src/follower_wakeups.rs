@@ -100,7 +100,7 @@ impl FollowerWakeups {
         let waiters = state.waiters.iter().filter(|(follower, _)| called.contains(follower));
         let waiters = waiters.filter_map(|(_, waiter)| waiter.upgrade()).collect::<Vec<_>>();
         drop(state);
-        waiters.iter().for_each(|waiter| waiter.end());
+        waiters.iter().for_each(|waiter| waiter.force_complete());
     }
 
     /// Records that a follower has fetched these partitions, each in a leader epoch.

@@ -61,9 +61,9 @@ pub use log_manager::{
     log_dirs::{DataDir, LogDirs, examine_log_dirs, is_only_offline, working_dir},
 };
 pub use partition::{
-    AppendError, CommitStatus, DeletedRecords, FetchWaiter, HolePolicy, Isolation, LogView, MarkerResult,
+    AppendError, CommitStatus, DeletedRecords, FetchIsolation, FetchWaiter, HolePolicy, LogView, MarkerResult,
     MirrorReadiness, MirrorTerm, NotReady, OpenTransaction, Partition, PartitionConfig, PartitionEffects,
-    PartitionState, ReadError, ReadInfo, ReadRequest, RetentionView, TransactionEnd, broker_standing,
+    PartitionState, ReadError, ReadInfo, ReadRequest, RetentionView, TransactionEnd, broker_liveness,
     follower::{FetchOutcome, LeaderResponse, NextFetch},
 };
 pub use remote_log::{Download, RemoteLog, RepairRead, TierState, TimestampLookup};

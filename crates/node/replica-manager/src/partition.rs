@@ -70,10 +70,10 @@ use role::Role;
 pub use config::PartitionConfig;
 pub use effects::PartitionEffects;
 pub use fetch_waiter::FetchWaiter;
-pub use leader::{CommitStatus, DeletedRecords, broker_standing};
+pub use leader::{CommitStatus, DeletedRecords, broker_liveness};
 pub use mirror_append::{MirrorTerm, NotReady};
 pub use mirror_state::MirrorReadiness;
-pub use read::{HolePolicy, Isolation, ReadError, ReadInfo, ReadRequest};
+pub use read::{FetchIsolation, HolePolicy, ReadError, ReadInfo, ReadRequest};
 pub use role::PartitionState;
 pub use tiering::{LogView, RetentionView};
 pub use transactions::{MarkerResult, OpenTransaction, TransactionEnd};
@@ -114,11 +114,11 @@ impl AppendError {
         };
         match error {
             storage::AppendError::Sequence(error) => sequence_error(error),
-            storage::AppendError::OutOfPlace { .. } => ErrorCode::UNKNOWN_SERVER_ERROR,
+            storage::AppendError::UnexpectedOffset { .. } => ErrorCode::UNKNOWN_SERVER_ERROR,
             storage::AppendError::Malformed(_) => ErrorCode::CORRUPT_MESSAGE,
-            storage::AppendError::DiskFull | storage::AppendError::Shortage(_) | storage::AppendError::Offline(_) => {
-                ErrorCode::KAFKA_STORAGE_ERROR
-            }
+            storage::AppendError::DiskFull
+            | storage::AppendError::ResourceShortage(_)
+            | storage::AppendError::Offline(_) => ErrorCode::KAFKA_STORAGE_ERROR,
         }
     }
 }
@@ -163,13 +163,13 @@ pub enum OpenLogError {
 enum State {
     /// No client has asked for the log since the node started, or it could not be opened yet.
     Pending(OpenLog, PartitionState),
-    Open(Box<Inner>),
+    Open(Box<OpenPartition>),
     Failed,
 }
 
-struct Inner {
+struct OpenPartition {
     log: Log,
-    term: PartitionState,
+    state: PartitionState,
     role: Role,
     waiters: Waiters,
     /// The start of the log that a restart would find, while a follower has yet to save a higher one.
@@ -356,7 +356,7 @@ impl Partition {
             this.has_lost_end.store(false, Ordering::Release);
         };
         mark(self);
-        self.change(move |this, state| {
+        self.change_or_defer(move |this, state| {
             // It may have been opened meanwhile.
             mark(this);
             match state {
@@ -406,7 +406,7 @@ impl Partition {
     }
 
     /// Starts to use an opened log, in the role that the metadata give this replica.
-    fn begin(&self, mut log: Log, term: PartitionState, config: &PartitionConfig) -> Inner {
+    fn begin(&self, mut log: Log, term: PartitionState, config: &PartitionConfig) -> OpenPartition {
         let id = self.name();
         let dir = self.dir.load();
         let known = dir.as_ref().and_then(|dir| dir.log_dir.checkpoint(Checkpoint::HighWatermark, &id));
@@ -424,9 +424,9 @@ impl Partition {
             Role::Follower { high_watermark }
         };
         let was_always_in_sync = term.epoch == LeaderEpoch(0) && term.is_in_sync;
-        let mut inner = Inner {
+        let mut inner = OpenPartition {
             log,
-            term,
+            state: term,
             role,
             waiters: Waiters::default(),
             saved_start: None,
@@ -461,7 +461,7 @@ impl Partition {
                     }
                 }
                 Err(error) => {
-                    self.failed(&mut inner, error);
+                    self.on_append_error(&mut inner, error);
                 }
             }
         }
@@ -498,7 +498,7 @@ impl Partition {
         term: Option<PartitionState>,
         draw: u64,
     ) -> PartitionEffects {
-        self.change(move |this, state| {
+        self.change_or_defer(move |this, state| {
             this.config.store(Arc::clone(&config));
             // The cleaner reads the config without the lock, and may have cleared its flag before this store.
             this.schedule_all();
@@ -507,7 +507,7 @@ impl Partition {
             let headroom = has_state_of_brokers(&this.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });
             inner.set_remote(&config);
-            let term = &inner.term;
+            let term = &inner.state;
             let is_moved = inner.role.leader().map(|leader| config.set(leader, &this.topic, term));
             inner.update_mirroring(&config);
             effects.merge(PartitionEffects {
@@ -562,7 +562,7 @@ impl Partition {
     /// The epoch of its leader, this node or another.
     #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
-        self.lock_log().term.epoch
+        self.lock_log().state.epoch
     }
 
     pub fn name(&self) -> TopicPartition {
@@ -575,7 +575,7 @@ impl Partition {
         self.offline.load(Ordering::Acquire)
     }
 
-    fn failed(&self, inner: &mut Inner, error: storage::AppendError) -> AppendError {
+    fn on_append_error(&self, inner: &mut OpenPartition, error: storage::AppendError) -> AppendError {
         if error == storage::AppendError::DiskFull {
             self.note_refusal();
         }
@@ -620,7 +620,7 @@ impl Partition {
         let rolled = if is_crowded { inner.log.roll_if_deleted(now.wall, high_watermark) } else { Ok(()) };
         // Without space for a new segment, the older ones make room for the next try.
         let retired = inner.log.retire_segments(now.wall, high_watermark);
-        let lacks_space = rolled.as_ref().is_err_and(storage::AppendError::may_pass);
+        let lacks_space = rolled.as_ref().is_err_and(storage::AppendError::is_transient);
         let is_more = lacks_space || inner.log.has_due_segments(now.wall, high_watermark);
         if extent(&inner.log) != before || is_more || retired.is_err() {
             self.schedule_all();
@@ -634,8 +634,8 @@ impl Partition {
             }
             Err(error) => {
                 // A full disk has a line of its own, and this is tried again every few seconds.
-                let may_pass = error.may_pass();
-                let error = self.failed(inner, error);
+                let may_pass = error.is_transient();
+                let error = self.on_append_error(inner, error);
                 if !may_pass {
                     let partition = format!("{}-{}", self.topic, self.index);
                     tracing::warn!(target: LOG_TARGET, %partition, %error, "retention failed");
@@ -689,14 +689,14 @@ impl Partition {
         let effects = inner.refuse_all(code);
         // Requests that wait elsewhere still have this partition, and must not take it for one that has failed.
         if !bugs::on("deleted-replica-leads") {
-            (inner.term.is_leader, inner.role) =
+            (inner.state.is_leader, inner.role) =
                 (false, Role::Follower { high_watermark: inner.role.high_watermark() });
         }
         Some((deleted.map_err(|error| error.to_string()), effects))
     }
 }
 
-impl Inner {
+impl OpenPartition {
     /// Ends all waiting: produces get `code`, and fetches look again and find the reason.
     fn refuse_all(&mut self, code: ErrorCode) -> PartitionEffects {
         PartitionEffects {

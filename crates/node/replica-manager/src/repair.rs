@@ -143,7 +143,7 @@ impl Repairs {
         let (Some(first), Some(last)) = (holes.first(), holes.last()) else {
             return drop(self.faults.lock().remove(&partition.key()));
         };
-        let (first, end, is_copied) = (first.start.0, last.end.0, last.end <= partition.copied());
+        let (first, end, is_copied) = (first.start.0, last.end.0, last.end <= partition.first_uncopied_offset());
         let kind = match damage.iter().all(|hole| hole.flaw == Flaw::Missing) {
             true => LogFaultKind::Missing { first, end, is_skipped: false, is_copied },
             false => LogFaultKind::Corrupt { first, end, is_copied },

@@ -55,12 +55,12 @@ pub struct QuotaState {
     pub reserved: Option<Reservation>,
     /// Set while its fetches read nothing: the end of the debt that the first of them has met. Then it is its turn,
     /// however much others have read since.
-    pub turn_at: Option<Monotonic>,
+    pub fetch_throttled_until: Option<Monotonic>,
 }
 
 impl QuotaState {
     /// Forgets its meters, because it has another user now.
-    pub(crate) fn log_in(&mut self) {
+    pub(crate) fn clear_meters(&mut self) {
         self.epoch = 0;
     }
 }

@@ -64,7 +64,7 @@ impl ControllerChannel<'_> {
         request: R,
     ) -> Option<PendingResponse> {
         let asked = self.outbox.send(destination(self.controller?), request, self.now.plus_ms(REQUEST_TIMEOUT_MS));
-        asked.notify(self.waker);
+        asked.register_waker(self.waker);
         Some(asked)
     }
 

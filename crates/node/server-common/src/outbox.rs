@@ -288,8 +288,8 @@ impl PendingResponse {
     }
 
     /// Wakes `waker` when the response arrives, as [`poll`](Self::poll) does.
-    pub fn notify(&self, waker: &Waker) {
-        self.ticket.notify(waker);
+    pub fn register_waker(&self, waker: &Waker) {
+        self.ticket.register_waker(waker);
     }
 
     #[must_use]

@@ -43,7 +43,7 @@ pub use outdated_clients::OutdatedClients;
 pub use security::Principal;
 
 /// The client id of the schema registry in a node.
-pub const REGISTRY: &str = "milena-registry";
+pub const REGISTRY_CLIENT_ID: &str = "milena-registry";
 
 /// Whether a connection comes from a node of the cluster.
 #[derive(Debug, Default)]
@@ -68,17 +68,17 @@ pub struct Peer {
     /// The name of the listener that it connected to.
     pub listener: Arc<str>,
     /// Whether that is a controller's listener.
-    pub is_controller: bool,
+    pub is_controller_listener: bool,
     host: OnceLock<Box<str>>,
-    names: OnceLock<Arc<authorizer::Names>>,
+    acl_names: OnceLock<Arc<authorizer::AclNames>>,
     /// The program at the other end, once it has said its name.
     pub software: OnceLock<Arc<SoftwareRegistration>>,
     /// Its place in the list of connections.
-    pub connected: OnceLock<Arc<ConnectionRegistration>>,
+    pub registration: OnceLock<Arc<ConnectionRegistration>>,
     pub origin: Origin,
     pub quota_state: RefCell<QuotaState>,
     /// Who it is for the metrics that it pushes.
-    pub instance: RefCell<Option<ClientInstance>>,
+    pub client_instance: RefCell<Option<ClientInstance>>,
     /// Whether its last Fetch was that of a follower.
     pub is_follower: Cell<bool>,
     /// Whether its current Produce must fail instead of waiting for a stalled disk, because request memory is short.
@@ -93,14 +93,14 @@ impl Peer {
             principal: Principal::anonymous(),
             address,
             listener,
-            is_controller,
+            is_controller_listener: is_controller,
             host: OnceLock::new(),
-            names: OnceLock::new(),
+            acl_names: OnceLock::new(),
             software: OnceLock::new(),
-            connected: OnceLock::new(),
+            registration: OnceLock::new(),
             origin: Origin::default(),
             quota_state: RefCell::default(),
-            instance: RefCell::default(),
+            client_instance: RefCell::default(),
             is_follower: Cell::default(),
             fail_on_stalled_disk: false,
         }
@@ -115,9 +115,9 @@ impl Peer {
 
     /// Notes who the client is.
     pub fn set_principal(&mut self, principal: Principal) {
-        (self.principal, self.names) = (Arc::new(principal), OnceLock::new());
-        self.quota_state.get_mut().log_in();
-        if let Some(connected) = self.connected.get() {
+        (self.principal, self.acl_names) = (Arc::new(principal), OnceLock::new());
+        self.quota_state.get_mut().clear_meters();
+        if let Some(connected) = self.registration.get() {
             connected.log_in(&self.principal, self.address.ip());
         }
     }
@@ -147,8 +147,8 @@ impl Peer {
         }
     }
 
-    fn names(&self) -> Arc<authorizer::Names> {
-        Arc::clone(self.names.get_or_init(|| Arc::new(authorizer::Names::of(self))))
+    fn acl_names(&self) -> Arc<authorizer::AclNames> {
+        Arc::clone(self.acl_names.get_or_init(|| Arc::new(authorizer::AclNames::of(self))))
     }
 
     /// The address as group records store it: a slash and the IP address. Formatted only once, because every group
@@ -199,7 +199,7 @@ impl RequestContext<'_> {
     /// Whether a broker has sent this request to the controller in its own name, rather than for a client.
     #[must_use]
     pub fn is_from_broker(&self) -> bool {
-        self.peer.is_controller
+        self.peer.is_controller_listener
             && self.envelope.is_none()
             && self.is_authorized(Operation::ClusterAction, Resource::CLUSTER)
     }
@@ -211,7 +211,7 @@ impl RequestContext<'_> {
         let is_of_node = match self.header.api.key {
             ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => return true,
             _ if self.is_loopback => return true,
-            ApiKey::FETCH if self.peer.is_controller || self.peer.is_follower.get() => true,
+            ApiKey::FETCH if self.peer.is_controller_listener || self.peer.is_follower.get() => true,
             ApiKey::ADD_PARTITIONS_TO_TXN if self.version() >= 4 => true,
             ApiKey::OFFSET_FOR_LEADER_EPOCH if self.peer.is_follower.get() => true,
             ApiKey::WRITE_TXN_MARKERS => true,
@@ -249,11 +249,12 @@ impl RequestContext<'_> {
         let Some(meter) = self.quota_meter(quotas, QuotaType::Fetch, now) else { return Some(most) };
         let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.quota_state.borrow_mut());
         let paid_at = now.plus_ms((-balance / limit * 1000.0).min(i32::MAX.into()) as u64);
-        tenant.turn_at = Some(tenant.turn_at.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
+        tenant.fetch_throttled_until =
+            Some(tenant.fetch_throttled_until.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
         // Each connection that uses the meter holds it, and so do the node and this function.
         let consumers = Arc::strong_count(&meter).saturating_sub(2).max(1);
         let bytes = balance.max(limit / consumers as f64).max(1.0);
-        tenant.turn_at.is_none().then(|| most.min(bytes as i32))
+        tenant.fetch_throttled_until.is_none().then(|| most.min(bytes as i32))
     }
 
     /// The metadata to answer from: those that the sender's rights follow from.

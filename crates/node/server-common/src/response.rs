@@ -36,7 +36,7 @@ pub enum Reply<R> {
     /// An answer that takes time.
     Later(Box<dyn DelayedOperation<Output = R> + Send>),
     /// No answer, because the client does not expect one (acks=0).
-    None,
+    NoResponse,
     /// No answer. The connection is closed, because the client could not understand an answer or expects none.
     Close(&'static str),
 }
@@ -54,7 +54,7 @@ impl<R: 'static> Reply<R> {
         match self {
             Self::Now(value) => Reply::Now(then(value)),
             Self::Later(operation) => Reply::later(Mapped { operation, then: Some(then) }),
-            Self::None => Reply::None,
+            Self::NoResponse => Reply::NoResponse,
             Self::Close(reason) => Reply::Close(reason),
         }
     }
@@ -62,11 +62,11 @@ impl<R: 'static> Reply<R> {
 
 impl<R: 'static> Reply<R> {
     /// Passes the answer to `next`, once there is one, and replies as `next` does.
-    pub fn then<S: 'static>(self, now: Now, next: impl FnOnce(R, Now) -> Reply<S> + Send + 'static) -> Reply<S> {
+    pub fn and_then<S: 'static>(self, now: Now, next: impl FnOnce(R, Now) -> Reply<S> + Send + 'static) -> Reply<S> {
         match self {
             Self::Now(value) => next(value, now),
             Self::Later(operation) => Reply::later(Chained::First(operation, Some(next))),
-            Self::None => Reply::None,
+            Self::NoResponse => Reply::NoResponse,
             Self::Close(reason) => Reply::Close(reason),
         }
     }
@@ -150,7 +150,7 @@ pub trait DelayedOperation {
 
     /// Whether the request has nothing left to append to a log. Then the client's next Produce may start; see
     /// `pipeline`.
-    fn has_appended_all(&self) -> bool {
+    fn allows_pipelining(&self) -> bool {
         false
     }
 
@@ -216,7 +216,7 @@ impl<R> Drop for Promise<R> {
 
 impl<R> PendingResult<R> {
     /// Wakes `waker` when there is an answer, or at once if there is one.
-    pub fn notify(&self, waker: &Waker) {
+    pub fn register_waker(&self, waker: &Waker) {
         match &mut *self.0.lock() {
             PromiseState::Waiting(registered) => *registered = Some(waker.clone()),
             PromiseState::Complete(_) | PromiseState::Broken => waker.wake_by_ref(),
@@ -335,12 +335,12 @@ impl<M: Message + Encode + Reflect> ResponseBody for M {
 pub struct Throttled<M> {
     pub message: M,
     /// How long it waits.
-    pub until: Monotonic,
+    pub muted_until: Monotonic,
 }
 
 impl<M: Message + Encode + Reflect> ResponseBody for Throttled<M> {
     fn into_frame(self, request: RequestInfo) -> Result<ResponseFrame, EncodeError> {
-        Ok(ResponseFrame { muted_until: self.until, ..self.message.into_frame(request)? })
+        Ok(ResponseFrame { muted_until: self.muted_until, ..self.message.into_frame(request)? })
     }
 }
 
@@ -369,7 +369,7 @@ impl<M: Message + Encode + Reflect> ResponseBody for WithFileRanges<M> {
 }
 
 /// What a connection does about one request.
-pub enum Answer {
+pub enum ResponseAction {
     /// Send this.
     Send(ResponseFrame),
     /// Poll this until it has a response to send.
@@ -391,7 +391,7 @@ pub trait DelayedResponse: Send {
     fn deadline(&self) -> Option<Monotonic>;
 
     /// As [`DelayedOperation::is_appended`].
-    fn has_appended_all(&self) -> bool;
+    fn allows_pipelining(&self) -> bool;
 
     /// As [`DelayedOperation::may_grow`].
     fn may_grow(&self) -> bool {
@@ -417,8 +417,8 @@ impl<R: ResponseBody> DelayedResponse for EncodingResponse<R> {
         self.operation.deadline()
     }
 
-    fn has_appended_all(&self) -> bool {
-        self.operation.has_appended_all()
+    fn allows_pipelining(&self) -> bool {
+        self.operation.allows_pipelining()
     }
 
     fn may_grow(&self) -> bool {
@@ -451,8 +451,8 @@ impl<F: FnOnce(&mut ResponseFrame, Monotonic) + Send> DelayedResponse for Modifi
         self.pending.deadline()
     }
 
-    fn has_appended_all(&self) -> bool {
-        self.pending.has_appended_all()
+    fn allows_pipelining(&self) -> bool {
+        self.pending.allows_pipelining()
     }
 
     fn may_grow(&self) -> bool {
@@ -460,7 +460,7 @@ impl<F: FnOnce(&mut ResponseFrame, Monotonic) + Send> DelayedResponse for Modifi
     }
 }
 
-impl Answer {
+impl ResponseAction {
     /// Calls `change` with the response once it is there, and with the time.
     pub fn modify_frame(
         self,
@@ -485,7 +485,7 @@ impl Answer {
                 Err(reason) => Self::Close(reason),
             },
             Reply::Later(operation) => Self::Delay(Box::new(EncodingResponse { operation, request })),
-            Reply::None => Self::NoResponse,
+            Reply::NoResponse => Self::NoResponse,
             Reply::Close(reason) => Self::Close(reason),
         }
     }

@@ -269,7 +269,7 @@ impl RemoteLogManager {
     }
 
     fn needs_replacement(&self, partition: &Partition, now: Now) -> bool {
-        let view = partition.view();
+        let view = partition.tiering_view();
         let cache = self.segment_metadata.lock();
         let copies = cache.copies.get(&partition.key());
         copies.is_some_and(|copies| copies.needs_replacement(&view.epochs, view.copied, now.wall))

@@ -198,7 +198,7 @@ impl RemoteLogManager {
     /// Looks for the copies of all segments on the disk, after the store has lost some. So these are copied again now,
     /// not only when they are due to leave.
     fn find_all(&self, store: &RemoteStore, partition: &Partition) -> Result<(), StoreError> {
-        let (key, view) = (partition.key(), partition.view());
+        let (key, view) = (partition.key(), partition.tiering_view());
         let copies: Vec<_> = {
             let cache = self.segment_metadata.lock();
             let copies = cache.copies.get(&key).into_iter().flat_map(Copies::iter);
@@ -217,7 +217,7 @@ impl RemoteLogManager {
 
     /// Looks again for the copies that readers have missed.
     fn find_lost(&self, store: &RemoteStore, partition: &Partition) -> Result<(), StoreError> {
-        let (key, view) = (partition.key(), partition.view());
+        let (key, view) = (partition.key(), partition.tiering_view());
         loop {
             let cache = self.segment_metadata.lock();
             let lost =
@@ -237,7 +237,7 @@ impl RemoteLogManager {
         until: Offset,
         now: Monotonic,
     ) -> Result<(), StoreError> {
-        let (key, view) = (partition.key(), partition.view());
+        let (key, view) = (partition.key(), partition.tiering_view());
         let (copy, end, is_due) = {
             let cache = self.segment_metadata.lock();
             let copies = cache.copies.get(&key).filter(|_| cache.is_loaded(key));

@@ -281,7 +281,7 @@ impl RemoteLogManager {
 
     /// Tells a partition how far its copies reach.
     fn show_copied(&self, partition: &Partition) {
-        let (key, view) = (partition.key(), partition.view());
+        let (key, view) = (partition.key(), partition.tiering_view());
         let copied = {
             let cache = self.segment_metadata.lock();
             if !cache.is_loaded(key) {

@@ -389,7 +389,7 @@ impl Progress {
             for (partitions, timestamp) in [(startless, Timestamp(-2)), (endless, Timestamp(-1))] {
                 if !partitions.is_empty() {
                     let asked = ask_for_offsets(leader, &partitions, timestamp, outbox, now);
-                    asked.notify(waker);
+                    asked.register_waker(waker);
                     partitions.iter().for_each(|index| self.parts[*index as usize].is_asked = true);
                     self.ends.push((partitions, asked));
                 }
@@ -419,7 +419,7 @@ impl Progress {
             };
             let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: false } };
             let asked = outbox.send(destination, request, now.mono.plus_ms(WAIT_MS + ANSWER_MS));
-            asked.notify(waker);
+            asked.register_waker(waker);
             partitions.iter().for_each(|index| self.parts[*index as usize].is_asked = true);
             self.fetches.push((partitions, asked));
         }
@@ -465,7 +465,7 @@ impl Progress {
             let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: ANSWER_MS as i32, topic_data };
             let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: true } };
             let asked = outbox.send(destination, request, now.mono.plus_ms(2 * ANSWER_MS));
-            asked.notify(waker);
+            asked.register_waker(waker);
             write.state = WriteState::Asked(asked);
         }
     }

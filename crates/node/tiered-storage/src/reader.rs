@@ -20,7 +20,7 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replica_manager::{
-    Download, Isolation, LogView, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, TimestampLookup,
+    Download, FetchIsolation, LogView, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, TimestampLookup,
 };
 use replication::remote_log::{Epochs, PartitionKey, State};
 use server_common::throttle::Step;
@@ -65,7 +65,7 @@ impl RemoteLogManager {
     /// and has them on this machine, and while others have read more than the limit.
     ///
     /// # Errors
-    /// [`ReadError::Remote`].
+    /// [`ReadError::RemoteUnavailable`].
     pub(crate) fn read_records(
         &self,
         partition: &Partition,
@@ -101,11 +101,11 @@ impl RemoteLogManager {
         request: &ReadRequest,
         mut read: ReadInfo,
     ) -> Result<Completed, ReadError> {
-        let (view, offset) = (partition.view(), request.offset);
+        let (view, offset) = (partition.tiering_view(), request.offset);
         let Some((copy, until)) = self.serving(partition.key(), &view, offset)? else {
             return Ok(Completed::Read(read));
         };
-        let (until, max_bytes) = (until.min(read.end), u64::try_from(request.max_bytes).unwrap_or(0));
+        let (until, max_bytes) = (until.min(read.readable_end), u64::try_from(request.max_bytes).unwrap_or(0));
         let (segment, found) = match self.read_copy(&copy, offset..until, max_bytes) {
             Ok(found) => found,
             Err(Miss::Wants(wanted)) => {
@@ -114,12 +114,12 @@ impl RemoteLogManager {
             Err(Miss::Exhausted) if offset < until => return Ok(Completed::Skips(until)),
             Err(Miss::Exhausted) => return Ok(Completed::Read(read)),
             Err(Miss::Lost(lost)) => return self.pass_lost(&copy, &view, offset, lost).map(Completed::Skips),
-            Err(Miss::Failed) => return Err(ReadError::Remote),
+            Err(Miss::Failed) => return Err(ReadError::RemoteUnavailable),
         };
-        if !request.min_one_batch && found.first_len > max_bytes {
+        if !request.min_one_batch && found.first_batch_size > max_bytes {
             return Ok(Completed::Read(read));
         }
-        if request.isolation == Isolation::Committed {
+        if request.isolation == FetchIsolation::TxnCommitted {
             let behind = found.range.position + found.range.len;
             let bound = segment.offset_behind(behind).unwrap_or(until).min(until);
             let Some(aborted) = self.aborted(partition, found.base..bound, &found.range)? else {
@@ -127,7 +127,7 @@ impl RemoteLogManager {
             };
             read.aborted = aborted;
         }
-        read.range = Some(request.trim(found.range, found.first_len));
+        read.range = Some(request.trim_partial_batch(found.range, found.first_batch_size));
         Ok(Completed::Read(read))
     }
 
@@ -171,7 +171,7 @@ impl RemoteLogManager {
                 self.note_unreadable(copy, Attempt::Lost(offsets.clone()), &store.corrupt_records(copy, offsets));
             }
         }
-        Err(ReadError::Remote)
+        Err(ReadError::RemoteUnavailable)
     }
 
     /// The copy that has an offset, and where it ends. `None` while the metadata topic is being read.
@@ -183,7 +183,7 @@ impl RemoteLogManager {
     ) -> Result<Option<(SegmentName, Offset)>, ReadError> {
         let epochs = &view.epochs;
         if self.store.is_none() {
-            return Err(ReadError::Remote);
+            return Err(ReadError::RemoteUnavailable);
         }
         let mut cache = self.segment_metadata.lock();
         if !cache.is_loaded(key) {
@@ -209,7 +209,7 @@ impl RemoteLogManager {
         if (view.start..end).contains(&offset) {
             self.note_gap(key, offset..end);
         }
-        Err(ReadError::Remote)
+        Err(ReadError::RemoteUnavailable)
     }
 
     /// A copy, if it is open. One that has failed is tried again.
@@ -293,7 +293,7 @@ impl RemoteLogManager {
     ) -> Result<Option<Vec<AbortedTxn>>, ReadError> {
         let (key, mut at, mut aborted) = (partition.key(), records.start, Vec::new());
         loop {
-            let view = partition.view();
+            let view = partition.tiering_view();
             let LogView { epochs, on_disk, .. } = &view;
             let gap = self.first_gap(key, epochs, at..on_disk.start);
             while let Some((copy, served)) = self.next_with_aborted(key, epochs, at..gap.unwrap_or(on_disk.start)) {
@@ -310,11 +310,11 @@ impl RemoteLogManager {
                         }
                         _ if is_plain(bytes) => return Ok(Some(Vec::new())),
                         Ok(None) => {
-                            let store = self.store.as_ref().ok_or(ReadError::Remote)?;
+                            let store = self.store.as_ref().ok_or(ReadError::RemoteUnavailable)?;
                             self.note_unreadable(&copy, Attempt::Aborted, &store.without_aborted(&copy));
-                            return Err(ReadError::Remote);
+                            return Err(ReadError::RemoteUnavailable);
                         }
-                        Err(_) => return Err(ReadError::Remote),
+                        Err(_) => return Err(ReadError::RemoteUnavailable),
                     },
                 };
                 let ended = &list[list.partition_point(|entry| entry.last_offset < served.start)..];
@@ -394,7 +394,7 @@ impl RemoteLogManager {
                 // No earlier record is wanted, and another copy or the disk may have these.
                 Err(Miss::Lost(lost)) if lost.start > at => lost.start.min(until),
                 Err(Miss::Lost(lost)) => self.pass_lost(&copy, view, at, lost)?,
-                Err(Miss::Failed) => return Err(ReadError::Remote),
+                Err(Miss::Failed) => return Err(ReadError::RemoteUnavailable),
             };
         }
         Ok(TimestampLookup::NotFound)

@@ -66,7 +66,7 @@ impl RemoteLogManager {
         let store = self.store.as_ref().ok_or("this node has no remote storage; set milena.remote.storage")?;
         let is_up_to_date = self.progress.lock().is_up_to_date(now.mono);
         let copies: Vec<_> = {
-            let (key, epochs) = (partition.key(), partition.view().epochs);
+            let (key, epochs) = (partition.key(), partition.tiering_view().epochs);
             let cache = self.segment_metadata.lock();
             if !cache.is_loaded(key) || !is_up_to_date {
                 return Err("the remote log metadata is still loading".to_owned());

@@ -9,7 +9,7 @@ impl RemoteLogManager {
     /// Reads about `max_bytes` from `offset` on, also above the local log start. It never waits for the network. The
     /// caller must not hold the partition's lock.
     pub(crate) fn read_batches(&self, partition: &Partition, offset: Offset, max_bytes: u32, now: Now) -> RepairRead {
-        let (key, view) = (partition.key(), partition.view());
+        let (key, view) = (partition.key(), partition.tiering_view());
         let serving = {
             let cache = self.segment_metadata.lock();
             if !cache.is_loaded(key) {

@@ -189,7 +189,7 @@ struct SegmentScrub {
 impl SegmentScrub {
     /// The segment that serves the first remote-only record from `offset` on.
     fn first_from(cx: Context<'_>, key: PartitionKey, offset: Offset) -> Option<Self> {
-        let view = cx.replicas.open_partition(key)?.view();
+        let view = cx.replicas.open_partition(key)?.tiering_view();
         let wanted = Some(offset.max(view.start)..view.on_disk.start).filter(|wanted| !wanted.is_empty())?;
         let cache = cx.remote.segment_metadata.lock();
         let copies = cache.copies.get(&key)?;
@@ -231,7 +231,7 @@ impl SegmentScrub {
         self.surveyed_bytes += copy.size;
         let segment = remote.get(store, &SegmentRequest { copy: copy.clone(), need: Need::Survey }, now)?;
         let mut next = self.offsets.end;
-        let Some(view) = cx.replicas.open_partition(copy.key).map(|partition| partition.view()) else {
+        let Some(view) = cx.replicas.open_partition(copy.key).map(|partition| partition.tiering_view()) else {
             return Ok(Outcome::Done { next });
         };
         if segment.aborted().is_none() {

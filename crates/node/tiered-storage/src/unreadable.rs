@@ -126,7 +126,7 @@ impl RemoteLogManager {
                 all.range((key, Offset(i64::MIN))..=(key, Offset(i64::MAX))).next().map(|(_, first)| first.clone())
             };
             let Some(first) = first else { return };
-            let view = partition.view();
+            let view = partition.tiering_view();
             let last = first.offsets.end.min(view.on_disk.start).plus(-1);
             let (serving, is_discarded) = {
                 let cache = self.segment_metadata.lock();

@@ -73,7 +73,7 @@ impl RemoteLogManager {
                 return tracing::debug!(target: LOG_TARGET, ?partition, %error, "cannot list remote segments yet");
             }
         };
-        let view = partition.view();
+        let view = partition.tiering_view();
         let count = {
             let cache = self.segment_metadata.lock();
             let known = cache.copies.get(&key);

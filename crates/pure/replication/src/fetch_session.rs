@@ -7,7 +7,7 @@
 //! and the same offsets as last time. Epoch `-1` closes a session, and is a full request without one.
 //!
 //! The cost of an answer depends on the number of changes, not on the number of partitions: a session remembers which
-//! partitions to look at, and the driver adds those with changes ([`FetchSessions::note`]).
+//! partitions to look at, and the driver adds those with changes ([`FetchSessions::mark_due_and_get`]).
 //!
 //! Two rules matter to clients. After a wrong epoch, the session continues with its own epoch. And a partition with an
 //! error is in every response, so that a client that lost a response does not wait forever.
@@ -89,7 +89,7 @@ pub struct FetchPartition {
 
 /// The part of a partition's response on which the next response depends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct SentPartitionState {
     /// The error.
     pub error: ErrorCode,
     /// The high watermark, -1 in an error.
@@ -99,7 +99,7 @@ pub struct Told {
     /// Whether there are records.
     pub has_records: bool,
     /// Whether to look at the partition again for the next request, even if nothing changes until then.
-    pub again: bool,
+    pub recheck: bool,
 }
 
 /// The session in the header of a fetch.
@@ -118,7 +118,7 @@ pub type Slot = u32;
 
 /// How to answer a fetch.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Fetch {
+pub enum FetchContext {
     /// With all partitions, without a session.
     Sessionless(Vec<FetchPartition>),
     /// With all partitions. [`Session::new`] creates the session once the response is known.
@@ -170,7 +170,7 @@ type Key = (TopicKey, i32);
 struct Cached {
     wanted: FetchPartition,
     /// What the last response said; `None` if there was none yet.
-    told: Option<Told>,
+    told: Option<SentPartitionState>,
 }
 
 /// One session. Its watcher belongs to the driver, and learns about changes to its partitions.
@@ -201,7 +201,7 @@ impl<W> Session<W> {
         watcher: W,
         by_id: bool,
         is_follower: bool,
-        answered: impl IntoIterator<Item = (FetchPartition, Told)>,
+        answered: impl IntoIterator<Item = (FetchPartition, SentPartitionState)>,
         now: Monotonic,
     ) -> Self {
         let mut session = Self {
@@ -293,9 +293,9 @@ impl SessionRequest {
 
     /// How to respond to a request that is not [incremental](Self::is_incremental).
     #[must_use]
-    pub fn full(self, partitions: Vec<FetchPartition>) -> Fetch {
+    pub fn full(self, partitions: Vec<FetchPartition>) -> FetchContext {
         let partitions = last_of_each(partitions);
-        if self.epoch == 0 { Fetch::Full(partitions) } else { Fetch::Sessionless(partitions) }
+        if self.epoch == 0 { FetchContext::Full(partitions) } else { FetchContext::Sessionless(partitions) }
     }
 }
 
@@ -340,7 +340,7 @@ impl<W> FetchSessions<W> {
     }
 
     /// Like [`mark_due`](Self::mark_due), and returns what the session wants from these partitions.
-    pub fn note(&mut self, id: i32, news: &[Slot]) -> Vec<(Slot, FetchPartition)> {
+    pub fn mark_due_and_get(&mut self, id: i32, news: &[Slot]) -> Vec<(Slot, FetchPartition)> {
         self.mark_due(id, news);
         let session = self.sessions.get(&id);
         news.iter().filter_map(|&slot| Some((slot, session?.wanted(slot)?.clone()))).collect()
@@ -356,7 +356,7 @@ impl<W> FetchSessions<W> {
         partitions: Vec<FetchPartition>,
         forgotten: impl IntoIterator<Item = (TopicKey, i32)>,
         now: Monotonic,
-    ) -> Result<Fetch, SessionError> {
+    ) -> Result<FetchContext, SessionError> {
         if !request.is_incremental() {
             self.remove(request.id);
             return Ok(request.full(partitions));
@@ -379,7 +379,7 @@ impl<W> FetchSessions<W> {
         forgotten.into_iter().for_each(|key| session.forget(&key));
         let wanted = |&slot: &Slot| session.wanted(slot).map(|wanted| (slot, wanted.clone()));
         let (first, due) = (session.first, &session.due);
-        Ok(Fetch::Incremental {
+        Ok(FetchContext::Incremental {
             due: due.range(first..).chain(due.range(..first)).filter_map(wanted).collect(),
             has_others: due.len() < session.slots.len(),
         })
@@ -427,7 +427,7 @@ impl<W> FetchSessions<W> {
     ///
     /// If the session was closed or replaced in the meantime, nothing is remembered, and every partition has to be in
     /// the response.
-    pub fn update(&mut self, id: i32, told: impl ExactSizeIterator<Item = (Slot, Told)>) -> Vec<bool> {
+    pub fn update(&mut self, id: i32, told: impl ExactSizeIterator<Item = (Slot, SentPartitionState)>) -> Vec<bool> {
         let Some(session) = self.sessions.get_mut(&id) else { return vec![true; told.len()] };
         told.map(|(slot, now_told)| {
             let Some(Some(cached)) = session.partitions.get_mut(slot as usize) else { return true };
@@ -435,7 +435,7 @@ impl<W> FetchSessions<W> {
                 session.first = slot + 1;
             }
             let is_error = now_told.error != ErrorCode::NONE;
-            if !(now_told.again || now_told.has_records || is_error) {
+            if !(now_told.recheck || now_told.has_records || is_error) {
                 session.due.remove(&slot);
             }
             let news = now_told.has_records

@@ -36,7 +36,7 @@ pub const NO_BROKER_EPOCH: i64 = -1;
 
 /// A fetch from a follower.
 #[derive(Clone, Copy, Debug)]
-pub struct Fetched {
+pub struct FollowerFetch {
     /// The follower.
     pub replica: BrokerId,
     /// The offset that it asks for. It has everything before that.
@@ -51,7 +51,7 @@ pub struct Fetched {
 
 /// What the metadata says about a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct BrokerLiveness {
     /// The epoch of its registration.
     pub broker_epoch: i64,
     /// Whether it is unfenced and not shutting down.
@@ -69,7 +69,7 @@ pub enum FetchRefused {
 
 /// An ISR that the leader asks the controller for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Proposal {
+pub struct IsrProposal {
     /// The epoch of the leader that asks.
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the leader knows. The controller refuses an older one.
@@ -78,9 +78,9 @@ pub struct Proposal {
     pub followers: Vec<(BrokerId, i64)>,
 }
 
-/// The controller's answer to a [`Proposal`].
+/// The controller's answer to a [`IsrProposal`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum AlterPartitionResult {
     /// The ISR has changed.
     Agreed {
         /// The epoch of the leader.
@@ -94,9 +94,9 @@ pub enum Verdict {
     Refused(ErrorCode),
 }
 
-/// What to do after a [`Verdict`].
+/// What to do after a [`AlterPartitionResult`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Settled {
+pub enum ProposalOutcome {
     /// The ISR has changed.
     Changed,
     /// The proposal is gone. The leader may make another one.
@@ -104,7 +104,7 @@ pub enum Settled {
     /// The result is unknown. The leader waits for the metadata.
     AwaitMetadata,
     /// The leader has to send the same proposal again.
-    Again,
+    Retry,
     /// The answer belongs to an earlier proposal.
     Late,
 }
@@ -168,7 +168,7 @@ impl Follower {
         }
     }
 
-    fn judge(&mut self, standing: Option<Standing>) {
+    fn judge(&mut self, standing: Option<BrokerLiveness>) {
         self.is_active = standing.is_some_and(|known| known.is_active);
         self.is_eligible = match (self.broker_epoch, standing) {
             (Some(fetched), Some(known)) => {
@@ -190,7 +190,7 @@ pub struct Isr {
     /// In the order of the metadata.
     followers: Vec<Follower>,
     partition_epoch: i32,
-    proposal: Option<Box<Proposal>>,
+    proposal: Option<Box<IsrProposal>>,
 }
 
 impl Isr {
@@ -320,7 +320,7 @@ impl Isr {
 
     /// Whether the last fetch of a follower from this leader was at `offset`.
     #[must_use]
-    pub fn knows(&self, id: BrokerId, offset: Offset) -> bool {
+    pub fn has_fetched_at(&self, id: BrokerId, offset: Offset) -> bool {
         self.followers.iter().any(|follower| follower.id == id && follower.log_end == Some(offset))
     }
 
@@ -382,12 +382,12 @@ impl Isr {
     /// See [`FetchRefused`].
     pub fn fetched(
         &mut self,
-        fetched: &Fetched,
+        fetched: &FollowerFetch,
         leader_end: Offset,
-        standing: Option<Standing>,
+        standing: Option<BrokerLiveness>,
         lag_max: Duration,
     ) -> Result<(), FetchRefused> {
-        let Fetched { replica, offset, log_start, broker_epoch, at } = *fetched;
+        let FollowerFetch { replica, offset, log_start, broker_epoch, at } = *fetched;
         let known = self.followers.iter_mut().find(|follower| follower.id == replica);
         let follower = known.ok_or(FetchRefused::NotAReplica)?;
         let is_former = standing.is_some_and(|known| known.broker_epoch > broker_epoch);
@@ -420,7 +420,7 @@ impl Isr {
     }
 
     /// Applies changes to brokers in the metadata.
-    pub fn brokers_changed(&mut self, standing: &dyn Fn(BrokerId) -> Option<Standing>) {
+    pub fn brokers_changed(&mut self, standing: &dyn Fn(BrokerId) -> Option<BrokerLiveness>) {
         self.followers.iter_mut().for_each(|follower| follower.judge(standing(follower.id)));
     }
 
@@ -472,45 +472,46 @@ impl Isr {
     fn propose(&mut self, leader_epoch: LeaderEpoch, is_member: impl Fn(&Follower) -> bool) {
         let members = self.followers.iter().filter(|follower| is_member(follower));
         let followers = members.map(|follower| (follower.id, follower.broker_epoch.unwrap_or(NO_BROKER_EPOCH)));
-        let proposal = Proposal { leader_epoch, partition_epoch: self.partition_epoch, followers: followers.collect() };
+        let proposal =
+            IsrProposal { leader_epoch, partition_epoch: self.partition_epoch, followers: followers.collect() };
         self.proposal = Some(Box::new(proposal));
     }
 
     /// What to ask the controller, repeatedly, until it answers.
     #[must_use]
-    pub fn proposal(&self) -> Option<&Proposal> {
+    pub fn proposal(&self) -> Option<&IsrProposal> {
         self.proposal.as_deref()
     }
 
     /// Takes the controller's answer to a proposal.
-    pub fn answered(&mut self, asked: &Proposal, verdict: &Verdict) -> Settled {
+    pub fn answered(&mut self, asked: &IsrProposal, verdict: &AlterPartitionResult) -> ProposalOutcome {
         if self.proposal() != Some(asked) {
-            return Settled::Late;
+            return ProposalOutcome::Late;
         }
         match verdict {
-            Verdict::Agreed { leader_epoch, partition_epoch, isr } => {
+            AlterPartitionResult::Agreed { leader_epoch, partition_epoch, isr } => {
                 if *leader_epoch != asked.leader_epoch || *partition_epoch < self.partition_epoch {
-                    return Settled::AwaitMetadata;
+                    return ProposalOutcome::AwaitMetadata;
                 }
                 self.partition_epoch = *partition_epoch;
                 self.settle(isr);
-                Settled::Changed
+                ProposalOutcome::Changed
             }
             // With these errors, the controller knows this partition epoch and has not changed it.
-            Verdict::Refused(ErrorCode::INELIGIBLE_REPLICA | ErrorCode::OPERATION_NOT_ATTEMPTED) => {
+            AlterPartitionResult::Refused(ErrorCode::INELIGIBLE_REPLICA | ErrorCode::OPERATION_NOT_ATTEMPTED) => {
                 self.proposal = None;
-                Settled::Dropped
+                ProposalOutcome::Dropped
             }
             // The controller may have applied an earlier request whose answer was lost. The metadata will show it.
-            Verdict::Refused(
+            AlterPartitionResult::Refused(
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
                 | ErrorCode::UNKNOWN_TOPIC_ID
                 | ErrorCode::FENCED_LEADER_EPOCH
                 | ErrorCode::INVALID_UPDATE_VERSION
                 | ErrorCode::INVALID_REQUEST
                 | ErrorCode::NEW_LEADER_ELECTED,
-            ) => Settled::AwaitMetadata,
-            Verdict::Refused(_) => Settled::Again,
+            ) => ProposalOutcome::AwaitMetadata,
+            AlterPartitionResult::Refused(_) => ProposalOutcome::Retry,
         }
     }
 }

@@ -40,7 +40,9 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Offset, OffsetRange},
 };
 
-use crate::isr::{FetchRefused, Fetched, Isr, Proposal, Settled, Standing, Verdict};
+use crate::isr::{
+    AlterPartitionResult, BrokerLiveness, FetchRefused, FollowerFetch, Isr, IsrProposal, ProposalOutcome,
+};
 
 /// What a record survives after it was acknowledged with acks=all; the config `milena.durability`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,7 +193,7 @@ impl<W> Leader<W> {
     /// Whether the high watermark has reached the offset at which this epoch began. Before that, readers could see
     /// fewer records than the previous leader showed them.
     #[must_use]
-    pub fn knows_committed(&self) -> bool {
+    pub fn is_high_watermark_current(&self) -> bool {
         self.high_watermark >= self.epoch_start
     }
 
@@ -227,7 +229,7 @@ impl<W> Leader<W> {
     ///
     /// # Panics
     /// If the log became shorter. Only followers truncate.
-    pub fn appended(&mut self, log_end: Offset, now: Monotonic) -> bool {
+    pub fn on_append(&mut self, log_end: Offset, now: Monotonic) -> bool {
         assert!(log_end >= self.log_end, "the log fell from {} to {log_end}", self.log_end);
         self.isr.left_behind(self.log_end, now);
         self.log_end = log_end;
@@ -253,15 +255,15 @@ impl<W> Leader<W> {
     /// [`proposal`](Self::proposal).
     ///
     /// # Arguments
-    /// - `log`: the offsets of the leader's log when it was read for this fetch. For the others, see [`Isr::fetched`].
+    /// - `log`: the offsets of the leader's log when it was read for this fetch. For the others, see [`Isr::update_follower_fetch_state`].
     ///
     /// # Errors
     /// See [`FetchRefused`].
-    pub fn fetched(
+    pub fn update_follower_fetch_state(
         &mut self,
-        fetched: &Fetched,
+        fetched: &FollowerFetch,
         log: OffsetRange,
-        standing: Option<Standing>,
+        standing: Option<BrokerLiveness>,
         lag_max: Duration,
     ) -> Result<(bool, bool), FetchRefused> {
         self.isr.fetched(fetched, log.end, standing, lag_max)?;
@@ -270,14 +272,14 @@ impl<W> Leader<W> {
         Ok((self.advance(), proposes))
     }
 
-    /// Checks which followers have lagged for too long. Returns the same as [`fetched`](Self::fetched).
-    pub fn look_at_followers(&mut self, now: Monotonic, lag_max: Duration) -> (bool, bool) {
+    /// Checks which followers have lagged for too long. Returns the same as [`update_follower_fetch_state`](Self::update_follower_fetch_state).
+    pub fn maybe_shrink_isr(&mut self, now: Monotonic, lag_max: Duration) -> (bool, bool) {
         let proposes = self.isr.shrink(self.epoch, self.log_end, now, lag_max);
         (self.advance(), proposes)
     }
 
     /// Applies changes to brokers in the metadata. Returns whether the high watermark has moved.
-    pub fn brokers_changed(&mut self, standing: &dyn Fn(BrokerId) -> Option<Standing>) -> bool {
+    pub fn brokers_changed(&mut self, standing: &dyn Fn(BrokerId) -> Option<BrokerLiveness>) -> bool {
         self.isr.brokers_changed(standing);
         self.advance()
     }
@@ -296,12 +298,16 @@ impl<W> Leader<W> {
 
     /// The change of the ISR to ask the controller for.
     #[must_use]
-    pub fn proposal(&self) -> Option<&Proposal> {
+    pub fn proposal(&self) -> Option<&IsrProposal> {
         self.isr.proposal()
     }
 
     /// Takes the controller's answer to a proposal. Returns whether the high watermark has moved, and what to do next.
-    pub fn answered(&mut self, asked: &Proposal, verdict: &Verdict) -> (bool, Settled) {
+    pub fn on_alter_partition_result(
+        &mut self,
+        asked: &IsrProposal,
+        verdict: &AlterPartitionResult,
+    ) -> (bool, ProposalOutcome) {
         let settled = self.isr.answered(asked, verdict);
         (!bugs::on("shrunk-isr-commits-nothing") && self.advance(), settled)
     }
@@ -310,7 +316,7 @@ impl<W> Leader<W> {
     ///
     /// # Panics
     /// If an earlier waiter waits for a higher offset: they must arrive in the order of their appends.
-    pub fn wait_for(&mut self, end: Offset, waiter: W) {
+    pub fn wait_for_commit(&mut self, end: Offset, waiter: W) {
         assert!(self.waiting.back().is_none_or(|(last, _)| *last <= end), "waiters come in offset order");
         self.waiting.push_back((end, waiter));
     }
@@ -329,17 +335,17 @@ impl<W> Leader<W> {
 
     /// Whether the followers [that matter](Isr::low_watermark) have deleted the records below `start`.
     #[must_use]
-    pub fn is_deleted(&self, start: Offset) -> bool {
+    pub fn followers_deleted_before(&self, start: Offset) -> bool {
         self.isr.low_watermark().is_none_or(|low| low >= start)
     }
 
-    /// Keeps `waiter` until the records below `start` [are deleted](Self::is_deleted).
+    /// Keeps `waiter` until the records below `start` [are deleted](Self::followers_deleted_before).
     pub fn wait_for_deletion(&mut self, start: Offset, waiter: W) {
         self.deleting.push((start, waiter));
     }
 
     /// Drops waiters for a deletion. They would pile up while an eligible leader replica is down.
-    pub fn forget_deletions(&mut self, has_timed_out: impl Fn(&W) -> bool) {
+    pub fn remove_deletion_waiters(&mut self, has_timed_out: impl Fn(&W) -> bool) {
         self.deleting.retain(|(_, waiter)| !has_timed_out(waiter));
     }
 
@@ -353,7 +359,7 @@ impl<W> Leader<W> {
         } else if self.lasting.front().is_some_and(|(end, _)| *end <= self.high_watermark.min(self.durable)) {
             self.lasting.pop_front()
         } else {
-            let deleted = self.deleting.iter().position(|(start, _)| self.is_deleted(*start));
+            let deleted = self.deleting.iter().position(|(start, _)| self.followers_deleted_before(*start));
             deleted.map(|at| self.deleting.swap_remove(at))
         };
         done.map(|(_, waiter)| waiter)
@@ -376,15 +382,15 @@ mod tests {
     fn in_the_page_cache_a_record_counts_at_once() {
         let mut leader = Leader::<()>::new(LeaderEpoch(0), Durability::ProcessCrash, Offset(3), Offset(0));
         assert_eq!(leader.high_watermark(), Offset(3));
-        assert!(leader.appended(Offset(5), Monotonic(0)));
+        assert!(leader.on_append(Offset(5), Monotonic(0)));
         assert_eq!(leader.high_watermark(), Offset(5));
     }
 
     #[test]
     fn under_power_loss_it_counts_once_the_disk_has_it() {
         let mut leader = Leader::new(LeaderEpoch(0), Durability::PowerLoss, Offset(0), Offset(0));
-        assert!(!leader.appended(Offset(5), Monotonic(0)));
-        leader.wait_for(Offset(5), "five");
+        assert!(!leader.on_append(Offset(5), Monotonic(0)));
+        leader.wait_for_commit(Offset(5), "five");
         assert_eq!(leader.pop_done(), None);
         assert!(!leader.synced(Offset(0)));
         assert!(leader.synced(Offset(5)));
@@ -403,12 +409,12 @@ mod tests {
     fn the_disk_is_asked_each_time_flush_messages_records_are_not_on_it() {
         let mut leader = Leader::new(LeaderEpoch(0), Durability::ProcessCrash, Offset(0), Offset(0));
         leader.set_durability(Durability::ProcessCrash, 3);
-        leader.appended(Offset(2), Monotonic(0));
+        leader.on_append(Offset(2), Monotonic(0));
         assert_eq!((leader.must_flush(), leader.wants_sync(), leader.high_watermark()), (false, false, Offset(2)));
-        leader.appended(Offset(4), Monotonic(0));
+        leader.on_append(Offset(4), Monotonic(0));
         assert_eq!((leader.must_flush(), leader.wants_sync(), leader.high_watermark()), (true, true, Offset(2)));
         leader.wait_for_flush("acks=1");
-        leader.wait_for(Offset(4), "acks=all");
+        leader.wait_for_commit(Offset(4), "acks=all");
         leader.synced(Offset(1));
         assert_eq!((leader.pop_done(), leader.must_flush()), (None, true));
         // Two unsynced records are already the limit.
@@ -420,11 +426,11 @@ mod tests {
     #[test]
     fn what_has_to_last_waits_for_the_disk_whatever_the_durability() {
         let mut leader = Leader::new(LeaderEpoch(0), Durability::ProcessCrash, Offset(0), Offset(0));
-        assert!(leader.appended(Offset(3), Monotonic(0)));
+        assert!(leader.on_append(Offset(3), Monotonic(0)));
         assert!(!leader.wants_sync());
         leader.wait_for_disk("marker");
         assert_eq!((leader.wants_sync(), leader.pop_done()), (true, None));
-        leader.appended(Offset(5), Monotonic(0));
+        leader.on_append(Offset(5), Monotonic(0));
         leader.synced(Offset(3));
         assert_eq!((leader.pop_done(), leader.wants_sync()), (Some("marker"), false));
     }
@@ -439,9 +445,9 @@ mod tests {
             for (append, count, wait) in steps {
                 if append {
                     end += count;
-                    leader.appended(Offset(end), Monotonic(0));
+                    leader.on_append(Offset(end), Monotonic(0));
                     if wait {
-                        leader.wait_for(Offset(end), end);
+                        leader.wait_for_commit(Offset(end), end);
                     }
                 } else {
                     leader.synced(Offset(end - count));

@@ -44,7 +44,7 @@ use protocol::{
     },
     records::{
         RecordBatch,
-        batch::{PLACEMENT_SIZE, placement},
+        batch::{HEADER_PREFIX_SIZE, header_prefix},
     },
     types::{LeaderEpoch, Offset, Uuid},
 };
@@ -75,8 +75,8 @@ impl Partition {
     fn append(&mut self, batch: &RecordBatch<'_>) -> Result<i64> {
         ensure!(batch.crc_is_valid(), "a batch has the wrong CRC");
         let (base, bytes) = (self.next, batch.bytes());
-        let placed = placement(Offset(base), LeaderEpoch(0), bytes);
-        let slices = [IoSlice::new(&placed), IoSlice::new(&bytes[PLACEMENT_SIZE..])];
+        let placed = header_prefix(Offset(base), LeaderEpoch(0), bytes);
+        let slices = [IoSlice::new(&placed), IoSlice::new(&bytes[HEADER_PREFIX_SIZE..])];
         ensure!(pwritev(&self.file, &slices, self.size)? == bytes.len(), "the disk is full");
         self.batches.push((base, self.size));
         self.size += bytes.len() as u64;

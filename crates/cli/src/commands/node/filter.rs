@@ -1,6 +1,6 @@
 //! Turns log levels, from `--log` and from clients, into a filter that also accepts the targets of earlier releases.
 
-use broker::loggers::{AUTHORIZER, REQUESTS};
+use broker::loggers::{AUTHORIZER_LOGGER, REQUEST_LOGGER};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
 use crate::terminal::note;
@@ -69,7 +69,8 @@ impl Directives {
         // These two log every request, so the default level does not enable their debug lines.
         let is_set = |name: &str| self.targets.iter().any(|(target, _)| name.starts_with(target));
         let quiet = self.default.unwrap_or(LevelFilter::OFF).min(LevelFilter::INFO);
-        let verbose = [AUTHORIZER, REQUESTS].into_iter().filter(|name| !is_set(name)).map(|name| (name, quiet));
+        let verbose =
+            [AUTHORIZER_LOGGER, REQUEST_LOGGER].into_iter().filter(|name| !is_set(name)).map(|name| (name, quiet));
         let implied = self.targets.iter().flat_map(|(target, level)| aliases(target).map(|alias| (alias, *level)));
         // Explicit levels come last, so that they replace implied ones.
         let filter = Targets::new().with_targets(verbose).with_targets(implied).with_targets(self.targets.clone());

@@ -51,7 +51,7 @@ impl HttpUsers {
             Reply::Later(mut wait) => {
                 poll_fn(|cx| wait.poll(self.clock.now(), cx.waker())).await.unwrap_or_else(|_| stopped())
             }
-            Reply::None | Reply::Close(_) => stopped(),
+            Reply::NoResponse | Reply::Close(_) => stopped(),
         }
     }
 

@@ -22,7 +22,7 @@ pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry 
     let connect = move || {
         let mut options = connector.as_node()?;
         options.connect.node = Some(identity.clone());
-        server_common::request::REGISTRY.clone_into(&mut options.connect.client_id);
+        server_common::request::REGISTRY_CLIENT_ID.clone_into(&mut options.connect.client_id);
         Ok(options)
     };
     let registry = Registry::new(connect, Options::default());

@@ -58,7 +58,7 @@ fn clients_that_do_not_take_their_answers_neither_exceed_the_limit_nor_stop_othe
     [2, 3].into_iter().for_each(|number| file.bring_in(number * CHUNK, 1).unwrap());
     assert_eq!(here(&file), [2, 3]);
     // The first client wakes up at last.
-    assert_eq!(answers[0].read().unwrap_err().far_bytes(), Some(0..CHUNK));
+    assert_eq!(answers[0].read().unwrap_err().missing_range(), Some(0..CHUNK));
     answers[0].file.bring_in(0, CHUNK).unwrap();
     assert!(answers[0].read().unwrap() == content[..CHUNK as usize]);
 }

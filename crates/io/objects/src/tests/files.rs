@@ -57,7 +57,7 @@ fn bytes_can_be_read_after_they_were_brought_in() {
     let (position, mut buffer) = (CHUNK - 50, [0; 100]);
     assert!(Arc::clone(&file).near(position, 100).is_none());
     let error = file.read_at(position, &mut buffer).unwrap_err();
-    assert_eq!(error.far_bytes(), Some(position..position + 100));
+    assert_eq!(error.missing_range(), Some(position..position + 100));
 
     file.bring_in(position, 100).unwrap();
     let near = Arc::clone(&file).near(position, 100).expect("they were fetched");

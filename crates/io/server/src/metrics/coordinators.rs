@@ -120,7 +120,7 @@ fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out:
     for partition in responsive {
         // Only the first open transaction holds consumers back.
         let Some(open) = partition.open_transactions().into_iter().next() else { continue };
-        let Some(began) = partition.written_at(open.start) else { continue };
+        let Some(began) = partition.batch_timestamp_at(open.start) else { continue };
         let age_ms = now.wall.0.saturating_sub(began.0);
         late += i64::from(age_ms > late_ms);
         if age_ms >= OPEN_MS {

@@ -139,9 +139,9 @@ fn add_ages(lags: &mut [Lag], ages: &Ages, now: Now) {
             reads += 1;
             let none = || NoRecord {
                 high_watermark: end,
-                only_markers: lag.partition.data_end().is_some_and(|at| lag.next >= at),
+                only_markers: lag.partition.end_before_trailing_markers().is_some_and(|at| lag.next >= at),
             };
-            (reads <= READS_MAX).then(|| lag.partition.written_at(lag.next).ok_or_else(none))
+            (reads <= READS_MAX).then(|| lag.partition.batch_timestamp_at(lag.next).ok_or_else(none))
         });
         if let Some(found) = found {
             known.insert(key, found);

@@ -16,7 +16,7 @@ use super::Pages;
 use crate::net::{
     certificates,
     seats::{self, ConnectionSlot, ConnectionSlots},
-    unauthenticated::Handle,
+    unauthenticated::CloseHandle,
 };
 
 /// Answers one request on each connection, until the future is dropped.
@@ -32,7 +32,7 @@ pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
                 continue;
             }
         };
-        let handle = Handle::new(address.ip().to_canonical(), pages.shared.clock.now().mono);
+        let handle = CloseHandle::new(address.ip().to_canonical(), pages.shared.clock.now().mono);
         let pages = Arc::clone(&pages);
         let serve = |mut seat| async move {
             if let Err(error) = connection(stream, &pages, &mut seat).await {
@@ -45,7 +45,7 @@ pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
 
 async fn connection(stream: TcpStream, pages: &Pages, seat: &mut ConnectionSlot) -> io::Result<()> {
     let answer = |request| std::future::ready(pages.answer(&request));
-    let Some(config) = pages.shared.certificates.of(certificates::HTTP) else {
+    let Some(config) = pages.shared.certificates.server_configs(certificates::HTTP) else {
         return http::exchange(stream, answer).await.map_err(io::Error::other);
     };
     let stream = timeout(CLIENT_TIMEOUT, tls::accept(stream, config)).await??;

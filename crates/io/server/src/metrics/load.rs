@@ -45,7 +45,7 @@ pub(super) fn write(shared: &Shared, rates: &Rates, out: &mut Writer) {
     for ((leader, index), fetches) in node.replicas.fetchers.fetches() {
         numbers.insert(format!("{FETCHES}{leader} {index}"), fetches as f64);
     }
-    let listeners = shared.of_listeners.lock().clone();
+    let listeners = shared.connections_by_listener.lock().clone();
     for (listener, connections) in &listeners {
         numbers.insert(format!("opened {listener}"), connections.opened as f64);
         numbers.insert(format!("closed {listener}"), (connections.opened - connections.open) as f64);

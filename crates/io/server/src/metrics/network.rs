@@ -51,7 +51,7 @@ pub(super) fn write(shared: &Shared, out: &mut Writer) {
     let connections = shared.connections.load(Ordering::Relaxed);
     out.gauge("kafka_server_socketservermetrics_connection_count", "Connections", connections);
     let mut family = out.gauges("kafka_server_socket_server_metrics_connection_count", "Connections by listener");
-    for (listener, connections) in shared.of_listeners.lock().iter() {
+    for (listener, connections) in shared.connections_by_listener.lock().iter() {
         family.series(&[("listener", listener)], connections.open);
     }
     let mut family = out.gauges("kafka_server_socketservermetrics_connections", "Connections by client software");

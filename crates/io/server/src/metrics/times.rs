@@ -71,7 +71,7 @@ pub(super) fn write(shared: &Shared, now: Monotonic, out: &mut Writer) {
 }
 
 fn write_requests(shared: &Shared, now: Monotonic, out: &mut Writer) {
-    let Some(requests) = &shared.requests else { return };
+    let Some(requests) = &shared.request_metrics else { return };
     for (at, (step, help)) in STEPS.into_iter().enumerate() {
         let all = requests.times().filter_map(|(api, steps)| Some((api, steps[at].recent(now)?))).collect::<Vec<_>>();
         let name = format!("kafka_network_requestmetrics_{step}timems");

@@ -142,7 +142,7 @@ impl BufferPool {
     }
 
     /// Counts a buffer that `from` has counted so far.
-    pub fn take_over(&self, buffer: &Buffer, from: &Self) {
+    pub fn transfer_from(&self, buffer: &Buffer, from: &Self) {
         self.count([0; 2], buffer.usage());
         from.count(buffer.usage(), [0; 2]);
     }
@@ -193,7 +193,7 @@ impl BufferPool {
     }
 
     /// Shrinks a buffer that is much too large for what its connection is waiting for.
-    pub fn settle(&self, buffer: &mut Buffer) {
+    pub fn shrink_idle(&self, buffer: &mut Buffer) {
         let justified = match buffer.len() {
             0 => 0,
             1..=LITTLE_MAX => LITTLE_MAX,
@@ -292,13 +292,13 @@ mod tests {
         buffers.grow(&mut a, READ_SIZE);
         put(&mut a, b"a request, half a request");
         a.consume(b"a request, ".len());
-        buffers.settle(&mut a);
+        buffers.shrink_idle(&mut a);
         assert_eq!((a.bytes(), buffers.used()), (&b"half a request"[..], a.capacity()));
         assert!(a.capacity() <= LITTLE_MAX);
         buffers.grow(&mut a, READ_SIZE);
         assert_eq!((a.bytes(), buffers.used()), (&b"half a request"[..], a.capacity()));
         a.consume(a.len());
-        buffers.settle(&mut a);
+        buffers.shrink_idle(&mut a);
         assert_eq!((a.capacity(), buffers.used()), (0, 0));
     }
 

@@ -8,7 +8,7 @@
 //! configs can be corrected.
 //!
 //! Lists of revoked certificates are read apart from the stores, and without a handshake to try them: a list counts
-//! even if it names this node. Open connections [notice](ListsSeen) new lists when they next have something to do.
+//! even if it names this node. Open connections [notice](CrlVersion) new lists when they next have something to do.
 //!
 //! Source: Kafka `SslFactory`, `DynamicBrokerConfig`.
 
@@ -159,7 +159,7 @@ pub enum Renew {
 
 /// Which lists of revoked certificates a connection was last judged by. To compare it costs a request no lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ListsSeen(u64);
+pub(super) struct CrlVersion(u64);
 
 /// What one listener uses.
 #[derive(Clone, Debug)]
@@ -243,7 +243,7 @@ impl Certificates {
     /// What a listener of this node shows to clients; `None` if it does not use TLS. If it is closed, it has no
     /// certificate, and every handshake fails.
     #[must_use]
-    pub fn of(&self, listener: &str) -> Option<ServerConfigs> {
+    pub fn server_configs(&self, listener: &str) -> Option<ServerConfigs> {
         let kept = self.of.get(listener)?.lock();
         let configs = kept.acceptor.as_ref()?.configs();
         Some(if kept.is_closed { configs.closed() } else { configs })
@@ -267,8 +267,8 @@ impl Certificates {
     }
 
     /// The lists of now. A connection asks for this before it asks for its certificates.
-    pub(super) fn lists_seen(&self) -> ListsSeen {
-        ListsSeen(self.lists_changed.load(Ordering::Acquire))
+    pub(super) fn crl_version(&self) -> CrlVersion {
+        CrlVersion(self.lists_changed.load(Ordering::Acquire))
     }
 
     /// Whether the certificates of a client were revoked since it was last judged.
@@ -276,7 +276,7 @@ impl Certificates {
         &self,
         listener: &str,
         chain: &[CertificateDer<'_>],
-        seen: &mut ListsSeen,
+        seen: &mut CrlVersion,
     ) -> bool {
         let acceptor = self.with_newer_lists(listener, seen).and_then(|kept| kept.acceptor);
         acceptor.is_some_and(|acceptor| acceptor.has_revoked(chain))
@@ -288,14 +288,14 @@ impl Certificates {
         destination: Destination,
         config: &ServerConfig,
         chain: &[CertificateDer<'_>],
-        seen: &mut ListsSeen,
+        seen: &mut CrlVersion,
     ) -> bool {
         self.with_newer_lists(listener_of(destination, config), seen)
             .is_some_and(|kept| kept.connector.has_revoked(chain))
     }
 
-    fn with_newer_lists(&self, listener: &str, seen: &mut ListsSeen) -> Option<Kept> {
-        let now = self.lists_seen();
+    fn with_newer_lists(&self, listener: &str, seen: &mut CrlVersion) -> Option<Kept> {
+        let now = self.crl_version();
         if std::mem::replace(seen, now) == now {
             return None;
         }
@@ -677,11 +677,11 @@ mod tests {
 
         /// Whether a look at the stores changes the certificate.
         fn is_renewed(&self, certificates: &Certificates) -> bool {
-            let before = certificates.of("SSL").unwrap().usual;
+            let before = certificates.server_configs("SSL").unwrap().usual;
             let file = BrokerLayers::of_file(&self.config.file);
             let configs = Resolved::new(&self.config, file, None, &|text| Ok(text.to_owned()));
             certificates.renew(&self.config, &configs, |_| Some(Renew::Running));
-            !Arc::ptr_eq(&before, &certificates.of("SSL").unwrap().usual)
+            !Arc::ptr_eq(&before, &certificates.server_configs("SSL").unwrap().usual)
         }
     }
 
@@ -689,7 +689,10 @@ mod tests {
     fn a_new_certificate_counts_only_if_it_works_and_has_the_old_names() {
         let mut home = Home::new("");
         let certificates = Certificates::read(&home.config).unwrap();
-        assert!(certificates.of("CONTROLLER").is_none() && certificates.of(HTTP).is_none(), "they do not use TLS");
+        assert!(
+            certificates.server_configs("CONTROLLER").is_none() && certificates.server_configs(HTTP).is_none(),
+            "they do not use TLS"
+        );
         assert!(!home.is_renewed(&certificates), "nothing has changed");
         home.certify(&["one.example"]);
         assert!(home.is_renewed(&certificates));
@@ -742,7 +745,7 @@ mod tests {
         let own = format!("listener.name.http.ssl.keystore.location={}\n", other.path().display());
         let home = Home::new(&format!("{own}ssl.client.auth=required\n"));
         std::fs::copy(home.dir.path().join("node.pem"), other.path()).unwrap();
-        assert!(Certificates::read(&home.config).unwrap().of(HTTP).is_some());
+        assert!(Certificates::read(&home.config).unwrap().server_configs(HTTP).is_some());
         let asks = |listener| home.config.ssl(BrokerLayers::of_file(&home.config.file), listener).unwrap().client_auth;
         assert_ne!(asks("SSL"), asks(HTTP), "Prometheus has no certificate");
     }

@@ -30,7 +30,7 @@ use tokio::time::Sleep;
 use super::{
     Shared,
     buffers::{Buffer, BufferPool, READ_SIZE},
-    certificates::ListsSeen,
+    certificates::CrlVersion,
     connection_quotas::QuotaPermit,
     output::{Output, WriteStatus, load_into_page_cache},
     pool::Socket,
@@ -38,20 +38,22 @@ use super::{
     request_times::RequestTimer,
     seats::ConnectionSlot,
     tls::{Failure, Tls},
-    unauthenticated::{Handle, LoginMemory},
+    unauthenticated::{CloseHandle, LoginMemory},
 };
 use broker::{
-    authenticator::{self, Authenticator, FAILED, LOGIN_MS, NO_LOGIN},
-    dispatch::{OUTDATED, expects_no_response, receive, record_handler_time, throttled_until},
+    authenticator::{
+        self, AUTHENTICATION_FAILED_REASON, AUTHENTICATION_TIMEOUT_MS, Authenticator, UNAUTHENTICATED_REQUEST_REASON,
+    },
+    dispatch::{UNSUPPORTED_VERSION_REASON, expects_no_response, handle_request, record_handler_time, throttled_until},
     pipeline::Pipeline,
 };
-use server_common::{request::Peer, response::Answer};
+use server_common::{request::Peer, response::ResponseAction};
 
 mod encrypted;
 mod intake;
 
 /// A buffer with this much free space does not grow before a read.
-const FREE_MIN: usize = READ_SIZE / 4;
+const READ_SPARE_MIN: usize = READ_SIZE / 4;
 
 /// A client that has sent this much has probably sent more while its requests were handled.
 const STREAMING_MIN: usize = 8 * 1024;
@@ -70,22 +72,22 @@ const LONG_MUTE_MS: u64 = 1000;
 /// A closed connection is not kept longer for its first Produce, or a client above its quota could pile them up.
 const THROTTLE_MS_MAX: u64 = 60_000;
 
-const BLOCKS_OTHERS: &str = "a request stalled while other connections were waiting for its memory";
+const STALLED_REQUEST_REASON: &str = "a request stalled while other connections were waiting for its memory";
 
-const TRIES_TLS: &str = "the client uses TLS, but the listener does not: change its security.protocol";
+const TLS_ON_PLAINTEXT_REASON: &str = "the client uses TLS, but the listener does not: change its security.protocol";
 
 /// What a connection counts for.
 #[derive(Debug)]
 pub struct Admission {
-    pub(super) handle: Arc<Handle>,
-    pub(super) seat: ConnectionSlot,
+    pub(super) handle: Arc<CloseHandle>,
+    pub(super) slot: ConnectionSlot,
     pub(super) permit: QuotaPermit,
     /// The budget for what it holds before its login.
-    pub(super) memory: Arc<LoginMemory>,
+    pub(super) login_memory: Arc<LoginMemory>,
 }
 
 /// Why a connection ended.
-enum End {
+enum CloseReason {
     /// The client has closed the connection, and has all its responses.
     Finished,
     /// The client has been silent for too long.
@@ -98,13 +100,13 @@ enum End {
     Io(io::Error),
 }
 
-impl From<io::Error> for End {
+impl From<io::Error> for CloseReason {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
     }
 }
 
-impl From<Failure> for End {
+impl From<Failure> for CloseReason {
     fn from(failure: Failure) -> Self {
         Self::Tls(failure)
     }
@@ -120,7 +122,7 @@ struct Connection {
     socket: Socket,
     /// `None` on a listener without TLS.
     tls: Option<Box<Tls>>,
-    lists_seen: ListsSeen,
+    crl_version: CrlVersion,
     peer: Peer,
     /// `None` if the listener has no logins. In a box, because most connections of a large cluster are idle.
     authenticator: Option<Box<Authenticator>>,
@@ -131,7 +133,7 @@ struct Connection {
     pipeline: Pipeline,
     request_timer: RequestTimer,
     /// Until when a mute or an earlier request may have held up the next one.
-    unblocked: Monotonic,
+    last_blocked_at: Monotonic,
     /// Until when its first Produce waits for the debt of its client.
     throttled_until: Option<Monotonic>,
     /// Whether it has had a Produce with acks=0. Such a client takes what it has sent for written.
@@ -141,25 +143,25 @@ struct Connection {
     /// When the timer fires; `None` if it is not set. It may fire too early, but never too late.
     timer_deadline: Option<Monotonic>,
     /// When the client connected.
-    opened: Monotonic,
+    opened_at: Monotonic,
     /// When bytes were last received.
     last_received: Monotonic,
     /// The client has closed its sending side.
     input_closed: bool,
-    admitted: Admission,
+    admission: Admission,
     /// Which budget has its buffers. The state of its login cannot tell: that also changes when the connection fails.
     counts_as_unauthenticated: bool,
     /// The bytes that were received during the TLS handshake.
     handshake_bytes: usize,
-    /// The bytes that [`Admission::memory`] counts for it.
+    /// The bytes that [`Admission::login_memory`] counts for it.
     login_bytes: usize,
 }
 
 /// Serves a connection until it ends.
 pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Admission) {
     let active = shared.clock.now().mono;
-    let lists_seen = shared.certificates.lists_seen();
-    let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
+    let lists_seen = shared.certificates.crl_version();
+    let tls = match shared.certificates.server_configs(&peer.listener).map(Tls::new).transpose() {
         Ok(tls) => tls.map(Box::new),
         Err(error) => {
             if shared.node.clients.logins.may_log(peer.address.ip(), "cannot start TLS", shared.clock.now()) {
@@ -170,19 +172,19 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
     };
     shared.connections.fetch_add(1, Ordering::Relaxed);
     {
-        let mut all = shared.of_listeners.lock();
+        let mut all = shared.connections_by_listener.lock();
         let connections = all.entry(Arc::clone(&peer.listener)).or_default();
         (connections.open, connections.opened) = (connections.open + 1, connections.opened + 1);
     }
     let mut connection = Connection {
         socket,
         tls,
-        lists_seen,
+        crl_version: lists_seen,
         authenticator: shared
             .node
             .clients
             .logins
-            .are_needed(&peer.listener)
+            .requires_authentication(&peer.listener)
             .then(|| Box::new(Authenticator::new(active))),
         peer,
         shared: Arc::clone(&shared),
@@ -190,16 +192,16 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         reservation: Reservation::default(),
         pipeline: Pipeline::default(),
         request_timer: RequestTimer::default(),
-        unblocked: active,
+        last_blocked_at: active,
         throttled_until: None,
         uses_acks_zero: false,
         output: Output::default(),
         timer: Box::pin(tokio::time::sleep(std::time::Duration::ZERO)),
         timer_deadline: None,
-        opened: active,
+        opened_at: active,
         last_received: active,
         input_closed: false,
-        admitted,
+        admission: admitted,
         counts_as_unauthenticated: false,
         handshake_bytes: 0,
         login_bytes: 0,
@@ -208,27 +210,29 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
     let end = connection.run().await;
     let address = connection.peer.address;
     match &end {
-        End::Finished => tracing::trace!(%address, "connection ended"),
-        End::Idle => tracing::debug!(%address, "closed an idle connection"),
+        CloseReason::Finished => tracing::trace!(%address, "connection ended"),
+        CloseReason::Idle => tracing::debug!(%address, "closed an idle connection"),
         // The log has a line about these already.
-        End::Closed(reason @ (OUTDATED | FAILED | NO_LOGIN)) => tracing::debug!(%address, reason, "connection closed"),
-        End::Closed(reason) => {
+        CloseReason::Closed(
+            reason @ (UNSUPPORTED_VERSION_REASON | AUTHENTICATION_FAILED_REASON | UNAUTHENTICATED_REQUEST_REASON),
+        ) => tracing::debug!(%address, reason, "connection closed"),
+        CloseReason::Closed(reason) => {
             if shared.node.clients.logins.may_log(address.ip(), reason, shared.clock.now()) {
                 tracing::info!(%address, reason, "connection closed");
             }
         }
-        End::Tls(failure) => {
+        CloseReason::Tls(failure) => {
             let kind = if matches!(failure, Failure::NotTls) { "no TLS" } else { "failed TLS handshake" };
             shared.node.clients.logins.failed(&connection.peer, kind, &failure.to_string(), shared.clock.now());
         }
-        End::Io(error) => tracing::debug!(%address, %error, "connection lost"),
+        CloseReason::Io(error) => tracing::debug!(%address, %error, "connection lost"),
     }
     connection.close(&end).await;
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if self.peer.is_controller {
+        if self.peer.is_controller_listener {
             self.shared.node.controller.connection_ended(self.peer.address, self.shared.clock.now().mono);
         } else {
             self.shared.node.coordinators.share_partitions.disconnected(&self.peer.address, self.shared.clock.now());
@@ -237,42 +241,42 @@ impl Drop for Connection {
         for buffer in self.buffers_mut() {
             buffers.release(buffer);
         }
-        self.note_login_bytes(0);
+        self.update_login_bytes(0);
         self.shared.connections.fetch_sub(1, Ordering::Relaxed);
-        if let Some(connections) = self.shared.of_listeners.lock().get_mut(&self.peer.listener) {
+        if let Some(connections) = self.shared.connections_by_listener.lock().get_mut(&self.peer.listener) {
             connections.open -= 1;
         }
     }
 }
 
 impl Connection {
-    async fn run(&mut self) -> End {
+    async fn run(&mut self) -> CloseReason {
         loop {
             self.socket.pool().next_turn().await;
             if self.is_revoked() {
-                return End::Closed("the peer's certificate is revoked");
+                return CloseReason::Closed("the peer's certificate is revoked");
             }
             self.start_requests();
             self.track_authentication_memory();
             while let Some(response) = self.pipeline.pop() {
-                if let Some(metrics) = &self.shared.requests {
+                if let Some(metrics) = &self.shared.request_metrics {
                     self.request_timer.on_send_start(metrics, &response, self.shared.clock.mono());
                 }
                 if let Err(error) = self.output.push(response) {
-                    return End::Io(error);
+                    return CloseReason::Io(error);
                 }
             }
             if let Err(end) = self.flush().await {
                 return end;
             }
-            if let Some(metrics) = &self.shared.requests {
+            if let Some(metrics) = &self.shared.request_metrics {
                 self.request_timer.on_send_end(metrics, || self.shared.clock.mono());
             }
             if self.pipeline.is_empty() {
                 match self.pipeline.close_reason() {
-                    Some(reason) => return End::Closed(reason),
-                    None if self.input_closed && !self.has_request() => {
-                        return End::Finished;
+                    Some(reason) => return CloseReason::Closed(reason),
+                    None if self.input_closed && !self.has_complete_request() => {
+                        return CloseReason::Finished;
                     }
                     None => {}
                 }
@@ -284,8 +288,8 @@ impl Connection {
     }
 
     /// Lets a client that tries TLS read how its handshake ends. Closing a socket with unread bytes would reset it.
-    async fn close(&mut self, end: &End) {
-        if self.close_encrypted(end) || matches!(end, End::Closed(TRIES_TLS)) {
+    async fn close(&mut self, end: &CloseReason) {
+        if self.close_encrypted(end) || matches!(end, CloseReason::Closed(TLS_ON_PLAINTEXT_REASON)) {
             _ = tokio::time::timeout(LINGER, self.socket.drain()).await;
         }
     }
@@ -306,12 +310,12 @@ impl Connection {
             self.counts_as_unauthenticated = false;
             let shared = Arc::clone(&self.shared);
             for buffer in self.buffers_mut() {
-                shared.buffers.take_over(buffer, &shared.login_buffers);
+                shared.buffers.transfer_from(buffer, &shared.login_buffers);
             }
-            self.note_login_bytes(0);
-            self.admitted.permit.note_login();
+            self.update_login_bytes(0);
+            self.admission.permit.note_login();
             if self.authenticator.is_some() || self.tls.as_ref().is_some_and(|tls| !tls.certificates().is_empty()) {
-                self.admitted.seat.note_login();
+                self.admission.slot.note_login();
             }
         }
     }
@@ -320,16 +324,16 @@ impl Connection {
     fn track_authentication_memory(&mut self) {
         if self.counts_as_unauthenticated {
             let buffers: usize = self.buffers_mut().map(|buffer| buffer.capacity()).sum();
-            self.note_login_bytes(buffers + self.handshake_bytes.saturating_sub(USUAL_HANDSHAKE));
+            self.update_login_bytes(buffers + self.handshake_bytes.saturating_sub(USUAL_HANDSHAKE));
         }
     }
 
-    fn note_login_bytes(&mut self, bytes: usize) {
+    fn update_login_bytes(&mut self, bytes: usize) {
         if std::mem::replace(&mut self.login_bytes, bytes) == bytes {
             return;
         }
         let (now, address) = (self.shared.clock.now(), self.peer.address);
-        let closed = self.admitted.memory.note(&self.admitted.handle, bytes, now.mono);
+        let closed = self.admission.login_memory.set_usage(&self.admission.handle, bytes, now.mono);
         if closed > 0 && self.shared.node.clients.logins.may_log(address.ip(), "memory of logins", now) {
             tracing::info!(
                 %address, closed,
@@ -344,7 +348,7 @@ impl Connection {
     }
 
     /// The largest request that the client may send now.
-    fn frame_max(&self) -> usize {
+    fn max_frame_size(&self) -> usize {
         let max = self.shared.limits.request_bytes_max;
         let of_login = self.authenticator.as_ref().map_or(authenticator::FRAME_MAX, |login| login.frame_max());
         if self.is_unauthenticated() { max.min(of_login) } else { max }
@@ -355,8 +359,8 @@ impl Connection {
         Arc::clone(if self.counts_as_unauthenticated { &self.shared.login_buffers } else { &self.shared.buffers })
     }
 
-    fn has_request(&self) -> bool {
-        matches!(next_frame(self.buffer.bytes(), self.frame_max()), NextFrame::Whole(_))
+    fn has_complete_request(&self) -> bool {
+        matches!(next_frame(self.buffer.bytes(), self.max_frame_size()), NextFrame::Whole(_))
     }
 
     /// Whether its buffer may have records that the client takes for written.
@@ -381,7 +385,7 @@ impl Connection {
 
     /// Whether the next request is complete and may be started now.
     fn can_start_next(&self) -> bool {
-        let next = next_frame(self.buffer.bytes(), self.frame_max());
+        let next = next_frame(self.buffer.bytes(), self.max_frame_size());
         matches!(next, NextFrame::Whole(frame) if self.pipeline.may_start(frame))
     }
 
@@ -395,11 +399,11 @@ impl Connection {
         }
         let mut done = 0;
         while self.pipeline.close_reason().is_none() {
-            match next_frame(&self.buffer.bytes()[done..], self.frame_max()) {
-                NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TRIES_TLS),
+            match next_frame(&self.buffer.bytes()[done..], self.max_frame_size()) {
+                NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TLS_ON_PLAINTEXT_REASON),
                 NextFrame::Refused { .. } => self.pipeline.close("invalid request size"),
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
-                    let Shared { node, clock, requests, .. } = &*self.shared;
+                    let Shared { node, clock, request_metrics: requests, .. } = &*self.shared;
                     let now = clock.now();
                     // A request with a reservation has passed this check before it reserved, and must not wait now.
                     let is_reserved = done == 0 && self.reservation.is_held();
@@ -411,18 +415,18 @@ impl Connection {
                     }
                     self.peer.fail_on_stalled_disk = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
                     done += FRAME_SIZE_LEN + frame.len();
-                    let action = receive(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
+                    let action = handle_request(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
                     record_handler_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
-                    if let Some(metrics) = requests.as_ref().filter(|_| !matches!(action, Answer::Close(_))) {
-                        let is_follower = self.peer.is_follower.get() || self.peer.is_controller;
-                        let request = (frame, is_follower, !matches!(action, Answer::NoResponse));
+                    if let Some(metrics) = requests.as_ref().filter(|_| !matches!(action, ResponseAction::Close(_))) {
+                        let is_follower = self.peer.is_follower.get() || self.peer.is_controller_listener;
+                        let request = (frame, is_follower, !matches!(action, ResponseAction::NoResponse));
                         self.request_timer.on_handled(
                             metrics,
                             request,
-                            [self.last_received.max(self.unblocked), now.mono, clock.mono()],
+                            [self.last_received.max(self.last_blocked_at), now.mono, clock.mono()],
                         );
                     }
-                    self.uses_acks_zero |= matches!(action, Answer::NoResponse);
+                    self.uses_acks_zero |= matches!(action, ResponseAction::NoResponse);
                     self.pipeline.push(action);
                     self.pipeline.mute(self.peer.take_muted_until());
                 }
@@ -430,7 +434,7 @@ impl Connection {
             }
         }
         if done > 0 && !self.is_unauthenticated() {
-            self.admitted.seat.note_request();
+            self.admission.slot.note_request();
         }
         if done >= STREAMING_MIN {
             self.socket.expect_more();
@@ -446,9 +450,9 @@ impl Connection {
         }
     }
 
-    async fn flush(&mut self) -> Result<(), End> {
+    async fn flush(&mut self) -> Result<(), CloseReason> {
         if self.output.has_files() {
-            self.socket.pool().share();
+            self.socket.pool().wake_idle_thread();
         }
         loop {
             let buffers = self.buffer_pool();
@@ -459,26 +463,27 @@ impl Connection {
             match progress {
                 WriteStatus::Done => return Ok(()),
                 WriteStatus::WouldBlock => self.wait_until_writable().await?,
-                WriteStatus::NotCached(range) => match load_into_page_cache(range, &self.shared.downloads).await {
+                WriteStatus::NotCached(range) => match load_into_page_cache(range, &self.shared.download_runtime).await
+                {
                     Ok(read) => read?,
-                    Err(_) => return Err(End::Closed("the node is shutting down")),
+                    Err(_) => return Err(CloseReason::Closed("the node is shutting down")),
                 },
             }
         }
     }
 
     /// Waits for the client to read its responses. Meanwhile, it must not keep request memory from others.
-    async fn wait_until_writable(&mut self) -> Result<(), End> {
+    async fn wait_until_writable(&mut self) -> Result<(), CloseReason> {
         self.reservation.stop_waiting();
         let clock = self.shared.clock;
         let idle_at = self.shared.limits.idle.map(|idle| clock.mono() + idle);
         loop {
             let now = clock.mono();
             if idle_at.is_some_and(|at| at <= now) {
-                return Err(End::Closed("the client is not reading its responses"));
+                return Err(CloseReason::Closed("the client is not reading its responses"));
             }
             if self.reservation.blocks_others(self.buffer.len(), now) {
-                return Err(End::Closed(BLOCKS_OTHERS));
+                return Err(CloseReason::Closed(STALLED_REQUEST_REASON));
             }
             let Some(deadline) = idle_at.into_iter().chain(self.reservation.deadline()).min() else {
                 return Ok(self.socket.writable().await?);
@@ -493,7 +498,7 @@ impl Connection {
     ///
     /// When a response that [may grow](Pipeline::may_grow) could be ready, other connections run first, so that the
     /// response includes what they have just received. Under load, followers therefore fetch many batches at once.
-    async fn next_event(&mut self) -> Result<(), End> {
+    async fn next_event(&mut self) -> Result<(), CloseReason> {
         loop {
             let mut is_woken = false;
             let event = poll_fn(|cx| {
@@ -510,28 +515,28 @@ impl Connection {
     }
 
     /// Waits for a response to send, a request to start, or the end of the connection.
-    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), End>> {
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseReason>> {
         loop {
             let now = self.shared.clock.now();
             if !self.pipeline.is_empty() {
-                self.unblocked = now.mono;
+                self.last_blocked_at = now.mono;
             }
             if let Err(reason) = self.pipeline.poll(now, cx.waker()) {
-                return Poll::Ready(Err(End::Closed(reason)));
+                return Poll::Ready(Err(CloseReason::Closed(reason)));
             }
-            self.unblocked = self.pipeline.muted_until().unwrap_or(self.unblocked);
+            self.last_blocked_at = self.pipeline.muted_until().unwrap_or(self.last_blocked_at);
             if self.pipeline.is_ready() || self.can_start_next() {
                 return Poll::Ready(Ok(()));
             }
             if self.has_given_up(cx, now.mono)? {
-                return Poll::Ready(Err(End::Finished));
+                return Poll::Ready(Err(CloseReason::Finished));
             }
             let wants_input = self.wants_input();
             if self.reservation.is_waiting() && !(wants_input && self.may_reserve()) {
                 self.reservation.stop_waiting();
             }
             if self.pipeline.is_empty() && !(self.pipeline.is_muted() && self.has_acks_zero_records()) {
-                self.admitted.seat.note_idle(now.mono);
+                self.admission.slot.note_idle(now.mono);
             }
             if wants_input
                 && let Poll::Ready(read) = if self.tls.is_some() {
@@ -542,15 +547,19 @@ impl Connection {
             {
                 return Poll::Ready(read);
             }
-            if !self.has_request() && self.reservation.blocks_others(self.buffer.len(), now.mono) {
-                return Poll::Ready(Err(End::Closed(BLOCKS_OTHERS)));
+            if !self.has_complete_request() && self.reservation.blocks_others(self.buffer.len(), now.mono) {
+                return Poll::Ready(Err(CloseReason::Closed(STALLED_REQUEST_REASON)));
             }
             let Some(deadline) = self.next_deadline() else { return Poll::Pending };
             if self.login_deadline().is_some_and(|deadline| deadline <= now.mono) {
-                return Poll::Ready(Err(End::Closed("the client did not authenticate within 30 seconds")));
+                return Poll::Ready(Err(CloseReason::Closed("the client did not authenticate within 30 seconds")));
             }
             if deadline <= now.mono {
-                return if self.pipeline.is_empty() { Poll::Ready(Err(End::Idle)) } else { Poll::Ready(Ok(())) };
+                return if self.pipeline.is_empty() {
+                    Poll::Ready(Err(CloseReason::Idle))
+                } else {
+                    Poll::Ready(Ok(()))
+                };
             }
             if self.timer_deadline.is_none_or(|armed| armed > deadline) {
                 self.timer.as_mut().reset(tokio::time::Instant::now() + deadline.since(now.mono));
@@ -567,7 +576,7 @@ impl Connection {
     fn next_deadline(&self) -> Option<Monotonic> {
         let deadline = if self.pipeline.is_empty() && !self.pipeline.is_muted() {
             let idle = self.shared.limits.idle.filter(|_| !self.reservation.is_waiting());
-            idle.map(|idle| self.last_received.max(self.unblocked) + idle)
+            idle.map(|idle| self.last_received.max(self.last_blocked_at) + idle)
         } else {
             self.pipeline.deadline()
         };
@@ -578,15 +587,15 @@ impl Connection {
     fn login_deadline(&self) -> Option<Monotonic> {
         match &self.authenticator {
             Some(authenticator) => authenticator.deadline(),
-            None => self.is_handshaking().then(|| self.opened.plus_ms(LOGIN_MS)),
+            None => self.is_handshaking().then(|| self.opened_at.plus_ms(AUTHENTICATION_TIMEOUT_MS)),
         }
     }
 
     /// Reads from the socket until there is something to do.
-    fn poll_read(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
+    fn poll_read(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), CloseReason>> {
         loop {
             let Some(allowance) = ready!(self.poll_allowance(cx, now))? else { return Poll::Ready(Ok(())) };
-            if !self.buffer.ensure_spare(allowance.growth.min(FREE_MIN)) {
+            if !self.buffer.ensure_spare(allowance.growth.min(READ_SPARE_MIN)) {
                 self.buffer_pool().grow(&mut self.buffer, allowance.growth);
             }
             let room = self.buffer.spare_mut();

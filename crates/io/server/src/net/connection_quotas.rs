@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 use server_common::metadata_cache::ConnectionLimits;
 
-use super::unauthenticated::{Handle, Unauthenticated};
+use super::unauthenticated::{CloseHandle, Unauthenticated};
 
 /// The connections of a node, by listener.
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl Counts {
     }
 
     /// Closes the unfinished login that `take` chooses, if there is one.
-    fn close(&mut self, take: impl FnOnce(&mut Unauthenticated) -> Option<Arc<Handle>>) -> Option<()> {
+    fn close(&mut self, take: impl FnOnce(&mut Unauthenticated) -> Option<Arc<CloseHandle>>) -> Option<()> {
         let handle = take(&mut self.unauthenticated)?;
         self.release(handle.address);
         handle.close();
@@ -59,7 +59,7 @@ impl Counts {
 pub struct QuotaPermit {
     quotas: Arc<ConnectionQuotas>,
     listener: Arc<str>,
-    handle: Arc<Handle>,
+    handle: Arc<CloseHandle>,
     /// Until its login is done, another connection may have taken its permit.
     is_unauthenticated: bool,
 }
@@ -71,7 +71,7 @@ impl ConnectionQuotas {
         listener: &Arc<str>,
         is_for_nodes: bool,
         max: ConnectionLimits,
-        handle: &Arc<Handle>,
+        handle: &Arc<CloseHandle>,
         needs_login: bool,
     ) -> Option<QuotaPermit> {
         let (all, address, now) = (&mut *self.0.lock(), handle.address, handle.opened);

@@ -23,7 +23,7 @@ use super::{
     pool,
     seats::{self, ConnectionSlots},
     socket_buffers,
-    unauthenticated::{Handle, LoginMemory},
+    unauthenticated::{CloseHandle, LoginMemory},
 };
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
@@ -186,9 +186,9 @@ impl Accepting {
                 tokio::time::sleep(pause).await;
                 now = shared.clock.now();
             }
-            let handle = Handle::new(address.ip(), now.mono);
-            let needs_login =
-                shared.node.clients.logins.are_needed(&self.name) || shared.certificates.of(&self.name).is_some();
+            let handle = CloseHandle::new(address.ip(), now.mono);
+            let needs_login = shared.node.clients.logins.requires_authentication(&self.name)
+                || shared.certificates.server_configs(&self.name).is_some();
             let Some(permit) = shared.quotas.take(&self.name, is_for_nodes, max, &handle, needs_login) else {
                 if shared.node.clients.logins.may_log(address.ip(), "too many connections", now) {
                     tracing::info!(%address, listener = %self.name, "rejected a connection: too many connections");
@@ -197,7 +197,8 @@ impl Accepting {
             };
             let peer = Peer::new(address, Arc::clone(&self.name), self.is_controller);
             let serve = |seat| {
-                let admitted = Admission { handle: Arc::clone(&handle), seat, permit, memory: Arc::clone(&memory) };
+                let admitted =
+                    Admission { handle: Arc::clone(&handle), slot: seat, permit, login_memory: Arc::clone(&memory) };
                 serve(stream, peer, Arc::clone(&shared), admitted)
             };
             if !seats.admit(&self.name, &mut tasks, &handle, serve).await {
@@ -222,7 +223,7 @@ pub(super) fn is_only_for_nodes(config: &ServerConfig, listener: &str) -> bool {
 }
 
 async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admission) {
-    let (outdated, is_controller) = (shared.outdated.notified(), peer.is_controller);
+    let (outdated, is_controller) = (shared.outdated.notified(), peer.is_controller_listener);
     let pool = if is_controller { &shared.controllers } else { &shared.clients };
     let _ = stream.set_nodelay(true);
     let socket = match stream.into_std().and_then(|stream| pool::Socket::new(stream, pool)) {

@@ -37,13 +37,13 @@ use super::{
 };
 
 /// The most pieces that one call writes.
-const PIECES_MAX: usize = 64;
+const IOVECS_MAX: usize = 64;
 
 /// File ranges up to this size are copied into the response.
 const COPIED_RANGE_MAX: u64 = 64 * 1024;
 
 /// How much of a larger range to check in the page cache and send at a time.
-const WINDOW: u64 = 1024 * 1024;
+const CACHE_CHECK_WINDOW: u64 = 1024 * 1024;
 
 /// Smaller responses are not worth keeping.
 const SPARE_MIN: usize = 4 * 1024;
@@ -68,7 +68,7 @@ enum Chunk {
 pub(super) struct Output {
     chunks: VecDeque<Chunk>,
     /// Bytes copied from file ranges since the output was last empty.
-    copied: usize,
+    copied_bytes: usize,
     /// The file position up to which the next range is in the page cache, as far as this task knows.
     cached_until: u64,
 }
@@ -100,10 +100,10 @@ impl Output {
         // Followers fetch small ranges of many partitions at once.
         let are_small = !ranges.is_empty()
             && ranges.iter().all(|(_, range)| range.len <= COPIED_RANGE_MAX && range.file.fd().is_some())
-            && self.copied + length as usize <= COPIED_MAX;
-        match if are_small { copied(&bytes, &ranges, length as usize)? } else { None } {
+            && self.copied_bytes + length as usize <= COPIED_MAX;
+        match if are_small { inline_file_ranges(&bytes, &ranges, length as usize)? } else { None } {
             Some(whole) => {
-                self.copied += length as usize;
+                self.copied_bytes += length as usize;
                 self.chunks.push_back(whole);
             }
             None => self.push_spliced(bytes, ranges),
@@ -147,7 +147,7 @@ impl Output {
                 },
                 Chunk::File(range) => {
                     if self.cached_until <= range.position {
-                        let window = FileRange { len: range.len.min(WINDOW), ..range.clone() };
+                        let window = FileRange { len: range.len.min(CACHE_CHECK_WINDOW), ..range.clone() };
                         self.cached_until = window.position + window.len;
                         if !is_cached(&window)? {
                             return Ok(WriteStatus::NotCached(window));
@@ -164,7 +164,7 @@ impl Output {
                 Err(error) => return Err(error),
             }
         }
-        self.copied = 0;
+        self.copied_bytes = 0;
         Ok(WriteStatus::Done)
     }
 
@@ -203,7 +203,7 @@ impl Output {
                         match encrypted? {
                             0 => {
                                 return Ok(WriteStatus::NotCached(FileRange {
-                                    len: range.len.min(WINDOW),
+                                    len: range.len.min(CACHE_CHECK_WINDOW),
                                     ..range.clone()
                                 }));
                             }
@@ -217,7 +217,7 @@ impl Output {
                 return Ok(WriteStatus::WouldBlock);
             }
             if self.chunks.is_empty() {
-                self.copied = 0;
+                self.copied_bytes = 0;
                 return Ok(WriteStatus::Done);
             }
         }
@@ -233,7 +233,7 @@ impl Output {
                 self.chunks.push_front(Chunk::Bytes(bytes, 0));
                 Ok(None)
             }
-            Err(error) if error.far_bytes().is_some() => {
+            Err(error) if error.missing_range().is_some() => {
                 Ok(Some(FileRange { len: bytes.len() as u64, ..range.clone() }))
             }
             Err(error) => Err(io::Error::other(error)),
@@ -242,10 +242,10 @@ impl Output {
 
     fn send_bytes(&self, socket: &Socket) -> io::Result<usize> {
         let mut flags = SendFlags::NOSIGNAL;
-        let mut pieces = Vec::with_capacity(self.chunks.len().min(PIECES_MAX));
+        let mut pieces = Vec::with_capacity(self.chunks.len().min(IOVECS_MAX));
         for chunk in &self.chunks {
             match chunk {
-                Chunk::Bytes(bytes, from) if pieces.len() < PIECES_MAX => pieces.push(IoSlice::new(&bytes[*from..])),
+                Chunk::Bytes(bytes, from) if pieces.len() < IOVECS_MAX => pieces.push(IoSlice::new(&bytes[*from..])),
                 _ => {
                     flags |= SendFlags::MORE;
                     break;
@@ -329,7 +329,7 @@ fn read_into_cache(range: &FileRange) -> io::Result<()> {
 
 /// A response with its file ranges copied in, which have `length` bytes together. `None` if some of them are not in the
 /// page cache.
-fn copied(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Result<Option<Chunk>> {
+fn inline_file_ranges(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Result<Option<Chunk>> {
     let size = bytes.len() + length;
     let spare = (size >= SPARE_MIN).then(|| SPARE.take()).filter(|spare| spare.len() >= size);
     let mut whole = spare.unwrap_or_else(|| vec![0; size]);
@@ -421,7 +421,7 @@ mod tests {
         // The kernel may keep a page that it should drop, for example because it is still writing it.
         let found_cold = (0..50).any(|_| {
             let dir = tempfile::tempdir().unwrap();
-            [1, COPIED_RANGE_MAX as usize, 3 * WINDOW as usize + 4711]
+            [1, COPIED_RANGE_MAX as usize, 3 * CACHE_CHECK_WINDOW as usize + 4711]
                 .map(|len| send_after_eviction(&runtime, answer(&dir, len)))
                 .contains(&true)
         });
@@ -546,7 +546,7 @@ mod tests {
     fn can_evict() -> bool {
         let dir = tempfile::tempdir().unwrap();
         (0..50).any(|_| {
-            let (response, _) = answer(&dir, WINDOW as usize);
+            let (response, _) = answer(&dir, CACHE_CHECK_WINDOW as usize);
             let range = &response.ranges[0].1;
             evict(range);
             read_cached(descriptor(range).unwrap(), &mut [0], range.position) == Err(Errno::AGAIN)

@@ -12,7 +12,7 @@ use server_common::outbox::{Destination, Purpose};
 use tokio::task::JoinHandle;
 
 use super::{
-    certificates::{Certificates, ListsSeen},
+    certificates::{Certificates, CrlVersion},
     dns::Resolver,
     peers::{Failures, Link},
 };
@@ -26,8 +26,8 @@ const INTERVAL_PER_PEER_MS: u64 = 500;
 #[derive(Default)]
 struct Probe {
     /// When the last one has ended, and with which stores it began.
-    last: Option<(Monotonic, ListsSeen)>,
-    running: Option<(JoinHandle<()>, ListsSeen)>,
+    last: Option<(Monotonic, CrlVersion)>,
+    running: Option<(JoinHandle<()>, CrlVersion)>,
 }
 
 /// See the [module](self).
@@ -47,7 +47,7 @@ impl PeerProber {
 
     /// Whether it has probed all other nodes with the stores that are in use now.
     pub(super) fn has_probed_current_stores(&self) -> bool {
-        let stores = self.certificates.lists_seen();
+        let stores = self.certificates.crl_version();
         let mut secured = self.probes.iter().filter(|(to, _)| self.is_secured(**to));
         secured.all(|(_, probe)| probe.last.is_some_and(|(_, with)| with == stores))
     }
@@ -76,7 +76,7 @@ impl PeerProber {
 
     /// Collects the probes that have finished, and starts those that are due.
     pub(super) fn tick(&mut self) {
-        let (peers, now, stores) = (self.peers(), self.clock.mono(), self.certificates.lists_seen());
+        let (peers, now, stores) = (self.peers(), self.clock.mono(), self.certificates.crl_version());
         self.probes.retain(|to, _| peers.contains(to));
         if self.node.config.roles.broker && !self.node.is_up() {
             return;

@@ -50,7 +50,7 @@ use tokio::{
 
 use crate::{
     net::{
-        certificates::{Certificates, ListsSeen},
+        certificates::{Certificates, CrlVersion},
         dns::Resolver,
         pool::Pool,
     },
@@ -181,7 +181,7 @@ struct Connected {
     versions: NodeApiVersions,
     /// When to connect again, because the login ends soon.
     renew_at: Option<Monotonic>,
-    lists_seen: ListsSeen,
+    lists_seen: CrlVersion,
     _noted: Noted,
 }
 
@@ -333,7 +333,7 @@ impl Link {
         let Some((host, port)) = self.node.address_of(self.destination) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "the node's address is unknown").into());
         };
-        let lists_seen = self.certificates.lists_seen();
+        let lists_seen = self.certificates.crl_version();
         let connector = self.certificates.to(self.destination, &self.node.config);
         let connector = connector.map_err(|reason| Unconnected(NoResponse::NotLoggedIn, io::Error::other(reason)))?;
         let connected = timeout(limit.max(HANDSHAKES), async {
@@ -497,7 +497,7 @@ impl Link {
         let (node, clock, own) = (Arc::clone(&self.node), self.clock, Arc::clone(pool));
         let write = async move {
             // The last idle thread has to watch the other connections.
-            if own.share() {
+            if own.wake_idle_thread() {
                 replica_manager::fetcher_step_once(
                     &node.replicas,
                     &node.outbox,

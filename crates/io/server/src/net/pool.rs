@@ -6,7 +6,7 @@
 //!
 //! - Every idle thread waits on the same epoll instance, and the kernel wakes one for each socket that is ready.
 //! - All tasks that can run are in one queue. A task that another one wakes runs next on the same thread, without a
-//!   system call. So a task that goes on working has to [share](Pool::share) the queue first.
+//!   system call. So a task that goes on working has to [share](Pool::wake_idle_thread) the queue first.
 //! - The [watchdog] replaces threads that are blocked on a disk. The extra threads end when they are no longer needed.
 //!
 //! Timers still come from tokio, which wakes tasks of any executor.
@@ -179,7 +179,7 @@ impl Pool {
     ///
     /// # Returns
     /// Whether a thread is idle.
-    pub fn share(&self) -> bool {
+    pub fn wake_idle_thread(&self) -> bool {
         let state = self.state.lock();
         let has_idle = state.idle > 0;
         self.ring(state);
@@ -190,7 +190,7 @@ impl Pool {
     /// on an idle thread, or else before this one.
     pub async fn next_turn(&self) {
         let turns = TURNS.replace(TURNS.get() + 1);
-        if turns > 0 && (!self.share() || turns >= TURNS_MAX) {
+        if turns > 0 && (!self.wake_idle_thread() || turns >= TURNS_MAX) {
             yield_now().await;
             TURNS.set(1);
         }

@@ -29,7 +29,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::unauthenticated::{Handle, Unauthenticated};
+use super::unauthenticated::{CloseHandle, Unauthenticated};
 
 /// After this long, a connection counts as idle. Group members and brokers send heartbeats more often.
 const IDLE_MS: u64 = 5000;
@@ -71,7 +71,7 @@ struct Taken {
 
 #[derive(Debug)]
 struct Holder {
-    handle: Arc<Handle>,
+    handle: Arc<CloseHandle>,
     idle_since: AtomicU64,
 }
 
@@ -107,7 +107,7 @@ impl ConnectionSlots {
         self: &Arc<Self>,
         listener: &str,
         tasks: &mut JoinSet<()>,
-        handle: &Arc<Handle>,
+        handle: &Arc<CloseHandle>,
         serve: impl FnOnce(ConnectionSlot) -> F,
     ) -> bool {
         while tasks.try_join_next().is_some() {}
@@ -122,7 +122,7 @@ impl ConnectionSlots {
     async fn find_seat(
         self: &Arc<Self>,
         listener: &str,
-        newcomer: &Handle,
+        newcomer: &CloseHandle,
     ) -> Option<(Arc<Self>, OwnedSemaphorePermit)> {
         let (address, now) = (newcomer.address, newcomer.opened);
         let all = || std::iter::once(self).chain(&self.lender).cloned();
@@ -138,7 +138,12 @@ impl ConnectionSlots {
     }
 
     /// Closes the connection that `take` chooses. Returns whether there was one.
-    fn close_one(&self, listener: &str, now: Monotonic, take: impl FnOnce(&mut Taken) -> Option<Arc<Handle>>) -> bool {
+    fn close_one(
+        &self,
+        listener: &str,
+        now: Monotonic,
+        take: impl FnOnce(&mut Taken) -> Option<Arc<CloseHandle>>,
+    ) -> bool {
         let mut taken = self.taken.lock();
         if now >= taken.warns_at {
             taken.warns_at = now.plus_ms(WARNED_EVERY_MS);
@@ -156,7 +161,7 @@ impl ConnectionSlots {
 
 impl Taken {
     /// A connection that has been silent or idle for some seconds.
-    fn take_unused(&mut self, seats: usize, now: Monotonic) -> Option<Arc<Handle>> {
+    fn take_unused(&mut self, seats: usize, now: Monotonic) -> Option<Arc<CloseHandle>> {
         self.silent.take_overdue(now).or_else(|| {
             if self.silent.len() >= SILENT_MIN.max(seats / 4) {
                 return None;
@@ -246,7 +251,7 @@ mod tests {
                     drop(seat);
                 }
             };
-            let handle = Handle::new([127, 0, 0, 1].into(), at(at_ms));
+            let handle = CloseHandle::new([127, 0, 0, 1].into(), at(at_ms));
             self.seats.admit("test", &mut self.tasks, &handle, serve).await
         }
 

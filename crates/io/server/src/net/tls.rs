@@ -371,7 +371,7 @@ pub(super) mod tests {
                 let (at_node, at_client) = exchange(&mut tls, &mut client, &buffers, step);
                 assert!(at_node == sent[..len] && at_client == sent, "{len} bytes in steps of {step}");
             }
-            tls.buffers().into_iter().for_each(|buffer| buffers.settle(buffer));
+            tls.buffers().into_iter().for_each(|buffer| buffers.shrink_idle(buffer));
             assert_eq!((tls.received.capacity(), tls.encrypted.capacity()), (0, 0), "while it is idle");
         }
     }

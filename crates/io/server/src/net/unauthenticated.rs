@@ -29,7 +29,7 @@ const LOGIN_MS: u64 = 3000;
 
 /// A connection, for those who may close it.
 #[derive(Debug)]
-pub struct Handle {
+pub struct CloseHandle {
     /// Rises with each connection.
     pub(super) number: u64,
     pub(super) address: IpAddr,
@@ -45,7 +45,7 @@ enum Task {
     Closed,
 }
 
-impl Handle {
+impl CloseHandle {
     /// The handle of a connection that was just accepted.
     #[must_use]
     pub fn new(address: IpAddr, opened: Monotonic) -> Arc<Self> {
@@ -77,7 +77,7 @@ impl Handle {
 /// The unfinished logins that count for one limit.
 #[derive(Debug, Default)]
 pub(super) struct Unauthenticated {
-    all: SortedMap<u64, Arc<Handle>>,
+    all: SortedMap<u64, Arc<CloseHandle>>,
     of_address: SortedMap<IpAddr, SortedSet<u64>>,
     /// For each address, how many it has, and its oldest one.
     ranks: SortedSet<(Reverse<usize>, u64)>,
@@ -88,13 +88,13 @@ impl Unauthenticated {
         self.all.len()
     }
 
-    pub(super) fn insert(&mut self, handle: &Arc<Handle>) {
+    pub(super) fn insert(&mut self, handle: &Arc<CloseHandle>) {
         self.all.insert(handle.number, Arc::clone(handle));
         self.change(handle.address, |numbers| _ = numbers.insert(handle.number));
     }
 
     /// Returns whether it was there.
-    pub(super) fn remove(&mut self, handle: &Handle) -> bool {
+    pub(super) fn remove(&mut self, handle: &CloseHandle) -> bool {
         self.change(handle.address, |numbers| _ = numbers.remove(&handle.number));
         self.all.remove(&handle.number).is_some()
     }
@@ -113,13 +113,13 @@ impl Unauthenticated {
     }
 
     /// Removes the oldest one, if it has had some seconds.
-    pub(super) fn take_overdue(&mut self, now: Monotonic) -> Option<Arc<Handle>> {
+    pub(super) fn take_overdue(&mut self, now: Monotonic) -> Option<Arc<CloseHandle>> {
         let oldest = self.all.values().next().filter(|oldest| oldest.opened.plus_ms(LOGIN_MS) <= now)?.number;
         self.take_number(oldest)
     }
 
     /// Removes the one that has to give way to a connection from `newcomer`. See the [module](self).
-    pub(super) fn take(&mut self, newcomer: IpAddr, now: Monotonic) -> Option<Arc<Handle>> {
+    pub(super) fn take(&mut self, newcomer: IpAddr, now: Monotonic) -> Option<Arc<CloseHandle>> {
         self.take_overdue(now).or_else(|| {
             let (Reverse(most), oldest) = *self.ranks.iter().next()?;
             let has_most = self.of_address.get(&newcomer).is_some_and(|own| own.len() == most);
@@ -128,12 +128,12 @@ impl Unauthenticated {
     }
 
     /// Removes the oldest one from an address.
-    pub(super) fn take_from(&mut self, address: IpAddr) -> Option<Arc<Handle>> {
+    pub(super) fn take_from(&mut self, address: IpAddr) -> Option<Arc<CloseHandle>> {
         let oldest = *self.of_address.get(&address)?.iter().next()?;
         self.take_number(oldest)
     }
 
-    fn take_number(&mut self, number: u64) -> Option<Arc<Handle>> {
+    fn take_number(&mut self, number: u64) -> Option<Arc<CloseHandle>> {
         let handle = Arc::clone(self.all.get(&number)?);
         self.remove(&handle);
         Some(handle)
@@ -166,7 +166,7 @@ impl LoginMemory {
 
     /// Notes that a connection holds `bytes` now, and closes connections until all keep to the budget. Returns how
     /// many.
-    pub(super) fn note(&self, handle: &Arc<Handle>, bytes: usize, now: Monotonic) -> usize {
+    pub(super) fn set_usage(&self, handle: &Arc<CloseHandle>, bytes: usize, now: Monotonic) -> usize {
         let mut closed = Vec::new();
         {
             let held = &mut *self.held.lock();
@@ -194,23 +194,23 @@ impl LoginMemory {
 mod tests {
     use super::*;
 
-    fn from(address: u8) -> Arc<Handle> {
-        Handle::new([10, 0, 0, address].into(), Monotonic(0))
+    fn from(address: u8) -> Arc<CloseHandle> {
+        CloseHandle::new([10, 0, 0, address].into(), Monotonic(0))
     }
 
-    fn is_closed(handle: &Handle) -> bool {
+    fn is_closed(handle: &CloseHandle) -> bool {
         matches!(*handle.task.lock(), Task::Closed)
     }
 
     #[test]
     fn a_client_that_reconnects_all_the_time_replaces_only_its_own_logins() {
         let (memory, client) = (LoginMemory::new(1000), from(1));
-        memory.note(&client, 500, Monotonic(0));
+        memory.set_usage(&client, 500, Monotonic(0));
         let crowd = (0..100).map(|_| from(2)).collect::<Vec<_>>();
-        crowd.iter().for_each(|one| _ = memory.note(one, 100, Monotonic(0)));
+        crowd.iter().for_each(|one| _ = memory.set_usage(one, 100, Monotonic(0)));
         assert!(!is_closed(&client));
         assert_eq!(crowd.iter().map(|one| is_closed(one)).collect::<Vec<_>>(), [&[true; 95][..], &[false; 5]].concat());
-        assert_eq!(memory.note(&from(2), 100, Monotonic(0).plus_ms(LOGIN_MS)), 1);
+        assert_eq!(memory.set_usage(&from(2), 100, Monotonic(0).plus_ms(LOGIN_MS)), 1);
         assert!(is_closed(&client), "it has had its time");
     }
 
@@ -225,7 +225,7 @@ mod tests {
     fn nothing_is_left_of_connections_that_hold_nothing() {
         let (memory, all) = (LoginMemory::new(250), [1, 2, 2, 3].map(from));
         for bytes in [100, 50, 0] {
-            all.iter().for_each(|one| _ = memory.note(one, bytes, Monotonic(0)));
+            all.iter().for_each(|one| _ = memory.set_usage(one, bytes, Monotonic(0)));
         }
         let Held { by, bytes, sum } = &*memory.held.lock();
         assert_eq!([by.len(), by.of_address.len(), by.ranks.len(), bytes.len(), *sum], [0; 5]);

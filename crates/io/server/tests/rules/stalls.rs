@@ -424,7 +424,9 @@ fn while_a_file_server_hangs_no_thread_for_clients_waits_for_it() {
     let value = "v".repeat(900_000);
     (0..5).for_each(|_| _ = nodes.write("old", &value));
     let old = nodes.servers[0].node().replicas.topics.by_name("old").expect("it exists");
-    assert_eventually("a segment has left the disk", || old.partition(0).is_some_and(|old| old.local_start().0.0 >= 4));
+    assert_eventually("a segment has left the disk", || {
+        old.partition(0).is_some_and(|old| old.earliest_local_offset().0.0 >= 4)
+    });
     let request = |offset| fetch_request(&[("old", &[fetch_partition(0, offset)])]);
     let is_read = |offset| bytes(&only_fetched(nodes.client().ask(12, &request(offset)))).len() > value.len();
     assert_eventually("the copy is open", || is_read(0));

@@ -148,7 +148,7 @@ impl GroupWriter {
         if self.made.last().is_some_and(|last| relative(last.segment.base, header.last_offset()).is_none()) {
             self.begin(header.base_offset)?;
         }
-        self.made.last_mut().expect("one was begun").segment.note(header, self.config.index_interval_bytes);
+        self.made.last_mut().expect("one was begun").segment.track_batch(header, self.config.index_interval_bytes);
         self.buffer.extend_from_slice(bytes);
         if self.buffer.len() >= self.buffer_max { self.flush() } else { Ok(()) }
     }
@@ -166,7 +166,9 @@ impl GroupWriter {
 
     /// The offset after what was written.
     fn next(&self) -> Offset {
-        self.made.last().map_or(self.sources.first().expect("a group has a segment").base, |last| last.segment.next)
+        self.made
+            .last()
+            .map_or(self.sources.first().expect("a group has a segment").base, |last| last.segment.next_offset)
     }
 
     /// Syncs what was written, so that the sync at the end does not delay other work on the disk for long.
@@ -208,7 +210,7 @@ impl GroupWriter {
         let touched = self.sources.iter().map(|source| source.touched).max().unwrap_or(first.touched);
         let file = self.shared.disk.open(&suffixed(&Kind::Log.path(&self.dir, base), CLEANED), Open::Empty)?;
         let mut segment = Segment::found(base, touched);
-        segment.gaps = self.gaps;
+        segment.may_have_gaps = self.gaps;
         self.made.push(CleanedSegment { segment, file, kinds: Vec::new() });
         Ok(())
     }
@@ -237,7 +239,7 @@ impl GroupWriter {
         for at in 0..self.made.len() {
             let next = self.made.get(at + 1).map(|next| next.segment.base).or(end);
             let made = &mut self.made[at];
-            made.segment.end_at(next.unwrap_or(made.segment.next));
+            made.segment.end_at(next.unwrap_or(made.segment.next_offset));
             made.file.sync()?;
             let Some(files) = made.segment.index_files(&self.shared, &self.dir)? else { continue };
             let kinds = [Kind::Index, Kind::TimeIndex, Kind::TxnIndex];

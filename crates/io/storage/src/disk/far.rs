@@ -196,7 +196,7 @@ mod tests {
         for (position, len) in [(0, 1), (CHUNK - 1, 2), (CHUNK + 5, 3 * CHUNK), (size - 10, 100), (7, 9)] {
             let mut buffer = vec![0; len as usize];
             let wanted = position..size.min(position + len);
-            assert_eq!(file.read_at(position, &mut buffer).unwrap_err().far_bytes(), Some(wanted.clone()));
+            assert_eq!(file.read_at(position, &mut buffer).unwrap_err().missing_range(), Some(wanted.clone()));
             assert!(file.near_len(position, len) < wanted.end - position);
             file.bring_in(position, len).unwrap();
             let count = file.read_at(position, &mut buffer).unwrap();

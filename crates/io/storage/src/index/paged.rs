@@ -102,7 +102,7 @@ impl PagedIndex {
     /// memory until the next call.
     pub(crate) fn spill(&mut self, shared: &Shared) {
         if let Err(error) = self.offsets.spill(shared).and_then(|()| self.times.spill(shared)) {
-            shared.refusal(&error);
+            shared.to_append_error(&error);
         }
     }
 
@@ -226,7 +226,7 @@ impl<E: Entry> Paged<E> {
         let pages = Arc::make_mut(pages);
         let (before, mut result) = (pages.len, Ok(true));
         for page in self.tail.chunks_exact(Self::PAGE_LEN) {
-            if !shared.space.take(PAGE_BYTES as u64) {
+            if !shared.space.try_reserve(PAGE_BYTES as u64) {
                 break;
             }
             result = pages.spill(page);

@@ -6,7 +6,7 @@ use protocol::{
     bugs,
     records::{
         BatchError, BatchHeader, RecordBatch, StoredBatch,
-        batch::{PLACEMENT_SIZE, placement},
+        batch::{HEADER_PREFIX_SIZE, header_prefix},
         next_stored,
     },
     types::{LeaderEpoch, Offset, OffsetRange, Timestamp},
@@ -34,7 +34,7 @@ pub struct Appended {
     /// The batch's offsets.
     pub offsets: OffsetRange,
     /// If the batch is a retry of one in the log: the largest timestamp of that one. Nothing was written.
-    pub repeated: Option<Timestamp>,
+    pub duplicate_timestamp: Option<Timestamp>,
 }
 
 /// Why a batch was not appended. The log is unchanged, except after [`AppendError::Offline`].
@@ -45,7 +45,7 @@ pub enum AppendError {
     Sequence(#[from] SequenceError),
     /// The batch has an offset that does not follow the end of the log: a bug in the caller, or a faulty peer.
     #[error("a batch starts at offset {base}, but the next offset is {expected}")]
-    OutOfPlace {
+    UnexpectedOffset {
         /// The batch's offset.
         base: Offset,
         /// Where the log ends.
@@ -59,7 +59,7 @@ pub enum AppendError {
     DiskFull,
     /// The process cannot open a file at the moment. Kafka code 56, which clients retry.
     #[error("{0}")]
-    Shortage(Arc<str>),
+    ResourceShortage(Arc<str>),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
     #[error("the log is offline: {0}")]
     Offline(Arc<str>),
@@ -68,8 +68,8 @@ pub enum AppendError {
 impl AppendError {
     /// Whether only space or a descriptor was missing, so that the same may succeed later.
     #[must_use]
-    pub fn may_pass(&self) -> bool {
-        matches!(self, Self::DiskFull | Self::Shortage(_))
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::DiskFull | Self::ResourceShortage(_))
     }
 }
 
@@ -78,7 +78,7 @@ struct PlannedBatch<'a> {
     /// Its header on disk.
     header: BatchHeader,
     /// The first bytes to write instead of its own; `None` if those are right.
-    placement: Option<[u8; PLACEMENT_SIZE]>,
+    header_prefix: Option<[u8; HEADER_PREFIX_SIZE]>,
     bytes: &'a [u8],
     marker: Option<Marker>,
 }
@@ -104,9 +104,9 @@ impl WriteGroup<'_> {
     fn slices(&self) -> Vec<IoSlice<'_>> {
         let mut slices = Vec::with_capacity(self.batches.len() * 2);
         for batch in &self.batches {
-            match &batch.placement {
+            match &batch.header_prefix {
                 Some(placement) => {
-                    slices.extend([IoSlice::new(placement), IoSlice::new(&batch.bytes[PLACEMENT_SIZE..])]);
+                    slices.extend([IoSlice::new(placement), IoSlice::new(&batch.bytes[HEADER_PREFIX_SIZE..])]);
                 }
                 None => slices.push(IoSlice::new(batch.bytes)),
             }
@@ -130,22 +130,23 @@ impl Log {
         self.check_open().map_err(AppendError::Offline)?;
         let is_full = |active: &Segment| active.size + bytes > u64::from(self.config.segment_bytes);
         // By the times of its records. By the clock, each fetch of old records would begin a segment.
-        let is_old = |active: &Segment| match (active.first_timestamp, active.largest(&self.shared, &self.dir)) {
-            (Some(first), Ok(Some((last, _)))) => first.0 >= 0 && self.is_old(first, last),
-            _ => false,
-        };
+        let is_old =
+            |active: &Segment| match (active.first_timestamp, active.largest_timestamp(&self.shared, &self.dir)) {
+                (Some(first), Ok(Some((last, _)))) => first.0 >= 0 && self.is_roll_time_exceeded(first, last),
+                _ => false,
+            };
         if self.segments.last().is_none_or(|active| active.size > 0 && is_full(active)) {
             self.roll(self.end, now)?;
         } else if self.segments.last().is_some_and(is_old) && !self.shared.is_in_reserve() {
             // An old segment can wait for room.
             match self.try_roll(self.end, now) {
-                Err(error) if !error.may_pass() => return Err(error),
+                Err(error) if !error.is_transient() => return Err(error),
                 _ => {}
             }
         }
         let active = self.segments.last_mut().expect("one was begun");
         let shared = &self.shared;
-        let file = active.file(shared, &self.dir).map_err(|error| shared.refusal(&error))?;
+        let file = active.file(shared, &self.dir).map_err(|error| shared.to_append_error(&error))?;
         active.pin(Arc::clone(&file));
         let exact = active.size + bytes;
         if exact > active.allocated {
@@ -157,7 +158,7 @@ impl Log {
                     false => Err(error),
                 })
             });
-            active.allocated = allocated.map_err(|error| shared.refusal(&error))?;
+            active.allocated = allocated.map_err(|error| shared.to_append_error(&error))?;
         }
         Ok(())
     }
@@ -203,19 +204,19 @@ impl Log {
         for batch in batches {
             let outcome = match &failed {
                 Some(error) => Err(error.clone()),
-                None => self.plan(&mut group, batch, origin, epoch, now),
+                None => self.plan_batch(&mut group, batch, origin, epoch, now),
             };
             match outcome {
                 Ok(appended) => {
-                    if appended.repeated.is_none() {
+                    if appended.duplicate_timestamp.is_none() {
                         planned.push(outcomes.len());
                     }
                     outcomes.push(Ok(appended));
                 }
                 Err(error) => {
-                    if (error.may_pass() || matches!(error, AppendError::Offline(_))) && failed.is_none() {
+                    if (error.is_transient() || matches!(error, AppendError::Offline(_))) && failed.is_none() {
                         // The group before this batch was not written either.
-                        take_back(&mut outcomes, &mut planned, &group, &error);
+                        fail_group(&mut outcomes, &mut planned, &group, &error);
                         group = WriteGroup::default();
                         failed = Some(error.clone());
                     }
@@ -226,11 +227,11 @@ impl Log {
         if failed.is_none()
             && let Err(error) = self.write(&mut group, now)
         {
-            take_back(&mut outcomes, &mut planned, &group, &error);
+            fail_group(&mut outcomes, &mut planned, &group, &error);
         }
         if matches!(origin, AppendOrigin::Client(_)) {
             for (batch, _) in
-                batches.iter().zip(&outcomes).filter(|(_, at)| at.as_ref().is_err_and(AppendError::may_pass))
+                batches.iter().zip(&outcomes).filter(|(_, at)| at.as_ref().is_err_and(AppendError::is_transient))
             {
                 self.record_retriable_rejection(batch, now);
             }
@@ -242,7 +243,7 @@ impl Log {
     /// first of its producer, no later one is written before it.
     pub fn record_retriable_rejection(&mut self, batch: &RecordBatch<'_>, now: Timestamp) {
         if batch.has_producer_id() && !self.producers.producers().contains_key(&batch.producer_id) {
-            self.refused.note(batch, now);
+            self.rejected_first_batches.note(batch, now);
         }
     }
 
@@ -251,15 +252,15 @@ impl Log {
     ///
     /// # Errors
     /// If the disk is full, a part of the batches in `bytes` may have been written; [`Log::end`] shows how many.
-    pub fn append_placed(&mut self, bytes: &[u8], now: Timestamp) -> Result<OffsetRange, AppendError> {
+    pub fn append_as_follower(&mut self, bytes: &[u8], now: Timestamp) -> Result<OffsetRange, AppendError> {
         self.append_at_offsets(bytes, None, now)
     }
 
-    /// Like [`append_placed`](Self::append_placed), for batches from another cluster. They keep every byte except their
+    /// Like [`append_as_follower`](Self::append_as_follower), for batches from another cluster. They keep every byte except their
     /// leader epoch, which becomes `epoch`.
     ///
     /// # Errors
-    /// The same as [`append_placed`](Self::append_placed). Old formats are malformed, because they have no epoch.
+    /// The same as [`append_as_follower`](Self::append_as_follower). Old formats are malformed, because they have no epoch.
     ///
     /// # Panics
     /// If `epoch` is below the last one in the log.
@@ -276,7 +277,7 @@ impl Log {
     /// When this replica last appended to the log.
     #[must_use]
     pub fn last_append_time(&self) -> Option<Timestamp> {
-        self.segments.iter().rfind(|segment| segment.size > 0).map(|segment| segment.touched)
+        self.segments.iter().rfind(|segment| segment.size > 0).map(|segment| segment.last_append_time)
     }
 
     fn append_at_offsets(
@@ -297,7 +298,7 @@ impl Log {
                 header.partition_leader_epoch = epoch;
             }
             if header.base_offset < expected || header.last_offset_delta < 0 || header.last_offset().0 == i64::MAX {
-                return Err(AppendError::OutOfPlace { base: header.base_offset, expected });
+                return Err(AppendError::UnexpectedOffset { base: header.base_offset, expected });
             }
             if header.base_offset > expected {
                 self.allow_gaps()?;
@@ -307,13 +308,13 @@ impl Log {
                 _ => None,
             };
             let bytes = batch.bytes();
-            let placement = epoch.map(|epoch| placement(header.base_offset, epoch, bytes));
-            self.push(&mut group, PlannedBatch { header, placement, bytes, marker }, now)?;
+            let placement = epoch.map(|epoch| header_prefix(header.base_offset, epoch, bytes));
+            self.add_to_group(&mut group, PlannedBatch { header, header_prefix: placement, bytes, marker }, now)?;
             rest = behind;
         }
         self.write(&mut group, now)?;
         match self.roll_after_reset(now) {
-            Err(error) if !error.may_pass() => Err(error),
+            Err(error) if !error.is_transient() => Err(error),
             // The next append tries again.
             _ => Ok(begin..self.end),
         }
@@ -327,17 +328,17 @@ impl Log {
             if let Err(error) = self.shared.save(Checkpoint::Cleaner) {
                 // The next try has to save it again.
                 self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, None);
-                return Err(self.shared.refusal(&error));
+                return Err(self.shared.to_append_error(&error));
             }
         }
         if let Some(active) = self.segments.last_mut() {
-            active.gaps = true;
+            active.may_have_gaps = true;
         }
         Ok(())
     }
 
     /// Decides what to do with a producer's batch, and adds it to the group.
-    fn plan<'a>(
+    fn plan_batch<'a>(
         &mut self,
         group: &mut WriteGroup<'a>,
         batch: &RecordBatch<'a>,
@@ -356,33 +357,33 @@ impl Log {
                 batch,
                 origin,
                 self.verifications.get(batch.producer_id),
-                &self.refused,
+                &self.rejected_first_batches,
             )?
         {
             let offsets = repeated.first_offset()..repeated.last_offset.plus(1);
-            return Ok(Appended { offsets, repeated: Some(repeated.timestamp) });
+            return Ok(Appended { offsets, duplicate_timestamp: Some(repeated.timestamp) });
         }
         let base = group.batches.last().map_or(self.end, |last| last.header.next_offset());
         let header = BatchHeader { base_offset: base, partition_leader_epoch: epoch, ..*batch.header() };
         let offsets = base..header.next_offset();
         let planned = PlannedBatch {
             header,
-            placement: Some(placement(base, epoch, batch.bytes())),
+            header_prefix: Some(header_prefix(base, epoch, batch.bytes())),
             bytes: batch.bytes(),
             marker,
         };
-        self.push(group, planned, now)?;
+        self.add_to_group(group, planned, now)?;
         if bugs::on("producers-before-write") {
             self.producers.apply(&header, None);
         } else if header.has_producer_id() {
             self.producers.stage(&mut group.staged, &header, marker);
         }
-        Ok(Appended { offsets, repeated: None })
+        Ok(Appended { offsets, duplicate_timestamp: None })
     }
 
     /// Adds a batch to the group. If it does not fit, the group is written first, and a new segment begins if
     /// necessary.
-    fn push<'a>(
+    fn add_to_group<'a>(
         &mut self,
         group: &mut WriteGroup<'a>,
         planned: PlannedBatch<'a>,
@@ -390,7 +391,7 @@ impl Log {
     ) -> Result<(), AppendError> {
         let header = &planned.header;
         let is_needed = self.config.headroom || planned.may_use_reserve();
-        if !is_needed && !self.shared.space.take(planned.bytes.len() as u64) {
+        if !is_needed && !self.shared.space.try_reserve(planned.bytes.len() as u64) {
             return Err(AppendError::DiskFull);
         }
         if group.batches.len() == BATCHES_PER_WRITE_MAX {
@@ -434,8 +435,8 @@ impl Log {
         let config = &self.config;
         let first = active.first_timestamp.or_else(|| group.batches.first().map(|first| first.header.max_timestamp));
         let is_old = match first {
-            Some(first) if first.0 >= 0 => self.is_old(first, header.max_timestamp),
-            _ => self.is_old(active.created, now),
+            Some(first) if first.0 >= 0 => self.is_roll_time_exceeded(first, header.max_timestamp),
+            _ => self.is_roll_time_exceeded(active.created, now),
         };
         let size = size + header.size() as u64;
         // `ensure_room` has promised that this append succeeds, and a new segment may find no room.
@@ -446,7 +447,7 @@ impl Log {
     }
 
     /// Whether a segment that began at `first` is too old for a batch of the time `next`.
-    fn is_old(&self, first: Timestamp, next: Timestamp) -> bool {
+    fn is_roll_time_exceeded(&self, first: Timestamp, next: Timestamp) -> bool {
         next.0.saturating_sub(first.0) > self.config.segment_age_max_ms().saturating_sub(self.config.segment_jitter_ms)
     }
 
@@ -468,7 +469,8 @@ impl Log {
 
     fn try_roll(&mut self, base: Offset, now: Timestamp) -> Result<(), AppendError> {
         let reserve = self.config.preallocate.then_some(u64::from(self.config.segment_bytes));
-        let reserve = reserve.filter(|bytes| self.shared.space.has_spare(*bytes) && self.shared.space.take(*bytes));
+        let reserve =
+            reserve.filter(|bytes| self.shared.space.has_spare(*bytes) && self.shared.space.try_reserve(*bytes));
         // An empty segment stays if the seal of the one before it depends on its base offset.
         let is_replaced = self.segments.last().is_some_and(|active| {
             active.size == 0 && !active.is_damaged() && (active.base == base || self.segments.len() == 1)
@@ -476,19 +478,19 @@ impl Log {
         // The segment before one that is removed must not become the active one.
         let _waiting = is_replaced.then(wait_in_shortage);
         if self.segments.is_empty() {
-            self.make_dir().map_err(|error| self.shared.refusal(&error))?;
+            self.make_dir().map_err(|error| self.shared.to_append_error(&error))?;
         } else if is_replaced {
             if self.segments.last().is_some_and(|active| active.base != base) {
-                self.list.reset(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
+                self.list.reset(&self.shared, &self.dir).map_err(|error| self.shared.to_append_error(&error))?;
                 self.sync.list_changed = true;
             }
-            self.remove_active().map_err(|error| self.shared.refusal(&error))?;
+            self.remove_active().map_err(|error| self.shared.to_append_error(&error))?;
         }
         let segment = Segment::create(&self.shared, &self.dir, base, now, reserve);
-        let mut segment = segment.map_err(|error| self.shared.refusal(&error))?;
-        segment.gaps = self.may_have_gaps();
+        let mut segment = segment.map_err(|error| self.shared.to_append_error(&error))?;
+        segment.may_have_gaps = self.may_have_gaps();
         if let Some(active) = self.segments.last_mut() {
-            active.gaps |= segment.gaps;
+            active.may_have_gaps |= segment.may_have_gaps;
             active.end_at(base);
             active.seal();
             let producers = Some(self.producers.to_snapshot());
@@ -531,7 +533,7 @@ impl Log {
     /// Writes the group at the end of the active segment, and empties it.
     fn write(&mut self, group: &mut WriteGroup<'_>, now: Timestamp) -> Result<(), AppendError> {
         let (Some(active), false) = (self.segments.last_mut(), group.batches.is_empty()) else { return Ok(()) };
-        let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
+        let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.to_append_error(&error))?;
         let write = || {
             let mut slices = group.slices();
             match file.write_at(active.size, &mut slices) {
@@ -542,20 +544,20 @@ impl Log {
         };
         let is_needed = self.config.headroom || group.batches.iter().any(PlannedBatch::may_use_reserve);
         let written = if is_needed { self.shared.with_reserve(write) } else { write() };
-        written.map_err(|error| self.shared.refusal(&error))?;
-        active.touched = now;
+        written.map_err(|error| self.shared.to_append_error(&error))?;
+        active.last_append_time = now;
         for batch in &group.batches {
             if batch.header.base_offset > self.end {
                 (self.gapless_from, self.sync.list_changed) = (batch.header.base_offset, true);
             }
-            active.note(&batch.header, self.config.index_interval_bytes);
+            active.track_batch(&batch.header, self.config.index_interval_bytes);
             if let Some(aborted) = self.producers.apply(&batch.header, batch.marker) {
                 active.note_aborted(aborted);
             }
             self.verifications.written(&batch.header);
-            self.refused.written(&batch.header);
+            self.rejected_first_batches.written(&batch.header);
             if batch.header.resets_producers() {
-                (self.verifications, self.refused) = Default::default();
+                (self.verifications, self.rejected_first_batches) = Default::default();
             }
             self.end = batch.header.next_offset();
             let epoch = batch.header.partition_leader_epoch;
@@ -574,7 +576,7 @@ impl Log {
 }
 
 /// Replaces the offsets of a group with the error because of which it could not be written.
-fn take_back(
+fn fail_group(
     outcomes: &mut [Result<Appended, AppendError>],
     planned: &mut Vec<usize>,
     group: &WriteGroup<'_>,

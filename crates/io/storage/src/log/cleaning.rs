@@ -57,7 +57,7 @@ impl Log {
         let first_dirty = self.first_dirty();
         self.cleaning.first_dirty = first_dirty;
         let bound = self.clean_bound(first_dirty, now, high_watermark);
-        let bound = bound.map_err(|error| self.shared.refusal(&error))?;
+        let bound = bound.map_err(|error| self.shared.to_append_error(&error))?;
         let (mut clean_bytes, mut dirty_bytes) = (0, 0);
         for segment in self.segments.iter().filter(|segment| segment.base < bound) {
             if self.next_of(segment) <= first_dirty {
@@ -67,7 +67,7 @@ impl Log {
             }
         }
         let overdue_ms = self.overdue_ms(first_dirty, bound, now);
-        let overdue_ms = overdue_ms.map_err(|error| self.shared.refusal(&error))?;
+        let overdue_ms = overdue_ms.map_err(|error| self.shared.to_append_error(&error))?;
         let (ratio_min, purged) = (self.config.min_cleanable_ratio, self.purged);
         let cleanable = Cleanable { first_dirty, bound, clean_bytes, dirty_bytes, overdue_ms, ratio_min, purged };
         if cleanable.is_due() {
@@ -93,11 +93,11 @@ impl Log {
     /// that it was copied from. A replica that lacks them too must not keep the records that they cancel. For a
     /// commit marker, the offset also covers the later records that have superseded its transaction.
     #[must_use]
-    pub fn purged(&self) -> Offset {
+    pub fn purged_offset(&self) -> Offset {
         self.purged
     }
 
-    /// Raises [`Log::purged`], before records from another replica are appended.
+    /// Raises [`Log::purged_offset`], before records from another replica are appended.
     pub fn note_purged(&mut self, to: Offset) {
         if to > self.purged {
             (self.purged, self.sync.list_changed) = (to, true);
@@ -142,8 +142,9 @@ impl Log {
             let Some(next) = self.segments.get(at + 1) else { break };
             let mut is_held = !segment.is_stored() || next.base > stable && !bugs::on("cleaner-passes-stable-offset");
             if !is_held && lag > 0 && next.base > first_dirty {
-                let largest = segment.largest(&self.shared, &self.dir)?;
-                is_held = largest.map_or(segment.touched, |(timestamp, _)| timestamp).0 > now.0.saturating_sub(lag);
+                let largest = segment.largest_timestamp(&self.shared, &self.dir)?;
+                is_held =
+                    largest.map_or(segment.last_append_time, |(timestamp, _)| timestamp).0 > now.0.saturating_sub(lag);
             }
             if is_held {
                 return Ok(segment.base);
@@ -282,7 +283,11 @@ impl Log {
     pub fn clean_failed(&mut self, error: &DiskError) -> AppendError {
         let is_current =
             error.path.starts_with(&self.dir) || error.path.ancestors().take(2).any(|path| path == self.shared.root);
-        if is_current { self.shared.refusal(error) } else { AppendError::Shortage(error.to_string().into()) }
+        if is_current {
+            self.shared.to_append_error(error)
+        } else {
+            AppendError::ResourceShortage(error.to_string().into())
+        }
     }
 
     /// Ends the current cleaning because the log will be truncated. Segments that it has installed get their final

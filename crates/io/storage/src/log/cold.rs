@@ -10,7 +10,7 @@ use protocol::types::Offset;
 
 use super::{DiskError, Log};
 use crate::{
-    cache::Reader,
+    cache::ReaderKind,
     disk::DiskFile,
     index::{PageSource, relative},
     scan::{Step, Walk, chain::Expected},
@@ -33,7 +33,7 @@ pub struct ColdLookup {
 
 impl ColdLookup {
     /// Loads it into memory. Errors are ignored; the read will find them.
-    pub fn bring_in(&self) {
+    pub fn prefetch(&self) {
         let _ = self.try_bring_in();
     }
 
@@ -53,7 +53,7 @@ impl Log {
     pub fn cold_lookup(&self, offset: Offset, bytes: u64) -> Option<ColdLookup> {
         let segment = Some(&self.segments[self.segment_of(offset)?]).filter(|segment| segment.has_cold_index())?;
         // The read would take the open file without asking.
-        if !segment.is_open() && !self.shared.files.make_room(Reader::Other) {
+        if !segment.is_open() && !self.shared.files.make_room(ReaderKind::Other) {
             return None;
         }
         Some(ColdLookup {

@@ -34,7 +34,7 @@ impl Log {
     #[must_use]
     pub fn retention_deadline(&self) -> Option<Timestamp> {
         let is_all_deleted = self.end <= self.start && self.segments.last().is_some_and(|active| active.size > 0);
-        if is_all_deleted || !self.verifications.is_empty() || !self.refused.is_empty() {
+        if is_all_deleted || !self.verifications.is_empty() || !self.rejected_first_batches.is_empty() {
             return Some(ALWAYS);
         }
         let expiration = self.producers.idle_since().map(|since| after(since, self.config.producer_id_expiration_ms));
@@ -51,7 +51,7 @@ impl Log {
         // Retention reports the error.
         let Ok(newest) = self.newest_in(first) else { return Some(ALWAYS) };
         // See `is_too_old`.
-        let newest = if self.config.tiers.is_some() { newest.min(first.touched) } else { newest };
+        let newest = if self.config.tiers.is_some() { newest.min(first.last_append_time) } else { newest };
         Some(after(newest, retention_ms))
     }
 

@@ -60,6 +60,6 @@ impl Log {
             self.stale.offsets.get_mut().iter_mut().for_each(|stale| stale.start = offset);
             self.rebuild_stale()
         });
-        rebuilt.map_err(|error| self.shared.refusal(&error))
+        rebuilt.map_err(|error| self.shared.to_append_error(&error))
     }
 }

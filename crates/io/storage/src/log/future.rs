@@ -178,13 +178,13 @@ impl FutureLog {
             };
         }
         self.suspect = None;
-        self.log.append_placed(&bytes[..whole], now)?;
+        self.log.append_as_follower(&bytes[..whole], now)?;
         self.unsynced += whole as u64;
         Ok(whole as u64)
     }
 
     fn on_disk<T>(&self, result: Result<T, DiskError>) -> Result<T, AppendError> {
-        result.map_err(|error| self.log.shared.refusal(&error))
+        result.map_err(|error| self.log.shared.to_append_error(&error))
     }
 
     /// Syncs the copy if there is much unsynced data or a segment is full, and removes segments that the log no longer

@@ -90,7 +90,7 @@ impl Log {
     }
 
     pub(super) fn must_rewrite(&self, segment: &Segment) -> bool {
-        (segment.is_damaged() || segment.is_unlinked) && segment.next > self.start
+        (segment.is_damaged() || segment.is_unlinked) && segment.next_offset > self.start
     }
 }
 

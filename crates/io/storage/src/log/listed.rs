@@ -270,20 +270,20 @@ impl Log {
             restored_to.is_some_and(|last| segment.base <= last || input.is_replicated && segment.base < listed.purged)
         };
         for segment in sealed {
-            match listed.segments.get(&segment.base).filter(|seal| seal.next == segment.next) {
+            match listed.segments.get(&segment.base).filter(|seal| seal.next == segment.next_offset) {
                 Some(seal) => self.compare_segment(segment, seal)?,
-                None if segment.size > 0 && segment.gaps && is_outdated(segment) => self.add_replaced(segment),
+                None if segment.size > 0 && segment.may_have_gaps && is_outdated(segment) => self.add_replaced(segment),
                 None if is_complete || listed.segments.contains_key(&segment.base) => {
                     self.verify_unlisted(segment, input, warnings)?;
                     if segment.is_stored() && segment.size > 0 {
                         // Whatever lost the checksums of its indexes may have hit those too.
-                        listed.stale = union(listed.stale.take(), Some(segment.base..segment.next));
+                        listed.stale = union(listed.stale.take(), Some(segment.base..segment.next_offset));
                     }
                 }
                 None => {}
             }
         }
-        if restored_to.is_some() && active.gaps {
+        if restored_to.is_some() && active.may_have_gaps {
             // The outdated segments are holes now, so they no longer keep the log from being clean.
             let first_valid = sealed.iter().find(|segment| !is_outdated(segment)).unwrap_or(active);
             listed.cleaned = listed.cleaned.max(Some(first_valid.base));
@@ -291,12 +291,16 @@ impl Log {
         // Missing offsets at the end of a segment are the anchor of the batches before them, so they come first.
         for (base, hole) in listed.holes.iter().rev() {
             let segment = self.segment_of(*base).map(|at| &self.segments[at]);
-            if let Some(segment) = segment.filter(|it| it.base == *base && hole.offsets.end <= it.next) {
+            if let Some(segment) = segment.filter(|it| it.base == *base && hole.offsets.end <= it.next_offset) {
                 self.verify_listed_hole(segment, hole)?;
                 // The batches of a compacted segment do not show whether the hole also stood for a deleted segment.
                 let has_digest = listed.segments.get(base).is_some_and(|seal| seal.digest().is_some());
                 let is_restored = has_digest && !segment.is_damaged();
-                if segment.gaps && segment.base < active.base && hole.offsets.end == segment.next && !is_restored {
+                if segment.may_have_gaps
+                    && segment.base < active.base
+                    && hole.offsets.end == segment.next_offset
+                    && !is_restored
+                {
                     self.verify_unlisted(segment, input, warnings)?;
                 }
             }
@@ -312,7 +316,7 @@ impl Log {
         let must_save = sealed_to > listed.sealed_to || restored_to.is_some() || input.is_shortened;
         for segment in sealed.iter().filter(|segment| segment.is_stored()) {
             let is_listed =
-                |seal: &Seal| seal.next == segment.next && (seal.size == segment.size || segment.is_damaged());
+                |seal: &Seal| seal.next == segment.next_offset && (seal.size == segment.size || segment.is_damaged());
             if !listed.segments.get(&segment.base).is_some_and(is_listed) {
                 listed.add(segment.base, segment.listed());
             }
@@ -371,7 +375,7 @@ impl Log {
             return Ok(());
         }
         // Another version of a compacted segment comes with its own indexes. Its first batches prove nothing.
-        if let Some(checksums) = seal.checksums.filter(|_| segment.gaps && segment.size > 0)
+        if let Some(checksums) = seal.checksums.filter(|_| segment.may_have_gaps && segment.size > 0)
             && !checksums.match_files(&*self.shared.disk, &self.dir, segment.base)?
         {
             self.add_replaced(segment);
@@ -380,15 +384,16 @@ impl Log {
         let mut scrub = self.scrub_of(segment, Cursor { position: 0, next: segment.base })?;
         scrub.view.known.is_truncated = segment.size < seal.size;
         scrub.verify_batches(u64::MAX);
-        self.scrubbed(&scrub);
-        if segment.gaps && !segment.is_damaged() {
+        self.apply_scrub(&scrub);
+        if segment.may_have_gaps && !segment.is_damaged() {
             self.add_replaced(segment);
         }
         Ok(())
     }
 
     fn add_replaced(&self, segment: &Segment) {
-        let hole = Hole { positions: 0..segment.size, offsets: segment.base..segment.next, flaw: Flaw::Replaced };
+        let hole =
+            Hole { positions: 0..segment.size, offsets: segment.base..segment.next_offset, flaw: Flaw::Replaced };
         segment.add_hole(&self.shared, &self.dir, hole);
     }
 
@@ -401,7 +406,7 @@ impl Log {
             return Ok(());
         }
         // A search would lack this hole as its anchor.
-        let is_at_end = hole.positions.start == segment.size && hole.offsets.end == segment.next;
+        let is_at_end = hole.positions.start == segment.size && hole.offsets.end == segment.next_offset;
         let place = if is_at_end { None } else { segment.locate(&self.shared, &self.dir, hole.offsets.start)? };
         match place {
             None if hole.positions.end >= segment.size && !hole.offsets.is_empty() => {
@@ -410,7 +415,7 @@ impl Log {
             }
             Some(place) if place.position < hole.positions.end => {
                 let scrub = self.scrub_of(segment, place.into())?;
-                self.scrubbed(&scrub.verified_to(hole.positions.end));
+                self.apply_scrub(&scrub.verified_to(hole.positions.end));
             }
             _ => {}
         }

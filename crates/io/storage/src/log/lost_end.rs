@@ -71,7 +71,7 @@ impl Log {
         segment: &Segment,
         size: u64,
     ) -> Result<Option<LostEnd>, OpenError> {
-        let (end, position) = (segment.next, segment.size);
+        let (end, position) = (segment.next_offset, segment.size);
         let expected = self.shared.checkpoint(Checkpoint::HighWatermark, &self.partition).unwrap_or_default();
         if !input.is_replicated
             || input.lineage.is_none()

@@ -80,13 +80,13 @@ impl Log {
     /// [`AppendError::Offline`]. Or space or a descriptor is missing: call this again later.
     pub fn restore_files(&mut self, now: Timestamp) -> Result<usize, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
-        let missing = self.missing_files().map_err(|error| self.shared.refusal(&error))?;
+        let missing = self.missing_files().map_err(|error| self.shared.to_append_error(&error))?;
         if !missing.is_empty() {
             // Otherwise the whole log directory may be in the middle of being deleted.
             if let Err(error) = self.shared.disk.size(&self.shared.root.join(MetaProperties::FILE_NAME)) {
-                return Err(AppendError::Shortage(error.to_string().into()));
+                return Err(AppendError::ResourceShortage(error.to_string().into()));
             }
-            self.create_files(&missing).map_err(|error| self.shared.refusal(&error))?;
+            self.create_files(&missing).map_err(|error| self.shared.to_append_error(&error))?;
         }
         if self.segments.last().is_some_and(|active| active.is_unlinked) {
             self.roll(self.end, now)?;
@@ -133,7 +133,8 @@ impl Log {
         segment.seal();
         segment.reopen();
         if segment.size > 0 {
-            let hole = Hole { positions: 0..segment.size, offsets: segment.base..segment.next, flaw: Flaw::Missing };
+            let hole =
+                Hole { positions: 0..segment.size, offsets: segment.base..segment.next_offset, flaw: Flaw::Missing };
             segment.add_hole(&self.shared, &self.dir, hole);
         }
     }

@@ -38,7 +38,7 @@ use protocol::{
 
 use super::{AppendError, CopyError, DeletedDir, FileRange, FutureLog, Log, ReadError, Scrub};
 use crate::{
-    cache::Reader, checkpoint::Checkpoint, disk::wait_in_shortage, manifest::Change, names::Kind, scan::Found,
+    cache::ReaderKind, checkpoint::Checkpoint, disk::wait_in_shortage, manifest::Change, names::Kind, scan::Found,
     shared::Shared,
 };
 
@@ -204,7 +204,7 @@ impl Log {
         let base = self.segments.first().map_or(self.start, |first| first.base);
         // A start offset that was not saved goes back if the node dies.
         if future.log.segments.is_empty() || future.end() < base || future.log.start > self.local_start() {
-            self.on_disk(self.check_snapshot(base))?;
+            self.check_disk_result(self.check_snapshot(base))?;
             return Ok(if self.missing_snapshot().is_some() { What::Wait } else { self.restart_copy() });
         }
         if !future.is_known
@@ -215,10 +215,10 @@ impl Log {
         if future.end() >= self.end {
             return Ok(What::Nothing);
         }
-        let Some(read) = self.find(future.end(), bytes_max, self.end, true, Reader::Other)? else {
+        let Some(read) = self.locate_range(future.end(), bytes_max, self.end, true, ReaderKind::Other)? else {
             return Ok(What::Skip(self.end));
         };
-        let verification = self.verification(&read)?.map(Box::new);
+        let verification = self.scrub_for_read(&read)?.map(Box::new);
         Ok(What::Append(read.range, verification))
     }
 
@@ -272,9 +272,11 @@ impl Log {
         if next == Offset::ZERO {
             return Ok(None);
         }
-        let Some(read) = self.find(next.plus(-1), 1, self.end, true, Reader::Other)? else { return Ok(None) };
+        let Some(read) = self.locate_range(next.plus(-1), 1, self.end, true, ReaderKind::Other)? else {
+            return Ok(None);
+        };
         let mut bytes = [0; HEADER_SIZE];
-        self.on_disk(read.range.file.read_at(read.range.position, &mut bytes))?;
+        self.check_disk_result(read.range.file.read_at(read.range.position, &mut bytes))?;
         Ok(Found::read(0, &bytes).ok().map(|found| found.header).filter(|header| header.next_offset() == next))
     }
 
@@ -363,7 +365,7 @@ impl Log {
         (log.config, log.copied, log.found) = (self.config, self.copied, self.found);
 
         log.verifications = mem::take(&mut self.verifications);
-        log.refused = mem::take(&mut self.refused);
+        log.rejected_first_batches = mem::take(&mut self.rejected_first_batches);
         log.moving = MoveState { holds_syncs: true, ..MoveState::new(true) };
         let before = mem::replace(self, log);
         Ok(Switch {

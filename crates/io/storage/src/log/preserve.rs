@@ -47,7 +47,7 @@ impl Log {
     pub fn truncate_preserving(&mut self, to: Offset) -> Result<(), TruncateError> {
         self.check_open().map_err(TruncateError::Offline)?;
         let _waiting = self.begin_cut()?;
-        self.preserve_partial_segment(to).map_err(|error| match self.shared.refusal(&error) {
+        self.preserve_partial_segment(to).map_err(|error| match self.shared.to_append_error(&error) {
             AppendError::Offline(reason) => TruncateError::Offline(reason),
             error => TruncateError::NotNow(error),
         })?;

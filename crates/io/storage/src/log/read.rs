@@ -10,11 +10,11 @@ use protocol::{
 
 use super::{Damage, DiskError, FileRange, Log};
 use crate::{
-    cache::Reader,
+    cache::ReaderKind,
     disk::{is_waiting, read_exact},
     log_dir::is_metadata,
     scan::{Flaw, chain::Hole},
-    segment::{Place, Segment},
+    segment::{BatchPosition, Segment},
 };
 
 /// Why an offset cannot be read.
@@ -42,7 +42,7 @@ pub enum ReadError {
     },
     /// The process cannot open a file at the moment. Kafka code 56.
     #[error("{0}")]
-    Shortage(Arc<str>),
+    ResourceShortage(Arc<str>),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
     #[error("the log is offline: {0}")]
     Offline(Arc<str>),
@@ -57,7 +57,7 @@ pub struct LogRead {
     /// The bytes, starting with the first batch. The last batch may be incomplete.
     pub range: FileRange,
     /// The bytes of the first batch, whole.
-    pub first_len: u64,
+    pub first_batch_size: u64,
 }
 
 /// A record found by its timestamp.
@@ -98,7 +98,7 @@ impl Log {
         at_least_one: bool,
     ) -> Result<Option<LogRead>, ReadError> {
         self.check_range(offset)?;
-        self.find(offset, max_bytes, until, at_least_one, Reader::Other)
+        self.locate_range(offset, max_bytes, until, at_least_one, ReaderKind::Other)
     }
 
     /// The same for a follower, which can still open files when responses to consumers keep many open.
@@ -113,7 +113,7 @@ impl Log {
         at_least_one: bool,
     ) -> Result<Option<LogRead>, ReadError> {
         self.check_range(offset)?;
-        self.find(offset, max_bytes, until, at_least_one, Reader::Follower)
+        self.locate_range(offset, max_bytes, until, at_least_one, ReaderKind::Follower)
     }
 
     fn check_range(&self, offset: Offset) -> Result<(), ReadError> {
@@ -126,13 +126,13 @@ impl Log {
     }
 
     /// Like [`Log::read`], but also below [`Log::start`] if there are segments.
-    pub(super) fn find(
+    pub(super) fn locate_range(
         &self,
         offset: Offset,
         max_bytes: u32,
         until: Offset,
         at_least_one: bool,
-        reader: Reader,
+        reader: ReaderKind,
     ) -> Result<Option<LogRead>, ReadError> {
         if offset >= until.min(self.end) {
             return Ok(None);
@@ -144,12 +144,12 @@ impl Log {
             }
             // The range keeps its file open, and one response may have thousands of ranges.
             if !segment.is_open() && !is_waiting() && !self.shared.files.make_room(reader) {
-                return Err(ReadError::Shortage("pending responses are holding too many files open".into()));
+                return Err(ReadError::ResourceShortage("pending responses are holding too many files open".into()));
             }
-            let place = self.on_disk(segment.locate(&self.shared, &self.dir, offset))?;
+            let place = self.check_disk_result(segment.locate(&self.shared, &self.dir, offset))?;
             self.check_damage(segment, offset, place)?;
             let Some(place) = place else {
-                self.check_end(segment, offset)?;
+                self.check_missing_tail(segment, offset)?;
                 continue;
             };
             if place.base >= until {
@@ -158,7 +158,7 @@ impl Log {
             let bound = if until >= self.end || bugs::on("reads-beyond-bound") {
                 segment.size
             } else {
-                let next = self.on_disk(segment.locate(&self.shared, &self.dir, until))?;
+                let next = self.check_disk_result(segment.locate(&self.shared, &self.dir, until))?;
                 next.map_or(segment.size, |next| next.position)
             };
             let max_bytes = u64::from(max_bytes).max(if at_least_one { place.size } else { 0 });
@@ -166,21 +166,22 @@ impl Log {
             if len == 0 {
                 return Ok(None);
             }
-            let end = self.on_disk(segment.examine(&self.shared, &self.dir, place, place.position + len))?;
+            let end =
+                self.check_disk_result(segment.validate_chain(&self.shared, &self.dir, place, place.position + len))?;
             self.check_damage(segment, offset, Some(place))?;
             let len = len.min(end.saturating_sub(place.position));
-            let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
+            let file = self.check_disk_result(segment.file(&self.shared, &self.dir))?;
             let range = FileRange { file, position: place.position, len };
-            return Ok(Some(LogRead { base: place.base, range, first_len: place.size }));
+            return Ok(Some(LogRead { base: place.base, range, first_batch_size: place.size }));
         }
         Ok(None)
     }
 
     /// Checks that nothing is missing at the end of `segment`, which has no records from `offset` on. A reader must not
     /// skip a loss without noticing.
-    fn check_end(&self, segment: &Segment, offset: Offset) -> Result<(), ReadError> {
-        let offsets = offset.max(segment.base)..segment.next;
-        if segment.gaps || offsets.is_empty() {
+    fn check_missing_tail(&self, segment: &Segment, offset: Offset) -> Result<(), ReadError> {
+        let offsets = offset.max(segment.base)..segment.next_offset;
+        if segment.may_have_gaps || offsets.is_empty() {
             return Ok(());
         }
         let hole = Hole { positions: segment.size..segment.size, offsets, flaw: Flaw::Missing };
@@ -190,9 +191,9 @@ impl Log {
 
     /// Checks that a reader does not skip damage in `segment` on the way from `offset` to the batch at `place`, or to
     /// the next segment.
-    fn check_damage(&self, segment: &Segment, offset: Offset, place: Option<Place>) -> Result<(), ReadError> {
+    fn check_damage(&self, segment: &Segment, offset: Offset, place: Option<BatchPosition>) -> Result<(), ReadError> {
         let from = offset.max(segment.base);
-        let until = place.map_or(segment.next, |place| place.base.plus(1)).max(from.plus(1));
+        let until = place.map_or(segment.next_offset, |place| place.base.plus(1)).max(from.plus(1));
         match segment.hole_in(&(from..until)) {
             Some(hole) => Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole)))),
             None => Ok(()),
@@ -206,7 +207,7 @@ impl Log {
     /// The same as [`Log::read`].
     ///
     /// Source: Kafka `LogOffsetMetadata.onOlderSegment`.
-    pub fn bytes_ahead(&self, offset: Offset, until: Offset) -> Result<Option<u64>, ReadError> {
+    pub fn available_bytes(&self, offset: Offset, until: Offset) -> Result<Option<u64>, ReadError> {
         if offset >= until {
             return Ok(Some(0));
         }
@@ -230,7 +231,7 @@ impl Log {
             if offset >= self.end {
                 return Ok(before + segment.size);
             }
-            let place = self.on_disk(segment.locate(&self.shared, &self.dir, offset))?;
+            let place = self.check_disk_result(segment.locate(&self.shared, &self.dir, offset))?;
             Ok(before + place.map_or(segment.size, |place| place.position))
         };
         Ok(position(until)?.saturating_sub(position(from)?))
@@ -261,8 +262,8 @@ impl Log {
         let behind = found.map_or(self.end, |found| found.offset);
         let Some(at) = self.segment_of(behind.plus(-1)).filter(|_| behind > self.start) else { return Ok(found) };
         let segment = &self.segments[at];
-        if segment.next == behind {
-            self.on_disk(segment.check_end(&self.shared, &self.dir))?;
+        if segment.next_offset == behind {
+            self.check_disk_result(segment.check_end(&self.shared, &self.dir))?;
         }
         for segment in self.segments[..=at].iter().filter(|segment| segment.is_damaged()) {
             let is_skipped = |hole: &Hole| hole.offsets.start.max(self.start) < hole.offsets.end.min(behind);
@@ -275,27 +276,27 @@ impl Log {
 
     fn first_intact_since(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
         for segment in &self.segments {
-            let largest = self.on_disk(segment.largest(&self.shared, &self.dir))?;
+            let largest = self.check_disk_result(segment.largest_timestamp(&self.shared, &self.dir))?;
             if largest.is_none_or(|(largest, _)| largest < timestamp) {
                 continue;
             }
             let mut from = self.start;
             loop {
-                let place = self.on_disk(segment.locate_time(&self.shared, &self.dir, timestamp, from))?;
+                let place = self.check_disk_result(segment.locate_time(&self.shared, &self.dir, timestamp, from))?;
                 self.verify_search(segment, timestamp, place)?;
                 let Some(place) = place else { break };
-                let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
+                let file = self.check_disk_result(segment.file(&self.shared, &self.dir))?;
                 let mut header = [0; HEADER_SIZE];
                 if place.size >= HEADER_SIZE as u64 {
-                    self.on_disk(read_exact(&*file, place.position, &mut header))?;
+                    self.check_disk_result(read_exact(&*file, place.position, &mut header))?;
                 }
                 if let Ok(header) = BatchHeader::read(&header)
-                    && let Some(found) = first_by_header(&header, timestamp, self.start)
+                    && let Some(found) = first_record_from_header(&header, timestamp, self.start)
                 {
                     return Ok(Some(found));
                 }
-                let bytes = self.on_disk(self.read_batch(segment, place))?;
-                if let Some(found) = first_record(&bytes, place.base, timestamp, self.start)? {
+                let bytes = self.check_disk_result(self.read_batch(segment, place))?;
+                if let Some(found) = first_record_since(&bytes, place.base, timestamp, self.start)? {
                     return Ok(Some(found));
                 }
                 // The header may claim a larger timestamp than its records have, or the record may be below the start
@@ -308,17 +309,24 @@ impl Log {
     }
 
     /// Verifies the batches on which a search by time has relied, from where the index led it up to `place`.
-    fn verify_search(&self, segment: &Segment, timestamp: Timestamp, place: Option<Place>) -> Result<(), ReadError> {
-        let from = self.on_disk(segment.offset_before(&self.shared, &self.dir, timestamp))?.max(self.start);
+    fn verify_search(
+        &self,
+        segment: &Segment,
+        timestamp: Timestamp,
+        place: Option<BatchPosition>,
+    ) -> Result<(), ReadError> {
+        let from = self.check_disk_result(segment.offset_before(&self.shared, &self.dir, timestamp))?.max(self.start);
         // An index that was rebuilt around a hole lacks its timestamps.
         let ruled_out = if segment.needs_reindex() { self.start } else { from };
-        let passed = ruled_out..place.map_or(segment.next, |place| place.base.plus(1));
+        let passed = ruled_out..place.map_or(segment.next_offset, |place| place.base.plus(1));
         // A search that ends at the first batch is the common case, and must not read megabytes in each partition.
-        let first = self.on_disk(segment.locate(&self.shared, &self.dir, from))?.filter(|first| Some(*first) != place);
+        let first = self
+            .check_disk_result(segment.locate(&self.shared, &self.dir, from))?
+            .filter(|first| Some(*first) != place);
         if let Some(first) = first {
             let until = place.map_or(segment.size, |place| place.position + place.size);
-            let scrub = self.on_disk(self.scrub_of(segment, first.into()))?;
-            self.scrubbed(&scrub.verified_to(until));
+            let scrub = self.check_disk_result(self.scrub_of(segment, first.into()))?;
+            self.apply_scrub(&scrub.verified_to(until));
         }
         match segment.hole_in(&passed) {
             Some(hole) => Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole)))),
@@ -336,7 +344,7 @@ impl Log {
         self.check_open().map_err(ReadError::Offline)?;
         let mut largest: Option<(Timestamp, Offset, &Segment)> = None;
         for segment in &self.segments {
-            let found = self.on_disk(segment.largest(&self.shared, &self.dir))?;
+            let found = self.check_disk_result(segment.largest_timestamp(&self.shared, &self.dir))?;
             if let Some((timestamp, offset)) = found
                 && largest.is_none_or(|(known, _, _)| timestamp > known)
             {
@@ -344,25 +352,25 @@ impl Log {
             }
         }
         let Some((timestamp, offset, segment)) = largest else { return Ok(None) };
-        let place = self.on_disk(segment.locate(&self.shared, &self.dir, offset))?;
+        let place = self.check_disk_result(segment.locate(&self.shared, &self.dir, offset))?;
         if offset >= self.start {
             self.check_damage(segment, offset, place)?;
         }
         let Some(place) = place else { return Ok(None) };
-        let bytes = self.on_disk(self.read_batch(segment, place))?;
-        first_record(&bytes, place.base, timestamp, self.start)
+        let bytes = self.check_disk_result(self.read_batch(segment, place))?;
+        first_record_since(&bytes, place.base, timestamp, self.start)
     }
 
-    fn read_batch(&self, segment: &Segment, place: Place) -> Result<Vec<u8>, DiskError> {
+    fn read_batch(&self, segment: &Segment, place: BatchPosition) -> Result<Vec<u8>, DiskError> {
         let mut bytes = vec![0; place.size as usize];
         read_exact(&*segment.file(&self.shared, &self.dir)?, place.position, &mut bytes)?;
         Ok(bytes)
     }
 
     /// Takes the directory offline after a disk error, unless only a descriptor was missing or a repair can help.
-    pub(super) fn on_disk<T>(&self, result: Result<T, DiskError>) -> Result<T, ReadError> {
+    pub(super) fn check_disk_result<T>(&self, result: Result<T, DiskError>) -> Result<T, ReadError> {
         result.map_err(|error| match () {
-            () if error.is_shortage() => ReadError::Shortage(error.to_string().into()),
+            () if error.is_shortage() => ReadError::ResourceShortage(error.to_string().into()),
             // The quorum rewrites the metadata log from memory.
             () if self.shared.is_repairable(&error) || error.is_bad_sector() && is_metadata(&self.partition) => {
                 ReadError::Unreadable(error.to_string().into())
@@ -374,7 +382,11 @@ impl Log {
 
 /// The first record of a batch, if the header alone shows that it is the one to find. Then the rest need not be read,
 /// which can be a megabyte for each of thousands of partitions.
-pub(crate) fn first_by_header(header: &BatchHeader, timestamp: Timestamp, start: Offset) -> Option<TimestampOffset> {
+pub(crate) fn first_record_from_header(
+    header: &BatchHeader,
+    timestamp: Timestamp,
+    start: Offset,
+) -> Option<TimestampOffset> {
     // Compaction may have removed the first record.
     let has_all = header.record_count.checked_sub(1) == Some(header.last_offset_delta);
     let is_changed = header.delete_horizon().is_some() || !has_all;
@@ -388,7 +400,7 @@ pub(crate) fn first_by_header(header: &BatchHeader, timestamp: Timestamp, start:
 }
 
 /// The first record of the batch at `base` that has this timestamp or a later one, and is not below `start`.
-pub(crate) fn first_record(
+pub(crate) fn first_record_since(
     bytes: &[u8],
     base: Offset,
     timestamp: Timestamp,

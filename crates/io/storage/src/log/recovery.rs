@@ -54,7 +54,7 @@ use crate::{
     index::PagedIndex,
     log_dir::is_metadata,
     names::{FileName, Kind, future_dir_name, parse_file_name},
-    producer_state::{ProducerStates, Refused, Verifications},
+    producer_state::{ProducerStates, RejectedFirstBatches, Verifications},
     scan::{
         Flaw, Step, Walk,
         anchors::{Anchors, Layout},
@@ -174,7 +174,7 @@ impl Log {
             skipped_hole: Offset::ZERO,
             producers: ProducerStates::default(),
             verifications: Verifications::default(),
-            refused: Refused::default(),
+            rejected_first_batches: RejectedFirstBatches::default(),
             sync: SyncState {
                 dir_name: input.partition.to_string().into(),
                 durable: start,
@@ -425,7 +425,7 @@ impl Log {
         for (&base, &next) in bases[..scan_from].iter().zip(&bases[1..]) {
             let size = disk.size(&Kind::Log.path(&self.dir, base))?;
             let mut segment = Segment::stored(base, next, size, input.now);
-            segment.gaps = self.may_have_gaps();
+            segment.may_have_gaps = self.may_have_gaps();
             let seal = listed.segments.get(&base).filter(|seal| seal.next == next);
             seal.and_then(|seal| seal.checksums).into_iter().for_each(|checksums| segment.set_checksums(checksums));
             if lacks_epochs {
@@ -461,7 +461,7 @@ impl Log {
                 }
                 let kept = (!misplaced).then_some(scanned.segment);
                 if let Some(before) = self.segments.last_mut().filter(|_| misplaced) {
-                    before.next = next;
+                    before.next_offset = next;
                 }
                 let bytes = self.cut_tail(kept, &bases[at..])?;
                 self.end = next;
@@ -535,7 +535,7 @@ impl Log {
             self.sync.clean = false;
         }
         let mut segment = Segment::found(base, input.now);
-        segment.gaps = self.may_have_gaps();
+        segment.may_have_gaps = self.may_have_gaps();
         let file = segment.file(&self.shared, &self.dir)?;
         let known = Expected {
             base,
@@ -599,7 +599,7 @@ impl Log {
                     if base > end {
                         self.gapless_from = self.gapless_from.max(base);
                     }
-                    segment.note(header, self.config.index_interval_bytes);
+                    segment.track_batch(header, self.config.index_interval_bytes);
                     self.shared.recovered.add(found.end() - looked_at);
                     (looked_at, end) = (found.end(), header.next_offset());
                 }
@@ -616,7 +616,7 @@ impl Log {
         };
         self.shared.recovered.add(size - looked_at);
         segment.spill_index(&self.shared);
-        Ok(Scanned { next: segment.next, stale_files: saved.stale_files(segment.size), segment, flaw })
+        Ok(Scanned { next: segment.next_offset, stale_files: saved.stale_files(segment.size), segment, flaw })
     }
 
     /// Records everything between the end of the log and its recovery point as damage.
@@ -659,7 +659,7 @@ impl Log {
         }
         let Some(index) = load_index(&self.shared, &self.dir, base, size, None)? else { return Ok(None) };
         let mut segment = Segment::found(base, input.now);
-        segment.gaps = self.may_have_gaps();
+        segment.may_have_gaps = self.may_have_gaps();
         let file = segment.file(&self.shared, &self.dir)?;
         if let Step::Batch(first) = Walk::headers(&*file, 0, size).step()? {
             segment.first_timestamp = Some(first.header.max_timestamp);
@@ -678,7 +678,7 @@ impl Log {
         let known = Expected {
             mark: Offset::ZERO,
             contiguous: layout != Layout::Unknown,
-            ..Expected::sealed(base..Offset(i64::MAX), segment.gaps)
+            ..Expected::sealed(base..Offset(i64::MAX), segment.may_have_gaps)
         };
         let layout = if index.offsets.is_empty() { Layout::Contiguous } else { layout };
         segment.resume(PagedIndex::resumed(&self.shared.index_pages, index, layout), from);
@@ -688,7 +688,7 @@ impl Log {
         loop {
             match chain.step()? {
                 Link::Batch(found) if has_known_epoch(found.header.partition_leader_epoch) => {
-                    segment.note(&found.header, self.config.index_interval_bytes);
+                    segment.track_batch(&found.header, self.config.index_interval_bytes);
                 }
                 Link::End => break,
                 // Whatever is wrong, reading the whole segment shows it better.
@@ -698,22 +698,22 @@ impl Log {
         segment.resume_digest(checksums.and_then(|checksums| checksums.digest));
         // Nothing was written after the recovery point, except by Apache Kafka, which may not have saved it.
         let has_expected_end = match input.lineage {
-            Some(_) if input.recovery_point > Offset::ZERO => segment.next == input.recovery_point,
-            _ => segment.next >= input.recovery_point,
+            Some(_) if input.recovery_point > Offset::ZERO => segment.next_offset == input.recovery_point,
+            _ => segment.next_offset >= input.recovery_point,
         };
         let stale_files = Vec::from_iter(input.is_shortened.then(|| self.dir.join(active_index::FILE_NAME)));
-        Ok(has_expected_end.then_some(Scanned { next: segment.next, segment, flaw: None, stale_files }))
+        Ok(has_expected_end.then_some(Scanned { next: segment.next_offset, segment, flaw: None, stale_files }))
     }
 
     /// Loads the last segment again after its file was truncated to `size` bytes, at the offset `end`.
     pub(super) fn reload_tail(&mut self, size: u64, end: Offset) -> Result<(), DiskError> {
         let Some(last) = self.segments.len().checked_sub(1) else { return Ok(()) };
         // A missing or corrupt transaction index is rebuilt from the file, so the segment must match the file first.
-        (self.segments[last].size, self.segments[last].next) = (size, end);
+        (self.segments[last].size, self.segments[last].next_offset) = (size, end);
         let mut aborted = self.aborted_within(last, u64::MAX)?.to_vec();
         let old = self.segments.remove(last);
-        let mut segment = Segment::found(old.base, old.touched);
-        (segment.created, segment.gaps) = (old.created, old.gaps);
+        let mut segment = Segment::found(old.base, old.last_append_time);
+        (segment.created, segment.may_have_gaps) = (old.created, old.may_have_gaps);
         let file = segment.file(&self.shared, &self.dir)?;
         let file: Arc<dyn DiskFile> = if old.is_damaged() { Arc::new(TolerantFile(file)) } else { file };
         self.end = old.base;
@@ -725,7 +725,7 @@ impl Log {
         }
         self.reload_until(&mut segment, &old, &*file, size, end)?;
         segment.spill_index(&self.shared);
-        aborted.retain(|entry| entry.last_offset < segment.next);
+        aborted.retain(|entry| entry.last_offset < segment.next_offset);
         segment.aborted = Aborted::Held(aborted);
         if bugs::on("cut-log-keeps-index") {
             segment = old;
@@ -760,11 +760,11 @@ impl Log {
             return Ok(());
         }
         let mut chain =
-            view.chain(&self.shared, &self.dir, file, Cursor { position: segment.size, next: segment.next })?;
+            view.chain(&self.shared, &self.dir, file, Cursor { position: segment.size, next: segment.next_offset })?;
         loop {
             match chain.step()? {
                 Link::Batch(found) => {
-                    segment.note(&found.header, self.config.index_interval_bytes);
+                    segment.track_batch(&found.header, self.config.index_interval_bytes);
                     self.end = found.header.next_offset();
                 }
                 Link::Hole(hole) => {

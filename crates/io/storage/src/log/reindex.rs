@@ -53,7 +53,7 @@ impl Reindex {
         loop {
             match chain.step()? {
                 Link::Batch(found) => {
-                    self.rebuilt.note(&found.header, self.index_interval);
+                    self.rebuilt.track_batch(&found.header, self.index_interval);
                     let Some(producers) = self.producers.as_mut().filter(|it| it.depends_on(&found.header)) else {
                         continue;
                     };
@@ -69,7 +69,7 @@ impl Reindex {
                 Link::Hole(_) | Link::Torn { .. } => return Ok(()),
             }
         }
-        self.rebuilt.gaps = self.view.known.gaps;
+        self.rebuilt.may_have_gaps = self.view.known.gaps;
         self.rebuilt.end_at(self.view.known.limit);
         self.rebuilt.aborted = Aborted::Held(self.aborted.values().copied().collect());
         let files = self.rebuilt.index_files(&self.shared, &self.dir)?.expect("a rebuilt index is held");
@@ -114,7 +114,7 @@ impl Log {
         if !self.has_final_name() {
             return Ok(None);
         }
-        self.next_reindex().map_err(|error| self.shared.refusal(&error))
+        self.next_reindex().map_err(|error| self.shared.to_append_error(&error))
     }
 
     fn next_reindex(&mut self) -> Result<Option<Reindex>, DiskError> {
@@ -126,7 +126,7 @@ impl Log {
             if !segment.needs_reindex() || !segment.is_stored() || segment.is_damaged() || segment.is_unlinked {
                 continue;
             }
-            let offsets = segment.base..segment.next;
+            let offsets = segment.base..segment.next_offset;
             let aborted = self.aborted_in(at)?.iter().map(|entry| (entry.last_offset, *entry)).collect();
             if self.stale.overlaps(&offsets) {
                 continue;
@@ -147,7 +147,7 @@ impl Log {
                 index_interval: self.config.index_interval_bytes,
                 producers,
                 aborted,
-                rebuilt: Segment::found(segment.base, segment.touched),
+                rebuilt: Segment::found(segment.base, segment.last_append_time),
                 checksums: None,
                 changes: Vec::new(),
             }));
@@ -167,7 +167,7 @@ impl Log {
             return Ok(0);
         };
         let (shared, before) = (&self.shared, segment.checksums());
-        result.map_err(|error| shared.refusal(&error))?;
+        result.map_err(|error| shared.to_append_error(&error))?;
         let digest = before.and_then(|before| before.digest);
         let is_intact = |_: &Checksums| digest.is_none() || digest == job.rebuilt.digest();
         let Some(checksums) = job.checksums.filter(is_intact) else {
@@ -182,7 +182,7 @@ impl Log {
                 true => shared.disk.rename(&temporary_path(path), path),
                 false => pass_missing(shared.disk.unlink(path)),
             };
-            changed.map_err(|error| shared.refusal(&error))?;
+            changed.map_err(|error| shared.to_append_error(&error))?;
         }
         segment.reindexed(checksums);
         self.sync.names_changed |= !changes.is_empty();

@@ -317,9 +317,10 @@ impl Log {
         let outside_transactions = self.config.compact.then(|| self.first_hole_outside_transactions(at)).flatten();
         let mut repair = self.repair_of(at..at + 1, join_adjacent(segment.holes()));
         repair.outside_transactions = outside_transactions;
-        repair.local = Some(segment.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?);
+        repair.local =
+            Some(segment.file(&self.shared, &self.dir).map_err(|error| self.shared.to_append_error(&error))?);
         repair.is_unlinked = segment.is_unlinked;
-        let largest = segment.largest(&self.shared, &self.dir).ok().flatten();
+        let largest = segment.largest_timestamp(&self.shared, &self.dir).ok().flatten();
         repair.largest = largest.filter(|_| segment.undated_holes().is_empty()).map(|(timestamp, _)| timestamp);
         if repair.is_unlinked && repair.check_space(0).is_err() {
             // Closing the file frees its space, which is probably why it was deleted.
@@ -351,7 +352,7 @@ impl Log {
                 floor: 0,
                 gaps: self.may_have_gaps(),
             },
-            sources: segments.iter().map(|segment| segment.source(segment.next)).collect(),
+            sources: segments.iter().map(|segment| segment.source(segment.next_offset)).collect(),
             local: None,
             is_unlinked: false,
             holes,
@@ -398,7 +399,7 @@ impl Log {
             repair.target.gaps = true;
         }
         if repair.local.is_some() {
-            repair.aborted = self.known_aborted(at).map_err(|error| self.shared.refusal(&error))?;
+            repair.aborted = self.known_aborted(at).map_err(|error| self.shared.to_append_error(&error))?;
         }
         // The new batches may be less compacted. Their old values must not outlive the tombstones.
         if self.config.compact {
@@ -432,7 +433,7 @@ impl Log {
             }
             repair.given_up.iter().for_each(|offsets| self.moving.cut(offsets.start));
             if let Err(error) = self.rebuild_stale() {
-                self.shared.refusal(&error);
+                self.shared.to_append_error(&error);
             }
         }
         installed

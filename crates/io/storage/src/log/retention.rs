@@ -155,13 +155,13 @@ impl Log {
     ) -> Result<Option<RetiredSegments>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let reasons = self.reasons_to_retire(now, high_watermark, self.found);
-        let mut reasons = reasons.map_err(|error| self.shared.refusal(&error))?;
+        let mut reasons = reasons.map_err(|error| self.shared.to_append_error(&error))?;
         let mut count = reasons.len();
         if count > 0 && count == self.segments.len() {
             let base = self.end.plus(-i64::from(bugs::on("empty-log-goes-back")));
             match self.roll_with_reserve(base, now) {
                 // The older segments make room for the next try.
-                Err(error) if error.may_pass() && count > 1 => count -= 1,
+                Err(error) if error.is_transient() && count > 1 => count -= 1,
                 rolled => rolled?,
             }
         }
@@ -175,7 +175,7 @@ impl Log {
         self.retiring
             .finish()
             .and_then(|()| self.check_snapshot(first))
-            .map_err(|error| self.shared.refusal(&error))?;
+            .map_err(|error| self.shared.to_append_error(&error))?;
         let bases = self.segments.drain(..count).map(|segment| segment.base).collect();
         if first > self.start && !is_tiered {
             self.raise_start(first);
@@ -259,18 +259,20 @@ impl Log {
         let newest = self.newest_in(segment)?;
         // A record from the future must not keep all later segments on the disk (KAFKA-20609). The copy keeps it until
         // its time has come.
-        let newest = if newest > now && self.config.tiers.is_some() { segment.touched } else { newest };
+        let newest = if newest > now && self.config.tiers.is_some() { segment.last_append_time } else { newest };
         Ok(now.0.saturating_sub(newest.0) > retention_ms)
     }
 
     /// The largest timestamp of a segment, or without timestamps the time of its last change.
     pub(super) fn newest_in(&self, segment: &Segment) -> Result<Timestamp, DiskError> {
         let newest = |segment: &Segment| {
-            Ok(segment.largest(&self.shared, &self.dir)?.map_or(segment.touched, |(timestamp, _)| timestamp))
+            Ok(segment
+                .largest_timestamp(&self.shared, &self.dir)?
+                .map_or(segment.last_append_time, |(timestamp, _)| timestamp))
         };
         // Such a hole may stand for many deleted segments, whose records are newer than this one's.
-        let lacks_end = segment.hole_in(&(segment.next.plus(-1)..segment.next)).is_some();
-        match self.segment_of(segment.next).filter(|_| lacks_end) {
+        let lacks_end = segment.hole_in(&(segment.next_offset.plus(-1)..segment.next_offset)).is_some();
+        match self.segment_of(segment.next_offset).filter(|_| lacks_end) {
             Some(next) => Ok(newest(segment)?.max(newest(&self.segments[next])?)),
             None => newest(segment),
         }
@@ -308,7 +310,7 @@ impl Log {
         self.cancel_sync();
         let dir = self.shared.root.join(deleted_dir_name(&self.partition, unique));
         let renamed = self.shared.with_reserve(|| self.shared.disk.rename(&self.dir, &dir));
-        renamed.map_err(|error| self.shared.refusal(&error))?;
+        renamed.map_err(|error| self.shared.to_append_error(&error))?;
         self.close_for_deletion();
         self.note_dir_removed().map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
         Ok(Some(DeletedDir { shared: self.shared.clone(), dir }))

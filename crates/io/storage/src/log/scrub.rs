@@ -36,13 +36,14 @@ impl Log {
     ///
     /// # Errors
     /// The same as [`Log::read`].
-    pub fn verification(&self, read: &LogRead) -> Result<Option<Scrub>, ReadError> {
+    pub fn scrub_for_read(&self, read: &LogRead) -> Result<Option<Scrub>, ReadError> {
         if read.base >= self.fresh_from[0] || bugs::on("reads-are-not-verified") {
             return Ok(None);
         }
         let Some(at) = self.segment_of(read.base) else { return Ok(None) };
-        let scrub =
-            self.on_disk(self.scrub_of(&self.segments[at], Cursor { position: read.range.position, next: read.base }))?;
+        let scrub = self.check_disk_result(
+            self.scrub_of(&self.segments[at], Cursor { position: read.range.position, next: read.base }),
+        )?;
         let until = read.range.position + read.range.len;
         // A scrub skips known holes, and the search for aborted transactions may have found one since the read.
         let is_read = |hole: &Hole| hole.positions.start < until && hole.positions.end > read.range.position;
@@ -70,14 +71,14 @@ impl Log {
                 _ => Cursor { position: 0, next: segment.base },
             };
             // Offsets may be missing at the end of the segment.
-            if cursor.position > segment.size || cursor.position == segment.size && cursor.next >= segment.next {
+            if cursor.position > segment.size || cursor.position == segment.size && cursor.next >= segment.next_offset {
                 continue;
             }
             match self.scrub_of(segment, cursor) {
                 Err(error) if self.shared.is_repairable(&error) => {}
                 scrub => {
                     // The last segment with records.
-                    let list = (segment.next >= self.end).then(|| Arc::clone(&self.list));
+                    let list = (segment.next_offset >= self.end).then(|| Arc::clone(&self.list));
                     return scrub.map(|scrub| Some(Scrub { list, ..scrub }));
                 }
             }
@@ -99,7 +100,7 @@ impl Log {
             view: segment.view(Offset::ZERO),
             from,
             until: None,
-            epochs: self.epoch_check(&(segment.base..segment.next)),
+            epochs: self.epoch_check(&(segment.base..segment.next_offset)),
             list: None,
             found: Vec::new(),
             has_failed: false,
@@ -114,7 +115,7 @@ impl Log {
 
     /// Takes the result of a scrub, unless the log was rewritten meanwhile: then the next one finds any remaining
     /// holes. Returns whether anything was new.
-    pub fn scrubbed(&self, scrub: &Scrub) -> bool {
+    pub fn apply_scrub(&self, scrub: &Scrub) -> bool {
         let Some(segment) = self.segment_of(scrub.view.known.base).map(|at| &self.segments[at]) else { return false };
         if !self.is_usable() || scrub.rewritten != self.rewritten || !Arc::ptr_eq(&segment.flags, &scrub.view.flags) {
             return false;
@@ -141,7 +142,7 @@ impl ScrubCursor {
     }
 }
 
-/// A part of a segment to verify. Pass it to [`Log::scrubbed`] afterward, unless it [is clean](Self::is_clean).
+/// A part of a segment to verify. Pass it to [`Log::apply_scrub`] afterward, unless it [is clean](Self::is_clean).
 #[derive(Debug)]
 pub struct Scrub {
     shared: Arc<Shared>,

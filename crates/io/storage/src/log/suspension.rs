@@ -41,7 +41,8 @@ impl Log {
     pub(crate) fn resume_as(&mut self, recovered: Self) {
         let old = mem::replace(self, recovered);
         self.note_purged(old.purged.min(self.end));
-        (self.verifications, self.refused, self.moving) = (old.verifications, old.refused, old.moving);
+        (self.verifications, self.rejected_first_batches, self.moving) =
+            (old.verifications, old.rejected_first_batches, old.moving);
         (self.rewritten, self.sync.generation) = (old.rewritten + 1, old.sync.generation + 1);
     }
 }

@@ -399,7 +399,7 @@ impl Log {
         if self.is_syncing() || !self.needs_sync() {
             return Ok(None);
         }
-        self.job(scope).map(Some).map_err(|error| self.shared.refusal(&error))
+        self.job(scope).map(Some).map_err(|error| self.shared.to_append_error(&error))
     }
 
     /// The same as [`Log::sync_job`] for [`SyncScope::Records`], if only a little was appended since the last sync. The
@@ -426,7 +426,7 @@ impl Log {
         if !is_small || self.future.is_some() || !self.shared.journal.has_room() {
             return Ok(SmallSync::Large);
         }
-        let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
+        let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.to_append_error(&error))?;
         self.shared.has_small_syncs.store(true, Ordering::Relaxed);
         let tail = Tail { dir: Arc::clone(&sync.dir_name), base, positions: position..active.size, file };
         Ok(SmallSync::Job(Box::new(SyncJob { tail: Some(tail), ..self.begin_job() })))
@@ -531,14 +531,14 @@ impl Log {
         if !Arc::ptr_eq(&job.shared, &self.shared) {
             // The log has moved to another directory. What is durable there counts once its name is durable.
             if let Err(error) = result {
-                job.shared.refusal(&error);
+                job.shared.to_append_error(&error);
             }
             return Ok(Offset::ZERO);
         }
         self.sync.running = false;
         let is_stale = job.generation != self.sync.generation && !bugs::on("stale-sync-counts");
-        let result = result.map_err(|error| self.shared.refusal(&error));
-        if is_stale || result.as_ref().is_err_and(AppendError::may_pass) {
+        let result = result.map_err(|error| self.shared.to_append_error(&error));
+        if is_stale || result.as_ref().is_err_and(AppendError::is_transient) {
             self.take_back(job);
         } else if let Some(written) = job.index.as_ref().and_then(|index| *index.after.lock()) {
             self.sync.indexed = Some(written);
@@ -608,7 +608,7 @@ impl Log {
         let first = self.segments.partition_point(|segment| segment.base <= self.sync.durable).saturating_sub(1);
         let synced = self.segments[first..].iter().try_for_each(|segment| segment.file(shared, dir)?.sync());
         let synced = synced.and_then(|()| shared.disk.sync_dir(dir)).and_then(|()| shared.disk.sync_dir(&shared.root));
-        synced.map_err(|error| shared.refusal(&lasting_sync(error)))?;
+        synced.map_err(|error| shared.to_append_error(&lasting_sync(error)))?;
         self.sync.journaled = self.end;
         Ok(self.durable())
     }

@@ -136,7 +136,7 @@ fn scrub_all(log: &Log) {
     let mut cursor = None;
     while let Some(mut scrub) = log.scrub(cursor).unwrap() {
         cursor = Some(scrub.run(u64::MAX).1);
-        log.scrubbed(&scrub);
+        log.apply_scrub(&scrub);
     }
 }
 
@@ -211,7 +211,7 @@ fn read_all(log: &Log) -> Vec<(i64, usize)> {
 }
 
 fn offsets(appended: Result<Appended, AppendError>) -> (i64, i64) {
-    let Appended { offsets, repeated: None } = appended.unwrap() else { panic!("a repeat") };
+    let Appended { offsets, duplicate_timestamp: None } = appended.unwrap() else { panic!("a repeat") };
     (offsets.start.0, offsets.end.0)
 }
 
@@ -331,7 +331,7 @@ fn offsets_too_far_from_the_segments_base_begin_a_new_one() {
         let bytes = BatchBuilder::new(Compression::default()).base_offset(Offset(offset)).leader_epoch(EPOCH);
         let mut bytes = bytes;
         bytes.append(NOW, None, None, &[]);
-        log.append_placed(&bytes.build(), NOW).unwrap();
+        log.append_as_follower(&bytes.build(), NOW).unwrap();
     }
     assert_eq!(log.segment_bases().collect::<Vec<_>>(), [Offset(0), Offset(far), Offset(3 * far)]);
     let read = log.read(Offset(17), 1, log.end(), true).unwrap().unwrap();
@@ -339,8 +339,8 @@ fn offsets_too_far_from_the_segments_base_begin_a_new_one() {
     let lower = BatchBuilder::new(Compression::default()).base_offset(Offset(far));
     let mut lower = lower;
     lower.append(NOW, None, None, &[]);
-    let refused = AppendError::OutOfPlace { base: Offset(far), expected: log.end() };
-    assert_eq!(log.append_placed(&lower.build(), NOW), Err(refused));
+    let refused = AppendError::UnexpectedOffset { base: Offset(far), expected: log.end() };
+    assert_eq!(log.append_as_follower(&lower.build(), NOW), Err(refused));
 }
 
 #[test]
@@ -426,12 +426,12 @@ fn repeats_in_one_call_and_later_get_the_first_offset() {
     let sent = [sequenced(1, 0, 0, 2), sequenced(1, 0, 0, 2), sequenced(1, 0, 2, 1), sequenced(1, 0, 9, 1), batch(1)];
     let views: Vec<_> = sent.iter().map(|bytes| RecordBatch::new(bytes).unwrap()).collect();
     let outcomes = log.append_as_leader(&views, AppendOrigin::Client(None), EPOCH, NOW);
-    let repeat = Appended { offsets: Offset(0)..Offset(2), repeated: Some(NOW) };
-    assert_eq!(outcomes[0], Ok(Appended { repeated: None, ..repeat.clone() }));
+    let repeat = Appended { offsets: Offset(0)..Offset(2), duplicate_timestamp: Some(NOW) };
+    assert_eq!(outcomes[0], Ok(Appended { duplicate_timestamp: None, ..repeat.clone() }));
     assert_eq!(outcomes[1], Ok(repeat.clone()));
-    assert_eq!(outcomes[2], Ok(Appended { offsets: Offset(2)..Offset(3), repeated: None }));
+    assert_eq!(outcomes[2], Ok(Appended { offsets: Offset(2)..Offset(3), duplicate_timestamp: None }));
     assert!(matches!(outcomes[3], Err(AppendError::Sequence(SequenceError::OutOfOrder { expected: 3, .. }))));
-    assert_eq!(outcomes[4], Ok(Appended { offsets: Offset(3)..Offset(4), repeated: None }));
+    assert_eq!(outcomes[4], Ok(Appended { offsets: Offset(3)..Offset(4), duplicate_timestamp: None }));
     assert_eq!(append(&mut log, &sent[0]), Ok(repeat));
     assert_eq!(log.end(), Offset(4));
 }
@@ -454,7 +454,7 @@ fn only_clients_have_to_number_their_batches() {
     for origin in [AppendOrigin::Coordinator(None), AppendOrigin::Client(None)] {
         assert!(matches!(append(origin, &older), Err(AppendError::Sequence(SequenceError::StaleEpoch { .. }))));
     }
-    assert!(append(AppendOrigin::Client(None), &first).unwrap().repeated.is_some());
+    assert!(append(AppendOrigin::Client(None), &first).unwrap().duplicate_timestamp.is_some());
 }
 
 #[test]

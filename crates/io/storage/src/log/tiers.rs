@@ -201,7 +201,7 @@ impl Log {
     /// [`ReadError::Offline`].
     pub fn due_to_leave(&self, now: Timestamp, high_watermark: Offset) -> Result<Offset, ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
-        let count = self.on_disk(self.count_retired(now, high_watermark, self.copied))?;
+        let count = self.check_disk_result(self.count_retired(now, high_watermark, self.copied))?;
         Ok(self.segments.get(count).map_or(self.end, |kept| kept.base))
     }
 
@@ -316,8 +316,8 @@ impl Log {
     pub fn segments_from(&self, from: Offset) -> Result<Vec<SegmentInfo>, ReadError> {
         // The files of a deleted log have other names.
         self.check_open().map_err(ReadError::Offline)?;
-        let first = self.segments.partition_point(|segment| segment.next <= from);
-        let info = |at: usize| self.on_disk(self.info(at));
+        let first = self.segments.partition_point(|segment| segment.next_offset <= from);
+        let info = |at: usize| self.check_disk_result(self.info(at));
         (first..self.segments.len()).map(info).collect()
     }
 
@@ -330,7 +330,7 @@ impl Log {
     /// The position of the first segment without a copy.
     fn first_uncopied(&self) -> usize {
         let from = self.copied.max(self.start);
-        self.segments.partition_point(|segment| segment.next <= from && segment.next > segment.base)
+        self.segments.partition_point(|segment| segment.next_offset <= from && segment.next_offset > segment.base)
     }
 
     /// Why the next segment cannot be copied although it is sealed, and its offsets.
@@ -359,7 +359,10 @@ impl Log {
         let Some(segment) = self.segments.get(at) else { return Ok(None) };
         if at + 1 == self.segments.len() {
             let local_ms = self.config.local_retention().ms;
-            if segment.size > 0 && self.end <= until && self.on_disk(self.is_too_old(segment, local_ms, now))? {
+            if segment.size > 0
+                && self.end <= until
+                && self.check_disk_result(self.is_too_old(segment, local_ms, now))?
+            {
                 match self.roll(self.end, now) {
                     Err(AppendError::Offline(reason)) => return Err(ReadError::Offline(reason)),
                     // If the disk is full, this is tried again later.
@@ -368,26 +371,26 @@ impl Log {
             }
             return Ok(None);
         }
-        let info = self.on_disk(self.info(at))?;
+        let info = self.check_disk_result(self.info(at))?;
         if !segment.is_stored() || info.offsets.end > until || self.obstacle().is_some() {
             return Ok(None);
         }
-        self.on_disk(segment.check_end(&self.shared, &self.dir))?;
-        let txn_index = crate::txn_index::to_bytes(&self.on_disk(self.aborted_in(at))?);
+        self.check_disk_result(segment.check_end(&self.shared, &self.dir))?;
+        let txn_index = crate::txn_index::to_bytes(&self.check_disk_result(self.aborted_in(at))?);
         if let Some(checksums) = segment.checksums()
-            && !self.on_disk(checksums.match_files(&*self.shared.disk, &self.dir, segment.base))?
+            && !self.check_disk_result(checksums.match_files(&*self.shared.disk, &self.dir, segment.base))?
         {
             segment.want_reindex(&self.shared, &self.dir);
             return Ok(None);
         }
-        self.on_disk(self.check_snapshot(info.offsets.end))?;
+        self.check_disk_result(self.check_snapshot(info.offsets.end))?;
         // The checks above may have found a hole.
         if segment.is_damaged() || self.stale.overlaps(&info.offsets) {
             return Ok(None);
         }
         let mut epochs = self.epochs.clone();
         epochs.truncate_end(info.offsets.end);
-        let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
+        let file = self.check_disk_result(segment.file(&self.shared, &self.dir))?;
         let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
         let epoch_check = self.epoch_check(&info.offsets);
         let digest = segment.checksums().and_then(|checksums| checksums.digest);

@@ -90,7 +90,7 @@ impl Log {
     }
 
     fn scan_of(&self, segments: Range<usize>, snapshots: &[Offset]) -> Result<TransactionScan, DiskError> {
-        let offsets = self.segments[segments.start].base..self.segments[segments.end - 1].next;
+        let offsets = self.segments[segments.start].base..self.segments[segments.end - 1].next_offset;
         let (from, producers) = self.load_snapshot(snapshots, offsets.start, &mut Vec::new())?.unwrap_or_else(|| {
             self.note_no_snapshot(offsets.end);
             Default::default()
@@ -118,7 +118,7 @@ impl Log {
             let Some(at) = self.scanned_segment(&part) else { continue };
             let segment = &self.segments[at];
             part.holes.drain(..).for_each(|hole| _ = segment.add_hole(&self.shared, &self.dir, hole));
-            if let Some(hole) = segment.hole_in(&(scan.from.max(self.start)..segment.next)) {
+            if let Some(hole) = segment.hole_in(&(scan.from.max(self.start)..segment.next_offset)) {
                 self.stale.add(hole.offsets.start..scan.offsets.end);
             }
             if segment.base >= scan.offsets.start {
@@ -162,7 +162,7 @@ impl Log {
             let segments = self.segments_with(&offsets);
             if !segments.is_empty() {
                 let scan = self.list_snapshots().and_then(|snapshots| self.scan_of(segments, &snapshots));
-                return scan.map(Some).map_err(|error| self.shared.refusal(&error));
+                return scan.map(Some).map_err(|error| self.shared.to_append_error(&error));
             }
             self.stale.deferred.get_mut().remove(0);
         }
@@ -181,7 +181,7 @@ impl Log {
         }
         for (at, Part { view, mut aborted, .. }) in self.take_parts(scan) {
             if self.segments[at].size > view.size {
-                let current = self.aborted_within(at, u64::MAX).map_err(|error| self.shared.refusal(&error))?;
+                let current = self.aborted_within(at, u64::MAX).map_err(|error| self.shared.to_append_error(&error))?;
                 aborted.extend(current.iter().filter(|appended| appended.last_offset >= view.known.limit));
             }
             self.replace_aborted(at, aborted);

@@ -125,10 +125,10 @@ impl Log {
             return Ok(Some((read, Vec::new())));
         };
         let behind = read.range.position + read.range.len;
-        let bound = self.on_disk(self.segments[first].offset_behind(&self.shared, &self.dir, behind))?;
+        let bound = self.check_disk_result(self.segments[first].offset_behind(&self.shared, &self.dir, behind))?;
         let bound = bound.unwrap_or_else(|| self.next_base(first)).min(until);
-        let (aborted, reach) = self.on_disk(self.collect_aborted(read.base, bound))?;
-        match self.on_disk(self.first_undecided(&(read.base..reach)))? {
+        let (aborted, reach) = self.check_disk_result(self.collect_aborted(read.base, bound))?;
+        match self.check_disk_result(self.first_undecided(&(read.base..reach)))? {
             Some((start, damage)) if start <= read.base => Err(ReadError::Damaged(Box::new(damage))),
             Some((start, _)) if start < bound => self.read_committed(offset, max_bytes, start, at_least_one),
             _ => Ok(Some((read, aborted))),
@@ -140,11 +140,11 @@ impl Log {
     /// # Errors
     /// [`ReadError::Offline`], or [`ReadError::Damaged`] if [the commit of some is unknown](super::undecided).
     pub fn aborted_between(&self, base: Offset, bound: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
-        let (aborted, reach) = self.on_disk(self.collect_aborted(base, bound))?;
+        let (aborted, reach) = self.check_disk_result(self.collect_aborted(base, bound))?;
         if self.missing_snapshot().is_some() {
-            return self.on_disk(Err(self.being_rebuilt(0)));
+            return self.check_disk_result(Err(self.being_rebuilt(0)));
         }
-        match self.on_disk(self.first_undecided(&(base..reach)))? {
+        match self.check_disk_result(self.first_undecided(&(base..reach)))? {
             Some((start, damage)) if start < bound => Err(ReadError::Damaged(Box::new(damage))),
             _ => Ok(aborted),
         }
@@ -313,7 +313,7 @@ impl Log {
     /// Whether a rebuild would leave the state stale, because records or a snapshot are still missing.
     pub(super) fn must_stay_stale(&self) -> bool {
         let is_in_the_way =
-            |segment: &Segment| self.must_rewrite(segment) && self.stale.overlaps(&(segment.base..segment.next));
+            |segment: &Segment| self.must_rewrite(segment) && self.stale.overlaps(&(segment.base..segment.next_offset));
         self.missing_snapshot().is_some() || self.segments.iter().any(is_in_the_way)
     }
 
@@ -371,7 +371,7 @@ impl Log {
     /// The offsets whose transaction indexes on disk may be wrong although they match their checksums.
     pub(super) fn stale_on_disk(&self) -> Option<OffsetRange> {
         let is_rebuilt = |segment: &&Segment| segment.aborted.rebuilt().is_some();
-        let rebuilt = self.segments.iter().filter(is_rebuilt).map(|segment| Some(segment.base..segment.next));
+        let rebuilt = self.segments.iter().filter(is_rebuilt).map(|segment| Some(segment.base..segment.next_offset));
         rebuilt.fold(self.stale.get(), union)
     }
 }

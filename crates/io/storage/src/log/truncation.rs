@@ -81,7 +81,7 @@ impl Log {
         }
         if to < self.end {
             let _waiting = self.begin_cut()?;
-            self.check_sectors(to..=to).map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))?;
+            self.check_sectors(to..=to).map_err(|error| TruncateError::NotNow(self.shared.to_append_error(&error)))?;
             let cut = self.batch_start(to).and_then(|to| self.cut(to));
             return cut.map_err(|error| TruncateError::from(self.interrupted(&error)));
         }
@@ -102,7 +102,7 @@ impl Log {
             }
             self.shared.save(Checkpoint::HighWatermark)
         });
-        lowered.map_err(|error| self.shared.refusal(&error))?;
+        lowered.map_err(|error| self.shared.to_append_error(&error))?;
         self.truncate_to(to)
     }
 
@@ -122,7 +122,7 @@ impl Log {
             return Err(TruncateError::NotNow(AppendError::DiskFull));
         }
         let begun = self.shared.begin_steps().and_then(|waiting| self.check_files().map(|()| waiting));
-        begun.map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))
+        begun.map_err(|error| TruncateError::NotNow(self.shared.to_append_error(&error)))
     }
 
     /// Checks that the log can be truncated to any of these offsets, because a truncation cannot stop halfway.
@@ -305,7 +305,7 @@ impl Log {
                 // The records before this point are compacted away or corrupt. Their offsets must not be assigned
                 // again, even after a restart; a segment that begins here ensures that.
                 (self.end, is_behind_gap) = (end, true);
-                let touched = self.segments.last().map_or(Timestamp::NONE, |active| active.touched);
+                let touched = self.segments.last().map_or(Timestamp::NONE, |active| active.last_append_time);
                 self.roll(end, touched)
                     .map_err(|error| DiskError::new("create a segment in", &self.dir, error.into_io()))?;
             }

@@ -16,7 +16,7 @@ impl Log {
     pub(super) fn first_undecided(&self, offsets: &OffsetRange) -> Result<Option<(Offset, Damage)>, DiskError> {
         let mut at = self.segment_of(offsets.start).unwrap_or(0);
         while let Some(segment) = self.segments.get(at).filter(|segment| segment.base < offsets.end) {
-            if segment.next <= offsets.end {
+            if segment.next_offset <= offsets.end {
                 segment.check_end(&self.shared, &self.dir)?;
             }
             let Some(hole) = segment.hole_in(offsets) else {
@@ -55,7 +55,7 @@ impl Log {
             from = behind;
             open.clear();
         }
-        for segment in self.segments[..=last].iter().filter(|segment| segment.next > from) {
+        for segment in self.segments[..=last].iter().filter(|segment| segment.next_offset > from) {
             let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
             let file = segment.file(&self.shared, &self.dir)?;
             let view = segment.view(Expected::HEADERS_ONLY);

@@ -75,7 +75,7 @@ impl LogDir {
         if *is_unfinished {
             let _waiting = wait_in_shortage();
             let written = self.replay_journal().and_then(|()| self.shared.with_reserve(|| self.write_manifest()));
-            written.inspect_err(|error| _ = self.shared.refusal(error))?;
+            written.inspect_err(|error| _ = self.shared.to_append_error(error))?;
             Checkpoint::ALL.into_iter().try_for_each(|kind| self.shared.save(kind))?;
             *is_unfinished = false;
         }

@@ -32,9 +32,9 @@ struct First {
 
 /// The producers whose first batch was refused and will be sent again.
 #[derive(Debug, Default)]
-pub(crate) struct Refused(SortedMap<ProducerId, First>);
+pub(crate) struct RejectedFirstBatches(SortedMap<ProducerId, First>);
 
-impl Refused {
+impl RejectedFirstBatches {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -42,7 +42,7 @@ fn known() -> ProducerStates {
     for (offset, sequence, count) in [(100, 10, 5), (105, 15, 1), (106, 16, 3)] {
         let header = batch(1, 2, sequence, count);
         assert_eq!(
-            states.check(&Staged::new(), &header, AppendOrigin::Client(None), None, &Refused::default()),
+            states.check(&Staged::new(), &header, AppendOrigin::Client(None), None, &RejectedFirstBatches::default()),
             Ok(None)
         );
         states.apply(&at(offset, header), None);
@@ -52,7 +52,7 @@ fn known() -> ProducerStates {
 
 fn check(states: &ProducerStates, header: BatchHeader) -> Result<Option<Offset>, SequenceError> {
     states
-        .check(&Staged::new(), &header, AppendOrigin::Client(None), None, &Refused::default())
+        .check(&Staged::new(), &header, AppendOrigin::Client(None), None, &RejectedFirstBatches::default())
         .map(|repeated| repeated.map(|batch| batch.first_offset()))
 }
 
@@ -107,15 +107,19 @@ fn batches_checked_together_see_one_another() {
     let mut staged = Staged::new();
     states.stage(&mut staged, &at(109, batch(1, 2, 19, 2)), None);
     assert_eq!(
-        states.check(&staged, &batch(1, 2, 21, 1), AppendOrigin::Client(None), None, &Refused::default()),
+        states.check(&staged, &batch(1, 2, 21, 1), AppendOrigin::Client(None), None, &RejectedFirstBatches::default()),
         Ok(None)
     );
     let repeated = states
-        .check(&staged, &batch(1, 2, 19, 2), AppendOrigin::Client(None), None, &Refused::default())
+        .check(&staged, &batch(1, 2, 19, 2), AppendOrigin::Client(None), None, &RejectedFirstBatches::default())
         .unwrap()
         .unwrap();
     assert_eq!(repeated.first_offset(), Offset(109));
-    assert!(states.check(&staged, &batch(1, 2, 22, 1), AppendOrigin::Client(None), None, &Refused::default()).is_err());
+    assert!(
+        states
+            .check(&staged, &batch(1, 2, 22, 1), AppendOrigin::Client(None), None, &RejectedFirstBatches::default())
+            .is_err()
+    );
 }
 
 #[test]

@@ -158,7 +158,7 @@ fn a_consumer_that_asks_for_more_than_the_cache_holds_gets_what_is_here() {
     for has_offsets in [true, false] {
         let ((copy, file), mut offset) = (open(has_offsets, true), 0);
         while offset < 190 {
-            let LogRead { range, first_len, .. } = read(&copy, offset, 190, 16 << 20);
+            let LogRead { range, first_batch_size: first_len, .. } = read(&copy, offset, 190, 16 << 20);
             assert!(range.len >= first_len && range.read().is_ok());
             offset += (range.len / first_len) as i64;
         }

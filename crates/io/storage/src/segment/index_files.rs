@@ -92,7 +92,7 @@ impl Segment {
         };
         Some(IndexSnapshot {
             base: self.base,
-            next: self.next,
+            next: self.next_offset,
             size: self.size,
             digest: self.digest.map(|digest| digest.0),
             largest: *largest,

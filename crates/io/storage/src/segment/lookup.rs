@@ -7,7 +7,7 @@ use protocol::{
     types::{Offset, Timestamp},
 };
 
-use super::{Index, Place, Segment};
+use super::{BatchPosition, Index, Segment};
 use crate::{
     disk::{DiskError, DiskFile},
     index::{OffsetEntry, PageSource, relative},
@@ -23,12 +23,17 @@ const LARGE_BATCH_BYTES: u32 = 8 << 10;
 
 impl Segment {
     /// The first batch that ends at `offset` or later.
-    pub(crate) fn locate(&self, shared: &Shared, dir: &Path, offset: Offset) -> Result<Option<Place>, DiskError> {
+    pub(crate) fn locate(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        offset: Offset,
+    ) -> Result<Option<BatchPosition>, DiskError> {
         let at = self.recent.partition_point(|batch| batch.last < offset);
         if let Some(batch) = self.recent.get(at)
             && (at > 0 || batch.base <= offset || batch.position == 0)
         {
-            return Ok(Some(Place { base: batch.base, position: batch.position, size: batch.size }));
+            return Ok(Some(BatchPosition { base: batch.base, position: batch.position, size: batch.size }));
         }
         if at > 0 {
             return Ok(None);
@@ -60,7 +65,12 @@ impl Segment {
     }
 
     /// The first batch or corrupt part that a truncation to `to` removes.
-    pub(crate) fn locate_cut(&self, shared: &Shared, dir: &Path, to: Offset) -> Result<Option<Place>, DiskError> {
+    pub(crate) fn locate_cut(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        to: Offset,
+    ) -> Result<Option<BatchPosition>, DiskError> {
         let batch = self.locate(shared, dir, to)?;
         let end = batch.map_or(self.size, |batch| batch.position);
         let hole = self.holes().into_iter().find(|hole| {
@@ -69,19 +79,19 @@ impl Segment {
             hole.positions.start < end && (hole.offsets.start >= to || hides_batches)
         });
         let start = hole.map(|hole| hole.positions.start);
-        Ok(start.map(|position| Place { base: to, position, size: end - position }).or(batch))
+        Ok(start.map(|position| BatchPosition { base: to, position, size: end - position }).or(batch))
     }
 
     /// The batch with this relative offset, if the index alone shows where it is. A sealed segment's index may have no
     /// checksum, so it does not count.
-    fn locate_in_index(&self, dir: &Path, target: u32) -> Option<Place> {
+    fn locate_in_index(&self, dir: &Path, target: u32) -> Option<BatchPosition> {
         let Index::Held { index, .. } = &self.index else { return None };
         let source = PageSource::new(dir, self.base);
         let (before, entry) = index.around(&source, target.checked_sub(1)?);
         let (before, entry) = (before.filter(|before| u64::from(before.position) >= self.dense_from)?, entry?);
         let behind = index.around(&source, entry.relative_offset).1?;
         let position = u64::from(entry.position);
-        (!source.is_incomplete() && self.is_examined(position)).then(|| Place {
+        (!source.is_incomplete() && self.is_examined(position)).then(|| BatchPosition {
             base: self.base.plus(i64::from(before.relative_offset) + 1),
             position,
             size: u64::from(behind.position) - position,
@@ -89,7 +99,7 @@ impl Segment {
     }
 
     /// The batch that an entry of the index names, if it is there.
-    fn batch_of(&self, shared: &Shared, dir: &Path, entry: OffsetEntry) -> Result<Option<Place>, DiskError> {
+    fn batch_of(&self, shared: &Shared, dir: &Path, entry: OffsetEntry) -> Result<Option<BatchPosition>, DiskError> {
         let (file, last) = (self.file(shared, dir)?, self.base.plus(i64::from(entry.relative_offset)));
         Ok(match Walk::headers(&*file, u64::from(entry.position).min(self.size), self.size).step()? {
             Step::Batch(found) if found.header.last_offset() == last => Some(found.into()),
@@ -128,7 +138,7 @@ impl Segment {
         dir: &Path,
         timestamp: Timestamp,
         from: Offset,
-    ) -> Result<Option<Place>, DiskError> {
+    ) -> Result<Option<BatchPosition>, DiskError> {
         let entry = self.with_index(shared, dir, |index, source| {
             let from = relative(self.base, from).unwrap_or(0);
             index.around(source, index.offset_before(source, timestamp).max(from)).0
@@ -172,7 +182,7 @@ impl Segment {
         dir: &Path,
         entry: Option<OffsetEntry>,
         wanted: impl Fn(&BatchHeader) -> bool,
-    ) -> Result<Option<Place>, DiskError> {
+    ) -> Result<Option<BatchPosition>, DiskError> {
         let (file, view) = (self.file(shared, dir)?, self.view(Expected::HEADERS_ONLY));
         let mut chain = view.chain(shared, dir, &*file, self.anchor_before(shared, dir, &*file, entry)?)?;
         loop {

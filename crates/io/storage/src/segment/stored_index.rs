@@ -61,7 +61,7 @@ impl Segment {
     }
 
     /// The largest timestamp, if there are any.
-    pub(crate) fn largest(&self, shared: &Shared, dir: &Path) -> Result<Largest, DiskError> {
+    pub(crate) fn largest_timestamp(&self, shared: &Shared, dir: &Path) -> Result<Largest, DiskError> {
         match &self.index {
             Index::Held { largest, .. } => Ok(*largest),
             Index::Stored { slot, largest } => {
@@ -96,7 +96,7 @@ impl Segment {
             Some(&[before, last])
                 if before.timestamp < last.timestamp
                     && before.relative_offset <= last.relative_offset
-                    && self.base.plus(i64::from(last.relative_offset)) < self.next =>
+                    && self.base.plus(i64::from(last.relative_offset)) < self.next_offset =>
             {
                 Some(last)
             }

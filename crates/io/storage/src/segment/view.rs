@@ -38,9 +38,9 @@ impl Segment {
     /// A view whose chains verify CRCs from the offset `checked_from` on.
     pub(crate) fn view(&self, checked_from: Offset) -> SegmentView {
         let layout = self.layout();
-        let gaps = self.gaps && layout != Layout::Contiguous;
+        let gaps = self.may_have_gaps && layout != Layout::Contiguous;
         SegmentView {
-            known: Expected { checked_from, ..Expected::sealed(self.base..self.next, gaps) },
+            known: Expected { checked_from, ..Expected::sealed(self.base..self.next_offset, gaps) },
             size: self.size,
             holes: self.holes(),
             checksums: self.checksums(),
@@ -150,10 +150,10 @@ impl SegmentView {
         let layout = if self.layout == Layout::Contiguous { Layout::Contiguous } else { Layout::Unknown };
         let known = Expected { checked_from: Expected::HEADERS_ONLY, ..self.known };
         let mut rebuilt = Segment::found(known.base, Timestamp::NONE);
-        rebuilt.gaps = known.gaps;
+        rebuilt.may_have_gaps = known.gaps;
         let mut note = |found: Found| {
             rebuilt.size = found.position;
-            rebuilt.note(&found.header, LogConfig::default().index_interval_bytes);
+            rebuilt.track_batch(&found.header, LogConfig::default().index_interval_bytes);
         };
         let digest = self.digest().filter(|_| known.gaps);
         let is_confirmed = digest.is_some() && Digest::of(file, self.size)? == digest;

@@ -198,7 +198,7 @@ fn scrub(log: &Log) -> Result<(), String> {
         let (mut cursor, mut is_new) = (None, false);
         while let Some(mut scrub) = log.scrub(cursor).map_err(|error| error.to_string())? {
             cursor = Some(scrub.run(1 << 20).1);
-            is_new |= log.scrubbed(&scrub) && !scrub.is_clean();
+            is_new |= log.apply_scrub(&scrub) && !scrub.is_clean();
         }
         if !is_new {
             return Ok(());

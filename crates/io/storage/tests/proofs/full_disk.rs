@@ -110,7 +110,7 @@ impl World {
         let outcomes = self.log().append_as_leader(&views, AppendOrigin::Client(None), LeaderEpoch(0), NOW);
         for (outcome, batch) in outcomes.into_iter().zip(batches) {
             let Some(appended) = self.refused(outcome)? else { continue };
-            if (appended.offsets.start.0, appended.repeated) != (batch.base, None) {
+            if (appended.offsets.start.0, appended.duplicate_timestamp) != (batch.base, None) {
                 return Err(format!("a batch got {appended:?}, and should be at {}", batch.base));
             }
             self.promise.kept_kill = batch.next;

@@ -148,7 +148,7 @@ fn refused_batches() -> Result<(), String> {
     require(append(&mut log, &refused).is_err(), "it was written on a full disk")?;
     disk.set_capacity(u64::MAX);
     let appended = append(&mut log, &refused).map_err(|error| error.to_string())?;
-    require(appended.repeated.is_none(), "a batch that was refused is taken for one that is there")
+    require(appended.duplicate_timestamp.is_none(), "a batch that was refused is taken for one that is there")
 }
 
 /// An unreadable producer snapshot is rebuilt.

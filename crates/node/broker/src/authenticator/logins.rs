@@ -153,7 +153,7 @@ impl Logins {
 
     /// Whether clients have to log in to a listener.
     #[must_use]
-    pub fn are_needed(&self, listener: &str) -> bool {
+    pub fn requires_authentication(&self, listener: &str) -> bool {
         self.config.protocol_of(listener).has_logins()
     }
 

@@ -58,7 +58,7 @@ pub(super) fn begin(
     request: &IncrementalAlterConfigsRequest<'_>,
     now: Now,
 ) -> Option<Reply<Response>> {
-    if cx.peer.is_controller {
+    if cx.peer.is_controller_listener {
         return None;
     }
     let changes = mirror_configs::changes(request);
@@ -86,7 +86,7 @@ pub(super) fn begin(
     let (mut request, to, forwarding) = (owned(request), cx.header, Arc::clone(&node.controller_clients.forwarding));
     let client_id = cx.client_id.clone().map(Str::into_owned);
     let (principal, address) = (Arc::clone(&cx.peer.principal), cx.peer.address.ip());
-    Some(Reply::later(trials).then(now, move |outcome: Result<Vec<ClusterId>, String>, now| {
+    Some(Reply::later(trials).and_then(now, move |outcome: Result<Vec<ClusterId>, String>, now| {
         match outcome {
             Ok(cluster_ids) => record(&mut request, cluster_ids),
             Err(reason) => return rejected(&request, ErrorCode::INVALID_CONFIG, &reason),

@@ -16,7 +16,7 @@ use server_common::{
     request::{Origin, Peer, Permissions},
 };
 
-use crate::{authenticator::FAILED, node::Node};
+use crate::{authenticator::AUTHENTICATION_FAILED_REASON, node::Node};
 
 /// Runs before each request. An error is the reason to close the connection.
 pub(super) fn check(
@@ -33,7 +33,7 @@ pub(super) fn check(
             &format!("a connection claims to come from a node, but {reason}"),
             now,
         );
-        Err(FAILED)
+        Err(AUTHENTICATION_FAILED_REASON)
     };
     if let Origin::Unknown = peer.origin {
         peer.origin = match first_request(frame).filter(|request| request.node_claim != Default::default()) {
@@ -55,7 +55,7 @@ pub(super) fn check(
         (false, None) => {}
         (true, _) if !is_authenticated => {}
         (true, None) => peer.origin = Origin::Node,
-        (true, Some(_)) if peer.is_controller => return reject(peer, "controllers serve no HTTP clients"),
+        (true, Some(_)) if peer.is_controller_listener => return reject(peer, "controllers serve no HTTP clients"),
         (true, Some(_)) if !may_delegate(node, peer, *incarnation_id, now) => {
             return reject(peer, &format!("{} lacks ClusterAction on the cluster", peer.principal));
         }

@@ -21,19 +21,24 @@ use protocol::{
 use server_common::{
     client_quotas::Reservation,
     request::{Peer, Permissions, RequestContext},
-    response::{Answer, ResponseFrame},
+    response::{ResponseAction, ResponseFrame},
 };
 
 use crate::node::Node;
 
 /// Applies the quotas to the answer of a request.
-pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer, now: Monotonic) -> Answer {
+pub(super) fn apply_quotas(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    action: ResponseAction,
+    now: Monotonic,
+) -> ResponseAction {
     if !node.clients.quotas.has_any() || cx.is_quota_exempt() {
         return action;
     }
     let (to, meter) = (cx.header, |of| cx.quota_meter(&node.clients.quotas, of, now));
     // Nothing could tell a producer with acks=0 why it waits, and its bytes are limited anyway.
-    let timed = meter(QuotaType::Request).filter(|_| !matches!(action, Answer::NoResponse));
+    let timed = meter(QuotaType::Request).filter(|_| !matches!(action, ResponseAction::NoResponse));
     let mut until = timed.as_ref().map_or(now, |meter| meter.throttle(node.clients.quotas.window(), now));
     if to.api.key == ApiKey::PRODUCE
         && let Some(meter) = meter(QuotaType::Produce)
@@ -49,7 +54,7 @@ pub(super) fn apply_quotas(node: &Node, cx: &RequestContext<'_>, action: Answer,
     if until <= now && fetches.is_none() && !mutates {
         return action;
     }
-    let fetches = fetches.map(|meter| (meter, Arc::clone(&node.clients.quotas), tenant.turn_at));
+    let fetches = fetches.map(|meter| (meter, Arc::clone(&node.clients.quotas), tenant.fetch_throttled_until));
     action.modify_frame(now, move |response: &mut ResponseFrame, now| {
         let for_bytes = fetches.and_then(|(meter, quotas, turn_at)| {
             // The records are locked until their acknowledgement, which needs this connection. The next fetch waits.

@@ -10,16 +10,21 @@ use protocol::{
     types::Monotonic,
 };
 use server_common::{
-    request::{REGISTRY, RequestContext},
-    response::Answer,
+    request::{REGISTRY_CLIENT_ID, RequestContext},
+    response::ResponseAction,
 };
 
 use crate::node::Node;
 
 /// Records the outcome of a CreateTopics request, if a node's registry has sent it to this broker.
-pub(super) fn track_creation(node: &Node, cx: &RequestContext<'_>, answer: Answer, now: Monotonic) -> Answer {
+pub(super) fn track_creation(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    answer: ResponseAction,
+    now: Monotonic,
+) -> ResponseAction {
     // Anybody can claim the client id, but only nodes are exempt from quotas.
-    let is_registry = cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY) && cx.is_quota_exempt();
+    let is_registry = cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY_CLIENT_ID) && cx.is_quota_exempt();
     if !is_registry || cx.envelope.is_some() {
         return answer;
     }

@@ -30,7 +30,7 @@ pub(super) enum NotLoaded {
 
 /// Whether a request is part of the Raft protocol.
 pub(super) fn is_raft(peer: &Peer, key: ApiKey) -> bool {
-    peer.is_controller
+    peer.is_controller_listener
         && (is_election(key) || matches!(key, ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT | ApiKey::UPDATE_RAFT_VOTER))
 }
 

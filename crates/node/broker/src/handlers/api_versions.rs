@@ -43,7 +43,7 @@ pub(crate) fn handle(
         let [name, version] = [&request.client_software_name, &request.client_software_version].map(Str::to_text);
         cx.peer.software.get_or_init(|| node.metrics.software.count(&name, &version));
     }
-    cx.peer.connected.get_or_init(|| {
+    cx.peer.registration.get_or_init(|| {
         let client_id = cx.client_id.as_ref().map(Str::to_text).unwrap_or_default();
         let names = [client_id, request.client_software_name.to_text(), request.client_software_version.to_text()];
         node.metrics.connections.add(server_common::metrics::Client {
@@ -55,8 +55,11 @@ pub(crate) fn handle(
     });
     // As in Apache Kafka, controllers go by `unstable.api.versions.enable`, and brokers by
     // `unstable.feature.versions.enable`.
-    let with_unstable =
-        if cx.peer.is_controller { node.config.unstable_api_versions } else { node.config.unstable_feature_versions };
+    let with_unstable = if cx.peer.is_controller_listener {
+        node.config.unstable_api_versions
+    } else {
+        node.config.unstable_feature_versions
+    };
     let supported_features = metadata::controller::features::supported(with_unstable)
         .into_iter()
         .filter(|(_, range)| cx.version() >= 4 || *range.start() > 0)
@@ -73,7 +76,7 @@ pub(crate) fn handle(
     };
     ApiVersionsResponse {
         error_code: ErrorCode::NONE,
-        api_keys: advertised(node, cx.peer.is_controller),
+        api_keys: advertised(node, cx.peer.is_controller_listener),
         throttle_time_ms: 0,
         supported_features,
         // -1 means unknown. With a valid epoch, features that are not loaded yet would read as disabled.

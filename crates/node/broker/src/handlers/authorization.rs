@@ -119,7 +119,7 @@ pub(crate) fn check<Q: Authorize<R>, R>(
     match permissions {
         None => Authorization::Allowed(request),
         Some(permissions) => {
-            let is_controller = cx.peer.is_controller && cx.envelope.is_none();
+            let is_controller = cx.peer.is_controller_listener && cx.envelope.is_none();
             if is_controller
                 && OF_MIRROR_MANAGERS.contains(&cx.header.api.key)
                 && permissions.is_node()
@@ -147,7 +147,7 @@ where
     match check(node, cx, cx.permissions.as_ref(), request) {
         Authorization::Allowed(request) => handler(request),
         Authorization::Partial(request, add) => match handler(request) {
-            Reply::None => Reply::Close("a request that has no response was partially denied"),
+            Reply::NoResponse => Reply::Close("a request that has no response was partially denied"),
             reply => reply.map(add),
         },
         Authorization::Denied(response) => response.into(),

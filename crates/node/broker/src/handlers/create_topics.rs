@@ -13,7 +13,7 @@ use protocol::{
 };
 use quorum::Decision;
 use server_common::{
-    request::{REGISTRY, RequestContext},
+    request::{REGISTRY_CLIENT_ID, RequestContext},
     response::Reply,
 };
 
@@ -27,7 +27,7 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<Decision<CreateTopicsResponse<'static>>> {
     // The registry creates its topic on first use, which must not take the name from a mirror.
-    if cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY)
+    if cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY_CLIENT_ID)
         && matches!(&request.topics[..], [topic] if topic.name == *SCHEMAS)
         && let Some(image) = node.controller.image().filter(|image| image.topics.id(SCHEMAS).is_none())
         && let Some(mirror) = node.controller_clients.auto_topic_creation.reserved.mirror_of(&image, SCHEMAS)

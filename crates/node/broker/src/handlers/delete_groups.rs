@@ -40,7 +40,7 @@ fn delete(node: &Node, id: &Str<'_>, audit: AuditContext, now: Now) -> Reply<Res
         Arc::clone(&node.coordinators.groups),
         id.clone().into_owned(),
     );
-    node.coordinators.groups.submit_share(&id, ShareBody::DeleteAll, now).then(now, move |response, now| {
+    node.coordinators.groups.submit_share(&id, ShareBody::DeleteAll, now).and_then(now, move |response, now| {
         let refused = |id, error_code| vec![DeletableGroupResult { group_id: id, error_code, error_message: None }];
         let topics = match response {
             ShareResponse::Delete { topics, .. } => topics,
@@ -51,7 +51,7 @@ fn delete(node: &Node, id: &Str<'_>, audit: AuditContext, now: Now) -> Reply<Res
         let forgotten = Gather::reply(tickets, |results| {
             results.iter().map(|result| result.error).find(|error| !error.is_none()).unwrap_or(ErrorCode::NONE)
         });
-        forgotten.then(now, move |error, now| {
+        forgotten.and_then(now, move |error, now| {
             if !error.is_none() {
                 return Reply::Now(refused(id, error));
             }

@@ -71,7 +71,7 @@ pub(crate) fn handle(
                 DeleteRecordsPartitionResult { partition_index: asked.partition_index, ..Default::default() };
             let place = (topics.len(), partitions.len());
             (result.low_watermark, result.error_code) = match deleted {
-                Ok((old, DeletedRecords { start, dir, by_followers })) => {
+                Ok((old, DeletedRecords { start, dir, followers_deleted: by_followers })) => {
                     moved.extend((start > old).then_some((asked.partition_index, old, start)));
                     if let CommitStatus::Pending(ticket) = by_followers {
                         waits.push((place, ticket));
@@ -100,7 +100,7 @@ pub(crate) fn handle(
     let deadline = now.mono.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
     // Save once all starts have moved, so that each directory writes only one checkpoint.
     let tickets = dirs.iter().map(|(dir, _)| node.replicas.log_starts.save(dir)).collect::<Vec<_>>();
-    Gather::reply(tickets, |saved| saved).then(now, move |saved, _| {
+    Gather::reply(tickets, |saved| saved).and_then(now, move |saved, _| {
         for ((_, places), saved) in dirs.iter().zip(saved) {
             if let Err(code) = saved {
                 places.iter().for_each(|place| refuse(&mut response, *place, code));

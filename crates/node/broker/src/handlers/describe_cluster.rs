@@ -30,7 +30,7 @@ pub(crate) fn handle(
     request: DescribeClusterRequest,
     _: Now,
 ) -> Reply<DescribeClusterResponse<'static>> {
-    let here = if cx.peer.is_controller { CONTROLLERS } else { BROKERS };
+    let here = if cx.peer.is_controller_listener { CONTROLLERS } else { BROKERS };
     let asked = request.endpoint_type;
     // The words are Kafka's: tools show them, and tests compare them.
     let mismatched = |here, asked| {

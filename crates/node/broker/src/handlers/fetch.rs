@@ -35,10 +35,10 @@ use protocol::{
     messages::fetch::{FetchRequest, FetchResponse},
     types::{Now, Uuid},
 };
-use replica_manager::{Isolation, broker_standing};
+use replica_manager::{FetchIsolation, broker_liveness};
 use replication::{
-    fetch_session::{Fetch, FetchPartition, SessionRequest, TopicKey},
-    isr::{Fetched, NO_BROKER_EPOCH},
+    fetch_session::{FetchContext, FetchPartition, SessionRequest, TopicKey},
+    isr::{FollowerFetch, NO_BROKER_EPOCH},
 };
 use server_common::{
     request::{Permissions, RequestContext},
@@ -78,9 +78,9 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
     );
     let numbered = |partitions: Vec<FetchPartition>| (0..).zip(partitions).collect::<Vec<_>>();
     let (kind, partitions, has_others, waiter) = match resolved {
-        Ok((Fetch::Sessionless(partitions), _)) => (SessionKind::Sessionless, numbered(partitions), false, None),
-        Ok((Fetch::Full(partitions), _)) => (SessionKind::Full, numbered(partitions), false, None),
-        Ok((Fetch::Incremental { due, has_others }, waiter)) => {
+        Ok((FetchContext::Sessionless(partitions), _)) => (SessionKind::Sessionless, numbered(partitions), false, None),
+        Ok((FetchContext::Full(partitions), _)) => (SessionKind::Full, numbered(partitions), false, None),
+        Ok((FetchContext::Incremental { due, has_others }, waiter)) => {
             (SessionKind::Incremental(session.id), due, has_others, waiter)
         }
         Err(refused) => {
@@ -98,8 +98,8 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
     let max_bytes = request.max_bytes.min(allowed.unwrap_or(0));
     let fetch = FetchOperation {
         version: cx.version(),
-        kind,
-        by_id,
+        session_kind: kind,
+        uses_topic_ids: by_id,
         follower,
         is_repair,
         rack: consumer_rack(node, &request).filter(|_| !is_replica),
@@ -108,9 +108,9 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         partitions,
         has_unchanged_partitions: has_others,
         isolation: match request.isolation_level {
-            _ if is_replica => Isolation::Everything,
-            1 => Isolation::Committed,
-            _ => Isolation::Uncommitted,
+            _ if is_replica => FetchIsolation::LogEnd,
+            1 => FetchIsolation::TxnCommitted,
+            _ => FetchIsolation::HighWatermark,
         },
         max_bytes,
         is_limited_by_quota: max_bytes < request.max_bytes.min(node.settings.fetch_bytes_max),
@@ -124,20 +124,20 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         _ = fetch.waiter.claim_or_check_owner(owner);
     }
     // Only existing sessions register with partitions now. Other fetches do so once they wait.
-    let registers = matches!(fetch.kind, SessionKind::Incremental(_));
+    let registers = matches!(fetch.session_kind, SessionKind::Incremental(_));
     let pass = match follower {
         Some(replica) => {
             if !registers {
                 node.replicas.follower_wakeups.register(replica, &fetch.waiter);
             }
-            let standing = broker_standing(&node.image(), replica);
+            let standing = broker_liveness(&node.image(), replica);
             if standing.is_some() {
                 node.replicas.checks.follower_fetches.record(replica, request.max_wait_ms, now.mono);
             }
             let noted = RefCell::new(Vec::new());
             let pass = fetch.read_partitions(&node.replicas, registers, now.mono, |partition, requested, read| {
                 let (offset, log_start) = (requested.offset, requested.log_start);
-                let fetched = Fetched { replica, offset, log_start, broker_epoch, at: now.mono };
+                let fetched = FollowerFetch { replica, offset, log_start, broker_epoch, at: now.mono };
                 let (read, effects) = partition.read_for_follower(read, &fetched, standing)?;
                 node.apply_effects(partition, effects);
                 if !node.replicas.follower_wakeups.is_idle(now.mono) {

@@ -61,7 +61,7 @@ pub(crate) fn handle(
     let (transactions, version, audit) =
         (Arc::clone(&node.coordinators.transactions), cx.version(), cx.audit_context());
     // The coordinator does not always need a new id, but only it knows when. Ids never run out, so some may be wasted.
-    let asked = node.controller_clients.producer_ids.next().then(now, move |fresh, now| match fresh {
+    let asked = node.controller_clients.producer_ids.next().and_then(now, move |fresh, now| match fresh {
         Ok(fresh) => {
             let init = Init { transactional_id, timeout_ms, two_phase_commit, expected, fresh };
             Reply::later(transactions.submit_audited(&audit, Request::Init(init), now))

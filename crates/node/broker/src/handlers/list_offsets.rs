@@ -44,7 +44,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Str, Timestamp},
 };
-use replica_manager::{FetchWaiter, Isolation, Partition, ReplicaManager};
+use replica_manager::{FetchIsolation, FetchWaiter, Partition, ReplicaManager};
 use replication::fetch_session::TopicKey;
 use server_common::{
     disk_lock::LockTimeout,
@@ -69,10 +69,10 @@ pub(crate) fn handle(
 ) -> Reply<ListOffsetsResponse<'static>> {
     let isolation = match request.isolation_level {
         _ if cx.follower_id(request.replica_id).is_some() || request.replica_id == DEBUGGING => {
-            Some(Isolation::Everything)
+            Some(FetchIsolation::LogEnd)
         }
-        0 => Some(Isolation::Uncommitted),
-        1 => Some(Isolation::Committed),
+        0 => Some(FetchIsolation::HighWatermark),
+        1 => Some(FetchIsolation::TxnCommitted),
         _ => None,
     };
     let (replica_id, permissions) = (request.replica_id, cx.permissions.clone());
@@ -111,7 +111,7 @@ struct Search {
     replicas: Arc<ReplicaManager>,
     permissions: Option<Permissions>,
     version: i16,
-    isolation: Option<Isolation>,
+    isolation: Option<FetchIsolation>,
     replica_id: BrokerId,
 }
 
@@ -155,7 +155,7 @@ impl DelayedOperation for Searching {
             if !is_incomplete(&self.response) || now.mono >= self.deadline {
                 return Poll::Ready(Ok(std::mem::take(&mut self.response)));
             }
-            if waiter.wait_for(1, waker) {
+            if waiter.try_wait(1, waker) {
                 self.waiter = Some(waiter);
                 return Poll::Pending;
             }
@@ -204,10 +204,10 @@ impl Search {
             self.lock_timeout,
         );
         let found = found.and_then(|partition| {
-            waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
+            waiter.into_iter().for_each(|waiter| partition.register_waiter(waiter, 0, false));
             let mut found = find(&partition, self, asked)?;
             if asked.include_data_end {
-                found.data_end_offset = partition.data_end().unwrap_or(Offset::NONE);
+                found.data_end_offset = partition.end_before_trailing_markers().unwrap_or(Offset::NONE);
             }
             if asked.include_purged && partition.config().topic.cleanup_compact {
                 found.purged_offset = partition.compaction().purged;
@@ -296,15 +296,15 @@ fn find(
         {
             return Err(ErrorCode::REPLICA_NOT_AVAILABLE);
         }
-        -1 if replica_id == DEBUGGING => partition.reported_end().into(),
-        -1 => match partition.last_offset(isolation) {
+        -1 if replica_id == DEBUGGING => partition.log_end_for_recovery().into(),
+        -1 => match partition.latest_offset(isolation) {
             (last, true) => end((last, partition.leader_epoch())),
             (_, false) => return Err(not_yet),
         },
-        -2 => end(partition.start()),
-        -4 => end(partition.local_start()),
-        -5 => end(partition.last_remote().unwrap_or((Offset::NONE, LeaderEpoch::NONE))),
-        -6 => end(partition.next_remote().unwrap_or((Offset::NONE, LeaderEpoch::NONE))),
+        -2 => end(partition.earliest_offset()),
+        -4 => end(partition.earliest_local_offset()),
+        -5 => end(partition.latest_tiered_offset().unwrap_or((Offset::NONE, LeaderEpoch::NONE))),
+        -6 => end(partition.earliest_pending_upload_offset().unwrap_or((Offset::NONE, LeaderEpoch::NONE))),
         _ => {
             let found = if timestamp == -3 {
                 partition.offset_of_max_timestamp()
@@ -312,7 +312,7 @@ fn find(
                 partition.offset_for_timestamp(asked.timestamp)
             };
             let found = found.map_err(|error| error.code())?;
-            let (last, is_certain) = partition.last_offset(isolation);
+            let (last, is_certain) = partition.latest_offset(isolation);
             match found {
                 Some(found) if found.offset < last => ListOffsetsPartitionResponse {
                     timestamp: found.timestamp,

@@ -75,7 +75,7 @@ fn change(
     validate_only: bool,
 ) -> Result<(), (ErrorCode, String)> {
     let invalid = |message: &str| Err((ErrorCode::INVALID_REQUEST, message.to_owned()));
-    let right = if cx.peer.is_controller { Operation::ClusterAction } else { Operation::AlterConfigs };
+    let right = if cx.peer.is_controller_listener { Operation::ClusterAction } else { Operation::AlterConfigs };
     if !cx.authorize(right, Resource::CLUSTER) {
         let code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
         return Err((code, code.message().to_owned()));

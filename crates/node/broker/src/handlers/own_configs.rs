@@ -111,7 +111,7 @@ pub(crate) fn refuse<Q: ChangesConfigs>(node: &Node, cx: &RequestContext<'_>, re
     }
     let mut changes = request.of_brokers();
     changes.retain(|change| change.operation != SUBTRACT);
-    if cx.peer.is_controller {
+    if cx.peer.is_controller_listener {
         if changes.iter().any(|change| change.name == CORDONED && adds_cordons(node, change)) {
             return Some(request.refuse(ErrorCode::INVALID_CONFIG, VIA_CONTROLLER));
         }

@@ -49,7 +49,7 @@ use protocol::{
         BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceRequest,
         ProduceResponse, TopicProduceData, TopicProduceResponse,
     },
-    records::{CompressionType, Validated, validate::ValidateError, validate_produce},
+    records::{CompressionType, ValidatedBatch, validate::ValidateError, validate_produce},
     sorted::SortedSet,
     types::{Monotonic, Now, Offset, Str},
 };
@@ -77,7 +77,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceReque
     let params = ProduceParams {
         version: cx.version(),
         acks: request.acks,
-        is_admin: cx.client_id.as_ref().is_some_and(|id| *id == "__admin_client"),
+        allows_internal_topics: cx.client_id.as_ref().is_some_and(|id| *id == "__admin_client"),
         transactional_id: request.transactional_id.as_ref(),
         permissions: cx.permissions.as_ref(),
         fail_on_stalled_disk: cx.peer.fail_on_stalled_disk,
@@ -120,7 +120,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceReque
     }
     match request.acks {
         0 if builder.has_errors && schema_refresh.is_none() => Reply::Close("a Produce request with acks=0 failed"),
-        0 if schema_refresh.is_none() => Reply::None,
+        0 if schema_refresh.is_none() => Reply::NoResponse,
         _ if builder.pending_commits.is_empty() && verification.is_none() && schema_refresh.is_none() => {
             builder.finish(now).into()
         }
@@ -130,7 +130,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceReque
             Reply::later(DelayedProduce {
                 builder,
                 schema_refresh,
-                refresh_result: Ok(()),
+                schema_refresh_result: Ok(()),
                 verification,
                 timeout_ms,
                 deadline: timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms)),
@@ -147,7 +147,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceReque
 struct ProduceParams<'a> {
     version: i16,
     acks: i16,
-    is_admin: bool,
+    allows_internal_topics: bool,
     transactional_id: Option<&'a Str<'a>>,
     permissions: Option<&'a Permissions>,
     fail_on_stalled_disk: bool,
@@ -182,7 +182,7 @@ struct AppendInfo {
     base_offset: Offset,
     log_append_time: protocol::types::Timestamp,
     log_start: Offset,
-    committed: CommitStatus,
+    commit_status: CommitStatus,
     /// How long the producer should rest, because a disk is getting full.
     throttle_ms: u64,
 }
@@ -260,7 +260,7 @@ impl ResponseBuilder {
         let mut message = std::mem::take(&mut self.response);
         message.throttle_time_ms = i32::try_from(self.throttle_ms).unwrap_or(i32::MAX);
         let until = if self.throttle_ms > 0 { now.mono.plus_ms(self.throttle_ms) } else { Monotonic::default() };
-        Throttled { message, until }
+        Throttled { message, muted_until: until }
     }
 
     /// Adds a result for the next partition of the last topic, and returns its place.
@@ -285,7 +285,7 @@ impl ResponseBuilder {
                 response.base_offset = appended.base_offset;
                 response.log_append_time_ms = appended.log_append_time;
                 response.log_start_offset = appended.log_start;
-                if let CommitStatus::Pending(ticket) = appended.committed {
+                if let CommitStatus::Pending(ticket) = appended.commit_status {
                     self.pending_commits.push((position, ticket));
                 }
             }
@@ -319,7 +319,7 @@ fn validate_and_append(
     }
     let partition =
         super::find_partition(&node.replicas, params.permissions, topic, index).map_err(ProduceError::Code)?;
-    if is_internal(partition.topic()) && !params.is_admin {
+    if is_internal(partition.topic()) && !params.allows_internal_topics {
         return Err(ProduceError::Code(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
     let topic_config = partition.config();
@@ -335,8 +335,8 @@ fn validate_and_append(
     }
     let unknown_schemas = UnknownSchemaIds::find(node, &partition, &topic_config, &validated, now)?;
     let guard = match attributes.is_transactional() {
-        true => match UnverifiedBatch::check(node, params, &partition, &validated, now)? {
-            VerificationNeed::None(guard) => guard,
+        true => match UnverifiedBatch::verification_need(node, params, &partition, &validated, now)? {
+            VerificationNeed::NotRequired(guard) => guard,
             VerificationNeed::Required(mut pending) => {
                 pending.unknown_schemas = unknown_schemas;
                 return Ok(BatchOutcome::AwaitsTransaction(pending));
@@ -349,7 +349,7 @@ fn validate_and_append(
         let memory = memory.ok_or_else(|| {
             schema_ids::schemas_unavailable(&partition, &validated, "too many batches are waiting for validation", now)
         })?;
-        let batch = Validated { bytes: validated.bytes.into_owned().into(), ..validated };
+        let batch = ValidatedBatch { bytes: validated.bytes.into_owned().into(), ..validated };
         return Ok(BatchOutcome::AwaitsSchemas(Box::new(BatchAwaitingSchemas {
             partition,
             batch,
@@ -366,7 +366,7 @@ fn append(
     replicas: &ReplicaManager,
     metrics: &Metrics,
     partition: &Arc<Partition>,
-    batch: &Validated<'_>,
+    batch: &ValidatedBatch<'_>,
     acks: i16,
     guard: Option<&VerificationGuard>,
     now: Now,
@@ -387,7 +387,7 @@ fn append(
         base_offset: appended.base_offset,
         log_append_time: appended.log_append_time,
         log_start: appended.log_start,
-        committed: appended.committed,
+        commit_status: appended.commit_status,
         throttle_ms: partition.throttle_ms(),
     })
 }
@@ -431,7 +431,7 @@ struct DelayedProduce {
     builder: ResponseBuilder,
     /// Batches that are not written yet, because they wait for a read of `_schemas`, and how that has ended.
     schema_refresh: Option<Box<SchemaRefresh>>,
-    refresh_result: Result<(), String>,
+    schema_refresh_result: Result<(), String>,
     /// Those that wait for a coordinator.
     verification: Option<TransactionVerification>,
     /// How long a commit may take; `None` if no other replica has to confirm it.
@@ -453,7 +453,7 @@ impl DelayedOperation for DelayedProduce {
             let write = |it: &BatchAwaitingSchemas, acks| {
                 append(replicas, metrics, &it.partition, &it.batch, acks, it.guard.as_ref(), now)
             };
-            self.refresh_result = std::task::ready!(schema_refresh.poll(&mut self.builder, write, now, waker));
+            self.schema_refresh_result = std::task::ready!(schema_refresh.poll(&mut self.builder, write, now, waker));
             self.schema_refresh = None;
             self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
             if self.expects_no_response() {
@@ -466,7 +466,9 @@ impl DelayedOperation for DelayedProduce {
         }
         if let Some(verification) = &mut self.verification {
             let write = |pending: &UnverifiedBatch, acks| pending.append(replicas, metrics, acks, now);
-            if verification.poll(&mut self.builder, self.version, &self.refresh_result, write, now, waker).is_pending()
+            if verification
+                .poll(&mut self.builder, self.version, &self.schema_refresh_result, write, now, waker)
+                .is_pending()
             {
                 return Poll::Pending;
             }
@@ -502,7 +504,7 @@ impl DelayedOperation for DelayedProduce {
         }
     }
 
-    fn has_appended_all(&self) -> bool {
+    fn allows_pipelining(&self) -> bool {
         self.schema_refresh.is_none() && self.verification.is_none()
     }
 

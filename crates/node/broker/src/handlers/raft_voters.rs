@@ -125,7 +125,7 @@ pub(crate) fn add(
         Err(refusal) => Err(refusal).into(),
     };
     let (quorum, waits, audit) = (Arc::clone(&node.quorum), request.ack_when_committed, cx.audit_context());
-    let done = greeted.then(now, move |greeted, now| match greeted {
+    let done = greeted.and_then(now, move |greeted, now| match greeted {
         Ok(voter) => change(&quorum, VoterChange::Add(voter), waits, audit, now),
         Err(refusal) => Err(refusal).into(),
     });
@@ -150,7 +150,7 @@ pub(crate) fn remove(
     let done = match check_cluster(node, request.cluster_id.as_ref()) {
         Ok(()) => {
             let (quorum, audit) = (Arc::clone(&node.quorum), cx.audit_context());
-            Reply::later(node.quorum.call_roll(key, now)).then(now, move |checked, now| match checked {
+            Reply::later(node.quorum.call_roll(key, now)).and_then(now, move |checked, now| match checked {
                 Ok(()) => change(&quorum, VoterChange::Remove(key), true, audit, now),
                 Err(error) => Err(refusal(&error)).into(),
             })

@@ -210,7 +210,7 @@ impl Fetching {
                 permissions.as_ref().map_or(Ok(()), |permissions| permissions.check_topic_id(Operation::Read, key.0));
             match allowed.and_then(|()| self.shares.find(&self.member.group, *key, now)) {
                 Ok(share) => {
-                    share.partition.register(waiter, 0, false);
+                    share.partition.register_waiter(waiter, 0, false);
                     led.push((*key, share));
                 }
                 Err(error) => found.push((*key, Found::Failed(error))),
@@ -349,7 +349,7 @@ impl DelayedOperation for Fetching {
             // The waiter is registered before the look, so that records appended meanwhile wake it.
             let waiter = Arc::<FetchWaiter>::default();
             self.found = self.look(&waiter, now, waker);
-            if self.found.is_none() && waiter.wait_for(1, waker) {
+            if self.found.is_none() && waiter.try_wait(1, waker) {
                 self.waiter = Some(waiter);
                 return Poll::Pending;
             }

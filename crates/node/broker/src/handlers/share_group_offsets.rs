@@ -37,7 +37,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Str, Timestamp, Uuid},
 };
-use replica_manager::Isolation;
+use replica_manager::FetchIsolation;
 use replication::{fetch_session::TopicKey, share_session::Key};
 use server_common::{
     logging::{Change, join_bounded},
@@ -111,7 +111,7 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
     };
     let group = Arc::<str>::from(&*asked.group_id.to_text());
     let include_status = asked.include_status;
-    known.then(now, move |response, now| {
+    known.and_then(now, move |response, now| {
         let topics = match response {
             ShareResponse::Partitions(topics) => topics,
             ShareResponse::Refused(error_code, message) => {
@@ -121,7 +121,7 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
             other => unreachable!("a question for partitions was answered with {other:?}"),
         };
         let tickets = shares.ask_about(&group, &topics, &Body::ReadSummary, now);
-        Gather::reply(tickets, |summaries| summaries).then(now, move |summaries, now| {
+        Gather::reply(tickets, |summaries| summaries).and_then(now, move |summaries, now| {
             let keys = topics.iter().flat_map(|(id, (_, partitions))| partitions.iter().map(|index| (*id, *index)));
             let summaries = keys.zip(summaries).collect::<SortedMap<Key, Response>>();
             let read = summaries.iter().filter(|(_, summary)| is_known(summary)).map(|(key, _)| *key);
@@ -132,7 +132,7 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
                 let local = replicas.topics.find(&TopicKey::Id(id), index);
                 let local = local.ok().filter(|partition| partition.check_leader(LeaderEpoch::NONE).is_ok());
                 if let Some(partition) = local {
-                    ends.found.insert((id, index), Ok(partition.last_offset(Isolation::Uncommitted).0));
+                    ends.found.insert((id, index), Ok(partition.latest_offset(FetchIsolation::HighWatermark).0));
                     continue;
                 }
                 let topic = image.topics.by_id(id);
@@ -271,7 +271,7 @@ pub(crate) fn alter(
     let (shares, groups) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.coordinators.groups));
     let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
     let begun = node.coordinators.groups.submit_share(&request.group_id, ShareBody::Alter(&request.topics), now);
-    begun.then(now, move |response, now| {
+    begun.and_then(now, move |response, now| {
         let (state_epoch, starts, others, new_topics, mut responses) = match response {
             ShareResponse::Alter { state_epoch, starts, others, new_topics, response } => {
                 (state_epoch, starts, others, new_topics, response)
@@ -287,7 +287,7 @@ pub(crate) fn alter(
             let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
         });
-        Gather::reply(tickets, |results| results).then(now, move |mut results, now| {
+        Gather::reply(tickets, |results| results).and_then(now, move |mut results, now| {
             let ids = starts.iter().chain(&others).map(|(id, ..)| *id).collect::<Vec<_>>();
             fail_whole_topics(&new_topics, &ids, &mut results);
             let set = starts.iter().zip(&results).filter(|(_, result)| result.error.is_none());
@@ -359,7 +359,7 @@ pub(crate) fn delete(
     let (shares, groups) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.coordinators.groups));
     let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
     let names = request.topics.iter().map(|topic| topic.topic_name.clone()).collect::<Vec<_>>();
-    node.coordinators.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now).then(
+    node.coordinators.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now).and_then(
         now,
         move |response, now| {
             let (topics, mut responses) = match response {
@@ -370,7 +370,7 @@ pub(crate) fn delete(
             let group = Arc::<str>::from(&*group_id.to_text());
             let under_way = audit.begin(offsets_deleted(&group_id, topics.values()));
             let tickets = shares.ask_about(&group, &topics, &Body::Delete, now);
-            Gather::reply(tickets, |results| results).then(now, move |results, now| {
+            Gather::reply(tickets, |results| results).and_then(now, move |results, now| {
                 let mut results = results.into_iter();
                 let mut deleted = Vec::new();
                 for (id, (name, partitions)) in &topics {

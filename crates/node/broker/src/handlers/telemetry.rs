@@ -48,7 +48,7 @@ fn with_instance<R>(
     let (host, port) = (metadata::authorizer::host(cx.peer.address.ip()), cx.peer.address.port().to_string());
     let client = [id.to_string(), client_id(cx), name.to_owned(), version.to_owned(), host, port];
     let wanted = node.clients.metrics.wanted(&node.metadata_cache, &client);
-    let known = &mut *cx.peer.instance.borrow_mut();
+    let known = &mut *cx.peer.client_instance.borrow_mut();
     known.take_if(|known| known.id != id);
     let instance = known.get_or_insert_with(|| ClientInstance::new(&node.clients.metrics, id, wanted.id));
     if std::mem::replace(&mut instance.subscription, wanted.id) != wanted.id {

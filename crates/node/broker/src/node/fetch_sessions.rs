@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use protocol::types::Monotonic;
 use replica_manager::FetchWaiter;
 use replication::fetch_session::{
-    Fetch, FetchPartition, FetchSessions, Session, SessionError, SessionRequest, TopicKey,
+    FetchContext, FetchPartition, FetchSessions, Session, SessionError, SessionRequest, TopicKey,
 };
 use server_common::random::Random;
 
@@ -81,7 +81,7 @@ impl FetchSessionCache {
         partitions: Vec<FetchPartition>,
         forgotten: impl IntoIterator<Item = (TopicKey, i32)>,
         now: Monotonic,
-    ) -> Result<(Fetch, Option<Arc<FetchWaiter>>), SessionError> {
+    ) -> Result<(FetchContext, Option<Arc<FetchWaiter>>), SessionError> {
         if request.id == 0 && !request.is_incremental() {
             return Ok((request.full(partitions), None));
         }

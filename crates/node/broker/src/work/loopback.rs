@@ -13,7 +13,7 @@ use protocol::{
 use server_common::{
     controller_channel::ControllerChannel,
     outbox::{Destination, LoopbackRequest, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse},
-    response::Answer,
+    response::ResponseAction,
 };
 
 use super::{Step, ThrottleFn, Worker};
@@ -25,9 +25,11 @@ fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now)
     let answer =
         outgoing.frame(NodeApiVersions::own()).and_then(|(frame, version)| {
             match dispatch::dispatch_loopback(node, is_controller, &frame[api::FRAME_SIZE_LEN..], now) {
-                Answer::Send(response) => RawResponse::own(response, version).map(Ok),
-                Answer::Delay(answer) => Ok(Err(LoopbackRequest { correlation_id, version, answer })),
-                Answer::NoResponse | Answer::SendAndClose(..) | Answer::Close(_) => Err(NoResponse::Disconnected),
+                ResponseAction::Send(response) => RawResponse::own(response, version).map(Ok),
+                ResponseAction::Delay(answer) => Ok(Err(LoopbackRequest { correlation_id, version, answer })),
+                ResponseAction::NoResponse | ResponseAction::SendAndClose(..) | ResponseAction::Close(_) => {
+                    Err(NoResponse::Disconnected)
+                }
             }
         });
     let answer = match answer {

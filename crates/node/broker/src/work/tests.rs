@@ -26,7 +26,7 @@ use quorum::{Formatter, InitialVoters};
 use server_common::{
     random::Random,
     request::Peer,
-    response::{Answer, Reply},
+    response::{Reply, ResponseAction},
 };
 use storage::disk::FaultDisk;
 
@@ -169,7 +169,7 @@ fn code(reply: Reply<CreateTopicsResponse<'static>>, now: Now) -> Option<ErrorCo
             Poll::Ready(answer) => answer.ok()?,
             Poll::Pending => return None,
         },
-        Reply::None | Reply::Close(_) => panic!("that is no answer"),
+        Reply::NoResponse | Reply::Close(_) => panic!("that is no answer"),
     };
     Some(response.topics[0].error_code)
 }
@@ -219,7 +219,9 @@ fn requests_that_wait_for_the_controller_leave_threads_for_raft_and_heartbeats()
             request_frame(&BrokerHeartbeatRequest::default(), 1, 0, None),
             request_frame(&VoteRequest::default(), 0, 0, None),
         ];
-        frames.map(|frame| !matches!(dispatch(&node, &peer, &frame.unwrap()[FRAME_SIZE_LEN..], NOW), Answer::Close(_)))
+        frames.map(|frame| {
+            !matches!(dispatch(&node, &peer, &frame.unwrap()[FRAME_SIZE_LEN..], NOW), ResponseAction::Close(_))
+        })
     };
     let mut permits = (0..2048).filter_map(|_| node.controller.admission.try_acquire()).collect::<Vec<_>>();
     assert_eq!(served(), [false, true, true]);

@@ -271,7 +271,7 @@ fn with_records_only_on_followers() -> (Cluster, usize) {
     reassign(&mut cluster, &[1, 2]);
     cluster.until("two replicas", |cluster| replicas(cluster) == [1, 2]);
     write(&mut cluster, 0, 2..6);
-    cluster.until("five are uploaded", |cluster| replica(cluster, 0).copied() == Offset(5));
+    cluster.until("five are uploaded", |cluster| replica(cluster, 0).first_uncopied_offset() == Offset(5));
     reassign(&mut cluster, &[3, 2]);
     cluster.until("a new leader", |cluster| replicas(cluster) == [3, 2] && leader(cluster) == Some(2));
     assert!(local_start(&cluster, 1) <= 1 && local_start(&cluster, 2) == 5);
@@ -312,7 +312,7 @@ fn a_leader_with_a_hole_in_the_same_records_is_repaired_and_the_store_gets_them_
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &[TIERED[0], TIERED[1], TIERED[3]]);
     write(&mut cluster, 0, 0..4);
-    cluster.until("three are uploaded", |cluster| replica(cluster, 0).copied() == Offset(3));
+    cluster.until("three are uploaded", |cluster| replica(cluster, 0).first_uncopied_offset() == Offset(3));
     // Bytes that were just written are not verified.
     cluster.pass(3000);
     cluster.archive.flip_bit(&files(&cluster.archive, 1, ".log")[0], 67, 0);

@@ -15,7 +15,7 @@ use protocol::{
     records::batch::patch_placement,
     types::{BrokerId, LeaderEpoch, Offset},
 };
-use replica_manager::{FetchOutcome, Isolation, LeaderResponse, NextFetch, Partition, PartitionState};
+use replica_manager::{FetchIsolation, FetchOutcome, LeaderResponse, NextFetch, Partition, PartitionState};
 use replication::follower::{EpochEnd, Position};
 use storage::disk::{Disk, read_file};
 
@@ -215,17 +215,17 @@ pub(crate) fn news_of_a_partition_do_not_make_its_leader_begin_again() {
     [1, 2].iter().for_each(|&other| cluster.cut(0, other, true));
     assert_eq!(produce(&mut cluster, 0, 1, &["not committed"]), ErrorCode::NONE);
     let leader = replica(&cluster, 0);
-    assert_eq!(leader.last_offset(Isolation::Uncommitted), (Offset(0), true));
-    let known = leader.term().expect("it is open");
+    assert_eq!(leader.latest_offset(FetchIsolation::HighWatermark), (Offset(0), true));
+    let known = leader.current_state().expect("it is open");
     _ = leader.apply_state(PartitionState { partition_epoch: known.partition_epoch + 1, ..known });
-    assert_eq!(leader.last_offset(Isolation::Uncommitted), (Offset(0), true), "consumers are still answered");
+    assert_eq!(leader.latest_offset(FetchIsolation::HighWatermark), (Offset(0), true), "consumers are still answered");
 }
 
 /// A follower in epoch 9 of a topic without records, to which nothing happens but what a test does.
 pub(crate) fn follower() -> (Cluster, Arc<Partition>) {
     let cluster = replicated(&[]);
     let partition = replica(&cluster, 2);
-    let known = partition.term().expect("it is open");
+    let known = partition.current_state().expect("it is open");
     _ = partition.apply_state(PartitionState {
         epoch: LeaderEpoch(9),
         partition_epoch: known.partition_epoch + 1,
@@ -309,7 +309,7 @@ pub(crate) fn a_follower_that_fails_in_one_partition_goes_on_in_the_others() {
     let topic = cluster.node(2).replicas.topics.by_name(TOPIC).expect("it has the topic");
     let [failing, good] = [0, 1].map(|index| Arc::clone(topic.partition(index).expect("it has a replica")));
     assert!(failing.open() && good.open());
-    let known = failing.term().expect("it is open");
+    let known = failing.current_state().expect("it is open");
     // Its leader has never heard of such an epoch, and refuses it.
     _ = failing.apply_state(PartitionState {
         epoch: LeaderEpoch(9),
@@ -481,7 +481,7 @@ fn a_follower_that_gets_more_during_a_sync_is_synced_again_at_once() {
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &[("milena.durability", "power-loss")]);
     let partition = replica(&cluster, 2);
-    let known = partition.term().expect("it is open");
+    let known = partition.current_state().expect("it is open");
     // A leader that nobody knows, so that nothing happens but what this test does.
     _ = partition.apply_state(PartitionState {
         epoch: LeaderEpoch(9),
@@ -579,7 +579,7 @@ fn a_trim_also_waits_for_an_eligible_leader_replica_that_has_restarted_uncleanly
     cluster.pass(100);
     // A real restart would catch up at once.
     let leader = replica(&cluster, 0);
-    let known = leader.term().unwrap();
+    let known = leader.current_state().unwrap();
     let (elr, last_known_elr) = (Vec::new(), vec![BrokerId(3)]);
     _ = leader.apply_state(PartitionState { partition_epoch: known.partition_epoch + 1, elr, last_known_elr, ..known });
     assert_eq!(try_to_delete_records(&mut cluster, 0, 1), ErrorCode::REQUEST_TIMED_OUT);

@@ -14,7 +14,7 @@ use protocol::{
     },
     stored::{self, principal::DefaultPrincipalData},
 };
-use server_common::{request::Peer, response::Answer};
+use server_common::{request::Peer, response::ResponseAction};
 
 use crate::cluster::{Cluster, is_agreed};
 
@@ -96,14 +96,14 @@ fn open(cluster: &Cluster, at: usize, is_controller: bool, envelope: &EnvelopeRe
     let listener = if is_controller { "CONTROLLER" } else { "PLAINTEXT" };
     let peer = Peer::new(SocketAddr::from(([127, 0, 0, 1], 50_000)), listener.into(), is_controller);
     match dispatch(cluster.node(at), &peer, &frame(envelope, 0), cluster.now) {
-        Answer::Send(response) => {
+        ResponseAction::Send(response) => {
             let bytes = response.into_bytes().expect("it can be read");
             let answer = api::decode_response::<EnvelopeRequest<'_>>(&bytes[api::FRAME_SIZE_LEN..], 0);
             let EnvelopeResponse { error_code, response_data } = answer.expect("an answer").1;
             assert_eq!(response_data.is_some(), error_code == ErrorCode::NONE);
             Some(error_code)
         }
-        Answer::Close(_) => None,
+        ResponseAction::Close(_) => None,
         _ => panic!("it does not answer at once"),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, task::Waker};
 
-use broker::{authenticator::Authenticator, dispatch::receive};
+use broker::{authenticator::Authenticator, dispatch::handle_request};
 use protocol::{
     ErrorCode,
     api::{self, FRAME_SIZE_LEN},
@@ -16,7 +16,7 @@ use security::{
 };
 use server_common::{
     request::Peer,
-    response::{Answer, ResponseFrame},
+    response::{ResponseAction, ResponseFrame},
 };
 
 use crate::{node::TestNode, requests::decode_frame};
@@ -40,15 +40,18 @@ impl Door {
     fn new(more: &[(&'static str, &'static str)]) -> Self {
         let settings = [&[SASL, USERS, ("sasl.enabled.mechanisms", "PLAIN")], more].concat();
         let node = TestNode::with(&settings);
-        assert!(node.node.clients.logins.are_needed("PLAINTEXT") && !node.node.clients.logins.are_needed("CONTROLLER"));
+        assert!(
+            node.node.clients.logins.requires_authentication("PLAINTEXT")
+                && !node.node.clients.logins.requires_authentication("CONTROLLER")
+        );
         let peer = Peer::new(SocketAddr::from(([10, 0, 0, 9], 1)), "PLAINTEXT".into(), false);
         Self { authenticator: Authenticator::new(node.now().mono), node, peer }
     }
 
     /// Sends a frame, with its size.
-    fn send(&mut self, frame: &[u8]) -> Answer {
+    fn send(&mut self, frame: &[u8]) -> ResponseAction {
         let (authenticator, now) = (Some(&mut self.authenticator), self.node.now());
-        receive(&self.node.node, &mut self.peer, authenticator, &frame[FRAME_SIZE_LEN..], now)
+        handle_request(&self.node.node, &mut self.peer, authenticator, &frame[FRAME_SIZE_LEN..], now)
     }
 
     /// Logs in. Returns how long the login lasts.
@@ -60,8 +63,8 @@ impl Door {
         let (mut login, mut frame) = Login::begin(credentials, "nonce".to_owned(), 2);
         loop {
             let answer = match self.send(&frame) {
-                Answer::Send(response) => response.bytes,
-                Answer::SendAndClose(mut pending, _) => {
+                ResponseAction::Send(response) => response.bytes,
+                ResponseAction::SendAndClose(mut pending, _) => {
                     let mut poll = |node: &TestNode| pending.poll(node.now(), Waker::noop());
                     assert!(poll(&self.node).is_pending(), "the answer to a wrong password comes late");
                     self.node.pass_ms(100);
@@ -80,7 +83,7 @@ impl Door {
 
     fn is_served(&mut self) -> bool {
         let frame = api::request_frame(&MetadataRequest::default(), 12, 1, None).unwrap();
-        matches!(self.send(&frame), Answer::Send(_))
+        matches!(self.send(&frame), ResponseAction::Send(_))
     }
 }
 
@@ -128,7 +131,7 @@ fn the_mechanism_must_be_enabled_and_old_clients_send_bare_messages() {
     let handshake = |mechanism: &'static str, version| {
         api::request_frame(&SaslHandshakeRequest { mechanism: mechanism.into() }, version, 1, None).unwrap()
     };
-    let Answer::SendAndClose(mut pending, _) = door.send(&handshake("SCRAM-SHA-256", 1)) else { panic!() };
+    let ResponseAction::SendAndClose(mut pending, _) = door.send(&handshake("SCRAM-SHA-256", 1)) else { panic!() };
     door.node.pass_ms(100);
     let std::task::Poll::Ready(Ok(answer)) = pending.poll(door.node.now(), Waker::noop()) else { panic!() };
     let refusal = decode_frame::<SaslHandshakeRequest<'_>>(1, answer.bytes);
@@ -138,13 +141,13 @@ fn the_mechanism_must_be_enabled_and_old_clients_send_bare_messages() {
     );
 
     let mut door = Door::new(&[]);
-    assert!(matches!(door.send(&handshake("PLAIN", 0)), Answer::Send(_)));
+    assert!(matches!(door.send(&handshake("PLAIN", 0)), ResponseAction::Send(_)));
     let message = [&8_i32.to_be_bytes()[..], b"\0ann\0a"].concat();
-    let Answer::Send(answer) = door.send(&message) else { panic!() };
+    let ResponseAction::Send(answer) = door.send(&message) else { panic!() };
     assert_eq!(answer.bytes, [0; 4], "an empty message");
     assert!(door.is_served());
     let again = api::request_frame(&SaslAuthenticateRequest { auth_bytes: b"x"[..].into() }, 2, 1, None).unwrap();
-    let Answer::Send(answer) = door.send(&again) else { panic!() };
+    let ResponseAction::Send(answer) = door.send(&again) else { panic!() };
     assert_eq!(decode_frame::<SaslAuthenticateRequest<'_>>(2, answer.bytes).error_code, ErrorCode::ILLEGAL_SASL_STATE);
 }
 

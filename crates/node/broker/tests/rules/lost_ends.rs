@@ -209,7 +209,9 @@ pub(crate) fn only_an_unclean_election_gives_up_committed_records() {
 fn it_continues_after_the_remote_segments_if_only_they_have_more() {
     let (mut cluster, backup) = stopped(Cluster::new(3, &SETTINGS), &[TIERED[0], TIERED[1], TIERED[3]]);
     (0..3).for_each(|at| cluster.start(at));
-    cluster.until("three uploads", |cluster| has_isr(cluster, 3) && replica(cluster, 1).copied() == Offset(3));
+    cluster.until("three uploads", |cluster| {
+        has_isr(cluster, 3) && replica(cluster, 1).first_uncopied_offset() == Offset(3)
+    });
     (0..3).for_each(|at| _ = cluster.stop(at));
     (0..3).for_each(|at| apply(Loss::Restored, &cluster.members[at].disk, &backup));
     (0..3).for_each(|at| cluster.start(at));
@@ -287,9 +289,9 @@ fn corrupt_length_fields_are_repaired_after_a_crash() {
 fn a_replica_reports_the_epochs_of_its_uncommitted_records() {
     let mut cluster = crate::following::replicated(&[]);
     assert_eq!(produce(&mut cluster, 0, -1, &VALUES[..1]), ErrorCode::NONE);
-    assert_eq!(replica(&cluster, 0).reported_end().uncommitted, []);
+    assert_eq!(replica(&cluster, 0).log_end_for_recovery().uncommitted, []);
     (1..3).for_each(|at| cluster.pause(at, true));
     assert_eq!(produce(&mut cluster, 0, 1, &VALUES[1..]), ErrorCode::NONE);
-    let end = replica(&cluster, 0).reported_end();
+    let end = replica(&cluster, 0).log_end_for_recovery();
     assert_eq!((end.offset, end.uncommitted), (Offset(4), vec![(end.epoch, Offset(1))]));
 }

@@ -15,7 +15,7 @@ use protocol::{
 };
 use server_common::{
     outbox::{Destination, NoResponse},
-    request::{Peer, Principal, REGISTRY},
+    request::{Peer, Principal, REGISTRY_CLIENT_ID},
 };
 
 use crate::{logged::logged, node::TestNode, requests::CLUSTER, rights::AUTHORIZER};
@@ -178,7 +178,7 @@ fn automatic_creation_leaves_a_mirror_its_names_until_it_stops() {
         let topics = Some(vec![MetadataRequestTopic { name: Some(name.into()), ..Default::default() }]);
         node.ask(12, &MetadataRequest { topics, ..MetadataRequest::default() }).topics[0].error_code
     };
-    let as_registry = || node.ask_as(REGISTRY, 7, &new_topic("_schemas", "")).topics[0].error_code;
+    let as_registry = || node.ask_as(REGISTRY_CLIENT_ID, 7, &new_topic("_schemas", "")).topics[0].error_code;
     assert_eq!([mention("shop.a"), mention("other")], [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NONE]);
     assert_eq!(as_registry(), ErrorCode::POLICY_VIOLATION);
     assert_eq!(alter(&node, &set(WHOLE, "", &[("phase", "stopped")])), ErrorCode::NONE);

@@ -14,7 +14,7 @@ use protocol::{
     records::{BatchBuilder, Compression},
     types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId},
 };
-use replica_manager::{Isolation, Partition, PartitionState};
+use replica_manager::{FetchIsolation, Partition, PartitionState};
 use storage::disk::Disk;
 
 use crate::{
@@ -59,7 +59,7 @@ fn truncating(offset: i64, leader_epoch: i32) -> TopicMirror {
 
 /// Starts the next leader epoch under the same leader, together with a new state.
 fn next_epoch(node: &Node, partition: &Arc<Partition>, mirror: &TopicMirror) {
-    let old = partition.term().unwrap();
+    let old = partition.current_state().unwrap();
     let term = PartitionState { epoch: LeaderEpoch(old.epoch.0 + 1), partition_epoch: old.partition_epoch + 1, ..old };
     apply(node, partition, mirror, Some(term));
 }
@@ -136,7 +136,7 @@ fn every_stop_aborts_open_transactions_and_resets_the_producers_once() {
         for _ in 0..2 {
             enter(&node, TopicState::Stopping);
             assert!(partition.mirror_readiness().unwrap().is_reset_committed);
-            assert_eq!(partition.last_offset(Isolation::Committed).0, Offset(start + 4));
+            assert_eq!(partition.latest_offset(FetchIsolation::TxnCommitted).0, Offset(start + 4));
         }
         enter(&node, TopicState::Stopped);
     }
@@ -194,7 +194,7 @@ fn followers_discard_what_a_truncation_covers_and_preserve_anything_else() {
         cluster.until("a commit", |cluster| (0..3).all(|at| replica(cluster, at).high_watermark() == Offset(2)));
         for (at, allowed_from) in [offset, offset, offset + 1].into_iter().enumerate() {
             let partition = replica(&cluster, at);
-            let term = PartitionState { epoch: LeaderEpoch(1), ..partition.term().unwrap() };
+            let term = PartitionState { epoch: LeaderEpoch(1), ..partition.current_state().unwrap() };
             apply(cluster.node(at), &partition, &truncating(allowed_from, 1), Some(term));
         }
         assert!(replica(&cluster, 0).mirror_readiness().unwrap().is_truncation_pending);

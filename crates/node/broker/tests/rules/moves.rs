@@ -20,7 +20,7 @@ use protocol::{
     },
     types::{BrokerId, Uuid},
 };
-use server_common::{request::Peer, response::Answer};
+use server_common::{request::Peer, response::ResponseAction};
 use storage::{
     Disk,
     disk::{FaultDisk, FaultRule},
@@ -95,7 +95,7 @@ fn a_partition_is_named_in_its_new_directory_once_its_folder_is_there() {
     // What the answers say while the mover waits for the disk.
     let look = || {
         let peer = Peer::new(([127, 0, 0, 1], 50_001).into(), "PLAINTEXT".into(), false);
-        let Answer::Send(response) = dispatch(inner, &peer, &frame[FRAME_SIZE_LEN..], START) else {
+        let ResponseAction::Send(response) = dispatch(inner, &peer, &frame[FRAME_SIZE_LEN..], START) else {
             panic!("no answer")
         };
         let frame = response.into_bytes().expect("no records");

@@ -34,7 +34,7 @@ use protocol::{
 };
 use server_common::{
     request::{Peer, Principal},
-    response::{Answer, DelayedResponse, ResponseFrame},
+    response::{DelayedResponse, ResponseAction, ResponseFrame},
 };
 use storage::{Disk, disk::FaultDisk};
 
@@ -103,7 +103,7 @@ impl<R> Asked<R> {
 
     /// Whether the next Produce of the connection has to wait for it.
     pub(crate) fn holds_up(&self) -> bool {
-        matches!(&self.exchange, Exchange::Waiting(pending) if !pending.has_appended_all())
+        matches!(&self.exchange, Exchange::Waiting(pending) if !pending.allows_pipelining())
     }
 }
 
@@ -197,7 +197,7 @@ impl TestNode {
     /// Lets `self` be asked on the controller's listener.
     pub(crate) fn on_controller(mut self) -> Self {
         self.peer.listener = "CONTROLLER".into();
-        self.peer.is_controller = true;
+        self.peer.is_controller_listener = true;
         self
     }
 
@@ -218,7 +218,13 @@ impl TestNode {
         request.node_claim = self.node.identity().to_claim();
         let frame = self.frame(4, &request);
         self.reconnect();
-        _ = broker::dispatch::receive(&self.node, &mut self.peer, None, &frame[api::FRAME_SIZE_LEN..], self.now.get());
+        _ = broker::dispatch::handle_request(
+            &self.node,
+            &mut self.peer,
+            None,
+            &frame[api::FRAME_SIZE_LEN..],
+            self.now.get(),
+        );
     }
 
     /// Lets `self` be asked on a new connection.
@@ -232,11 +238,11 @@ impl TestNode {
     }
 
     pub(crate) fn new_peer(&self) -> Peer {
-        Peer::new(self.peer.address, Arc::clone(&self.peer.listener), self.peer.is_controller)
+        Peer::new(self.peer.address, Arc::clone(&self.peer.listener), self.peer.is_controller_listener)
     }
 
     /// Handles a frame, with its size. Also returns until when that mutes the connection.
-    pub(crate) fn receive(&mut self, frame: &[u8]) -> (Answer, Monotonic) {
+    pub(crate) fn receive(&mut self, frame: &[u8]) -> (ResponseAction, Monotonic) {
         (dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get()), self.peer.take_muted_until())
     }
 
@@ -315,10 +321,12 @@ impl TestNode {
     pub(crate) fn send_frame(&self, frame: &[u8]) -> Exchange {
         let answer = dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get());
         match answer {
-            Answer::Send(response) => Exchange::Done(framed(response)),
-            Answer::Delay(pending) | Answer::SendAndClose(pending, _) => self.poll(Exchange::Waiting(pending)),
-            Answer::NoResponse => Exchange::Done(Got::Nothing),
-            Answer::Close(reason) => {
+            ResponseAction::Send(response) => Exchange::Done(framed(response)),
+            ResponseAction::Delay(pending) | ResponseAction::SendAndClose(pending, _) => {
+                self.poll(Exchange::Waiting(pending))
+            }
+            ResponseAction::NoResponse => Exchange::Done(Got::Nothing),
+            ResponseAction::Close(reason) => {
                 eprintln!("closed: {reason}");
                 Exchange::Done(Got::Closed)
             }
@@ -338,7 +346,7 @@ impl TestNode {
         });
         let mut cost = Cost { ran: clock() - before, allocated: info.bytes_total, held: info.bytes_max };
         match answer {
-            Some(Answer::Delay(mut pending)) => {
+            Some(ResponseAction::Delay(mut pending)) => {
                 self.work();
                 let before = clock();
                 let info = allocation_counter::measure(|| {
@@ -348,7 +356,7 @@ impl TestNode {
                 cost.allocated += info.bytes_total;
                 cost.held += info.bytes_max;
             }
-            Some(Answer::Close(reason)) => panic!("closed: {reason}"),
+            Some(ResponseAction::Close(reason)) => panic!("closed: {reason}"),
             _ => {}
         }
         cost
@@ -416,9 +424,9 @@ impl TestNode {
         let frame = self.frame(version, request);
         let answer = dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get());
         let exchange = match answer {
-            Answer::Send(response) => Exchange::Done(framed(response)),
-            Answer::Delay(pending) => Exchange::Waiting(pending),
-            Answer::NoResponse | Answer::SendAndClose(..) | Answer::Close(_) => {
+            ResponseAction::Send(response) => Exchange::Done(framed(response)),
+            ResponseAction::Delay(pending) => Exchange::Waiting(pending),
+            ResponseAction::NoResponse | ResponseAction::SendAndClose(..) | ResponseAction::Close(_) => {
                 panic!("{} v{version} is not answered", R::NAME)
             }
         };

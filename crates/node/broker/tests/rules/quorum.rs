@@ -14,7 +14,7 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch, Uuid},
 };
-use server_common::{outbox::Destination, request::Peer, response::Answer};
+use server_common::{outbox::Destination, request::Peer, response::ResponseAction};
 use storage::disk::Disk;
 
 use crate::{
@@ -331,7 +331,8 @@ fn what_replicas_get_of_new_metadata_comes_from_the_file_and_takes_no_memory() {
     };
     let frame = api::request_frame(&request, 17, 0, None).expect("a request");
     let peer = Peer::new(([127, 0, 0, 1], 50_000).into(), "CONTROLLER".into(), true);
-    let Answer::Delay(mut pending) = dispatch(&node.node, &peer, &frame[api::FRAME_SIZE_LEN..], node.now()) else {
+    let ResponseAction::Delay(mut pending) = dispatch(&node.node, &peer, &frame[api::FRAME_SIZE_LEN..], node.now())
+    else {
         panic!("it comes from the quorum")
     };
     let Poll::Ready(Ok(response)) = pending.poll(node.now(), Waker::noop()) else { panic!("there are records") };

@@ -14,7 +14,7 @@ use protocol::{
         produce::ProduceRequest,
     },
 };
-use server_common::response::Answer;
+use server_common::response::ResponseAction;
 
 use crate::{
     batches::{batch, values},
@@ -112,7 +112,7 @@ fn a_request_mutes_its_connection_before_it_is_answered_and_without_an_answer() 
         node.topic("t", 1, &[("milena.durability", "power-loss")]);
         set(&node, "user", PRODUCE, 1000.0);
         let (answer, muted_until) = node.receive(&node.frame(11, &ProduceRequest { acks, ..of_size(20_000) }));
-        assert!(!matches!(answer, Answer::Send(_)), "it is not synced yet");
+        assert!(!matches!(answer, ResponseAction::Send(_)), "it is not synced yet");
         assert_eq!(muted_until.since(node.now().mono).as_secs(), 10, "acks={acks}");
     }
 }
@@ -253,7 +253,7 @@ fn every_request_of_a_client_above_its_request_quota_is_delayed_as_reported() {
     let waits = [(); 6].map(|()| {
         let (answer, muted_until) = node.receive(&node.frame(12, &MetadataRequest::default()));
         node.count_time(1);
-        let Answer::Send(response) = answer else { panic!("Metadata does not wait") };
+        let ResponseAction::Send(response) = answer else { panic!("Metadata does not wait") };
         let reported = crate::requests::decode_frame::<MetadataRequest<'_>>(12, response.bytes).throttle_time_ms;
         let delay = muted_until.since(node.now().mono).as_millis() as u64;
         node.pass_ms(delay);

@@ -10,7 +10,7 @@ use protocol::{
     status::{FailedOperation, RecurringFailure},
     types::Now,
 };
-use server_common::request::REGISTRY;
+use server_common::request::REGISTRY_CLIENT_ID;
 use storage::disk::FaultRule;
 
 use crate::{
@@ -98,7 +98,7 @@ fn only_the_registrys_own_failures_to_create_its_topic_are_reported() {
     let topic =
         CreatableTopic { name: "_schemas".into(), num_partitions: 1, replication_factor: 3, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false };
-    for (client, expected) in [("an-application", &[][..]), (REGISTRY, &["_schemas"][..])] {
+    for (client, expected) in [("an-application", &[][..]), (REGISTRY_CLIENT_ID, &["_schemas"][..])] {
         for _ in 0..11 {
             node.ask_as(client, 7, &request);
             node.pass_ms(1000);

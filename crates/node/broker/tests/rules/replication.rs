@@ -20,7 +20,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Offset, Uuid},
 };
 use replica_manager::FetchWaiter;
-use replication::isr::Verdict;
+use replication::isr::AlterPartitionResult;
 
 use crate::{
     batches::{batch, sequenced, values},
@@ -190,19 +190,20 @@ fn a_follower_that_catches_up_before_it_is_out_of_the_isr_returns_without_new_re
     pair.cluster.cut(leader, controller, true);
     let topic = pair.cluster.node(leader).replicas.topics.by_name("t").expect("it is known");
     let held = Arc::clone(topic.partition(0).expect("a replica"));
-    pair.cluster.until("a proposal", |_| held.proposal().is_some());
+    pair.cluster.until("a proposal", |_| held.isr_proposal().is_some());
     pair.cluster.cut(leader, follower, false);
     pair.cluster.until("a commit", |_| held.high_watermark() == Offset(1));
     let later = pair.cluster.now.mono.plus_ms(2000);
     pair.cluster.until("the follower has nothing to do any more", |cluster| cluster.now.mono >= later);
     // The answer comes before the metadata.
-    let asked = held.proposal().expect("nobody has answered");
+    let asked = held.isr_proposal().expect("nobody has answered");
     let (leader_epoch, partition_epoch) = (asked.leader_epoch, asked.partition_epoch + 1);
     _ = held.handle_alter_partition_result(
         &asked,
-        &Verdict::Agreed { leader_epoch, partition_epoch, isr: vec![pair.cluster.members[leader].id] },
+        &AlterPartitionResult::Agreed { leader_epoch, partition_epoch, isr: vec![pair.cluster.members[leader].id] },
     );
-    pair.cluster.until("the leader wants it back", |_| held.proposal().is_some_and(|next| next.followers.len() == 1));
+    pair.cluster
+        .until("the leader wants it back", |_| held.isr_proposal().is_some_and(|next| next.followers.len() == 1));
 }
 
 #[test]
@@ -239,11 +240,11 @@ fn the_session_of_a_follower_hears_from_the_controllers_answer_that_it_left_the_
     let (node, now) = (pair.cluster.node(pair.leader), pair.cluster.now.mono);
     let topic = node.replicas.topics.by_name("t").expect("it was made");
     let (partition, waiter) = (topic.partition(0).expect("its log is here"), Arc::new(FetchWaiter::default()));
-    partition.register(&waiter, 7, true);
+    partition.register_waiter(&waiter, 7, true);
     [now, now.plus_ms(2001)].into_iter().for_each(|now| _ = partition.maybe_shrink_isr(now));
-    let asked = partition.proposal().expect("the follower was silent");
+    let asked = partition.isr_proposal().expect("the follower was silent");
     let (leader_epoch, partition_epoch) = (asked.leader_epoch, asked.partition_epoch + 1);
-    let agreed = Verdict::Agreed { leader_epoch, partition_epoch, isr: vec![node.broker_id] };
+    let agreed = AlterPartitionResult::Agreed { leader_epoch, partition_epoch, isr: vec![node.broker_id] };
     _ = partition.handle_alter_partition_result(&asked, &agreed);
     assert_eq!(waiter.take_changed(), [7]);
 }

@@ -346,7 +346,7 @@ fn with_a_new_disk() -> Cluster {
     cluster.until("one replica", |cluster| replicas(cluster) == [3] && leader(cluster) == Some(2));
     cluster.until("it leads", |cluster| replica(cluster, 2).is_leader());
     cluster.write(&CUT);
-    cluster.until("it has the copies", |cluster| replica(cluster, 2).copied() == Offset(7));
+    cluster.until("it has the copies", |cluster| replica(cluster, 2).first_uncopied_offset() == Offset(7));
     cluster.kill(2);
     cluster.replace_disk(2);
     cluster.start(2);

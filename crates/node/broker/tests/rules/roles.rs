@@ -179,16 +179,16 @@ fn in_a_later_epoch_of_the_same_leader_only_those_are_refused_who_name_the_old_o
     let partition = topic.partition(0).expect("it is here");
     let late = partition.apply_state(PartitionState { epoch: before, ..PartitionState::default() });
     assert_eq!(
-        (late.fetches_to_wake.len(), partition.term().map(|term| term.is_leader)),
+        (late.fetches_to_wake.len(), partition.current_state().map(|term| term.is_leader)),
         (0, Some(true)),
         "it came too late"
     );
 
     // A coordinator that looks late must not take what another leader has committed for its own records.
     let current = epoch(&node, 0);
-    assert_eq!([before, current].map(|epoch| partition.committed_in(epoch)), [None, Some(Offset(2))]);
+    assert_eq!([before, current].map(|epoch| partition.high_watermark_in_epoch(epoch)), [None, Some(Offset(2))]);
     _ = partition.apply_state(PartitionState { epoch: LeaderEpoch(current.0 + 1), ..PartitionState::default() });
-    assert_eq!([current, LeaderEpoch(current.0 + 1)].map(|epoch| partition.committed_in(epoch)), [None; 2]);
+    assert_eq!([current, LeaderEpoch(current.0 + 1)].map(|epoch| partition.high_watermark_in_epoch(epoch)), [None; 2]);
 }
 
 #[test]

@@ -46,7 +46,7 @@ pub(crate) fn send(cluster: &mut Cluster, at: usize, sequence: i32) -> (ErrorCod
 }
 
 pub(crate) fn local_start(cluster: &Cluster, at: usize) -> i64 {
-    replica(cluster, at).local_start().0.0
+    replica(cluster, at).earliest_local_offset().0.0
 }
 
 pub(crate) fn is_in_sync(cluster: &Cluster) -> bool {
@@ -83,7 +83,7 @@ fn a_replica_with_an_empty_disk_copies_only_what_the_leader_has_on_its_own_and_c
     cluster.until("all three are in sync", |cluster| is_agreed(cluster) && is_in_sync(cluster));
     let partition = replica(&cluster, 2);
     assert_eq!(
-        (partition.log_start(), partition.local_start().0, partition.log_end()),
+        (partition.log_start(), partition.earliest_local_offset().0, partition.log_end()),
         (Offset(0), Offset(7), Offset(8))
     );
     cluster.kill(0);
@@ -122,7 +122,8 @@ fn a_new_replica_can_begin_where_the_copies_end() {
     let altered = cluster.ask(0, 1, &changed_configs(TOPIC, &keep));
     assert_eq!(altered.responses[0].error_code, ErrorCode::NONE);
     write(&mut cluster, 0, 4..8);
-    cluster.until("all but the last is in the store", |cluster| replica(cluster, 0).copied() == Offset(7));
+    cluster
+        .until("all but the last is in the store", |cluster| replica(cluster, 0).first_uncopied_offset() == Offset(7));
     assert_eq!(local_start(&cluster, 0), 3);
     cluster.kill(2);
     cluster.replace_disk(2);
@@ -154,7 +155,7 @@ fn a_log_whose_only_disk_was_replaced_continues_behind_its_copies() {
     let mut cluster = moved(&[], 8);
     reassign(&mut cluster, &[3]);
     cluster.until("one replica", |cluster| replicas(cluster) == [3] && leader(cluster) == Some(2));
-    cluster.until("it has the copies", |cluster| replica(cluster, 2).copied() == Offset(7));
+    cluster.until("it has the copies", |cluster| replica(cluster, 2).first_uncopied_offset() == Offset(7));
     cluster.kill(2);
     cluster.replace_disk(2);
     cluster.start(2);
@@ -301,7 +302,7 @@ fn nobody_misses_a_copy_while_the_leader_of_their_metadata_does_not_know_what_is
         FetchRequest { max_wait_ms: 500, min_bytes: 1, ..fetch_request(&[(TOPIC, &[fetch_partition(0, 6)])]) };
     assert_eq!(only_fetched(cluster.ask(at, 12, &request)).error_code, ErrorCode::NONE);
     cluster.start(2);
-    cluster.until("it has all copies", |cluster| replica(cluster, at).copied() == Offset(7));
+    cluster.until("it has all copies", |cluster| replica(cluster, at).first_uncopied_offset() == Offset(7));
     assert_eq!(read(&mut cluster, at), numbers(0..8));
 }
 

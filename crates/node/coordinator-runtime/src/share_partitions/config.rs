@@ -7,7 +7,7 @@ use metadata::{
     image::ConfigResource,
 };
 use protocol::types::{Now, Offset, Timestamp};
-use replica_manager::{Isolation, Partition};
+use replica_manager::{FetchIsolation, Partition};
 use replication::share_partition::Limits;
 use server_common::metadata_cache::MetadataCache;
 
@@ -17,7 +17,7 @@ pub struct ShareGroupConfig {
     /// Limits for record locks and deliveries.
     pub limits: Limits,
     /// `share.isolation.level`
-    pub isolation: Isolation,
+    pub isolation: FetchIsolation,
     /// `share.auto.offset.reset`
     pub begin: AutoOffsetReset,
 }
@@ -56,8 +56,8 @@ impl ShareGroupConfig {
                 may_renew: value("share.renew.acknowledge.enable") == Some(Value::Boolean(true)),
             },
             isolation: match &*text("share.isolation.level") {
-                "read_committed" => Isolation::Committed,
-                _ => Isolation::Uncommitted,
+                "read_committed" => FetchIsolation::TxnCommitted,
+                _ => FetchIsolation::HighWatermark,
             },
             begin: AutoOffsetReset::parse(&text("share.auto.offset.reset")),
         }
@@ -76,7 +76,7 @@ impl AutoOffsetReset {
 
     /// The offset at which to begin in a partition. `None` if it is not known yet.
     pub(super) fn offset(self, partition: &Partition, now: Now) -> Option<Offset> {
-        let (end, is_certain) = partition.last_offset(Isolation::Uncommitted);
+        let (end, is_certain) = partition.latest_offset(FetchIsolation::HighWatermark);
         match self {
             Self::Earliest => Some(partition.log_start()),
             _ if !is_certain => None,

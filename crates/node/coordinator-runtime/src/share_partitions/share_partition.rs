@@ -12,7 +12,7 @@ use protocol::{
     records::{BatchHeader, HEADER_SIZE},
     types::{LeaderEpoch, Monotonic, Now, Offset},
 };
-use replica_manager::{Isolation, Partition, ReadError, ReadRequest};
+use replica_manager::{FetchIsolation, Partition, ReadError, ReadRequest};
 use replication::share_partition::{Acknowledgement, Acquired, LogBatch, SharePartition, Wanted, Write, WriteNumber};
 use server_common::response::{PendingResult, Promise, promise};
 use storage::{
@@ -262,7 +262,7 @@ impl LeaderSharePartition {
             return None;
         }
         let from = window.next_fetch_offset();
-        Some(self.partition.bytes_ahead(from, settings.isolation, None).unwrap_or(i64::MAX))
+        Some(self.partition.available_bytes(from, settings.isolation, None).unwrap_or(i64::MAX))
     }
 
     /// Acquires records for a member.
@@ -320,7 +320,7 @@ impl LeaderSharePartition {
                 remote.download(vec![(missing, max_bytes)], max_bytes, now.mono);
             }
             let Some(range) = read.range else { return Ok(nothing(&mut inner, waker, true)) };
-            let aborted = if settings.isolation == Isolation::Committed { &read.aborted[..] } else { &[] };
+            let aborted = if settings.isolation == FetchIsolation::TxnCommitted { &read.aborted[..] } else { &[] };
             let found = batches(&range, wanted.records, window.end().max(from), aborted);
             let (batches, places) = found.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
             let acquired = window.acquire(member, wanted, from, &batches, &settings.limits, now.mono);

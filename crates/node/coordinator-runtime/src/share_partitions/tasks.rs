@@ -82,7 +82,7 @@ impl SharePartitionManager {
         } else {
             all_succeed(self.ask_about(&group, &topics, &body, now))
         };
-        let reply = reply.then(now, move |is_done, now| {
+        let reply = reply.and_then(now, move |is_done, now| {
             let ids = topics.keys().copied().collect::<Vec<_>>();
             let result = match (is_begun, is_done) {
                 (true, is_done) => ShareBody::Initialized { topics: &topics, is_done },
@@ -104,7 +104,7 @@ impl SharePartitionManager {
     fn initialize_missing(self: &Arc<Self>, group: &Arc<str>, topics: &Topics, body: Body, now: Now) -> Reply<bool> {
         let (shares, keys) = (Arc::downgrade(self), keys(group, topics));
         let tickets = self.ask_about(group, topics, &Body::ReadSummary, now);
-        Gather::reply(tickets, |summaries| summaries).then(now, move |summaries, now| {
+        Gather::reply(tickets, |summaries| summaries).and_then(now, move |summaries, now| {
             let is_known = summaries.iter().all(|summary| summary.error.is_none());
             let Some(shares) = shares.upgrade().filter(|_| is_known) else { return Reply::Now(false) };
             let missing = keys.into_iter().zip(summaries).filter(|(_, summary)| summary.start == Offset::NONE);

@@ -101,7 +101,7 @@ impl DelayedOperation for PendingHeartbeat {
             match reply {
                 Reply::Now(response) => return Poll::Ready(Ok(response)),
                 Reply::Later(commit) => self.commit = Some(commit),
-                Reply::None | Reply::Close(_) => return Poll::Ready(Err(BrokenPromise)),
+                Reply::NoResponse | Reply::Close(_) => return Poll::Ready(Err(BrokenPromise)),
             }
         }
         match self.commit.as_mut().map_or(Poll::Pending, |commit| commit.poll(now, waker)) {

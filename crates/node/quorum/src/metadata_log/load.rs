@@ -291,7 +291,7 @@ fn open_intact_log(
         return Err(LoadError::Record { offset: log.end(), reason });
     }
     if !found.reattached.is_empty() {
-        log.append_placed(&found.reattached, now.wall).map_err(|error| broken(&error))?;
+        log.append_as_follower(&found.reattached, now.wall).map_err(|error| broken(&error))?;
     }
     // Another program may have acknowledged any of these records, so the first mark has to cover them all.
     log.sync_only_records().map_err(|error| broken(&error))?;

@@ -284,7 +284,7 @@ impl Quorum {
         match effect {
             Effect::Append { offsets, bytes } => {
                 let appended =
-                    replica.log.append_placed(&bytes, now.wall).map_err(|error| AppendFailed::broken(&error))?;
+                    replica.log.append_as_follower(&bytes, now.wall).map_err(|error| AppendFailed::broken(&error))?;
                 assert_eq!(appended, offsets, "the log gives the offsets that the quorum gave");
             }
             Effect::Sync { .. } => {}

@@ -190,7 +190,7 @@ impl Quorum {
         let mut restart = || -> Result<Offset, Box<dyn std::error::Error>> {
             replica.log.truncate_fully(start, now.wall)?;
             if !batches.is_empty() {
-                replica.log.append_placed(&batches, now.wall)?;
+                replica.log.append_as_follower(&batches, now.wall)?;
             }
             replica.log.sync_only_records()?;
             marks::remove(&*self.disk, &self.dir, files::SALVAGE)?;

@@ -475,7 +475,7 @@ fn failed(replicas: &ReplicaManager, work: Work, error: CopyError, now: Now) -> 
         CopyError::Source(ReadError::Damaged(_) | ReadError::Unreadable(_)) => {
             Next::Go(Some(work), now.mono.plus_ms(DISK_FULL_MS))
         }
-        CopyError::Source(ReadError::Shortage(_)) | CopyError::Target(AppendError::Shortage(_)) => {
+        CopyError::Source(ReadError::ResourceShortage(_)) | CopyError::Target(AppendError::ResourceShortage(_)) => {
             Next::Go(Some(work), now.mono.plus_ms(NAP_MS))
         }
         // The partition was deleted, or its directory has failed. Wait until that is handled elsewhere.

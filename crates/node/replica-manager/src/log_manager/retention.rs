@@ -115,7 +115,7 @@ impl ReplicaManager {
 
     /// Returns whether more segments are due, which have to wait for a sync or for space.
     fn retire_one(&self, work: &DirQueues, partition: &Partition, steady: Now) -> bool {
-        let old_start = partition.local_start().0;
+        let old_start = partition.earliest_local_offset().0;
         // A grace period ends on another clock, or as soon as the disk is nearly full, so a deadline cannot cover it.
         if partition.config().is_in_grace_period(steady.mono) {
             partition.schedule(Task::Retention);
@@ -130,7 +130,7 @@ impl ReplicaManager {
                 segments = retired.count(),
                 reason = retired.reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
                 old_local_start = old_start.0,
-                local_start = partition.local_start().0.0,
+                local_start = partition.earliest_local_offset().0.0,
                 start = partition.log_start().0,
                 "retention is deleting segments"
             );

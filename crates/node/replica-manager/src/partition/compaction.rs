@@ -17,7 +17,7 @@ use storage::{
     CleanJob, CleanLimits, Cleanable, Cleaned, DiskError, Installed, RetiredSegments, compaction::CleanedGroup,
 };
 
-use super::{AppendError, Inner, Partition, PartitionState};
+use super::{AppendError, OpenPartition, Partition, PartitionState};
 
 /// How far the replicas have compacted their logs, as far as this one has heard in the current leader epoch.
 #[derive(Debug, Default)]
@@ -28,19 +28,19 @@ pub(super) struct CleanedOffsets {
     last_from: Option<Offset>,
 }
 
-impl Inner {
+impl OpenPartition {
     /// How far this replica has compacted its log; -1 if the topic is not compacted.
     pub(super) fn cleaned_offset(&self) -> Offset {
         self.log.cleaned_offset().unwrap_or(Offset::NONE)
     }
 
     /// The same for the replica that is furthest behind.
-    pub(super) fn cleaned_by_all(&self) -> Offset {
+    pub(super) fn min_cleaned_offset(&self) -> Offset {
         self.log.cleaned_offset().map_or(Offset::NONE, |own| own.min(self.cleaned_by_others()))
     }
 
     fn cleaned_by_others(&self) -> Offset {
-        let PartitionState { is_leader, leader, replicas, .. } = &self.term;
+        let PartitionState { is_leader, leader, replicas, .. } = &self.state;
         let reported = |id: &BrokerId| match self.cleaned.reported.get(id) {
             None => Offset::ZERO,
             Some(offset) if *offset < Offset::ZERO => Offset(i64::MAX),
@@ -62,7 +62,7 @@ impl Inner {
     /// Holds back the tombstones and markers that another replica may still need.
     fn restrain(&self, job: &mut CleanJob, is_in_doubt: bool) {
         // Only the replicas in sync are known to have everything below the high watermark.
-        let PartitionState { replicas, isr, .. } = &self.term;
+        let PartitionState { replicas, isr, .. } = &self.state;
         let all_have_them = !is_in_doubt && replicas.iter().all(|id| isr.contains(id));
         // A commit marker goes two cleanings after later records have replaced those of its transaction. The others
         // must have come to these later records, too.
@@ -86,7 +86,7 @@ impl Partition {
         match inner.log.cleanable(now.wall, high_watermark) {
             Ok(cleanable) => cleanable.map(|what| (what, inner.log.compaction_deadline(&what))),
             Err(error) => {
-                self.failed(inner, error);
+                self.on_append_error(inner, error);
                 None
             }
         }
@@ -114,7 +114,7 @@ impl Partition {
                 job
             }
             Err(error) => {
-                self.failed(&mut inner, error);
+                self.on_append_error(&mut inner, error);
                 None
             }
         }
@@ -142,7 +142,7 @@ impl Partition {
         let mut retired = None;
         let result = swap.run().map(|found| retired = found);
         let mut inner = self.lock_log();
-        let swapped = inner.log.swapped(&swap, result).map_err(|error| self.failed(&mut inner, error));
+        let swapped = inner.log.swapped(&swap, result).map_err(|error| self.on_append_error(&mut inner, error));
         drop(inner);
         (retired, swapped.is_ok())
     }
@@ -159,6 +159,6 @@ impl Partition {
     pub fn clean_failed(&self, error: DiskError) -> AppendError {
         let mut inner = self.lock_log();
         let error = inner.log.clean_failed(&error);
-        self.failed(&mut inner, error)
+        self.on_append_error(&mut inner, error)
     }
 }

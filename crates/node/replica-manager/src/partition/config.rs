@@ -23,7 +23,7 @@ use replication::{
 };
 use storage::{LocalRetention, Log, LogConfig};
 
-use super::{Inner, Partition, PartitionState};
+use super::{OpenPartition, Partition, PartitionState};
 use crate::{log_manager::retention::GraceClock, remote_log::RemoteLog};
 
 /// The limit on the decompressed size of a batch, where the broker has to look inside.
@@ -202,7 +202,7 @@ impl Partition {
     /// Gives the log the limits of that policy. Call this before deleting or compacting, under the same lock.
     ///
     /// The log's `compact` flag stays as configured, because a leader whose grace period ends first sends offset gaps.
-    pub(super) fn apply_retention_policy(&self, inner: &mut Inner, now: Monotonic) -> RetentionPolicy {
+    pub(super) fn apply_retention_policy(&self, inner: &mut OpenPartition, now: Monotonic) -> RetentionPolicy {
         let (policy, config) = (self.retention_policy(now), self.config.load());
         let (retention_ms, retention_bytes) = (policy.ms.unwrap_or(-1), policy.bytes.unwrap_or(-1));
         // Local retention deletes no records, so it also applies to mirror topics.

@@ -72,14 +72,14 @@ impl Partition {
         let is_switched = inner.log.switched();
         self.left_dir.store(None);
         if let Err(error) = &is_switched {
-            self.failed(&mut inner, error.clone());
+            self.on_append_error(&mut inner, error.clone());
         }
         drop(inner);
         // The sync that follows answers the requests that wait for the disk.
         let switched = match is_switched.and_then(|()| switch.finish()) {
             Ok(old) => Switched::Done(old),
             Err(error) => {
-                self.failed(&mut self.lock_log(), error.clone());
+                self.on_append_error(&mut self.lock_log(), error.clone());
                 Switched::Failed(error)
             }
         };

@@ -29,12 +29,13 @@ impl Partition {
             State::Pending(_, term) => &*term,
             State::Open(inner) => {
                 let end = inner.log.end();
-                let has_all = |isr: &replication::isr::Isr| isr.in_sync().all(|follower| isr.knows(follower, end));
+                let has_all =
+                    |isr: &replication::isr::Isr| isr.in_sync().all(|follower| isr.has_fetched_at(follower, end));
                 // Followers cannot catch up with a suspended log.
                 if !inner.log.is_suspended() && inner.role.leader().is_some_and(|leader| !has_all(leader.isr())) {
                     return false;
                 }
-                &inner.term
+                &inner.state
             }
             State::Failed => return false,
         };

@@ -34,7 +34,7 @@ struct State {
     /// How many bytes are missing. 0 if the reader does not wait.
     missing_bytes: i64,
     /// Whether the wait is over, although bytes are missing.
-    has_ended: bool,
+    is_force_completed: bool,
     waker: Waker,
 }
 
@@ -51,7 +51,8 @@ enum WaitStatus {
 impl Default for FetchWaiter {
     fn default() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let state = State { changed: Vec::new(), missing_bytes: 0, has_ended: false, waker: Waker::noop().clone() };
+        let state =
+            State { changed: Vec::new(), missing_bytes: 0, is_force_completed: false, waker: Waker::noop().clone() };
         Self { id: NEXT.fetch_add(1, Ordering::Relaxed), owner: OnceLock::new(), state: Mutex::new(state) }
     }
 }
@@ -72,7 +73,7 @@ impl FetchWaiter {
 
     /// Waits for `bytes` more, and then wakes `waker`. Returns `false` if there is news already.
     #[must_use]
-    pub fn wait_for(&self, bytes: i64, waker: &Waker) -> bool {
+    pub fn try_wait(&self, bytes: i64, waker: &Waker) -> bool {
         let mut state = self.state.lock();
         if !state.changed.is_empty() {
             return false;
@@ -84,7 +85,7 @@ impl FetchWaiter {
 
     /// Whether bytes are still missing. If so, `waker` is woken once they have arrived.
     #[must_use]
-    pub fn is_waiting(&self, waker: &Waker) -> bool {
+    pub fn refresh_waker_if_waiting(&self, waker: &Waker) -> bool {
         let mut state = self.state.lock();
         if !state.waker.will_wake(waker) {
             state.waker.clone_from(waker);
@@ -93,15 +94,15 @@ impl FetchWaiter {
     }
 
     /// Ends the wait; if the reader does not wait, the next one.
-    pub(crate) fn end(&self) {
+    pub(crate) fn force_complete(&self) {
         let mut state = self.state.lock();
-        (state.missing_bytes, state.has_ended) = (0, true);
+        (state.missing_bytes, state.is_force_completed) = (0, true);
         state.waker.wake_by_ref();
     }
 
-    /// Whether the wait was [ended](Self::end). It is only said once.
-    pub fn take_ended(&self) -> bool {
-        std::mem::take(&mut self.state.lock().has_ended)
+    /// Whether the wait was [ended](Self::force_complete). It is only said once.
+    pub fn take_force_completed(&self) -> bool {
+        std::mem::take(&mut self.state.lock().is_force_completed)
     }
 
     fn on_change(&self, news: Option<Slot>, bytes: i64) -> WaitStatus {

@@ -12,7 +12,7 @@ use protocol::types::{Now, Offset};
 use server_common::disk_lock::LockTimeout;
 use storage::{AppendError, DiskError, SmallSync, SyncJob, SyncScope};
 
-use super::{Inner, Partition, PartitionEffects};
+use super::{OpenPartition, Partition, PartitionEffects};
 use crate::log_manager::dirty_partitions::Task;
 
 impl Partition {
@@ -42,7 +42,7 @@ impl Partition {
     }
 
     /// Whether a later [`tick`](Self::tick) has work, even if the partition does not change.
-    pub(super) fn needs_tick(&self, inner: &Inner) -> bool {
+    pub(super) fn needs_tick(&self, inner: &OpenPartition) -> bool {
         inner.log.has_fresh_tail() || inner.log.needs_sync() || self.must_sync_again(inner)
     }
 
@@ -81,7 +81,7 @@ impl Partition {
             }
             Ok(begun) => (begun, PartitionEffects::default()),
             Err(error) => {
-                self.failed(&mut inner, error);
+                self.on_append_error(&mut inner, error);
                 (SmallSync::Nothing, PartitionEffects::default())
             }
         }
@@ -106,14 +106,14 @@ impl Partition {
                 (None, inner.advance(durable))
             }
             Err(error) => {
-                self.failed(&mut inner, error);
+                self.on_append_error(&mut inner, error);
                 (None, PartitionEffects::default())
             }
         }
     }
 
     /// Whether another sync must follow the one that has ended: requests that arrived during it did not start one.
-    fn must_sync_again(&self, inner: &Inner) -> bool {
+    fn must_sync_again(&self, inner: &OpenPartition) -> bool {
         inner.role.wants_sync()
             || inner.has_mirror_work()
             || self.checkpoint_wanted.load(Ordering::Acquire)
@@ -129,7 +129,7 @@ impl Partition {
 
     /// The same for a sync that the partition has shared with others, which must not wait for it.
     pub fn end_small_sync(&self, job: Box<SyncJob>, result: Result<(), DiskError>) -> PartitionEffects {
-        self.change(move |this, state| {
+        self.change_or_defer(move |this, state| {
             let inner = this.opened(state);
             let durable = inner.log.sync_done(&job, result);
             this.synced(inner, durable)
@@ -137,7 +137,7 @@ impl Partition {
     }
 
     /// Notes up to where the log is durable, and asks for another sync if one is needed.
-    pub(super) fn synced(&self, inner: &mut Inner, durable: Result<Offset, AppendError>) -> PartitionEffects {
+    pub(super) fn synced(&self, inner: &mut OpenPartition, durable: Result<Offset, AppendError>) -> PartitionEffects {
         match durable {
             Ok(durable) => {
                 let mut effects = inner.advance(durable);
@@ -145,15 +145,15 @@ impl Partition {
                 effects
             }
             Err(error) => {
-                let again = !error.may_pass() && inner.role.wants_sync();
-                self.failed(inner, error);
+                let again = !error.is_transient() && inner.role.wants_sync();
+                self.on_append_error(inner, error);
                 PartitionEffects { needs_sync: again && !self.is_offline(), ..PartitionEffects::default() }
             }
         }
     }
 }
 
-impl Inner {
+impl OpenPartition {
     fn advance(&mut self, durable: Offset) -> PartitionEffects {
         let is_moved = self.role.leader().is_some_and(|leader| leader.synced(durable));
         self.collect_effects(is_moved)

@@ -25,7 +25,7 @@ use replication::{
 };
 use storage::CopyEnd;
 
-use super::{Inner, Partition, PartitionConfig, PartitionEffects, PartitionState, State, role::Role};
+use super::{OpenPartition, Partition, PartitionConfig, PartitionEffects, PartitionState, State, role::Role};
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::following";
 
@@ -145,14 +145,14 @@ impl PartitionConfig {
     }
 }
 
-impl Inner {
+impl OpenPartition {
     /// The end of the log, if this replica has a leader to follow.
     pub(super) fn position(&self) -> Option<Position> {
-        if self.term.followed().is_none() || !self.log.is_usable() {
+        if self.state.followed().is_none() || !self.log.is_usable() {
             return None;
         }
         let last_epoch = self.log.epochs().latest().unwrap_or(LeaderEpoch::NONE);
-        Some(Position { epoch: self.term.epoch, offset: self.log.end(), last_epoch })
+        Some(Position { epoch: self.state.epoch, offset: self.log.end(), last_epoch })
     }
 
     /// Whether an answer to a fetch at `asked` still counts.
@@ -167,7 +167,7 @@ impl Inner {
             return false;
         }
         if answer.purged >= Offset::ZERO {
-            let is_outdated = log.start() < end && follower::is_outdated(end, log.purged(), answer.purged);
+            let is_outdated = log.start() < end && follower::is_outdated(end, log.purged_offset(), answer.purged);
             if !is_outdated && end < answer.purged {
                 log.note_purged(answer.purged);
             }
@@ -359,7 +359,7 @@ impl Partition {
             return Ok(PartitionEffects::default());
         }
         if let Err(error) = inner.log.begin_behind(start, copy, now.wall) {
-            self.failed(inner, error.clone());
+            self.on_append_error(inner, error.clone());
             return Err(error.to_string());
         }
         let end = inner.log.end();
@@ -383,8 +383,8 @@ impl Partition {
             }
             Role::Leader(_) => {
                 let answered = inner.role.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-                inner.log.begin_epoch(inner.term.epoch);
-                inner.role = Role::Leader(Box::new(config.leader(&self.topic, &inner.term, &inner.log, end)));
+                inner.log.begin_epoch(inner.state.epoch);
+                inner.role = Role::Leader(Box::new(config.leader(&self.topic, &inner.state, &inner.log, end)));
                 answered
             }
         };
@@ -397,27 +397,27 @@ impl Partition {
 
     fn append_fetched(
         &self,
-        inner: &mut Inner,
+        inner: &mut OpenPartition,
         records: &[u8],
         answer: &LeaderResponse<'_>,
         now: Now,
     ) -> (FetchOutcome, PartitionEffects) {
-        if let Some(leader) = inner.term.leader {
+        if let Some(leader) = inner.state.leader {
             inner.note_cleaned(leader, answer.cleaned_by_all);
         }
         let may_be_purged = answer.purged < Offset::ZERO
             && inner.log.config().compact
             && repair::is_compacted(records, inner.log.end());
         let from = inner.log.end();
-        let mut appended = inner.log.append_placed(records, now.wall);
-        if let Err(storage::AppendError::OutOfPlace { base, expected }) = &appended
+        let mut appended = inner.log.append_as_follower(records, now.wall);
+        if let Err(storage::AppendError::UnexpectedOffset { base, expected }) = &appended
             && inner.log.start() == inner.log.end()
             && *base >= Offset::ZERO
             && base < expected
         {
             // The leader's log begins in the middle of a batch, because of DeleteRecords.
             appended = match inner.log.truncate_fully(*base, now.wall) {
-                Ok(()) => inner.log.append_placed(records, now.wall),
+                Ok(()) => inner.log.append_as_follower(records, now.wall),
                 Err(error) => Err(error.into()),
             };
         }
@@ -435,18 +435,18 @@ impl Partition {
             PartitionEffects { needs_sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
         match appended {
             Ok(_) => (FetchOutcome::Appended(records.len()), effects),
-            Err(error @ (storage::AppendError::OutOfPlace { .. } | storage::AppendError::Malformed(_))) => {
+            Err(error @ (storage::AppendError::UnexpectedOffset { .. } | storage::AppendError::Malformed(_))) => {
                 (FetchOutcome::BackOff(PauseReason::Damaged(error.to_string())), effects)
             }
             Err(error) => {
-                self.failed(inner, error.clone());
+                self.on_append_error(inner, error.clone());
                 (FetchOutcome::BackOff(PauseReason::Log(error)), effects)
             }
         }
     }
 
     /// Takes over the leader's high watermark and log start, as far as the log has the records.
-    fn take_watermarks(&self, inner: &mut Inner, answer: &LeaderResponse<'_>) -> PartitionEffects {
+    fn take_watermarks(&self, inner: &mut OpenPartition, answer: &LeaderResponse<'_>) -> PartitionEffects {
         let end = inner.log.end();
         self.lag.store((answer.high_watermark.0 - end.0).max(0), Ordering::Relaxed);
         let Role::Follower { high_watermark, .. } = &mut inner.role else { return PartitionEffects::default() };
@@ -468,7 +468,7 @@ impl Partition {
     pub(crate) fn take_start(&self, leader_start: Offset, epoch: LeaderEpoch, now: Now) -> PartitionEffects {
         let mut guard = self.lock_log();
         let inner = &mut *guard;
-        if !matches!(inner.role, Role::Follower { .. }) || inner.term.epoch != epoch || !self.is_withdrawn() {
+        if !matches!(inner.role, Role::Follower { .. }) || inner.state.epoch != epoch || !self.is_withdrawn() {
             return PartitionEffects::default();
         }
         // Its high watermark is usually behind its last records, which would keep the last segment for good.
@@ -488,7 +488,7 @@ impl Partition {
     /// disk.
     fn truncate_fetched(
         &self,
-        inner: &mut Inner,
+        inner: &mut OpenPartition,
         next: Next,
         error: ErrorCode,
         now: Now,
@@ -566,7 +566,7 @@ impl Partition {
             ),
             Err(error) => {
                 let error = storage::AppendError::from(error);
-                self.failed(inner, error.clone());
+                self.on_append_error(inner, error.clone());
                 (FetchOutcome::BackOff(PauseReason::Log(error)), PartitionEffects::default())
             }
         }

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use metadata::Image;
 use protocol::{
     ErrorCode, bugs,
-    records::{RecordBatch, TimestampType, Validated},
+    records::{RecordBatch, TimestampType, ValidatedBatch},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::{
-    isr::{FetchRefused, FetchState, Fetched, Proposal, Settled, Standing, Verdict},
+    isr::{
+        AlterPartitionResult, BrokerLiveness, FetchRefused, FetchState, FollowerFetch, IsrProposal, ProposalOutcome,
+    },
     leader::Leader,
 };
 use server_common::{
@@ -33,7 +35,7 @@ pub enum CommitStatus {
 }
 
 /// A batch that is in the log.
-pub struct Appended {
+pub struct LeaderAppendInfo {
     /// The offset of its first record.
     pub base_offset: Offset,
     /// The broker's time for `LogAppendTime`. For a retry of a batch in the log, the largest timestamp of that one.
@@ -42,7 +44,7 @@ pub struct Appended {
     /// The start of the log.
     pub log_start: Offset,
     /// Whether the batch is committed.
-    pub committed: CommitStatus,
+    pub commit_status: CommitStatus,
     pub effects: PartitionEffects,
 }
 
@@ -53,14 +55,14 @@ pub struct DeletedRecords {
     /// The directory whose checkpoint must record the new start.
     pub dir: Option<Arc<DataDir>>,
     /// Whether the followers have deleted the records, too.
-    pub by_followers: CommitStatus,
+    pub followers_deleted: CommitStatus,
 }
 
 /// What the metadata say of a broker; `None` if it is not registered.
 #[must_use]
-pub fn broker_standing(image: &Image, broker: BrokerId) -> Option<Standing> {
+pub fn broker_liveness(image: &Image, broker: BrokerId) -> Option<BrokerLiveness> {
     let broker = image.cluster.broker(broker)?;
-    Some(Standing { broker_epoch: broker.epoch, is_active: broker.is_active() })
+    Some(BrokerLiveness { broker_epoch: broker.epoch, is_active: broker.is_active() })
 }
 
 impl Partition {
@@ -101,11 +103,11 @@ impl Partition {
     /// The log is as it was before, unless it is offline.
     pub fn append_as_leader(
         &self,
-        batch: &Validated<'_>,
+        batch: &ValidatedBatch<'_>,
         acks: i16,
         begun: Option<&VerificationGuard>,
         now: Now,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<LeaderAppendInfo, AppendError> {
         let view = RecordBatch::new(&batch.bytes).expect("it was validated");
         let mut guard = self.lock_log();
         let inner = &mut *guard;
@@ -115,21 +117,21 @@ impl Partition {
         if view.has_producer_id() && inner.log.has_stale_producers() && !inner.repair.is_lost {
             inner.log.record_retriable_rejection(&view, now.wall);
             let reason = "the producer state is incomplete until the log is repaired";
-            return Err(AppendError::Log(storage::AppendError::Shortage(reason.into())));
+            return Err(AppendError::Log(storage::AppendError::ResourceShortage(reason.into())));
         }
         let origin = AppendOrigin::Client(begun);
         let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
         let appended = match outcome.expect("an outcome for the batch") {
             Ok(appended) => appended,
-            Err(error) => return Err(self.failed(inner, error)),
+            Err(error) => return Err(self.on_append_error(inner, error)),
         };
         let end = inner.log.end();
-        let moved = leader.appended(end, now.mono);
+        let moved = leader.on_append(end, now.mono);
         let (log_start, high_watermark) = (inner.log.start(), leader.high_watermark());
         let committed = if acks == -1 && appended.offsets.end > high_watermark {
             let (promise, ticket) = promise();
             // A retry also waits for later records in the log: the leader keeps its waiters in the order of offsets.
-            leader.wait_for(end, promise);
+            leader.wait_for_commit(end, promise);
             CommitStatus::Pending(ticket)
         } else if acks == 1 && leader.must_flush() {
             let (promise, ticket) = promise();
@@ -145,12 +147,18 @@ impl Partition {
             ..PartitionEffects::default()
         };
         drop(guard);
-        let log_append_time = match appended.repeated {
+        let log_append_time = match appended.duplicate_timestamp {
             Some(timestamp) => timestamp,
             None if batch.header.attributes.timestamp_type() == TimestampType::LogAppendTime => now.wall,
             None => Timestamp::NONE,
         };
-        Ok(Appended { base_offset: appended.offsets.start, log_append_time, log_start, committed, effects })
+        Ok(LeaderAppendInfo {
+            base_offset: appended.offsets.start,
+            log_append_time,
+            log_start,
+            commit_status: committed,
+            effects,
+        })
     }
 
     /// Writes a batch that this node built itself, as the leader in `epoch`, and asks for a sync. The first batch of a
@@ -177,11 +185,11 @@ impl Partition {
         let outcome = inner.log.append_as_leader(&[view], AppendOrigin::Coordinator(begun), epoch, now.wall).pop();
         match outcome.expect("an outcome for the batch") {
             Ok(appended) => {
-                leader.appended(inner.log.end(), now.mono);
+                leader.on_append(inner.log.end(), now.mono);
                 let woken = inner.waiters.on_append(batch.len() as i64, false);
                 Ok((appended.offsets, PartitionEffects { fetches_to_wake: woken, ..PartitionEffects::sync() }))
             }
-            Err(error) => Err(self.failed(inner, error)),
+            Err(error) => Err(self.on_append_error(inner, error)),
         }
     }
 
@@ -193,29 +201,29 @@ impl Partition {
     pub fn read_for_follower(
         &self,
         request: &ReadRequest,
-        fetched: &Fetched,
-        standing: Option<Standing>,
+        fetched: &FollowerFetch,
+        standing: Option<BrokerLiveness>,
     ) -> Result<(ReadInfo, PartitionEffects), ReadError> {
         let lag_max = self.config.load().lag_max;
         let mut inner = self.lock_with_warm_index(request)?;
         let log = inner.log.start()..inner.log.end();
         if let Some(leader) = inner.role.leader().filter(|_| bugs::on("other-records-count")) {
-            _ = leader.fetched(fetched, log.clone(), standing, lag_max);
+            _ = leader.update_follower_fetch_state(fetched, log.clone(), standing, lag_max);
         }
         let (read, verification) = inner.read(request)?;
         let leader = inner.role.leader().ok_or(ReadError::NotLeader)?;
-        let noted = leader.fetched(fetched, log, standing, lag_max);
+        let noted = leader.update_follower_fetch_state(fetched, log, standing, lag_max);
         // The read has already checked that the follower is a replica.
         let (is_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
         inner.note_cleaned(fetched.replica, request.cleaned_offset);
         let effects = PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
-        let (is_awaited, cleaned_by_all) = (inner.needs_another_fetch(request), inner.cleaned_by_all());
+        let (is_awaited, cleaned_by_all) = (inner.needs_another_fetch(request), inner.min_cleaned_offset());
         let read = ReadInfo {
             high_watermark: inner.role.high_watermark(),
             needs_another_fetch: is_awaited,
-            cleaned_by_all,
+            min_cleaned_offset: cleaned_by_all,
             ..read
         };
         drop(inner);
@@ -233,7 +241,7 @@ impl Partition {
     ) -> Option<(BrokerId, ReadInfo)> {
         let mut inner = self.lock_log();
         inner.check_leader(epoch).ok()?;
-        let preferred = inner.role.leader()?.isr().preferred(offset, is_near)?;
+        let preferred = inner.role.leader()?.isr().select_read_replica(offset, is_near)?;
         let high_watermark = inner.role.high_watermark();
         let last_stable = inner.log.last_stable_offset(high_watermark);
         let log_start = inner.log.start();
@@ -243,9 +251,9 @@ impl Partition {
                 high_watermark,
                 last_stable,
                 log_start,
-                end: offset,
-                cleaned_by_all: Offset::NONE,
-                purged: Offset::NONE,
+                readable_end: offset,
+                min_cleaned_offset: Offset::NONE,
+                purged_offset: Offset::NONE,
                 is_purged_part_clean: false,
                 is_repairing: false,
                 range: None,
@@ -279,28 +287,28 @@ impl Partition {
             storage::TruncateError::OutOfRange { end } => {
                 storage::ReadError::OutOfRange { start: inner.log.start(), end }
             }
-            storage::TruncateError::NotNow(error) => storage::ReadError::Shortage(error.to_string().into()),
+            storage::TruncateError::NotNow(error) => storage::ReadError::ResourceShortage(error.to_string().into()),
             storage::TruncateError::Offline(reason) => storage::ReadError::Offline(reason),
         })?;
         inner.waiters.mark_changed();
         let start = inner.log.start();
         let leader = inner.role.leader().ok_or(ReadError::NotLeader)?;
-        let by_followers = if leader.is_deleted(to) {
+        let by_followers = if leader.followers_deleted_before(to) {
             CommitStatus::Done
         } else {
             let (promise, ticket) = promise();
-            leader.forget_deletions(CommitPromise::is_abandoned);
+            leader.remove_deletion_waiters(CommitPromise::is_abandoned);
             leader.wait_for_deletion(to, promise);
             CommitStatus::Pending(ticket)
         };
         // Load the directory under the lock: a log that moves to another directory has its start written there first.
-        Ok(DeletedRecords { start, dir: self.dir(), by_followers })
+        Ok(DeletedRecords { start, dir: self.dir(), followers_deleted: by_followers })
     }
 
     /// The high watermark, if this node still leads in `epoch`. That of a follower may cover other records than those
     /// that this node has written at these offsets.
     #[must_use]
-    pub fn committed_in(&self, epoch: LeaderEpoch) -> Option<Offset> {
+    pub fn high_watermark_in_epoch(&self, epoch: LeaderEpoch) -> Option<Offset> {
         let mut inner = self.lock_log();
         inner.role.leader().filter(|leader| leader.epoch() == epoch).map(|leader| leader.high_watermark())
     }
@@ -316,7 +324,7 @@ impl Partition {
         let State::Open(inner) = state.without_scheduling() else { return PartitionEffects::default() };
         let end = inner.log.end();
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
-        let (is_moved, proposes) = leader.look_at_followers(now, lag_max);
+        let (is_moved, proposes) = leader.maybe_shrink_isr(now, lag_max);
         if is_moved || proposes {
             self.schedule_all();
         } else if leader.isr().has_lagging_follower(end) {
@@ -339,47 +347,53 @@ impl Partition {
     /// Updates the leader after the metadata of some brokers changed.
     pub fn brokers_changed(&self, image: &Arc<Image>) -> PartitionEffects {
         let image = Arc::clone(image);
-        self.change(move |_, state| {
-            state.tell_leader(|leader| (leader.brokers_changed(&|id| broker_standing(&image, id)), false))
+        self.change_or_defer(move |_, state| {
+            state.update_leader(|leader| (leader.brokers_changed(&|id| broker_liveness(&image, id)), false))
         })
     }
 
     /// The ISR to propose to the controller, if any.
     #[must_use]
-    pub fn proposal(&self) -> Option<Proposal> {
-        self.lock().proposal().map(|(proposal, _)| proposal)
+    pub fn isr_proposal(&self) -> Option<IsrProposal> {
+        self.lock().isr_proposal().map(|(proposal, _)| proposal)
     }
 
     /// The same with the size of the current ISR; `None` while the partition is stalled.
-    pub fn try_proposal(&self) -> Option<Option<(Proposal, usize)>> {
-        self.try_lock(LockTimeout::Short).map(|mut state| state.proposal())
+    pub fn try_isr_proposal(&self) -> Option<Option<(IsrProposal, usize)>> {
+        self.try_lock(LockTimeout::Short).map(|mut state| state.isr_proposal())
     }
 
     /// Takes the controller's answer to a proposal.
     ///
     /// # Returns
     /// The side effects, and whether to send the same proposal again. A stalled partition treats the answer as lost.
-    pub fn handle_alter_partition_result(&self, asked: &Proposal, verdict: &Verdict) -> (PartitionEffects, bool) {
+    pub fn handle_alter_partition_result(
+        &self,
+        asked: &IsrProposal,
+        verdict: &AlterPartitionResult,
+    ) -> (PartitionEffects, bool) {
         let Some(mut state) = self.try_lock(LockTimeout::Short) else { return (PartitionEffects::default(), true) };
         let State::Open(inner) = &mut *state else { return Default::default() };
         let Some(leader) = inner.role.leader() else { return Default::default() };
-        let (is_moved, settled) = leader.answered(asked, verdict);
-        if let (Settled::Changed, Verdict::Agreed { partition_epoch, isr, .. }) = (settled, verdict) {
-            if *isr != inner.term.isr {
+        let (is_moved, settled) = leader.on_alter_partition_result(asked, verdict);
+        if let (ProposalOutcome::Changed, AlterPartitionResult::Agreed { partition_epoch, isr, .. }) =
+            (settled, verdict)
+        {
+            if *isr != inner.state.isr {
                 // As in `change_term`: a follower that has just left the ISR may be caught up, and rejoins by fetching
                 // this partition.
                 inner.waiters.mark_changed();
             }
             // The response lacks the ELR, so assume the largest one until the metadata arrives.
             if !leader.has_enough_replicas() {
-                inner.term.elr.extend(inner.term.isr.iter().filter(|id| !isr.contains(id)));
-                leader.set_elr(&inner.term.elr);
+                inner.state.elr.extend(inner.state.isr.iter().filter(|id| !isr.contains(id)));
+                leader.set_elr(&inner.state.elr);
             }
-            (inner.term.partition_epoch, inner.term.isr) = (*partition_epoch, isr.clone());
+            (inner.state.partition_epoch, inner.state.isr) = (*partition_epoch, isr.clone());
         }
         let effects = inner.collect_effects(is_moved);
         // A leader that is now alone in the ISR may have to sync records that other replicas vouched for before.
-        (PartitionEffects { needs_sync: inner.role.wants_sync(), ..effects }, settled == Settled::Again)
+        (PartitionEffects { needs_sync: inner.role.wants_sync(), ..effects }, settled == ProposalOutcome::Retry)
     }
 }
 
@@ -388,15 +402,15 @@ impl State {
     ///
     /// # Arguments
     /// - `tell`: returns whether the high watermark has moved, and whether there is an ISR to propose.
-    fn tell_leader(&mut self, tell: impl FnOnce(&mut Leader<CommitPromise>) -> (bool, bool)) -> PartitionEffects {
+    fn update_leader(&mut self, tell: impl FnOnce(&mut Leader<CommitPromise>) -> (bool, bool)) -> PartitionEffects {
         let Self::Open(inner) = self else { return PartitionEffects::default() };
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
         let (is_moved, proposes) = tell(leader);
         PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) }
     }
 
-    fn proposal(&mut self) -> Option<(Proposal, usize)> {
+    fn isr_proposal(&mut self) -> Option<(IsrProposal, usize)> {
         let Self::Open(inner) = self else { return None };
-        Some((inner.role.leader()?.proposal()?.clone(), inner.term.isr.len()))
+        Some((inner.role.leader()?.proposal()?.clone(), inner.state.isr.len()))
     }
 }

@@ -15,7 +15,7 @@ use std::{
 use parking_lot::{MappedMutexGuard, MutexGuard};
 use server_common::disk_lock::LockTimeout;
 
-use super::{Inner, Partition, PartitionEffects, PartitionState, State};
+use super::{OpenPartition, Partition, PartitionEffects, PartitionState, State};
 use crate::log_manager::log_dirs::Stall;
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::locking";
@@ -55,7 +55,7 @@ impl<T> Locked<'_, T> {
 }
 
 impl<'a> Locked<'a, State> {
-    fn into_inner(self) -> Locked<'a, Inner> {
+    fn into_inner(self) -> Locked<'a, OpenPartition> {
         let Self { partition, guard } = self;
         Locked { partition, guard: MappedMutexGuard::map(guard, |state| partition.opened(state)) }
     }
@@ -109,16 +109,16 @@ impl Partition {
     /// # Panics
     /// If the log is not open. [`Topics`](crate::topics::Topics) opens logs before it returns their
     /// partitions.
-    pub(super) fn lock_log(&self) -> Locked<'_, Inner> {
+    pub(super) fn lock_log(&self) -> Locked<'_, OpenPartition> {
         self.lock().into_inner()
     }
 
     /// The same; `None` if the partition is stalled.
-    pub(super) fn try_lock_log(&self, lock_timeout: LockTimeout) -> Option<Locked<'_, Inner>> {
+    pub(super) fn try_lock_log(&self, lock_timeout: LockTimeout) -> Option<Locked<'_, OpenPartition>> {
         self.try_lock(lock_timeout).map(Locked::into_inner)
     }
 
-    pub(super) fn opened<'a>(&self, state: &'a mut State) -> &'a mut Inner {
+    pub(super) fn opened<'a>(&self, state: &'a mut State) -> &'a mut OpenPartition {
         match state {
             State::Open(inner) => inner,
             State::Pending(..) | State::Failed => panic!("{}-{} is not open", self.topic, self.index),
@@ -137,7 +137,7 @@ impl Partition {
     }
 
     /// Makes a change now or, if the partition is stalled, before the next access to it.
-    pub(super) fn change(
+    pub(super) fn change_or_defer(
         &self,
         change: impl FnOnce(&Self, &mut State) -> PartitionEffects + Send + 'static,
     ) -> PartitionEffects {

@@ -14,7 +14,7 @@ use protocol::{
 use replication::mirror::{Append, Local};
 use server_common::disk_lock::LockTimeout;
 
-use super::{Inner, Isolation, MirrorReadiness, Partition, PartitionEffects, ReadRequest, Role};
+use super::{FetchIsolation, MirrorReadiness, OpenPartition, Partition, PartitionEffects, ReadRequest, Role};
 
 /// The state and the leader epoch in which this node leads a mirror partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl From<NotReady> for MirrorFault {
     }
 }
 
-impl Inner {
+impl OpenPartition {
     fn check_copies(&self, term: &MirrorTerm) -> Result<(), NotReady> {
         let is_ready = self.mirror_readiness().is_some_and(|readiness| {
             (&readiness.mirror, readiness.leader_epoch) == (&term.mirror, term.epoch)
@@ -83,9 +83,9 @@ impl Inner {
     fn write_mirrored(&mut self, append: &Append<'_>, now: Now) -> Result<(), storage::AppendError> {
         if let Some(at) = append.restart_at {
             self.log.truncate_fully(at, now.wall)?;
-            self.log.begin_epoch(self.term.epoch);
+            self.log.begin_epoch(self.state.epoch);
         }
-        self.log.append_mirrored(&append.records, self.term.epoch, now.wall).map(drop)
+        self.log.append_mirrored(&append.records, self.state.epoch, now.wall).map(drop)
     }
 }
 
@@ -129,7 +129,7 @@ impl Partition {
             offset,
             max_bytes: 1,
             min_one_batch: true,
-            isolation: Isolation::Everything,
+            isolation: FetchIsolation::LogEnd,
             lock_timeout: Some(LockTimeout::Long),
             ..ReadRequest::default()
         };
@@ -176,22 +176,22 @@ impl Partition {
             guard.waiters.mark_changed();
             effects.log_start_moved = true;
         }
-        let result = written.map_err(|error| NotReady::Log(self.failed(&mut guard, error).to_string()));
+        let result = written.map_err(|error| NotReady::Log(self.on_append_error(&mut guard, error).to_string()));
         (result.map(|()| guard.local(now)), effects)
     }
 
-    fn after_mirrored(&self, inner: &mut Inner, append: &Append<'_>, now: Now) -> PartitionEffects {
+    fn after_mirrored(&self, inner: &mut OpenPartition, append: &Append<'_>, now: Now) -> PartitionEffects {
         let end = inner.log.end();
         if end < append.expected_end {
             // The log went back to the base of a batch that straddles its start, and the batch was not written.
             let effects = inner.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-            let leader = self.config.load().leader(&self.topic, &inner.term, &inner.log, inner.role.high_watermark());
+            let leader = self.config.load().leader(&self.topic, &inner.state, &inner.log, inner.role.high_watermark());
             inner.role = Role::Leader(Box::new(leader));
             return effects;
         }
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
         let is_moved =
-            leader.appended(end, now.mono) | (append.restart_at.is_some() && leader.synced(inner.log.durable()));
+            leader.on_append(end, now.mono) | (append.restart_at.is_some() && leader.synced(inner.log.durable()));
         let sync = leader.wants_sync() || inner.log.sync_due(now.wall);
         let woken = match append.restart_at {
             Some(_) => inner.waiters.take_all(),

@@ -19,7 +19,7 @@ use protocol::{
 };
 use replication::isr::FetchState;
 
-use super::{AppendError, Inner, Partition, PartitionConfig, PartitionEffects, Role};
+use super::{AppendError, OpenPartition, Partition, PartitionConfig, PartitionEffects, Role};
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::mirroring";
 
@@ -48,12 +48,12 @@ pub(super) struct Mirroring {
     reset_end: Option<Offset>,
 }
 
-impl Inner {
+impl OpenPartition {
     /// Call this after a change of the config or the term.
     pub(super) fn update_mirroring(&mut self, config: &PartitionConfig) {
         let old = self.mirroring.take();
         let Some(mirror) = &config.topic.mirror else { return };
-        let epoch = self.term.is_leader.then_some(self.term.epoch);
+        let epoch = self.state.is_leader.then_some(self.state.epoch);
         let mut new = Mirroring { mirror: Arc::clone(mirror), epoch, cut: None, reset_end: None };
         if epoch.is_some() {
             let old = old.filter(|old| old.epoch.is_some());
@@ -75,14 +75,14 @@ impl Inner {
     /// Whether `truncation` is in force, and all records of the log are older than it.
     fn is_covered_by(&self, truncation: Truncation) -> bool {
         let last_epoch = self.log.epochs().epoch_of(self.log.end().plus(-1));
-        self.term.epoch >= truncation.leader_epoch && last_epoch.is_none_or(|last| last < truncation.leader_epoch)
+        self.state.epoch >= truncation.leader_epoch && last_epoch.is_none_or(|last| last < truncation.leader_epoch)
     }
 
     /// Where a new leader has to truncate its log.
     fn plan_cut(&self, truncation: Truncation) -> Option<Offset> {
         let (to, log) = (truncation.offset, &self.log);
         // An empty log has no epochs that would show whether an earlier leader has already truncated and moved on.
-        let may_be_done = log.start() == log.end() && self.term.epoch > truncation.leader_epoch;
+        let may_be_done = log.start() == log.end() && self.state.epoch > truncation.leader_epoch;
         if !(Offset::ZERO..log.end()).contains(&to) || !self.is_covered_by(truncation) || may_be_done {
             return None;
         }
@@ -117,7 +117,7 @@ impl Inner {
 
     /// Whether [`Partition::do_mirror_work`] has anything left to do.
     pub(super) fn has_mirror_work(&self) -> bool {
-        (self.must_truncate() || self.must_stop()) && self.term.is_leader && self.log.is_usable()
+        (self.must_truncate() || self.must_stop()) && self.state.is_leader && self.log.is_usable()
     }
 
     /// The topic's mirror, unless that has stopped.
@@ -128,7 +128,7 @@ impl Inner {
     /// Checks that no mirror keeps producers from writing. Followers send producers to the leader, which may know more.
     pub(super) fn check_writable(&self) -> Result<(), AppendError> {
         match self.read_only_mirror() {
-            Some(mirror) if self.term.is_leader => Err(AppendError::ReadOnly(Arc::clone(mirror))),
+            Some(mirror) if self.state.is_leader => Err(AppendError::ReadOnly(Arc::clone(mirror))),
             None if !self.must_truncate() => Ok(()),
             _ => Err(AppendError::NotLeader),
         }
@@ -150,14 +150,14 @@ impl Inner {
 
     /// See [`Partition::mirror_readiness`]. The result holds for as long as the caller keeps the lock.
     pub(super) fn mirror_readiness(&self) -> Option<MirrorReadiness> {
-        let mirroring = self.mirroring.as_ref().filter(|_| self.term.is_leader)?;
+        let mirroring = self.mirroring.as_ref().filter(|_| self.state.is_leader)?;
         let Role::Leader(leader) = &self.role else { return None };
         let (end, high_watermark) = (self.log.end(), leader.high_watermark());
         let is_truncation_pending = self.truncation_in(&mirroring.mirror).is_some_and(|truncation| {
             // A follower's fetch only counts once its log no longer diverges.
             let mut followers = leader.isr().fetch_states(high_watermark, end);
             let is_awaited = followers.any(|(_, state)| matches!(state, FetchState::NotStarted { .. }));
-            self.term.epoch < truncation.leader_epoch || self.must_truncate() || is_awaited && end <= truncation.offset
+            self.state.epoch < truncation.leader_epoch || self.must_truncate() || is_awaited && end <= truncation.offset
         });
         let is_reset_committed = match mirroring.mirror.state {
             TopicState::Stopping => !self.must_stop() && high_watermark.min(self.log.durable()) == end,
@@ -165,7 +165,7 @@ impl Inner {
         };
         Some(MirrorReadiness {
             mirror: Arc::clone(&mirroring.mirror),
-            leader_epoch: self.term.epoch,
+            leader_epoch: self.state.epoch,
             is_truncation_pending,
             is_reset_committed,
             open_transactions: self.log.producers().open_transactions().count(),
@@ -199,16 +199,16 @@ impl Partition {
             let stopped = self.reset_producers(inner, now);
             effects = effects.merge(inner.after_own_batches(now));
             if let Err(error) = stopped {
-                self.failed(inner, error);
+                self.on_append_error(inner, error);
             }
         }
         effects
     }
 
-    fn truncate_as_leader(&self, inner: &mut Inner, to: Offset) -> PartitionEffects {
+    fn truncate_as_leader(&self, inner: &mut OpenPartition, to: Offset) -> PartitionEffects {
         let end = inner.log.end();
         if let Err(error) = inner.log.truncate_committed(to) {
-            self.failed(inner, error.into());
+            self.on_append_error(inner, error.into());
             return PartitionEffects::default();
         }
         tracing::warn!(target: LOG_TARGET, partition = ?self, from = %inner.log.end(), to = %end, "truncated a mirror topic on request");
@@ -216,21 +216,21 @@ impl Partition {
             mirroring.cut = None;
         }
         let effects = inner.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        inner.log.begin_epoch(inner.term.epoch);
+        inner.log.begin_epoch(inner.state.epoch);
         // The old leader state has the followers' positions in the records that are gone.
-        let leader = self.config.load().leader(&self.topic, &inner.term, &inner.log, inner.role.high_watermark());
+        let leader = self.config.load().leader(&self.topic, &inner.state, &inner.log, inner.role.high_watermark());
         inner.role = Role::Leader(Box::new(leader));
         effects
     }
 
-    fn reset_producers(&self, inner: &mut Inner, now: Now) -> Result<(), storage::AppendError> {
+    fn reset_producers(&self, inner: &mut OpenPartition, now: Now) -> Result<(), storage::AppendError> {
         if inner.mirroring.as_ref().is_some_and(|it| it.reset_end != Some(inner.log.end())) {
             for (start, producer) in inner.log.producers().open_transactions().collect::<Vec<_>>() {
                 inner.abort(producer, now.wall)?;
                 tracing::warn!(target: LOG_TARGET, partition = ?self, %producer, %start, "aborted a transaction because its mirror stops");
             }
             if !bugs::on("mirror-without-reset") {
-                inner.log.reset_producers(inner.term.epoch, now.wall)?;
+                inner.log.reset_producers(inner.state.epoch, now.wall)?;
             }
             if let Some(mirroring) = &mut inner.mirroring {
                 mirroring.reset_end = Some(inner.log.end());

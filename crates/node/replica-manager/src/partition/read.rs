@@ -18,19 +18,19 @@ use storage::{
     txn_index::AbortedTxn,
 };
 
-use super::{FetchWaiter, Inner, Partition, Role, lock::Locked};
+use super::{FetchWaiter, OpenPartition, Partition, Role, lock::Locked};
 use crate::remote_log::{Download, TimestampLookup};
 
 /// Which records a reader may see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Isolation {
+pub enum FetchIsolation {
     /// Committed records: those below the high watermark.
     #[default]
-    Uncommitted,
+    HighWatermark,
     /// Records that no open transaction precedes: those below the last stable offset.
-    Committed,
+    TxnCommitted,
     /// All records in the log. For followers and for this node itself.
-    Everything,
+    LogEnd,
 }
 
 /// What a reader asks for.
@@ -45,7 +45,7 @@ pub struct ReadRequest {
     /// Whether `max_bytes` is what the reader's quota has left.
     pub is_limited_by_quota: bool,
     /// Which records the reader may see.
-    pub isolation: Isolation,
+    pub isolation: FetchIsolation,
     /// The follower that reads; `None` for other readers.
     pub follower: Option<BrokerId>,
     /// Whether only the leader may answer.
@@ -59,7 +59,7 @@ pub struct ReadRequest {
     /// How long it waits for a stalled partition; `None` for as long as it takes.
     pub lock_timeout: Option<LockTimeout>,
     /// What happens at a hole.
-    pub at_hole: HolePolicy,
+    pub hole_policy: HolePolicy,
 }
 
 /// What a reader gets at a hole.
@@ -69,14 +69,14 @@ pub enum HolePolicy {
     Error,
     /// No records while a repair is making progress, and an error otherwise.
     Wait,
-    /// [`ReadError::Lacks`], also outside the local log. For another replica's repair.
+    /// [`ReadError::MissingRecords`], also outside the local log. For another replica's repair.
     Report,
 }
 
 impl ReadRequest {
     /// A range that `max_bytes` cuts ends within a batch. That part is useless, but a quota counts it. If it may be a
     /// large share, this keeps only the first batch: to find the end of the others, we would have to read the disk.
-    pub fn trim(&self, range: FileRange, first_len: u64) -> FileRange {
+    pub fn trim_partial_batch(&self, range: FileRange, first_len: u64) -> FileRange {
         let is_wasteful = self.is_limited_by_quota && range.len as i64 >= self.max_bytes && range.len < 16 * first_len;
         if is_wasteful { FileRange { len: range.len.min(first_len), ..range } } else { range }
     }
@@ -89,14 +89,14 @@ impl Default for ReadRequest {
             max_bytes: 0,
             min_one_batch: false,
             is_limited_by_quota: false,
-            isolation: Isolation::default(),
+            isolation: FetchIsolation::default(),
             follower: None,
             only_from_leader: false,
             current_leader_epoch: LeaderEpoch::NONE,
             last_fetched_epoch: LeaderEpoch::NONE,
             cleaned_offset: Offset::NONE,
             lock_timeout: None,
-            at_hole: HolePolicy::default(),
+            hole_policy: HolePolicy::default(),
         }
     }
 }
@@ -111,18 +111,18 @@ pub struct ReadInfo {
     /// The start of the log.
     pub log_start: Offset,
     /// One past the last record that the reader may see.
-    pub end: Offset,
+    pub readable_end: Offset,
     /// How far all replicas have compacted their logs, or for a repair this one; -1 for consumers.
-    pub cleaned_by_all: Offset,
-    /// [`storage::Log::purged`], for followers of a compacted log and for repairs; -1 otherwise.
-    pub purged: Offset,
+    pub min_cleaned_offset: Offset,
+    /// [`storage::Log::purged_offset`], for followers of a compacted log and for repairs; -1 otherwise.
+    pub purged_offset: Offset,
     /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
     pub is_purged_part_clean: bool,
     /// Whether the reader has to wait for a repair, which wakes it.
     pub is_repairing: bool,
     /// The records; `None` if there are none (yet).
     pub range: Option<FileRange>,
-    /// The aborted transactions that overlap with `range`, for [`Isolation::Committed`].
+    /// The aborted transactions that overlap with `range`, for [`FetchIsolation::TxnCommitted`].
     pub aborted: Vec<AbortedTxn>,
     /// Whether the leader needs another fetch of this partition, even if no records arrive: the reader is a
     /// follower that may rejoin the ISR with one of its next fetches, or whose position the leader does not know yet.
@@ -155,9 +155,9 @@ pub enum ReadError {
     /// The reader sent an epoch above all epochs in this log.
     EpochOutOfRange,
     /// The records are only in the remote store, which does not answer or has lost them.
-    Remote,
+    RemoteUnavailable,
     /// This replica has no intact records from the requested offset up to this one.
-    Lacks {
+    MissingRecords {
         /// Where its next intact records may begin.
         until: Offset,
         /// The aborted transactions among the missing records, if it knows them.
@@ -171,12 +171,12 @@ pub enum ReadError {
         log_start: Offset,
     },
     /// The follower should begin behind what is only in the remote store.
-    Moved {
+    MovedToTieredStorage {
         /// The start of the log.
         log_start: Offset,
     },
     /// The records are only in the remote store, and a worker is opening the copy. It wakes the partition's readers.
-    Opening,
+    RemotePending,
     /// The reader's [timeout](ReadRequest::lock_timeout) for the lock has expired.
     Stalled,
     /// Records of a mirror topic cannot be deleted until its mirror is stopped.
@@ -189,21 +189,21 @@ impl ReadError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Log(storage::ReadError::OutOfRange { .. }) | Self::EpochOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
-            Self::Log(storage::ReadError::Corrupt { .. }) | Self::Lacks { has_unverified: true, .. } => {
+            Self::Log(storage::ReadError::Corrupt { .. }) | Self::MissingRecords { has_unverified: true, .. } => {
                 ErrorCode::CORRUPT_MESSAGE
             }
             Self::Log(
                 storage::ReadError::Offline(_)
-                | storage::ReadError::Shortage(_)
+                | storage::ReadError::ResourceShortage(_)
                 | storage::ReadError::Damaged(_)
                 | storage::ReadError::Unreadable(_),
             )
-            | Self::Remote
-            | Self::Lacks { .. }
+            | Self::RemoteUnavailable
+            | Self::MissingRecords { .. }
             | Self::Trimmed { .. }
             | Self::Stalled => ErrorCode::KAFKA_STORAGE_ERROR,
-            Self::Moved { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
-            Self::Opening => ErrorCode::REQUEST_TIMED_OUT,
+            Self::MovedToTieredStorage { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
+            Self::RemotePending => ErrorCode::REQUEST_TIMED_OUT,
             Self::ReadOnly => ErrorCode::POLICY_VIOLATION,
             Self::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             Self::FencedEpoch => ErrorCode::FENCED_LEADER_EPOCH,
@@ -237,13 +237,13 @@ const VERIFICATIONS_MAX: usize = 4;
 /// Without its saved high watermark, a replica considers all of its epochs uncommitted.
 const UNCOMMITTED_EPOCHS_MAX: usize = 16;
 
-/// Bounds the reads of [`Partition::data_end`].
+/// Bounds the reads of [`Partition::end_before_trailing_markers`].
 const TRAILING_MARKERS_MAX: usize = 100;
 
 impl Partition {
     /// Notifies `waiter` of everything that happens from now on, under the number `slot`. Call this before you read the
     /// partition, or the waiter may miss something.
-    pub fn register(&self, waiter: &Arc<FetchWaiter>, slot: Slot, is_follower: bool) {
+    pub fn register_waiter(&self, waiter: &Arc<FetchWaiter>, slot: Slot, is_follower: bool) {
         self.lock_log().waiters.add(waiter, slot, is_follower);
     }
 
@@ -257,11 +257,11 @@ impl Partition {
         waiter: &Arc<FetchWaiter>,
         slot: Slot,
     ) -> Result<(), ReadError> {
-        self.inner_within(request.lock_timeout)?.waiters.add(waiter, slot, request.follower.is_some());
+        self.lock_log_within(request.lock_timeout)?.waiters.add(waiter, slot, request.follower.is_some());
         Ok(())
     }
 
-    fn inner_within(&self, lock_timeout: Option<LockTimeout>) -> Result<Locked<'_, Inner>, ReadError> {
+    fn lock_log_within(&self, lock_timeout: Option<LockTimeout>) -> Result<Locked<'_, OpenPartition>, ReadError> {
         lock_timeout.map_or_else(
             || Ok(self.lock_log()),
             |lock_timeout| self.try_lock_log(lock_timeout).ok_or(ReadError::Stalled),
@@ -304,52 +304,57 @@ impl Partition {
     }
 
     /// Loads the index that a read needs, without the lock. Then locks the partition.
-    pub(super) fn lock_with_warm_index(&self, request: &ReadRequest) -> Result<Locked<'_, Inner>, ReadError> {
-        let inner = self.inner_within(request.lock_timeout)?;
+    pub(super) fn lock_with_warm_index(&self, request: &ReadRequest) -> Result<Locked<'_, OpenPartition>, ReadError> {
+        let inner = self.lock_log_within(request.lock_timeout)?;
         let wanted = u64::try_from(request.max_bytes).unwrap_or(0);
         let Some(lookup) = inner.log.cold_lookup(request.offset, wanted) else { return Ok(inner) };
         drop(inner);
-        lookup.bring_in();
-        self.inner_within(request.lock_timeout)
+        lookup.prefetch();
+        self.lock_log_within(request.lock_timeout)
     }
 
     /// How many bytes there are from `offset` on, for a reader that waits for more. `None` if waiting is pointless: new
     /// records could not join the same response, there is an error to return, or the partition is stalled.
     #[must_use]
-    pub fn bytes_ahead(&self, offset: Offset, isolation: Isolation, lock_timeout: Option<LockTimeout>) -> Option<i64> {
-        let mut inner = self.inner_within(lock_timeout).ok()?;
-        let until = inner.last_offset(isolation);
-        let ahead = inner.log.bytes_ahead(offset, until).ok()??;
+    pub fn available_bytes(
+        &self,
+        offset: Offset,
+        isolation: FetchIsolation,
+        lock_timeout: Option<LockTimeout>,
+    ) -> Option<i64> {
+        let mut inner = self.lock_log_within(lock_timeout).ok()?;
+        let until = inner.readable_end(isolation);
+        let ahead = inner.log.available_bytes(offset, until).ok()??;
         Some(i64::try_from(ahead).unwrap_or(i64::MAX))
     }
 
     /// The first offset that may be read, and the leader epoch that wrote it, or -1.
     #[must_use]
-    pub fn start(&self) -> (Offset, LeaderEpoch) {
+    pub fn earliest_offset(&self) -> (Offset, LeaderEpoch) {
         self.with_epoch(self.log_start())
     }
 
     /// The first offset on the disk, and its leader epoch.
     #[must_use]
-    pub fn local_start(&self) -> (Offset, LeaderEpoch) {
+    pub fn earliest_local_offset(&self) -> (Offset, LeaderEpoch) {
         let start = self.lock_log().log.local_start();
         self.with_epoch(start)
     }
 
     /// The last offset that was copied to the remote store, and its leader epoch. `None` if there was no copy.
     #[must_use]
-    pub fn last_remote(&self) -> Option<(Offset, LeaderEpoch)> {
+    pub fn latest_tiered_offset(&self) -> Option<(Offset, LeaderEpoch)> {
         let remote = self.config.load().remote.clone()?;
-        let last = remote.last_copied_offset(self.key(), &self.view().epochs)?;
+        let last = remote.last_copied_offset(self.key(), &self.tiering_view().epochs)?;
         Some(self.with_epoch(last))
     }
 
     /// The first offset that will be copied to the remote store. `None` if the topic is not tiered, or the log is
     /// empty.
     #[must_use]
-    pub fn next_remote(&self) -> Option<(Offset, LeaderEpoch)> {
+    pub fn earliest_pending_upload_offset(&self) -> Option<(Offset, LeaderEpoch)> {
         let is_empty = self.log_start() == self.log_end();
-        (self.config.load().remote.is_some() && !is_empty).then(|| self.with_epoch(self.copied()))
+        (self.config.load().remote.is_some() && !is_empty).then(|| self.with_epoch(self.first_uncopied_offset()))
     }
 
     fn with_epoch(&self, offset: Offset) -> (Offset, LeaderEpoch) {
@@ -384,12 +389,12 @@ impl Partition {
                 offset,
                 max_bytes: max_bytes.into(),
                 min_one_batch: true,
-                isolation: Isolation::Everything,
+                isolation: FetchIsolation::LogEnd,
                 ..ReadRequest::default()
             };
             let read = self.read(&request)?;
             // The last offsets were given up.
-            is_at_end = read.range.is_none() && !read.is_remote && read.end >= end;
+            is_at_end = read.range.is_none() && !read.is_remote && read.readable_end >= end;
             Ok::<_, ReadError>(read.range)
         };
         match storage::walk(start, end, read, each) {
@@ -400,7 +405,7 @@ impl Partition {
 
     /// The end of the log, committed or not, as unclean recovery compares it.
     #[must_use]
-    pub fn reported_end(&self) -> LogEnd {
+    pub fn log_end_for_recovery(&self) -> LogEnd {
         let inner = self.lock_log();
         let (epochs, end) = (inner.log.epochs(), inner.log.end());
         let uncommitted = epochs.within(inner.role.high_watermark()..end).rev().take(UNCOMMITTED_EPOCHS_MAX);
@@ -414,27 +419,27 @@ impl Partition {
     /// its predecessor had committed, and may return less than clients have already seen. A mirror that has skipped to
     /// its source's log start returns less than its own start, until its followers have skipped too.
     #[must_use]
-    pub fn last_offset(&self, isolation: Isolation) -> (Offset, bool) {
+    pub fn latest_offset(&self, isolation: FetchIsolation) -> (Offset, bool) {
         let mut inner = self.lock_log();
-        let is_certain = isolation == Isolation::Everything
-            || matches!(&inner.role, Role::Leader(leader) if leader.knows_committed())
+        let is_certain = isolation == FetchIsolation::LogEnd
+            || matches!(&inner.role, Role::Leader(leader) if leader.is_high_watermark_current())
                 && inner.role.high_watermark() >= inner.log.start();
-        (inner.last_offset(isolation), is_certain)
+        (inner.readable_end(isolation), is_certain)
     }
 
     /// The first record with a timestamp not below `timestamp`.
     ///
     /// # Errors
-    /// See [`ReadError`]. After [`ReadError::Opening`], try again once the partition's readers are woken.
+    /// See [`ReadError`]. After [`ReadError::RemotePending`], try again once the partition's readers are woken.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
         let Some(remote) = &self.config.load().remote else {
             return Ok(self.lock_log().log.offset_for_timestamp(timestamp)?);
         };
         loop {
-            let view = self.view();
+            let view = self.tiering_view();
             match remote.offset_for_timestamp(self.key(), &view, timestamp)? {
                 TimestampLookup::Found(found) => return Ok(Some(found)),
-                TimestampLookup::Pending => return Err(ReadError::Opening),
+                TimestampLookup::Pending => return Err(ReadError::RemotePending),
                 TimestampLookup::NotFound => {}
             }
             let log = &self.lock_log().log;
@@ -456,13 +461,13 @@ impl Partition {
                 (log.local_start(), log.max_timestamp()?)
             };
             let Some(remote) = &self.config.load().remote else { return Ok(on_disk) };
-            let view = self.view();
+            let view = self.tiering_view();
             // Otherwise retention has just taken a segment.
             if view.on_disk.start == local_start {
                 let least = on_disk.as_ref().map_or(Timestamp(0), |found| found.timestamp);
                 return match remote.offset_of_max_timestamp(self.key(), &view, least)? {
                     TimestampLookup::Found(found) => Ok(Some(found)),
-                    TimestampLookup::Pending => Err(ReadError::Opening),
+                    TimestampLookup::Pending => Err(ReadError::RemotePending),
                     TimestampLookup::NotFound => Ok(on_disk),
                 };
             }
@@ -482,7 +487,7 @@ impl Partition {
     /// The high watermark without the transaction markers just below it. A consumer at this offset has no lag.
     /// `None` if the last batch cannot be read here, as in an idle tiered topic. The client then has to fetch it.
     #[must_use]
-    pub fn data_end(&self) -> Option<Offset> {
+    pub fn end_before_trailing_markers(&self) -> Option<Offset> {
         let (start, end) = (self.log_start(), self.high_watermark());
         let mut data_end = end;
         for offset in (start.0..end.0).rev().take(TRAILING_MARKERS_MAX).map(Offset) {
@@ -498,7 +503,7 @@ impl Partition {
     /// When the first record from `offset` on was written, as precisely as the header of its batch tells. `None` if
     /// there is no committed record, or it cannot be read.
     #[must_use]
-    pub fn written_at(&self, offset: Offset) -> Option<Timestamp> {
+    pub fn batch_timestamp_at(&self, offset: Offset) -> Option<Timestamp> {
         let mut offset = offset.max(self.log_start());
         for _ in 0..MARKERS_MAX {
             let header = self.header_at(offset)?;
@@ -516,34 +521,36 @@ impl Partition {
     #[must_use]
     pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         let inner = self.lock_log();
-        if epoch == inner.term.epoch {
+        if epoch == inner.state.epoch {
             return Some((epoch, inner.log.end()));
         }
         inner.log.epochs().end_offset_for(epoch, inner.log.end())
     }
 }
 
-impl Inner {
-    fn last_offset(&mut self, isolation: Isolation) -> Offset {
+impl OpenPartition {
+    fn readable_end(&mut self, isolation: FetchIsolation) -> Offset {
         let high_watermark = self.role.high_watermark();
         match isolation {
-            Isolation::Uncommitted => high_watermark,
-            Isolation::Committed => self.log.last_stable_offset(high_watermark),
-            Isolation::Everything => self.log.end(),
+            FetchIsolation::HighWatermark => high_watermark,
+            FetchIsolation::TxnCommitted => self.log.last_stable_offset(high_watermark),
+            FetchIsolation::LogEnd => self.log.end(),
         }
     }
 
     /// Also returns what has to be verified, without the lock, before the records are used.
     pub(super) fn read(&mut self, request: &ReadRequest) -> Result<(ReadInfo, Option<Scrub>), ReadError> {
-        if request.at_hole == HolePolicy::Report && self.log.is_usable() && !self.is_restoring_tier_state() {
+        if request.hole_policy == HolePolicy::Report && self.log.is_usable() && !self.is_restoring_tier_state() {
             if let Some(log_start) = self.log.verified_start().filter(|start| request.offset < *start) {
                 return Err(ReadError::Trimmed { log_start });
             }
             let (start, end) = (self.log.local_start(), self.log.end());
             if !(start..end).contains(&request.offset) {
                 // This response allows a discard, although an outdated log may have the records.
-                self.log.keep_outdated().map_err(|error| storage::ReadError::Shortage(error.to_string().into()))?;
-                return Err(ReadError::Lacks {
+                self.log
+                    .keep_outdated()
+                    .map_err(|error| storage::ReadError::ResourceShortage(error.to_string().into()))?;
+                return Err(ReadError::MissingRecords {
                     until: if request.offset < start { start } else { Offset(i64::MAX) },
                     aborted: None,
                     has_unverified: false,
@@ -555,8 +562,10 @@ impl Inner {
                 self.handle_hole(request, error)
             }
             // The rest of the log is a gap.
-            Ok((ReadInfo { range: None, .. }, _)) if request.at_hole == HolePolicy::Report && request.max_bytes > 0 => {
-                Err(ReadError::Lacks { until: Offset(i64::MAX), aborted: None, has_unverified: false })
+            Ok((ReadInfo { range: None, .. }, _))
+                if request.hole_policy == HolePolicy::Report && request.max_bytes > 0 =>
+            {
+                Err(ReadError::MissingRecords { until: Offset(i64::MAX), aborted: None, has_unverified: false })
             }
             found => found,
         }
@@ -568,20 +577,20 @@ impl Inner {
         error: storage::ReadError,
     ) -> Result<(ReadInfo, Option<Scrub>), ReadError> {
         self.repair.failed_reads += 1;
-        self.repair.is_awaited = true;
-        if let Some(follower) = request.follower.filter(|id| self.repair.is_stuck && self.term.may_elect(*id))
+        self.repair.has_failed_read = true;
+        if let Some(follower) = request.follower.filter(|id| self.repair.is_stuck && self.state.may_elect(*id))
             && matches!(&error, storage::ReadError::Damaged(hole) if hole.offsets.contains(&request.offset))
         {
             self.repair.blocked_follower = Some((follower, request.offset));
         }
-        match (request.at_hole, error) {
+        match (request.hole_policy, error) {
             (HolePolicy::Report, storage::ReadError::Damaged(hole)) => {
                 let (until, has_unverified) = (hole.offsets.end, hole.flaw == storage::Flaw::Replaced);
                 let aborted = self.log.aborted_in_hole(&(request.offset..until));
-                Err(ReadError::Lacks { until, aborted, has_unverified })
+                Err(ReadError::MissingRecords { until, aborted, has_unverified })
             }
             (HolePolicy::Wait, _) if !self.repair.is_stuck => {
-                Ok((ReadInfo { end: request.offset, is_repairing: true, ..self.empty_read(request) }, None))
+                Ok((ReadInfo { readable_end: request.offset, is_repairing: true, ..self.empty_read(request) }, None))
             }
             (_, error) => Err(error.into()),
         }
@@ -591,17 +600,17 @@ impl Inner {
     fn empty_read(&mut self, request: &ReadRequest) -> ReadInfo {
         let high_watermark = self.role.high_watermark();
         let (cleaned_by_all, purged) = match request.follower {
-            _ if request.at_hole == HolePolicy::Report => (self.compaction().cleaned, self.log.purged()),
-            Some(_) if self.log.config().compact => (self.cleaned_by_all(), self.log.purged()),
+            _ if request.hole_policy == HolePolicy::Report => (self.compaction().cleaned, self.log.purged_offset()),
+            Some(_) if self.log.config().compact => (self.min_cleaned_offset(), self.log.purged_offset()),
             _ => (Offset::NONE, Offset::NONE),
         };
         ReadInfo {
             high_watermark,
             last_stable: self.log.last_stable_offset(high_watermark),
             log_start: self.log.start(),
-            end: self.last_offset(request.isolation),
-            cleaned_by_all,
-            purged,
+            readable_end: self.readable_end(request.isolation),
+            min_cleaned_offset: cleaned_by_all,
+            purged_offset: purged,
             is_purged_part_clean: request.offset < purged && purged <= self.log.first_dirty(),
             is_repairing: false,
             range: None,
@@ -614,7 +623,7 @@ impl Inner {
 
     fn locate_records(&mut self, request: &ReadRequest) -> Result<(ReadInfo, Option<Scrub>), ReadError> {
         self.check_epoch(request.current_leader_epoch)?;
-        if request.only_from_leader && !self.term.is_leader || self.is_restoring_tier_state() {
+        if request.only_from_leader && !self.state.is_leader || self.is_restoring_tier_state() {
             return Err(ReadError::NotLeader);
         }
         if let (Some(follower), Role::Leader(leader)) = (request.follower, &self.role)
@@ -646,18 +655,18 @@ impl Inner {
         }
         // An outdated follower would set its files aside, and they may have the last copy of the hole.
         if request.follower.is_some()
-            && request.offset < self.log.purged()
+            && request.offset < self.log.purged_offset()
             && let Some(hole) = self.log.damage().into_iter().next()
         {
             return Err(storage::ReadError::Damaged(Box::new(hole)).into());
         }
         let nothing = self.empty_read(request);
-        let (log_start, until) = (nothing.log_start, nothing.end);
+        let (log_start, until) = (nothing.log_start, nothing.readable_end);
         if request.offset < log_start {
             return Err(storage::ReadError::OutOfRange { start: log_start, end }.into());
         }
         if request.offset < self.log.local_start() && request.follower.is_some() {
-            return Err(ReadError::Moved { log_start });
+            return Err(ReadError::MovedToTieredStorage { log_start });
         }
         if request.offset < self.log.local_start() {
             // The last stable offset is in a copy until the marker behind it is committed.
@@ -666,14 +675,16 @@ impl Inner {
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");
         let read = if request.follower.is_some() { storage::Log::read_for_follower } else { storage::Log::read };
         let found = match request.isolation {
-            Isolation::Committed => self.log.read_committed(request.offset, max_bytes, until, request.min_one_batch)?,
+            FetchIsolation::TxnCommitted => {
+                self.log.read_committed(request.offset, max_bytes, until, request.min_one_batch)?
+            }
             _ => read(&self.log, request.offset, max_bytes, until, request.min_one_batch)?.map(|it| (it, Vec::new())),
         };
         // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
-        let found = found.filter(|(found, _)| request.min_one_batch || found.range.len >= found.first_len);
+        let found = found.filter(|(found, _)| request.min_one_batch || found.range.len >= found.first_batch_size);
         let Some((mut found, aborted)) = found else { return Ok((nothing, None)) };
-        found.range = request.trim(found.range, found.first_len);
-        let verification = self.log.verification(&found)?;
+        found.range = request.trim_partial_batch(found.range, found.first_batch_size);
+        let verification = self.log.scrub_for_read(&found)?;
         Ok((ReadInfo { range: Some(found.range), aborted, ..nothing }, verification))
     }
 
@@ -683,7 +694,7 @@ impl Inner {
         match (request.follower, &self.role) {
             (Some(follower), Role::Leader(leader)) => {
                 let isr = leader.isr();
-                !isr.is_in_sync(follower) || !isr.knows(follower, request.offset)
+                !isr.is_in_sync(follower) || !isr.has_fetched_at(follower, request.offset)
             }
             _ => false,
         }

@@ -7,7 +7,7 @@ use protocol::{
 use replication::repair::Compaction;
 use storage::{CleanError, Damage, Log, Repair, RetiredSegments, Scrub, ScrubCursor, compaction::CleanedGroup};
 
-use super::{Inner, Partition, PartitionEffects};
+use super::{OpenPartition, Partition, PartitionEffects};
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::repairing";
 
@@ -21,14 +21,14 @@ pub(super) struct RepairWaits {
     /// A follower that could lead, with the offset at which it last ran into such a hole.
     pub(super) blocked_follower: Option<(BrokerId, Offset)>,
     /// Whether a read has failed, and the log has not been found intact since.
-    pub(super) is_awaited: bool,
+    pub(super) has_failed_read: bool,
     /// How many reads have failed because of holes and unreadable files.
     pub(super) failed_reads: u64,
 }
 
-impl Inner {
+impl OpenPartition {
     pub(super) fn compaction(&self) -> Compaction {
-        Compaction { cleaned: self.log.first_dirty(), purged: self.log.purged() }
+        Compaction { cleaned: self.log.first_dirty(), purged: self.log.purged_offset() }
     }
 }
 
@@ -68,7 +68,7 @@ impl Partition {
 
     /// Takes the result of a scrub.
     pub fn scrubbed(&self, scrub: &Scrub) {
-        _ = self.lock_log().log.scrubbed(scrub);
+        _ = self.lock_log().log.apply_scrub(scrub);
     }
 
     /// How many reads have failed for a reason that a repair may fix.
@@ -83,7 +83,7 @@ impl Partition {
         self.is_open()
             && self
                 .try_lock_log(server_common::disk_lock::LockTimeout::Long)
-                .is_some_and(|inner| inner.repair.is_awaited)
+                .is_some_and(|inner| inner.repair.has_failed_read)
     }
 
     /// The follower that should take over from this leader, if one has run into an irreparable hole since the last
@@ -91,14 +91,14 @@ impl Partition {
     pub(crate) fn take_blocked_follower(&self) -> Option<BrokerId> {
         let mut inner = self.is_open().then(|| self.try_lock_log(server_common::disk_lock::LockTimeout::Short))??;
         let (follower, offset) = inner.repair.blocked_follower.take()?;
-        (inner.term.is_leader && inner.term.may_elect(follower) && offset >= inner.role.high_watermark())
+        (inner.state.is_leader && inner.state.may_elect(follower) && offset >= inner.role.high_watermark())
             .then_some(follower)
     }
 
     /// Returns whether a read had failed, and the log has no holes now.
     pub(crate) fn end_waiting_for_repair(&self) -> bool {
         let inner = &mut *self.lock_log();
-        inner.log.damage().is_empty() && std::mem::take(&mut inner.repair.is_awaited)
+        inner.log.damage().is_empty() && std::mem::take(&mut inner.repair.has_failed_read)
     }
 
     /// Takes the result of a round, which is `None` without holes. Also wakes the readers that wait at a hole.
@@ -108,7 +108,7 @@ impl Partition {
         inner.repair.is_lost = state == Some(&RepairState::Lost);
         let was_stuck = std::mem::replace(&mut inner.repair.is_stuck, is_stuck);
         inner.repair.blocked_follower.take_if(|_| !is_stuck);
-        let has_news = inner.repair.is_awaited && !(was_stuck && is_stuck);
+        let has_news = inner.repair.has_failed_read && !(was_stuck && is_stuck);
         PartitionEffects {
             fetches_to_wake: if has_news { inner.waiters.take_all() } else { Vec::new() },
             ..PartitionEffects::default()
@@ -135,8 +135,8 @@ impl Partition {
         let inner = &mut *self.lock_log();
         // A full disk only delays a repair. It is no reason to leave the ISR.
         step(&mut inner.log).inspect_err(|error| {
-            if !error.may_pass() {
-                self.failed(inner, error.clone());
+            if !error.is_transient() {
+                self.on_append_error(inner, error.clone());
             }
         })
     }

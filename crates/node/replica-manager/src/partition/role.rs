@@ -16,7 +16,9 @@ use protocol::{
 };
 use replication::leader::Leader;
 
-use super::{CleanedOffsets, CommitPromise, Inner, Partition, PartitionConfig, PartitionEffects, ReadError, State};
+use super::{
+    CleanedOffsets, CommitPromise, OpenPartition, Partition, PartitionConfig, PartitionEffects, ReadError, State,
+};
 
 /// The state of a partition in the metadata, as this broker sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -129,12 +131,12 @@ impl Role {
     }
 }
 
-impl Inner {
+impl OpenPartition {
     /// Checks the leader epoch that a client sent. A negative one always passes.
     pub(super) fn check_epoch(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
         match epoch {
-            LeaderEpoch(0..) if epoch < self.term.epoch => Err(ReadError::FencedEpoch),
-            LeaderEpoch(0..) if epoch > self.term.epoch => Err(ReadError::UnknownEpoch),
+            LeaderEpoch(0..) if epoch < self.state.epoch => Err(ReadError::FencedEpoch),
+            LeaderEpoch(0..) if epoch > self.state.epoch => Err(ReadError::UnknownEpoch),
             _ => Ok(()),
         }
     }
@@ -142,7 +144,7 @@ impl Inner {
     /// Checks that this node leads, and that a client's leader epoch is the current one or negative.
     pub(super) fn check_leader(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
         self.check_epoch(epoch)?;
-        if self.term.is_leader && !self.is_restoring_tier_state() { Ok(()) } else { Err(ReadError::NotLeader) }
+        if self.state.is_leader && !self.is_restoring_tier_state() { Ok(()) } else { Err(ReadError::NotLeader) }
     }
 
     /// Collects the side effects of a change to the role: requests whose records are now committed, and the high
@@ -164,15 +166,15 @@ impl Inner {
 
     /// The same after the leader has appended batches on its own initiative, or failed halfway.
     pub(super) fn after_own_batches(&mut self, now: Now) -> PartitionEffects {
-        let is_moved = self.role.leader().is_some_and(|leader| leader.appended(self.log.end(), now.mono));
+        let is_moved = self.role.leader().is_some_and(|leader| leader.on_append(self.log.end(), now.mono));
         let mut effects = self.collect_effects(is_moved);
         effects.fetches_to_wake.extend(self.waiters.take_all());
         effects
     }
 
     fn apply_state(&mut self, term: PartitionState, config: &PartitionConfig, topic: &str) -> PartitionEffects {
-        let is_new_epoch = term.epoch > self.term.epoch;
-        if term.isr != self.term.isr {
+        let is_new_epoch = term.epoch > self.state.epoch;
+        if term.isr != self.state.isr {
             // A follower rejoins the ISR by fetching, but its session may not have looked at this partition since the
             // follower was in sync.
             self.waiters.mark_changed();
@@ -182,8 +184,8 @@ impl Inner {
             // The new leader may have other records at the same offsets.
             self.cleaned = CleanedOffsets::default();
         }
-        self.term = term;
-        if !self.term.is_leader {
+        self.state = term;
+        if !self.state.is_leader {
             if !is_new_epoch {
                 return PartitionEffects::default();
             }
@@ -197,22 +199,22 @@ impl Inner {
             };
         }
         if is_new_epoch && !bugs::on("epoch-begins-with-first-record") {
-            self.log.begin_epoch(self.term.epoch);
+            self.log.begin_epoch(self.state.epoch);
         }
         let is_moved = match &mut self.role {
             // Requests that wait for a commit keep waiting.
             Role::Leader(leader) => {
                 if is_new_epoch || bugs::on("same-epoch-begins-again") {
-                    leader.begin_epoch(self.term.epoch);
+                    leader.begin_epoch(self.state.epoch);
                 }
                 // First, because the new ISR must not commit records under the old racks.
-                leader.set_rule(config.rack_rule(&self.term));
-                leader.published(&self.term.followers(), &self.term.isr, self.term.partition_epoch);
+                leader.set_rule(config.rack_rule(&self.state));
+                leader.published(&self.state.followers(), &self.state.isr, self.state.partition_epoch);
                 // `milena.durability=auto` depends on the number of replicas, which may have changed.
-                config.set(leader, topic, &self.term)
+                config.set(leader, topic, &self.state)
             }
             Role::Follower { high_watermark } => {
-                self.role = Role::Leader(Box::new(config.leader(topic, &self.term, &self.log, *high_watermark)));
+                self.role = Role::Leader(Box::new(config.leader(topic, &self.state, &self.log, *high_watermark)));
                 true
             }
         };
@@ -234,7 +236,7 @@ impl State {
                 }
                 PartitionEffects::default()
             }
-            Self::Open(inner) if term.replaces(&inner.term) => {
+            Self::Open(inner) if term.replaces(&inner.state) => {
                 let config = partition.config.load();
                 let effects = inner.apply_state(term, &config, &partition.topic);
                 inner.update_mirroring(&config);
@@ -253,7 +255,7 @@ impl Partition {
             inbox.term.clone_from(&term);
         }
         drop(inbox);
-        self.change(|this, state| state.apply_state(term, this))
+        self.change_or_defer(|this, state| state.apply_state(term, this))
     }
 
     /// Looks at the newest term that the metadata have brought, without waiting for a disk.
@@ -263,10 +265,10 @@ impl Partition {
 
     /// The current term. `None` if the log could not be opened.
     #[must_use]
-    pub fn term(&self) -> Option<PartitionState> {
+    pub fn current_state(&self) -> Option<PartitionState> {
         match &*self.lock() {
             State::Pending(_, term) => Some(term.clone()),
-            State::Open(inner) => Some(inner.term.clone()),
+            State::Open(inner) => Some(inner.state.clone()),
             State::Failed => None,
         }
     }
@@ -274,7 +276,7 @@ impl Partition {
     /// Whether the metadata say that a replica is in sync.
     #[must_use]
     pub fn is_in_sync(&self, replica: BrokerId) -> bool {
-        self.term().is_some_and(|term| term.isr.contains(&replica))
+        self.current_state().is_some_and(|term| term.isr.contains(&replica))
     }
 
     /// Whether producers with acks=all wait for a follower, because it is in sync or about to be.

@@ -7,12 +7,12 @@ use std::{io, sync::atomic::Ordering};
 use protocol::{ErrorCode, types::Now};
 use storage::DiskError;
 
-use super::{Inner, Partition, PartitionEffects, Role, State};
+use super::{OpenPartition, Partition, PartitionEffects, Role, State};
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::suspension";
 
 impl Partition {
-    pub(super) fn suspend(&self, inner: &mut Inner) {
+    pub(super) fn suspend(&self, inner: &mut OpenPartition) {
         if self.needs_space.swap(true, Ordering::AcqRel) {
             return;
         }
@@ -35,7 +35,7 @@ impl Partition {
         let State::Open(inner) = &mut *state else { return None };
         let dir = self.dir().filter(|_| inner.log.may_reopen())?;
         let end = inner.log.end();
-        match dir.log_dir.reopen_log(&mut inner.log, inner.term.replicas.len() > 1, now.wall) {
+        match dir.log_dir.reopen_log(&mut inner.log, inner.state.replicas.len() > 1, now.wall) {
             Ok(warnings) => warnings
                 .iter()
                 .for_each(|warning| tracing::warn!(target: LOG_TARGET, partition = ?self, %warning, "opened a log")),
@@ -49,11 +49,11 @@ impl Partition {
         let config = self.config.load();
         let high_watermark = inner.role.high_watermark().clamp(inner.log.local_start(), inner.log.end());
         if inner.role.leader().is_some() {
-            inner.log.begin_epoch(inner.term.epoch);
+            inner.log.begin_epoch(inner.state.epoch);
             // Otherwise the leader keeps its state, because an ISR change may still be pending.
             if inner.log.end() != end {
                 inner.role =
-                    Role::Leader(Box::new(config.leader(&self.topic, &inner.term, &inner.log, high_watermark)));
+                    Role::Leader(Box::new(config.leader(&self.topic, &inner.state, &inner.log, high_watermark)));
             }
         } else {
             inner.role = Role::Follower { high_watermark };

@@ -12,7 +12,7 @@ use replication::remote_log::{PartitionKey, Retention, Segment};
 use server_common::disk_lock::LockTimeout;
 use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
-use super::{AppendError, Inner, Partition, PartitionConfig, PartitionEffects, ReadError, Role};
+use super::{AppendError, OpenPartition, Partition, PartitionConfig, PartitionEffects, ReadError, Role};
 use crate::log_manager::log_dirs::DataDir;
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::tiers";
@@ -44,18 +44,18 @@ fn epochs(log: &Log) -> Vec<(LeaderEpoch, Offset)> {
     log.epochs().entries().iter().map(|entry| (entry.epoch, entry.start)).collect()
 }
 
-impl Inner {
+impl OpenPartition {
     /// See [`Partition::lacks_records`].
     pub(super) fn lacks_records(&self) -> bool {
         let is_empty = self.log.end() == Offset::ZERO || self.log.has_no_segment();
-        is_empty && self.term.is_leader && self.term.epoch > LeaderEpoch(0) && !self.was_always_in_sync
+        is_empty && self.state.is_leader && self.state.epoch > LeaderEpoch(0) && !self.was_always_in_sync
     }
 
     /// See [`Partition::lacks_markers`].
     fn lacks_markers(&self) -> bool {
         // A mirror fetches the markers from its source again.
         let is_lost = self.log.open_in_copies().next().is_some() && self.read_only_mirror().is_none();
-        self.term.is_leader && is_lost && !bugs::on("lost-markers-are-awaited")
+        self.state.is_leader && is_lost && !bugs::on("lost-markers-are-awaited")
     }
 
     /// Whether this leader has yet to begin behind its copies. Until then, it must neither write nor say where its log
@@ -141,11 +141,11 @@ impl Partition {
             })
         });
         let effects = PartitionEffects { needs_sync: true, ..inner.after_own_batches(now) };
-        (effects, aborted.map_err(|error| self.failed(inner, error)))
+        (effects, aborted.map_err(|error| self.on_append_error(inner, error)))
     }
 
     /// See [`LogView`].
-    pub fn view(&self) -> LogView {
+    pub fn tiering_view(&self) -> LogView {
         let log = &self.lock_log().log;
         let on_disk = log.local_start()..log.end();
         let (copied, found) = (log.copied().max(on_disk.start), log.found().max(on_disk.start));
@@ -182,7 +182,7 @@ impl Partition {
 
     /// The first offset on the disk that is in no complete copy.
     #[must_use]
-    pub fn copied(&self) -> Offset {
+    pub fn first_uncopied_offset(&self) -> Offset {
         let inner = self.lock_log();
         inner.log.copied().max(inner.log.local_start())
     }

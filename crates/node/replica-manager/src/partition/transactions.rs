@@ -16,7 +16,7 @@ use protocol::{
 use server_common::response::{PendingResult, promise};
 use storage::{AppendOrigin, VerificationGuard};
 
-use super::{AppendError, Inner, Partition, PartitionEffects};
+use super::{AppendError, OpenPartition, Partition, PartitionEffects};
 
 /// Resolves once a marker is committed and on the disk.
 pub type MarkerResult = PendingResult<Result<(), ErrorCode>>;
@@ -57,7 +57,7 @@ pub struct OpenTransaction {
     pub producer_id: ProducerId,
 }
 
-impl Inner {
+impl OpenPartition {
     /// Appends an abort marker that no coordinator has asked for. The caller must tell the leader about the new end.
     pub(super) fn abort(&mut self, producer_id: ProducerId, now: Timestamp) -> Result<(), storage::AppendError> {
         // The epochs stay, so that neither the producer nor its coordinator is fenced.
@@ -66,7 +66,8 @@ impl Inner {
         let end = TransactionEnd { producer_id, producer_epoch, is_committed: false, coordinator_epoch, version: 0 };
         let batch = end.batch(now);
         let view = RecordBatch::new(&batch).expect("it was built here");
-        let outcome = self.log.append_as_leader(&[view], AppendOrigin::Marker(end.version), self.term.epoch, now).pop();
+        let outcome =
+            self.log.append_as_leader(&[view], AppendOrigin::Marker(end.version), self.state.epoch, now).pop();
         outcome.expect("an outcome for the batch").map(drop)
     }
 }
@@ -77,7 +78,7 @@ impl Partition {
     pub fn open_transactions(&self) -> Vec<OpenTransaction> {
         let inner = self.lock_log();
         let open =
-            inner.log.producers().open_transactions().filter(|_| inner.term.is_leader && inner.owns_transactions());
+            inner.log.producers().open_transactions().filter(|_| inner.state.is_leader && inner.owns_transactions());
         open.map(|(start, producer_id)| OpenTransaction { start, producer_id }).collect()
     }
 
@@ -94,7 +95,7 @@ impl Partition {
         now: Now,
     ) -> Result<Option<VerificationGuard>, AppendError> {
         let mut inner = self.lock_log();
-        if !inner.term.is_leader {
+        if !inner.state.is_leader {
             return Err(AppendError::NotLeader);
         }
         inner.check_writable()?;
@@ -149,9 +150,9 @@ impl Partition {
         let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
         let appended = match outcome.expect("an outcome for the batch") {
             Ok(appended) => appended,
-            Err(error) => return Err(self.failed(inner, error)),
+            Err(error) => return Err(self.on_append_error(inner, error)),
         };
-        let is_moved = leader.appended(inner.log.end(), now.mono);
+        let is_moved = leader.on_append(inner.log.end(), now.mono);
         let (promise, ticket) = promise();
         leader.wait_for_disk(promise);
         // A committed marker may release old records to readers of committed data, so they all look again.

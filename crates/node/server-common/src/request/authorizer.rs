@@ -70,7 +70,7 @@ impl Authorizer {
     /// Records the sender of a rejected election request for the [advice](Self::advice). Returns whether it is new.
     pub fn note_rejected_voter(&self, peer: &Peer) -> bool {
         let mut voters = self.voters.lock();
-        voters.len() < VOTERS_MAX && voters.insert(printable(&peer.names().principal))
+        voters.len() < VOTERS_MAX && voters.insert(printable(&peer.acl_names().principal))
     }
 
     /// What to add to `super.users`, if a voter is missing there.
@@ -102,12 +102,12 @@ fn printable(name: &str) -> String {
 
 /// A client's principal and address, as ACLs name them.
 #[derive(Debug)]
-pub(super) struct Names {
+pub(super) struct AclNames {
     principal: String,
     host: String,
 }
 
-impl Names {
+impl AclNames {
     pub(super) fn of(peer: &Peer) -> Self {
         Self { principal: peer.principal.to_string(), host: authorizer::host(peer.address.ip()) }
     }
@@ -118,7 +118,7 @@ impl Names {
 pub struct Permissions {
     authorizer: Arc<Authorizer>,
     image: Arc<Image>,
-    names: Arc<Names>,
+    names: Arc<AclNames>,
     api: &'static str,
     now: Monotonic,
 }
@@ -132,7 +132,7 @@ impl Permissions {
         api: &'static str,
         now: Monotonic,
     ) -> Self {
-        Self { authorizer: Arc::clone(authorizer), image, names: peer.names(), api, now }
+        Self { authorizer: Arc::clone(authorizer), image, names: peer.acl_names(), api, now }
     }
 
     /// The rights of the same client later. A request that waits must not get what has been taken away since.

@@ -17,7 +17,7 @@ pub const HEADER_SIZE: usize = 61;
 /// The size of the fields that `batch length` does not include: base offset and length.
 pub const LENGTH_END: usize = 12;
 /// The size of the fields that a broker overwrites when it appends a batch: base offset, length, leader epoch.
-pub const PLACEMENT_SIZE: usize = 16;
+pub const HEADER_PREFIX_SIZE: usize = 16;
 /// The only magic that can be produced. Of any other format, this module reads only the magic.
 pub const MAGIC: i8 = 2;
 
@@ -350,8 +350,8 @@ fn check_length(bytes: &[u8]) -> Result<i32, BatchError> {
 /// # Panics
 /// If `batch` has fewer than 12 bytes.
 #[must_use]
-pub fn placement(base_offset: Offset, leader_epoch: LeaderEpoch, batch: &[u8]) -> [u8; PLACEMENT_SIZE] {
-    let mut bytes = [0; PLACEMENT_SIZE];
+pub fn header_prefix(base_offset: Offset, leader_epoch: LeaderEpoch, batch: &[u8]) -> [u8; HEADER_PREFIX_SIZE] {
+    let mut bytes = [0; HEADER_PREFIX_SIZE];
     put(&mut bytes, BASE_OFFSET_AT, base_offset.0.to_be_bytes());
     bytes[BATCH_LENGTH_AT..LENGTH_END].copy_from_slice(&batch[BATCH_LENGTH_AT..LENGTH_END]);
     put(&mut bytes, LEADER_EPOCH_AT, leader_epoch.0.to_be_bytes());

@@ -52,7 +52,7 @@ pub use compression::{Compression, CompressionType, DecompressError};
 pub use control::ControlRecordType;
 pub use legacy::{StoredBatch, next_stored};
 pub use record::{Header, Headers, Record, RecordError, Records};
-pub use validate::{Rules, Validated, ValidationPolicy, validate_produce};
+pub use validate::{Rules, ValidatedBatch, ValidationPolicy, validate_produce};
 
 #[cfg(test)]
 mod tests;

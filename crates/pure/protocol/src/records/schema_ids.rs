@@ -53,7 +53,7 @@ impl fmt::Display for SchemaId {
 }
 
 /// Whether an id is that of a key, the id, and the index of the first record with it.
-pub type Found = SortedMap<(bool, SchemaId), i32>;
+pub type SchemaIdUses = SortedMap<(bool, SchemaId), i32>;
 
 fn id_of(record: &Record<'_>, part: usize, bytes: &[u8]) -> Option<SchemaId> {
     let header = record.headers.filter(|header| header.key == HEADERS[part]).last();
@@ -64,10 +64,10 @@ fn id_of(record: &Record<'_>, part: usize, bytes: &[u8]) -> Option<SchemaId> {
 ///
 /// # Errors
 /// Some have no id, or the records cannot be read.
-pub fn find(bytes: &[u8], checked: [bool; 2], decompressed_bytes_max: usize) -> Result<Found, ValidateError> {
+pub fn find(bytes: &[u8], checked: [bool; 2], decompressed_bytes_max: usize) -> Result<SchemaIdUses, ValidateError> {
     let batch = RecordBatch::new(bytes).ok_or(ValidateError::NoBatch)?;
     let body = batch.decompress(decompressed_bytes_max).map_err(ValidateError::Decompress)?;
-    let (mut found, mut rejected, mut last) = (Found::new(), Vec::new(), [None; 2]);
+    let (mut found, mut rejected, mut last) = (SchemaIdUses::new(), Vec::new(), [None; 2]);
     for record in batch.records(&body) {
         let record = record.map_err(ValidateError::Record)?;
         for (part, bytes) in [record.key, record.value].into_iter().enumerate() {
@@ -93,7 +93,7 @@ pub fn find(bytes: &[u8], checked: [bool; 2], decompressed_bytes_max: usize) -> 
 
 /// The refusal of ids that are not the topic's. Clients expect each record at most once, and in order.
 #[must_use]
-pub fn refusal(unknown: &Found) -> ValidateError {
+pub fn unknown_ids_error(unknown: &SchemaIdUses) -> ValidateError {
     let by_record = unknown.iter().map(|(&(is_key, id), &index)| (index, Rejection::SchemaId { is_key, id: Some(id) }));
     let by_record = by_record.collect::<SortedMap<_, _>>().into_iter();
     ValidateError::Rejected(by_record.map(|(index, reason)| RejectedRecord { index, reason }).collect())

@@ -140,8 +140,8 @@ fn placing_a_batch_leaves_its_crc_alone() {
     let original = three_records(CompressionType::Lz4);
     let mut patched = original.clone();
     patch_placement(&mut patched, Offset(1 << 40), LeaderEpoch(9));
-    let mut written = placement(Offset(1 << 40), LeaderEpoch(9), &original).to_vec();
-    written.extend_from_slice(&original[PLACEMENT_SIZE..]);
+    let mut written = header_prefix(Offset(1 << 40), LeaderEpoch(9), &original).to_vec();
+    written.extend_from_slice(&original[HEADER_PREFIX_SIZE..]);
     assert_eq!(patched, written);
 
     let batch = RecordBatch::new(&patched).unwrap();

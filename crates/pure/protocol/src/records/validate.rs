@@ -87,7 +87,7 @@ impl Default for Rules {
 
 /// A valid batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Validated<'a> {
+pub struct ValidatedBatch<'a> {
     /// The bytes to write, still at base offset 0: the batch as it arrived, or a repaired copy.
     pub bytes: Cow<'a, [u8]>,
     /// The header of `bytes`, with record count, base and max timestamp.
@@ -283,7 +283,11 @@ impl fmt::Display for Rejection {
 /// # Errors
 /// The batch is refused as a whole; see [`ValidateError::error_code`]. The checks have Kafka's order, so that a batch
 /// with two errors gets the same answer as in Kafka.
-pub fn validate_produce<'a>(bytes: &'a [u8], rules: &Rules, now: Timestamp) -> Result<Validated<'a>, ValidateError> {
+pub fn validate_produce<'a>(
+    bytes: &'a [u8],
+    rules: &Rules,
+    now: Timestamp,
+) -> Result<ValidatedBatch<'a>, ValidateError> {
     let batch = only_batch(bytes)?;
     let source = check_header(&batch, rules)?;
     let target = rules.compression.filter(|target| target.codec() != source);
@@ -412,7 +416,7 @@ fn finish<'a>(
     walked: Option<Walked>,
     rules: &Rules,
     now: Timestamp,
-) -> Result<Validated<'a>, ValidateError> {
+) -> Result<ValidatedBatch<'a>, ValidateError> {
     let (max_timestamp, max_timestamp_delta) = match (rules.timestamp_type, walked) {
         (TimestampType::LogAppendTime, _) => (now, Some(0)),
         (TimestampType::CreateTime, Some(walked)) => (walked.max_timestamp, Some(walked.max_timestamp_delta)),
@@ -437,7 +441,7 @@ fn finish<'a>(
         Cow::Borrowed(_) => *batch.header(),
         Cow::Owned(bytes) => BatchHeader::read(bytes).expect("a batch made from a batch"),
     };
-    Ok(Validated { bytes, header, max_timestamp_delta })
+    Ok(ValidatedBatch { bytes, header, max_timestamp_delta })
 }
 
 /// The batch with its records renumbered 0, 1, 2, … in their current order.
@@ -448,7 +452,7 @@ fn rebuild(
     walked: &Walked,
     rules: &Rules,
     now: Timestamp,
-) -> Result<Validated<'static>, ValidateError> {
+) -> Result<ValidatedBatch<'static>, ValidateError> {
     let mut builder = BatchBuilder::new(compression).leader_epoch(batch.partition_leader_epoch).producer(
         batch.producer_id,
         batch.producer_epoch,
@@ -470,7 +474,7 @@ fn rebuild(
     let bytes = builder.build();
     check_size(bytes.len(), rules)?;
     let header = BatchHeader::read(&bytes).expect("a batch just built");
-    Ok(Validated { bytes: Cow::Owned(bytes), header, max_timestamp_delta: Some(max_timestamp_delta) })
+    Ok(ValidatedBatch { bytes: Cow::Owned(bytes), header, max_timestamp_delta: Some(max_timestamp_delta) })
 }
 
 #[cfg(test)]

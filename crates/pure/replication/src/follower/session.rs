@@ -154,7 +154,9 @@ mod tests {
     use protocol::types::LeaderEpoch;
 
     use super::*;
-    use crate::fetch_session::{Fetch, FetchPartition, FetchSessions, Session, SessionRequest, Told, TopicKey};
+    use crate::fetch_session::{
+        FetchContext, FetchPartition, FetchSessions, SentPartitionState, Session, SessionRequest, TopicKey,
+    };
 
     fn key(partition: i32) -> Key {
         (Uuid([1; 16]), partition)
@@ -260,13 +262,13 @@ mod tests {
             log_start: wanted.log_start,
             cleaned_offset: wanted.cleaned_offset,
         };
-        let told = Told {
+        let told = SentPartitionState {
             error: ErrorCode::NONE,
             high_watermark: Offset(0),
             log_start: Offset(0),
             has_records: false,
             // So that the leader looks at all partitions each time.
-            again: true,
+            recheck: true,
         };
         let mut chance = 1_u32;
         for round in 0..500 {
@@ -283,16 +285,16 @@ mod tests {
             let forgotten = data.forgotten.iter().map(|key| (TopicKey::Id(key.0), key.1));
             let known = server.fetch(request, data.partitions.into_iter().map(convert).collect(), forgotten, now);
             let (mut known, id) = match known.expect("the session is known") {
-                Fetch::Full(all) => {
+                FetchContext::Full(all) => {
                     let answered = all.iter().map(|one| (one.clone(), told));
                     assert!(server.insert(round + 1, Session::new((), true, true, answered, now)));
                     (all, round + 1)
                 }
-                Fetch::Incremental { due, has_others } => {
+                FetchContext::Incremental { due, has_others } => {
                     assert!(!has_others, "all are due");
                     (due.into_iter().map(|(_, wanted)| wanted).collect(), data.id)
                 }
-                Fetch::Sessionless(_) => panic!("nobody asked for that"),
+                FetchContext::Sessionless(_) => panic!("nobody asked for that"),
             };
             known.sort_by_key(|partition| partition.partition);
             let wanted = client.wanted.iter().map(|(&key, &wanted)| convert((key, wanted)));

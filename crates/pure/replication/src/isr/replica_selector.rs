@@ -9,7 +9,7 @@ use super::{Follower, Isr};
 impl Isr {
     /// The follower that a consumer at `offset` should read from: the nearby one with the longest log, if it is in sync
     /// and has the offset.
-    pub fn preferred(&self, offset: Offset, is_near: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
+    pub fn select_read_replica(&self, offset: Offset, is_near: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
         let can_serve = |follower: &&Follower| {
             let has_offset = follower.log_start <= offset && follower.log_end.is_some_and(|end| end >= offset);
             follower.is_in_sync && has_offset && is_near(follower.id)

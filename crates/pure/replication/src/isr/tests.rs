@@ -24,23 +24,26 @@ fn leader(log_end: i64) -> Leader<&'static str> {
     leader
 }
 
-const ACTIVE: Option<Standing> = Some(Standing { broker_epoch: 1, is_active: true });
+const ACTIVE: Option<BrokerLiveness> = Some(BrokerLiveness { broker_epoch: 1, is_active: true });
 
 /// A follower fetches from `offset`.
 fn fetch(leader: &mut Leader<&'static str>, replica: BrokerId, offset: i64, leader_end: i64, now: Monotonic) -> bool {
-    let fetched = Fetched { replica, offset: Offset(offset), log_start: Offset(0), broker_epoch: 1, at: now };
-    leader.fetched(&fetched, Offset::ZERO..Offset(leader_end), ACTIVE, LAG_MAX).expect("a replica").0
+    let fetched = FollowerFetch { replica, offset: Offset(offset), log_start: Offset(0), broker_epoch: 1, at: now };
+    leader
+        .update_follower_fetch_state(&fetched, Offset::ZERO..Offset(leader_end), ACTIVE, LAG_MAX)
+        .expect("a replica")
+        .0
 }
 
-fn agreed(isr: &[BrokerId], partition_epoch: i32) -> Verdict {
-    Verdict::Agreed { leader_epoch: EPOCH, partition_epoch, isr: isr.to_vec() }
+fn agreed(isr: &[BrokerId], partition_epoch: i32) -> AlterPartitionResult {
+    AlterPartitionResult::Agreed { leader_epoch: EPOCH, partition_epoch, isr: isr.to_vec() }
 }
 
 #[test]
 fn a_record_is_committed_once_all_in_sync_have_it() {
     let mut leader = leader(3);
-    assert!(!leader.appended(Offset(5), at(0)));
-    leader.wait_for(Offset(5), "acks=all");
+    assert!(!leader.on_append(Offset(5), at(0)));
+    leader.wait_for_commit(Offset(5), "acks=all");
     assert!(!fetch(&mut leader, FOLLOWERS[0], 5, 5, at(0)), "the other may have nothing");
     assert!(fetch(&mut leader, FOLLOWERS[1], 4, 5, at(0)));
     assert_eq!((leader.high_watermark(), leader.pop_done()), (Offset(4), None));
@@ -51,15 +54,15 @@ fn a_record_is_committed_once_all_in_sync_have_it() {
 #[test]
 pub(crate) fn who_lags_leaves_only_when_the_controller_agrees_and_returns_when_it_has_all() {
     let mut leader = leader(0);
-    leader.appended(Offset(2), at(0));
-    assert_eq!(leader.look_at_followers(at(0), LAG_MAX), (false, false), "their time begins");
+    leader.on_append(Offset(2), at(0));
+    assert_eq!(leader.maybe_shrink_isr(at(0), LAG_MAX), (false, false), "their time begins");
     fetch(&mut leader, FOLLOWERS[0], 2, 2, at(20));
-    assert_eq!(leader.look_at_followers(at(30), LAG_MAX), (false, false));
-    assert_eq!(leader.look_at_followers(at(31), LAG_MAX), (false, true), "nothing counts before the controller agrees");
+    assert_eq!(leader.maybe_shrink_isr(at(30), LAG_MAX), (false, false));
+    assert_eq!(leader.maybe_shrink_isr(at(31), LAG_MAX), (false, true), "nothing counts before the controller agrees");
     let proposal = leader.proposal().expect("a proposal").clone();
     assert_eq!((&proposal.followers[..], proposal.partition_epoch), (&[(FOLLOWERS[0], 1)][..], 7));
-    assert_eq!(leader.look_at_followers(at(31), LAG_MAX), (false, false), "one at a time");
-    assert_eq!(leader.answered(&proposal, &agreed(&ALL[..2], 8)), (true, Settled::Changed));
+    assert_eq!(leader.maybe_shrink_isr(at(31), LAG_MAX), (false, false), "one at a time");
+    assert_eq!(leader.on_alter_partition_result(&proposal, &agreed(&ALL[..2], 8)), (true, ProposalOutcome::Changed));
     assert_eq!((leader.high_watermark(), leader.isr().size()), (Offset(2), 2));
 
     fetch(&mut leader, FOLLOWERS[1], 1, 2, at(32));
@@ -67,7 +70,7 @@ pub(crate) fn who_lags_leaves_only_when_the_controller_agrees_and_returns_when_i
     fetch(&mut leader, FOLLOWERS[1], 2, 2, at(33));
     let proposal = leader.proposal().expect("a proposal").clone();
     assert_eq!(proposal.followers, [(FOLLOWERS[0], 1), (FOLLOWERS[1], 1)]);
-    leader.appended(Offset(3), at(0));
+    leader.on_append(Offset(3), at(0));
     assert!(!fetch(&mut leader, FOLLOWERS[0], 3, 3, at(34)), "the controller may have agreed by now");
 }
 
@@ -75,9 +78,9 @@ pub(crate) fn who_lags_leaves_only_when_the_controller_agrees_and_returns_when_i
 fn a_follower_of_an_idle_log_has_its_time_from_the_next_record_on() {
     let mut leader = leader(2);
     FOLLOWERS.iter().for_each(|&id| _ = fetch(&mut leader, id, 2, 2, at(0)));
-    leader.appended(Offset(3), at(100));
-    assert_eq!(leader.look_at_followers(at(130), LAG_MAX), (false, false));
-    assert_eq!(leader.look_at_followers(at(131), LAG_MAX), (false, true), "nobody has fetched it");
+    leader.on_append(Offset(3), at(100));
+    assert_eq!(leader.maybe_shrink_isr(at(130), LAG_MAX), (false, false));
+    assert_eq!(leader.maybe_shrink_isr(at(131), LAG_MAX), (false, true), "nobody has fetched it");
 }
 
 #[test]
@@ -92,14 +95,17 @@ fn a_pending_isr_change_commits_nothing_without_a_required_follower() {
     let ([near, far], mut leader) = (FOLLOWERS, leader(0));
     leader.set_rule(Some(Box::new(Requires(far))));
     fetch(&mut leader, far, 0, 0, at(0));
-    leader.appended(Offset(2), at(0));
+    leader.on_append(Offset(2), at(0));
     fetch(&mut leader, near, 2, 2, at(31));
-    assert_eq!(leader.look_at_followers(at(31), LAG_MAX), (false, true));
+    assert_eq!(leader.maybe_shrink_isr(at(31), LAG_MAX), (false, true));
     let shrink = leader.proposal().unwrap().clone();
-    assert_eq!(leader.answered(&shrink, &agreed(&[LEADER, near], 8)), (false, Settled::Changed));
+    assert_eq!(
+        leader.on_alter_partition_result(&shrink, &agreed(&[LEADER, near], 8)),
+        (false, ProposalOutcome::Changed)
+    );
     assert!(!fetch(&mut leader, far, 2, 2, at(32)) && !leader.has_enough_replicas());
     let expansion = leader.proposal().unwrap().clone();
-    assert_eq!(leader.answered(&expansion, &agreed(&ALL, 9)), (true, Settled::Changed));
+    assert_eq!(leader.on_alter_partition_result(&expansion, &agreed(&ALL, 9)), (true, ProposalOutcome::Changed));
 }
 
 #[test]
@@ -107,7 +113,7 @@ pub(crate) fn with_too_few_in_sync_nothing_is_committed() {
     let mut leader = leader(0);
     leader.set_min_isr(2);
     leader.published(&FOLLOWERS, &[LEADER], 8);
-    assert!(!leader.has_enough_replicas() && !leader.appended(Offset(2), at(0)));
+    assert!(!leader.has_enough_replicas() && !leader.on_append(Offset(2), at(0)));
     assert_eq!(leader.high_watermark(), Offset(0));
     leader.published(&[], &[LEADER], 9);
     assert!(leader.has_enough_replicas(), "there are no more replicas than one");
@@ -119,11 +125,11 @@ fn with_too_few_in_sync_a_new_leader_commits_the_old_records_that_every_replica_
     let mut leader = Leader::of(Isr::new(&FOLLOWERS, &[LEADER], 7), EPOCH, Offset(8), Offset(8), Offset(2));
     leader.set_min_isr(2);
     assert!(!fetch(&mut leader, FOLLOWERS[0], 7, 8, at(0)), "the other one may be elected, and lack them");
-    leader.brokers_changed(&|_| Some(Standing { broker_epoch: 2, is_active: true }));
+    leader.brokers_changed(&|_| Some(BrokerLiveness { broker_epoch: 2, is_active: true }));
     assert!(!fetch(&mut leader, FOLLOWERS[1], 7, 8, at(0)), "the first one has restarted since");
     assert!(fetch(&mut leader, FOLLOWERS[0], 6, 8, at(1)));
     assert_eq!((leader.high_watermark(), leader.proposal()), (Offset(6), None));
-    leader.appended(Offset(9), at(2));
+    leader.on_append(Offset(9), at(2));
     FOLLOWERS.iter().for_each(|&id| _ = fetch(&mut leader, id, 9, 9, at(2)));
     assert_eq!(leader.high_watermark(), Offset(8), "new records wait for the controller");
 }
@@ -155,12 +161,15 @@ fn a_follower_that_has_caught_up_is_waited_for_so_that_it_can_join() {
     let mut leader = leader(5);
     leader.published(&FOLLOWERS, &[LEADER], 8);
     assert_eq!(leader.high_watermark(), Offset(5));
-    leader.appended(Offset(6), at(0));
+    leader.on_append(Offset(6), at(0));
     fetch(&mut leader, FOLLOWERS[0], 6, 6, at(1));
     let proposal = leader.proposal().expect("a proposal").clone();
-    assert_eq!(leader.answered(&proposal, &Verdict::Refused(ErrorCode::INELIGIBLE_REPLICA)), (false, Settled::Dropped));
-    assert!(!leader.appended(Offset(7), at(0)), "it has caught up a moment ago");
-    let gone = |_| Some(Standing { broker_epoch: 1, is_active: false });
+    assert_eq!(
+        leader.on_alter_partition_result(&proposal, &AlterPartitionResult::Refused(ErrorCode::INELIGIBLE_REPLICA)),
+        (false, ProposalOutcome::Dropped)
+    );
+    assert!(!leader.on_append(Offset(7), at(0)), "it has caught up a moment ago");
+    let gone = |_| Some(BrokerLiveness { broker_epoch: 1, is_active: false });
     assert!(leader.brokers_changed(&gone), "it is fenced, and does not join");
 }
 
@@ -168,12 +177,12 @@ fn a_follower_that_has_caught_up_is_waited_for_so_that_it_can_join() {
 fn a_leader_alone_in_sync_needs_its_disk_to_survive_the_crash_of_a_machine() {
     let mut leader = leader(0);
     leader.set_durability(Durability::MachineCrash, i64::MAX);
-    leader.appended(Offset(2), at(0));
+    leader.on_append(Offset(2), at(0));
     FOLLOWERS.iter().for_each(|&id| _ = fetch(&mut leader, id, 2, 2, at(0)));
     assert_eq!((leader.high_watermark(), leader.wants_sync()), (Offset(2), false));
     leader.published(&FOLLOWERS, &[LEADER], 8);
     assert!(leader.wants_sync(), "of what was committed, this is the only copy in sync");
-    assert!(!leader.appended(Offset(3), at(0)));
+    assert!(!leader.on_append(Offset(3), at(0)));
     leader.brokers_changed(&|_| None);
     assert!(leader.synced(Offset(3)));
 }
@@ -181,16 +190,19 @@ fn a_leader_alone_in_sync_needs_its_disk_to_survive_the_crash_of_a_machine() {
 #[test]
 fn answers_that_say_nothing_certain_leave_the_proposal() {
     let mut leader = leader(2);
-    leader.look_at_followers(at(0), LAG_MAX);
-    leader.appended(Offset(3), at(0));
-    leader.look_at_followers(at(31), LAG_MAX);
+    leader.maybe_shrink_isr(at(0), LAG_MAX);
+    leader.on_append(Offset(3), at(0));
+    leader.maybe_shrink_isr(at(31), LAG_MAX);
     let proposal = leader.proposal().expect("a proposal").clone();
-    let stale = Verdict::Refused(ErrorCode::INVALID_UPDATE_VERSION);
-    assert_eq!(leader.answered(&proposal, &stale), (false, Settled::AwaitMetadata));
-    assert_eq!(leader.answered(&proposal, &Verdict::Refused(ErrorCode::NOT_CONTROLLER)), (false, Settled::Again));
+    let stale = AlterPartitionResult::Refused(ErrorCode::INVALID_UPDATE_VERSION);
+    assert_eq!(leader.on_alter_partition_result(&proposal, &stale), (false, ProposalOutcome::AwaitMetadata));
+    assert_eq!(
+        leader.on_alter_partition_result(&proposal, &AlterPartitionResult::Refused(ErrorCode::NOT_CONTROLLER)),
+        (false, ProposalOutcome::Retry)
+    );
     assert_eq!(leader.proposal(), Some(&proposal));
     assert!(leader.published(&FOLLOWERS, &[LEADER], 8));
-    assert_eq!(leader.answered(&proposal, &agreed(&ALL, 9)), (false, Settled::Late));
+    assert_eq!(leader.on_alter_partition_result(&proposal, &agreed(&ALL, 9)), (false, ProposalOutcome::Late));
     assert_eq!(leader.isr().size(), 1);
 }
 
@@ -198,9 +210,9 @@ fn answers_that_say_nothing_certain_leave_the_proposal() {
 pub(crate) fn fetches_of_strangers_and_of_a_former_life_are_refused() {
     let mut leader = leader(2);
     let mut refused = |replica, broker_epoch, known| {
-        let fetched = Fetched { replica, offset: Offset(2), log_start: Offset(0), broker_epoch, at: at(0) };
-        let standing = Some(Standing { broker_epoch: known, is_active: true });
-        leader.fetched(&fetched, Offset::ZERO..Offset(2), standing, LAG_MAX).err()
+        let fetched = FollowerFetch { replica, offset: Offset(2), log_start: Offset(0), broker_epoch, at: at(0) };
+        let standing = Some(BrokerLiveness { broker_epoch: known, is_active: true });
+        leader.update_follower_fetch_state(&fetched, Offset::ZERO..Offset(2), standing, LAG_MAX).err()
     };
     assert_eq!(refused(BrokerId(9), 1, 1), Some(FetchRefused::NotAReplica));
     assert_eq!(refused(LEADER, 1, 1), Some(FetchRefused::NotAReplica));
@@ -211,8 +223,9 @@ pub(crate) fn fetches_of_strangers_and_of_a_former_life_are_refused() {
 #[test]
 fn a_consumer_reads_from_a_near_follower_that_has_what_it_wants() {
     let mut leader = leader(5);
-    let near =
-        |leader: &Leader<_>, offset, near: &[BrokerId]| leader.isr().preferred(Offset(offset), |id| near.contains(&id));
+    let near = |leader: &Leader<_>, offset, near: &[BrokerId]| {
+        leader.isr().select_read_replica(Offset(offset), |id| near.contains(&id))
+    };
     assert_eq!(near(&leader, 0, &FOLLOWERS), None, "nobody knows what they have");
     fetch(&mut leader, FOLLOWERS[0], 5, 5, at(0));
     fetch(&mut leader, FOLLOWERS[1], 3, 5, at(0));
@@ -227,12 +240,16 @@ fn a_consumer_reads_from_a_near_follower_that_has_what_it_wants() {
 #[test]
 fn who_deletes_records_waits_until_no_follower_has_them() {
     let mut leader = leader(5);
-    assert!(!leader.is_deleted(Offset(3)), "an in-sync follower may lead, even if its broker is not active");
+    assert!(
+        !leader.followers_deleted_before(Offset(3)),
+        "an in-sync follower may lead, even if its broker is not active"
+    );
     leader.brokers_changed(&|_| ACTIVE);
     leader.wait_for_deletion(Offset(3), "deleted");
     let mut follow = |replica, log_start| {
-        let fetched = Fetched { replica, offset: Offset(5), log_start: Offset(log_start), broker_epoch: 1, at: at(0) };
-        leader.fetched(&fetched, Offset::ZERO..Offset(5), ACTIVE, LAG_MAX).expect("a replica");
+        let fetched =
+            FollowerFetch { replica, offset: Offset(5), log_start: Offset(log_start), broker_epoch: 1, at: at(0) };
+        leader.update_follower_fetch_state(&fetched, Offset::ZERO..Offset(5), ACTIVE, LAG_MAX).expect("a replica");
         leader.pop_done()
     };
     assert_eq!(
@@ -240,18 +257,24 @@ fn who_deletes_records_waits_until_no_follower_has_them() {
         [None, None, Some("deleted")]
     );
     leader.published(&FOLLOWERS, &ALL[..2], 8);
-    assert!(leader.is_deleted(Offset(3)) && !leader.is_deleted(Offset(4)), "the other may be dead");
+    assert!(
+        leader.followers_deleted_before(Offset(3)) && !leader.followers_deleted_before(Offset(4)),
+        "the other may be dead"
+    );
     leader.published(&FOLLOWERS, &ALL[..1], 9);
-    assert!(leader.is_deleted(Offset(4)));
+    assert!(leader.followers_deleted_before(Offset(4)));
     leader.set_elr(&FOLLOWERS[..1]);
-    assert!(leader.is_deleted(Offset(3)) && !leader.is_deleted(Offset(4)), "an eligible leader replica may lead too");
+    assert!(
+        leader.followers_deleted_before(Offset(3)) && !leader.followers_deleted_before(Offset(4)),
+        "an eligible leader replica may lead too"
+    );
 }
 
 /// The actual state of a follower's broker.
 #[derive(Clone, Copy, Debug)]
 struct Broker {
     log_end: i64,
-    standing: Standing,
+    standing: BrokerLiveness,
 }
 
 /// What the controller has committed.
@@ -259,7 +282,7 @@ struct Broker {
 struct Metadata {
     isr: SortedSet<BrokerId>,
     partition_epoch: i32,
-    brokers: SortedMap<BrokerId, Standing>,
+    brokers: SortedMap<BrokerId, BrokerLiveness>,
 }
 
 #[derive(Clone, Debug)]
@@ -302,13 +325,13 @@ struct World {
     /// All committed versions. The leader has seen the ones before `seen`.
     metadata: Vec<Metadata>,
     seen: usize,
-    answer: Option<(Proposal, Verdict)>,
+    answer: Option<(IsrProposal, AlterPartitionResult)>,
     now: Monotonic,
 }
 
 impl World {
     fn new() -> Self {
-        let standing = Standing { broker_epoch: 1, is_active: true };
+        let standing = BrokerLiveness { broker_epoch: 1, is_active: true };
         let known = FOLLOWERS.iter().map(|&id| (id, standing)).collect();
         Self {
             leader: leader(0),
@@ -335,15 +358,19 @@ impl World {
         match event {
             Event::Append(records) => {
                 self.log_end += i64::from(*records);
-                self.leader.appended(Offset(self.log_end), self.now);
+                self.leader.on_append(Offset(self.log_end), self.now);
             }
             Event::Fetch(who, records) => {
                 let id = *who.get(&FOLLOWERS);
                 let broker = self.brokers.get_mut(&id).expect("a follower");
                 let (offset, broker_epoch) = (Offset(broker.log_end), broker.standing.broker_epoch);
-                let fetched = Fetched { replica: id, offset, log_start: Offset(0), broker_epoch, at: self.now };
+                let fetched = FollowerFetch { replica: id, offset, log_start: Offset(0), broker_epoch, at: self.now };
                 let known = self.metadata[self.seen - 1].brokers.get(&id).copied();
-                if self.leader.fetched(&fetched, Offset::ZERO..Offset(self.log_end), known, LAG_MAX).is_ok() {
+                if self
+                    .leader
+                    .update_follower_fetch_state(&fetched, Offset::ZERO..Offset(self.log_end), known, LAG_MAX)
+                    .is_ok()
+                {
                     broker.log_end = self.log_end.min(broker.log_end + i64::from(*records));
                 }
             }
@@ -351,7 +378,7 @@ impl World {
                 let id = *who.get(&FOLLOWERS);
                 let broker = self.brokers.get_mut(&id).expect("a follower");
                 broker.log_end = left.index(broker.log_end as usize + 1) as i64;
-                broker.standing = Standing { broker_epoch: broker.standing.broker_epoch + 1, is_active: false };
+                broker.standing = BrokerLiveness { broker_epoch: broker.standing.broker_epoch + 1, is_active: false };
                 let standing = broker.standing;
                 self.commit(|next| {
                     next.partition_epoch += i32::from(next.isr.remove(&id));
@@ -366,7 +393,7 @@ impl World {
                 self.commit(|next| _ = next.brokers.insert(id, standing));
             }
             Event::Pass(seconds) => self.now = self.now.plus_ms(u64::from(*seconds) * 1000),
-            Event::Look => _ = self.leader.look_at_followers(self.now, LAG_MAX),
+            Event::Look => _ = self.leader.maybe_shrink_isr(self.now, LAG_MAX),
             Event::Propose(is_heard) => {
                 let Some(proposal) = self.leader.proposal().cloned() else { return };
                 let verdict = self.decide(&proposal);
@@ -374,7 +401,7 @@ impl World {
             }
             Event::Answer => {
                 if let Some((proposal, verdict)) = self.answer.take() {
-                    self.leader.answered(&proposal, &verdict);
+                    self.leader.on_alter_partition_result(&proposal, &verdict);
                 }
             }
             Event::Publish => {
@@ -388,17 +415,17 @@ impl World {
     }
 
     /// The controller's answer to a proposal.
-    fn decide(&mut self, proposal: &Proposal) -> Verdict {
+    fn decide(&mut self, proposal: &IsrProposal) -> AlterPartitionResult {
         let known = self.committed();
         if proposal.partition_epoch != known.partition_epoch {
-            return Verdict::Refused(ErrorCode::INVALID_UPDATE_VERSION);
+            return AlterPartitionResult::Refused(ErrorCode::INVALID_UPDATE_VERSION);
         }
         let may_be = |(id, epoch): &(BrokerId, i64)| {
             let standing = known.brokers[id];
             standing.is_active && (*epoch == NO_BROKER_EPOCH || *epoch == standing.broker_epoch)
         };
         if !proposal.followers.iter().all(may_be) {
-            return Verdict::Refused(ErrorCode::INELIGIBLE_REPLICA);
+            return AlterPartitionResult::Refused(ErrorCode::INELIGIBLE_REPLICA);
         }
         let isr = proposal.followers.iter().map(|(id, _)| *id).chain([LEADER]).collect::<SortedSet<_>>();
         self.commit(|next| (next.isr, next.partition_epoch) = (isr, next.partition_epoch + 1));
@@ -440,7 +467,7 @@ proptest! {
                 let log_end = world.log_end;
                 let broker = world.brokers.get_mut(&id).expect("a follower");
                 broker.log_end = log_end;
-                let fetched = Fetched {
+                let fetched = FollowerFetch {
                     replica: id,
                     offset: Offset(log_end),
                     log_start: Offset(0),
@@ -448,7 +475,7 @@ proptest! {
                     at: world.now,
                 };
                 let standing = Some(broker.standing);
-                prop_assert!(world.leader.fetched(&fetched, Offset::ZERO..Offset(log_end), standing, LAG_MAX).is_ok());
+                prop_assert!(world.leader.update_follower_fetch_state(&fetched, Offset::ZERO..Offset(log_end), standing, LAG_MAX).is_ok());
             }
             world.step(&Event::Propose(true));
             world.step(&Event::Answer);
@@ -464,11 +491,11 @@ fn nobody_waits_for_a_follower_that_the_controller_took_out_of_the_isr() {
     FOLLOWERS.iter().for_each(|&follower| _ = fetch(&mut leader, follower, 2, 2, at(0)));
     // The process of the follower is dead, but its broker is not fenced yet.
     assert!(!leader.published(&FOLLOWERS, &ALL[..2], 8));
-    leader.appended(Offset(3), at(0));
+    leader.on_append(Offset(3), at(0));
     assert!(fetch(&mut leader, FOLLOWERS[0], 3, 3, at(1)), "the other had everything a second ago, and will not come");
     assert_eq!(leader.high_watermark(), Offset(3));
     // The follower was alive after all.
-    leader.appended(Offset(4), at(0));
+    leader.on_append(Offset(4), at(0));
     fetch(&mut leader, FOLLOWERS[1], 4, 4, at(2));
     assert_eq!(leader.proposal().expect("it may return").followers.len(), 2);
 }

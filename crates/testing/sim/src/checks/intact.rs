@@ -115,7 +115,7 @@ impl World {
             committed.trim_requested = committed.trim_requested.max(start.0);
         }
         if committed.is_tiered {
-            copies.uploaded = copies.uploaded.max(partition.copied().0);
+            copies.uploaded = copies.uploaded.max(partition.first_uncopied_offset().0);
         }
         let replica = &mut copies.hosts[host];
         let mut skipped = replica.checked_start..start.0.min(committed.end());

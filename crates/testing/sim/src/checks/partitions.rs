@@ -6,7 +6,7 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, Uuid},
 };
-use replica_manager::Isolation;
+use replica_manager::FetchIsolation;
 
 /// What is known of each partition of each host.
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ impl Partitions {
             // A mirror skips to its source's log start before its followers do, and lists no latest offset meanwhile.
             let is_skipping = || {
                 let is_mirror = partition.config().topic.mirror.as_ref().is_some_and(|mirror| mirror.is_read_only());
-                is_mirror && !partition.last_offset(Isolation::Uncommitted).1
+                is_mirror && !partition.latest_offset(FetchIsolation::HighWatermark).1
             };
             if start > high_watermark && !is_skipping() || high_watermark > end || partition.is_offline() {
                 let state = if partition.is_offline() { "offline" } else { "impossible" };

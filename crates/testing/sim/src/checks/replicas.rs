@@ -71,7 +71,9 @@ impl World {
                 let Some(topic) = node.replicas.topics.by_id(id) else { continue };
                 let Some(partition) = topic.partition(p as i32) else { continue };
                 // A log may be opened only when a client asks for it.
-                if !partition.is_open() && (!partition.term().is_some_and(|term| term.is_leader) || !partition.open()) {
+                if !partition.is_open()
+                    && (!partition.current_state().is_some_and(|term| term.is_leader) || !partition.open())
+                {
                     continue;
                 }
                 if partition.check_leader(LeaderEpoch::NONE).is_err() {

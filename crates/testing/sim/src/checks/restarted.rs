@@ -183,7 +183,7 @@ impl World {
 
 /// What a log has on the disk, committed or not.
 pub(crate) fn look(partition: &Partition) -> Result<Seen, String> {
-    let (start, local_start) = (partition.log_start(), partition.local_start().0);
+    let (start, local_start) = (partition.log_start(), partition.earliest_local_offset().0);
     let mut records = Vec::new();
     let end = partition.walk_from(local_start, |batch| {
         let body = batch.decompress(1 << 20).map_err(|error| format!("{error:?}"))?;

@@ -49,7 +49,7 @@ impl World {
                 let (topic, index) = partition.key();
                 let start = starts.entry((topic, index)).or_default();
                 *start = partition.log_start().max(*start);
-                let until = partition.local_start().0;
+                let until = partition.earliest_local_offset().0;
                 if until <= *start || checked.get(&(i, topic, index)) == Some(&(until, losses)) {
                     continue;
                 }

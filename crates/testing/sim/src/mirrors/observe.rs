@@ -9,7 +9,7 @@ use protocol::{
     status::{MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, StatusReport, legacy},
     types::{LeaderEpoch, Offset},
 };
-use replica_manager::{Isolation, Partition};
+use replica_manager::{FetchIsolation, Partition};
 
 use super::{
     A, B, Cleanup, NAMES, PARTITIONS, Regions, Side, TOPIC,
@@ -194,7 +194,7 @@ impl Regions {
 
     fn stuck_readers(&self, side: Side, partition: usize) -> Option<String> {
         let leader = self.clusters[side].world.hosts.iter().find_map(|host| host.led(partition))?;
-        let (stable, end) = (leader.last_offset(Isolation::Committed).0, leader.log_end());
+        let (stable, end) = (leader.latest_offset(FetchIsolation::TxnCommitted).0, leader.log_end());
         let is_stuck = stable < end && !self.scenario.may_lose(side);
         is_stuck.then(|| format!("read_committed is stuck at {stable} in {TOPIC}-{partition}, which ends at {end}"))
     }

@@ -4,7 +4,7 @@ use std::task::{Context, Poll, ready};
 
 use protocol::types::Monotonic;
 
-use super::{Connection, End, READ_SIZE};
+use super::{CloseReason, Connection, READ_SIZE};
 
 /// The least that is read at once after the handshake. A record can only be decrypted whole, whatever the budget is.
 const READ_MIN: usize = 4096;
@@ -14,7 +14,11 @@ const HANDSHAKE_SIZE: usize = 2048;
 
 impl Connection {
     /// Does the same as [`poll_read`](Self::poll_read) over TLS.
-    pub(super) fn poll_read_encrypted(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
+    pub(super) fn poll_read_encrypted(
+        &mut self,
+        cx: &mut Context<'_>,
+        now: Monotonic,
+    ) -> Poll<Result<(), CloseReason>> {
         loop {
             let Some(allowance) = ready!(self.poll_allowance(cx, now))? else { return Poll::Ready(Ok(())) };
             let (buffers, was_unauthenticated, was_handshaking) =
@@ -60,11 +64,11 @@ impl Connection {
     /// Whether the certificate of the client was revoked after its handshake began.
     pub(super) fn is_revoked(&mut self) -> bool {
         let Some(tls) = self.tls.as_ref().filter(|tls| !tls.is_handshaking()) else { return false };
-        self.shared.certificates.has_revoked_client(&self.peer.listener, tls.certificates(), &mut self.lists_seen)
+        self.shared.certificates.has_revoked_client(&self.peer.listener, tls.certificates(), &mut self.crl_version)
     }
 
     /// Notes who the client is, by its certificate. If it also has to log in, only the login counts.
-    fn identify(&mut self) -> Result<(), End> {
+    fn identify(&mut self) -> Result<(), CloseReason> {
         let (None, Some(tls)) = (&self.authenticator, &self.tls) else { return Ok(()) };
         let subject = tls.certificates().first().map(|own| tls::subject(own).unwrap_or_default());
         self.shared
@@ -72,17 +76,17 @@ impl Connection {
             .clients
             .logins
             .certified(&mut self.peer, subject.as_deref(), self.shared.clock.now())
-            .map_err(End::Closed)
+            .map_err(CloseReason::Closed)
     }
 
     /// Tells a client with TLS that the connection ends. Returns whether it was told why its handshake has failed.
-    pub(super) fn close_encrypted(&mut self, end: &End) -> bool {
+    pub(super) fn close_encrypted(&mut self, end: &CloseReason) -> bool {
         let buffers = self.buffer_pool();
         let Some(tls) = self.tls.as_deref_mut() else { return false };
-        if !matches!(end, End::Tls(_)) {
+        if !matches!(end, CloseReason::Tls(_)) {
             tls.close(&buffers);
         }
-        let is_told = tls.send(&self.socket, &buffers).is_ok() && matches!(end, End::Tls(_));
+        let is_told = tls.send(&self.socket, &buffers).is_ok() && matches!(end, CloseReason::Tls(_));
         self.buffers_mut().for_each(|buffer| buffers.release(buffer));
         is_told
     }

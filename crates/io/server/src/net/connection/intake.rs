@@ -30,7 +30,7 @@ impl Connection {
     /// Whether [`poll_allowance`](Self::poll_allowance) would let it read, or queue it for memory.
     pub(super) fn wants_input(&self) -> bool {
         let may_complete = || {
-            matches!(next_frame(self.buffer.bytes(), self.frame_max()), NextFrame::Incomplete { .. })
+            matches!(next_frame(self.buffer.bytes(), self.max_frame_size()), NextFrame::Incomplete { .. })
                 && (self.counts_as_unauthenticated || self.reservation.is_held() || self.may_reserve())
         };
         !self.input_closed && self.pipeline.close_reason().is_none() && (self.read_ahead() > 0 || may_complete())
@@ -63,7 +63,7 @@ impl Connection {
         now: Monotonic,
     ) -> Poll<std::io::Result<Option<Allowance>>> {
         let (received, ahead) = (self.buffer.len(), self.read_ahead());
-        let size = match next_frame(self.buffer.bytes(), self.frame_max()) {
+        let size = match next_frame(self.buffer.bytes(), self.max_frame_size()) {
             NextFrame::Incomplete { needed } => needed,
             NextFrame::Whole(_) if ahead > 0 => received,
             NextFrame::Whole(_) | NextFrame::Refused { .. } => return Poll::Ready(Ok(None)),
@@ -73,7 +73,7 @@ impl Connection {
             if self.can_start_next() {
                 return Poll::Ready(Ok(None));
             }
-            self.settle();
+            self.shrink_buffers();
             self.socket.wake_when_readable(cx)?;
             return Poll::Pending;
         }
@@ -87,7 +87,7 @@ impl Connection {
             && needs_reservation
             && !self.reservation.is_held()
             && self.may_reserve()
-            && !self.mute_for_debt(size)
+            && !self.mute_if_throttled(size)
         {
             ready!(self.poll_reserve(cx, size, now));
         }
@@ -102,7 +102,7 @@ impl Connection {
 
     /// Mutes the connection if the next request, of `size` bytes, has to wait for its client's quota. That wait must
     /// come before the reservation, or throttled clients would hold the memory of all others.
-    fn mute_for_debt(&mut self, size: usize) -> bool {
+    fn mute_if_throttled(&mut self, size: usize) -> bool {
         let (now, start) = (self.shared.clock.now(), self.buffer.bytes().get(FRAME_SIZE_LEN..).unwrap_or_default());
         let size = size.saturating_sub(FRAME_SIZE_LEN);
         self.throttled_until = partial_throttled_until(&self.shared.node, &mut self.peer, start, size, now);
@@ -115,7 +115,7 @@ impl Connection {
 
     fn sender(&self) -> Sender {
         let peer = &self.peer;
-        if peer.is_controller {
+        if peer.is_controller_listener {
             Sender::ToController
         } else if peer.is_follower.get()
             || peer.is_node()
@@ -142,7 +142,7 @@ impl Connection {
         if self.reservation.is_waiting() {
             return Some(self.shared.clock.mono().plus_ms(RECHECK_MS));
         }
-        self.reservation.deadline().filter(|_| !self.has_request())
+        self.reservation.deadline().filter(|_| !self.has_complete_request())
     }
 
     fn poll_reserve(&mut self, cx: &mut Context<'_>, size: usize, now: Monotonic) -> Poll<()> {
@@ -154,8 +154,8 @@ impl Connection {
         }
         if acquired.is_pending() {
             // The client is waiting for the node, so its connection must not be replaced as idle.
-            self.admitted.seat.note_request();
-            self.settle();
+            self.admission.slot.note_request();
+            self.shrink_buffers();
             return Poll::Pending;
         }
         self.shared.buffers.set_reserved(&mut self.buffer, size);
@@ -168,17 +168,17 @@ impl Connection {
         if self.reservation.is_held() {
             self.shared.buffers.set_reserved(&mut self.buffer, 0);
             if self.shared.buffers.is_exhausted() {
-                self.shared.buffers.settle(&mut self.buffer);
+                self.shared.buffers.shrink_idle(&mut self.buffer);
             }
         }
         self.reservation = Reservation::default();
     }
 
     /// Shrinks the buffers before the task waits.
-    fn settle(&mut self) {
+    fn shrink_buffers(&mut self) {
         let buffers = self.buffer_pool();
         for buffer in self.buffers_mut() {
-            buffers.settle(buffer);
+            buffers.shrink_idle(buffer);
         }
         self.track_authentication_memory();
     }

@@ -48,10 +48,10 @@ impl Log {
         input: &OpenInput,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<(), DiskError> {
-        if !segment.gaps {
+        if !segment.may_have_gaps {
             return segment.check_end(&self.shared, &self.dir);
         }
-        let offsets = self.end_of_batches(segment)?..segment.next;
+        let offsets = self.end_of_batches(segment)?..segment.next_offset;
         if offsets.start.max(self.start) >= offsets.end {
             return Ok(());
         }

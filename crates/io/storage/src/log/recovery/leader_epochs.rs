@@ -244,8 +244,8 @@ impl Log {
         self.epochs = stored;
         self.epoch_trust.exact_from = self.end;
         let segments = std::mem::take(&mut self.segments);
-        let mut later = segments.iter().filter(|segment| segment.next > known.start);
-        let result = later.try_for_each(|segment| self.note_epochs(segment, segment.next));
+        let mut later = segments.iter().filter(|segment| segment.next_offset > known.start);
+        let result = later.try_for_each(|segment| self.note_epochs(segment, segment.next_offset));
         self.segments = segments;
         result
     }

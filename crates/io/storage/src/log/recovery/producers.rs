@@ -128,7 +128,7 @@ impl Log {
             if let Some(hole) = segment.holes().pop().filter(|hole| hole.offsets.end > from) {
                 (*skipped_hole, sync.list_changed) = (hole.offsets.start.max(*skipped_hole), true);
             }
-            if let Some(hole) = segment.hole_in(&(from.max(*start)..segment.next)) {
+            if let Some(hole) = segment.hole_in(&(from.max(*start)..segment.next_offset)) {
                 stale.add(hole.offsets.start..Offset(i64::MAX));
                 sync.list_changed = true;
             }

@@ -8,7 +8,7 @@
 use protocol::{
     records::{
         BatchBuilder, BatchHeader, Compression, ControlRecordType, RecordBatch,
-        batch::{NO_SEQUENCE, PLACEMENT_SIZE, placement},
+        batch::{HEADER_PREFIX_SIZE, NO_SEQUENCE, header_prefix},
         builder::empty_batch,
     },
     sorted::SortedMap,
@@ -95,7 +95,7 @@ impl Log {
         let segment = &self.segments[at];
         let (file, mut next) = (segment.file(&self.shared, &self.dir)?, offsets.start);
         let epochs = repair.epochs.clone();
-        let known = Expected::sealed(segment.base..segment.next, segment.gaps);
+        let known = Expected::sealed(segment.base..segment.next_offset, segment.may_have_gaps);
         let (start, anchors) = (Cursor { position: 0, next: segment.base }, Anchors::none(Layout::Unknown));
         let mut chain = Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs);
         // Otherwise a gap is the result of compaction, and had no marker that is still needed.
@@ -201,7 +201,8 @@ impl Log {
         markers.extend(free.into_iter().zip(others).map(|(offset, (id, start))| (offset, (id, start, kind))));
 
         let segment = &self.segments[at];
-        let time = segment.largest(&self.shared, &self.dir)?.map_or(segment.touched, |(time, _)| time);
+        let time =
+            segment.largest_timestamp(&self.shared, &self.dir)?.map_or(segment.last_append_time, |(time, _)| time);
         // Consumers and followers only pass a gap when they receive a batch after it.
         let last = offsets.end.plus(-1);
         let needs_last_batch = offsets.end == self.end && !markers.contains_key(&last);
@@ -276,7 +277,7 @@ fn marker(
         BatchBuilder::new(Compression::NONE).producer(id, producer_epoch, NO_SEQUENCE).transactional().control();
     batch.append_control(time, kind, &VALUE);
     let mut bytes = batch.build();
-    let placed = placement(offset, epoch, &bytes);
-    bytes[..PLACEMENT_SIZE].copy_from_slice(&placed);
+    let placed = header_prefix(offset, epoch, &bytes);
+    bytes[..HEADER_PREFIX_SIZE].copy_from_slice(&placed);
     bytes
 }

@@ -32,7 +32,7 @@ fn append_at(log: &mut Log, offset: i64) {
     builder.append(NOW, Some(&offset.to_be_bytes()), Some(b"value"), &[]);
     let mut bytes = builder.build();
     patch_placement(&mut bytes, Offset(offset), LeaderEpoch(0));
-    log.append_placed(&bytes, NOW).unwrap();
+    log.append_as_follower(&bytes, NOW).unwrap();
 }
 
 /// Flips bits, each given by its batch, byte and bit, and repairs the log. Returns the batches that were served before

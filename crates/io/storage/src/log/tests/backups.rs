@@ -29,7 +29,7 @@ fn fetch_batches(log: &mut Log, epochs: &[i32], batch: &[u8]) {
     for epoch in epochs {
         let mut bytes = batch.to_vec();
         patch_placement(&mut bytes, log.end(), LeaderEpoch(*epoch));
-        log.append_placed(&bytes, NOW).unwrap();
+        log.append_as_follower(&bytes, NOW).unwrap();
     }
     sync(log, SyncScope::Checkpoint);
 }
@@ -201,8 +201,8 @@ fn an_outdated_compacted_log_stays_clean_enough_to_exchange_records() {
     node.stop(log);
     write_file(&*node.disk, &node.path(segment_list::FILE_NAME), &list).unwrap();
     let mut log = open_replicated(&mut node, config(true));
-    assert!(log.first_dirty() >= log.purged());
-    assert!(content(&node, &mut log).batches.iter().all(|(offsets, _)| offsets.start >= log.purged()));
+    assert!(log.first_dirty() >= log.purged_offset());
+    assert!(content(&node, &mut log).batches.iter().all(|(offsets, _)| offsets.start >= log.purged_offset()));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn a_hole_above_the_recovery_point_leaves_the_other_epochs_verified() {
     for epoch in [2, 3, 4, 4] {
         let mut bytes = batch(1);
         patch_placement(&mut bytes, log.end(), LeaderEpoch(epoch));
-        log.append_placed(&bytes, NOW).unwrap();
+        log.append_as_follower(&bytes, NOW).unwrap();
     }
     let before = content(&node, &mut log);
     drop(log);
@@ -326,7 +326,7 @@ fn the_epochs_of_a_log_that_was_killed_before_its_first_sync_are_verified() {
     let mut log = node.open(config);
     let mut bytes = batch(1);
     patch_placement(&mut bytes, Offset::ZERO, LeaderEpoch(1));
-    log.append_placed(&bytes, NOW).unwrap();
+    log.append_as_follower(&bytes, NOW).unwrap();
     drop(log);
     let mut log = open_replicated(&mut node, config);
     disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), 15, 0);

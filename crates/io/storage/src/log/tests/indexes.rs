@@ -29,7 +29,7 @@ fn placed(offsets: std::ops::Range<i64>) -> Vec<u8> {
 }
 
 fn grow_to(log: &mut Log, end: i64) {
-    log.append_placed(&placed(log.end().0..end), NOW).unwrap();
+    log.append_as_follower(&placed(log.end().0..end), NOW).unwrap();
 }
 
 /// Searches near all page boundaries, and at some offsets in between.
@@ -268,14 +268,14 @@ fn lagging_readers_read_as_little_beside_ten_times_the_partitions() {
         dir.begin(None, Uuid::ONE).unwrap();
         let filled = |number| {
             let (mut log, _) = dir.open_log(&TopicPartition::new("t", number), TOPIC_ID, dense(600), NOW).unwrap();
-            log.append_placed(&batches, NOW).unwrap();
+            log.append_as_follower(&batches, NOW).unwrap();
             sync(&mut log, SyncScope::Records);
             log
         };
         let (logs, before) = ((0..partitions).map(filled).collect::<Vec<_>>(), disk.bytes_read());
         for offset in (0..600).step_by(20).map(Offset) {
             for log in &logs {
-                log.cold_lookup(offset, 1).inspect(ColdLookup::bring_in);
+                log.cold_lookup(offset, 1).inspect(ColdLookup::prefetch);
                 assert_eq!(log.read(offset, 1, log.end(), true).unwrap().unwrap().base, offset);
             }
         }

@@ -121,7 +121,7 @@ fn damage_costs_the_batch_it_is_in_and_no_other() {
         let mut cursor = None;
         while let Some(mut scrub) = log.scrub(cursor).unwrap() {
             cursor = Some(scrub.run(1).1);
-            _ = log.scrubbed(&scrub);
+            _ = log.apply_scrub(&scrub);
         }
         let (mut next, mut damaged) = (0, Vec::new());
         for (i, bytes) in batches.iter().enumerate() {

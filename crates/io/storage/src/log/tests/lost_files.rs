@@ -77,7 +77,7 @@ fn a_backup_without_a_list_does_not_inherit_the_purged_offset() {
     later.into_iter().for_each(|base| delete_segment(&node, base));
     unlink(&node, |name| name == FILE_NAME);
     let log = open_shortened(&mut node, config(true));
-    assert_eq!(log.purged(), log.end());
+    assert_eq!(log.purged_offset(), log.end());
 }
 
 #[test]

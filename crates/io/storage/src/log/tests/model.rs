@@ -216,7 +216,7 @@ fn step(node: &Node, log: &mut Log, model: &mut Model, action: &Action) -> bool 
             for (outcome, batch) in outcomes.iter().zip(&model.attempted) {
                 if let Ok(appended) = outcome {
                     assert_eq!((appended.offsets.start.0, appended.offsets.end.0), (batch.base, batch.next));
-                    assert_eq!(appended.repeated, None);
+                    assert_eq!(appended.duplicate_timestamp, None);
                 }
             }
             let failed = written < outcomes.len();

@@ -39,7 +39,7 @@ fn a_response_that_is_not_sent_leaves_the_unused_cached_files_to_other_readers()
 fn consumers_leave_some_files_to_followers_and_both_keep_to_the_limit() {
     let (_dir, log) = log_with_few_files(&FaultDisk::new(1));
     let consume = |offset| {
-        log.cold_lookup(Offset(offset), 1).inspect(ColdLookup::bring_in);
+        log.cold_lookup(Offset(offset), 1).inspect(ColdLookup::prefetch);
         log.read(Offset(offset), 1, log.end(), true).ok()
     };
     let unsent: Vec<_> = (0..10).map_while(consume).collect();

@@ -60,7 +60,7 @@ fn local_producers_can_reuse_the_ids_of_the_source() {
     assert_no_producers(&node.file(SNAPSHOT));
     append_local(&mut log);
     assert_eq!(listed(&log), [(1, 2, 3)]);
-    assert!(append(&mut log, &sequenced(7, 0, 0, 1)).unwrap().repeated.is_some());
+    assert!(append(&mut log, &sequenced(7, 0, 0, 1)).unwrap().duplicate_timestamp.is_some());
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn followers_roll_and_snapshot_wherever_a_fetch_ends() {
     for fetches in [vec![before.clone()], vec![before.clone(), after.clone()], vec![[before, after].concat()]] {
         let mut node = Node::new(&FaultDisk::new(1));
         let mut follower = node.open(small());
-        fetches.iter().for_each(|bytes| _ = follower.append_placed(bytes, NOW).unwrap());
+        fetches.iter().for_each(|bytes| _ = follower.append_as_follower(bytes, NOW).unwrap());
         sync(&mut follower, SyncScope::Records);
         assert_eq!(follower.segment_bases().collect::<Vec<_>>(), [Offset(0), RESET_END]);
         assert_no_producers(&node.file(SNAPSHOT));
@@ -167,7 +167,7 @@ fn compaction_keeps_the_reset_and_the_local_transaction() {
 
     let mut follower = Node::new(&FaultDisk::new(1)).open(config);
     append(&mut follower, &sequenced(9, 0, 0, 1)).unwrap();
-    follower.append_placed(&first_segment(&node), NOW).unwrap();
+    follower.append_as_follower(&first_segment(&node), NOW).unwrap();
     assert!(!follower.producers().producers().contains_key(&ProducerId(9)));
 }
 

@@ -58,7 +58,10 @@ fn a_truncation_forgets_no_batch_that_its_producer_may_send_again() {
         }
         for sequence in 0..5 {
             let appended = append(&mut log, &sequenced(7, 0, sequence, 1)).unwrap();
-            assert_eq!((appended.offsets.start.0, appended.repeated.is_some()), (sequence.into(), sequence < 4));
+            assert_eq!(
+                (appended.offsets.start.0, appended.duplicate_timestamp.is_some()),
+                (sequence.into(), sequence < 4)
+            );
         }
     }
 }
@@ -71,7 +74,7 @@ fn the_last_five_batches_of_a_producer_are_known_after_any_end() {
             let mut log = node.open(small());
             for sequence in 5..10 {
                 let repeat = append(&mut log, &sequenced(1, 0, sequence, 1)).unwrap();
-                assert_eq!((repeat.offsets.start.0, repeat.repeated), (i64::from(sequence), Some(NOW)));
+                assert_eq!((repeat.offsets.start.0, repeat.duplicate_timestamp), (i64::from(sequence), Some(NOW)));
             }
             assert!(append(&mut log, &sequenced(1, 0, 4, 1)).is_err());
             assert!(append(&mut log, &sequenced(1, 0, 11, 1)).is_err());
@@ -84,7 +87,10 @@ fn somebody_elses_run_makes_our_files_count_for_nothing() {
     let mut node = filled(&FaultDisk::new(1), true);
     node.starts += 1;
     let mut log = node.open(small());
-    assert!(append(&mut log, &sequenced(1, 0, 9, 1)).unwrap().repeated.is_some(), "Kafka's snapshot has the last");
+    assert!(
+        append(&mut log, &sequenced(1, 0, 9, 1)).unwrap().duplicate_timestamp.is_some(),
+        "Kafka's snapshot has the last"
+    );
     assert!(append(&mut log, &sequenced(1, 0, 5, 1)).is_err());
     assert_eq!(read_all(&log).len(), 10);
 }
@@ -166,7 +172,7 @@ fn what_a_failed_sync_left_in_memory_is_on_disk_after_the_next_one() {
             disk.crash_by(&mut |_| 0);
             let (mut log, warnings) = node.try_open(small()).unwrap();
             assert_eq!((read_all(&log).len(), &warnings[..]), (14, &[][..]), "sync {skip} failed, at a stop: {stops}");
-            assert!(append(&mut log, &sequenced(1, 0, 13, 1)).unwrap().repeated.is_some());
+            assert!(append(&mut log, &sequenced(1, 0, 13, 1)).unwrap().duplicate_timestamp.is_some());
             assert!(!node.files().is_empty());
             node.stop(log);
             assert!(!node.disk.list(&node.root).unwrap().iter().any(|entry| entry.name == "milena.lost-writes"));
@@ -345,7 +351,7 @@ fn scrub_once(log: &Log) -> Option<bool> {
     while let Some(mut scrub) = log.scrub(cursor).unwrap() {
         let (bytes, next) = scrub.run(1);
         assert!(bytes > 0 || !scrub.is_clean());
-        let is_new = log.scrubbed(&scrub);
+        let is_new = log.apply_scrub(&scrub);
         assert!(!(is_new && scrub.is_clean()));
         any = any.or(is_new.then_some(true));
         cursor = Some(next);

@@ -74,7 +74,7 @@ fn examine(node: &Node, log: &mut Log) {
     for base in node.dir.as_ref().unwrap().take_suspects().into_iter().flat_map(|(_, bases)| bases) {
         let mut scrub = log.scrub(log.scrub_cursor(base)).unwrap().unwrap();
         scrub.run(u64::MAX);
-        log.scrubbed(&scrub);
+        log.apply_scrub(&scrub);
     }
     log.list_update().save().unwrap();
 }
@@ -108,10 +108,10 @@ pub(super) fn content(node: &Node, log: &mut Log) -> Content {
             }
             Err(error) => panic!("at {offset}: {error}"),
         };
-        if let Some(mut scrub) = log.verification(&read).unwrap()
+        if let Some(mut scrub) = log.scrub_for_read(&read).unwrap()
             && !scrub.verify()
         {
-            log.scrubbed(&scrub);
+            log.apply_scrub(&scrub);
             continue;
         }
         let bytes = read.range.read().unwrap();
@@ -454,7 +454,7 @@ fn only_records_that_were_just_appended_are_sent_without_verification() {
     append(&mut log, &batch(1)).unwrap();
     for is_verified in [false, false, true] {
         let read = log.read(Offset::ZERO, 1, log.end(), true).unwrap().unwrap();
-        assert_eq!(log.verification(&read).unwrap().is_some(), is_verified);
+        assert_eq!(log.scrub_for_read(&read).unwrap().is_some(), is_verified);
         log.age_tail();
     }
 }

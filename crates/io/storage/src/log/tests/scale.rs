@@ -5,7 +5,7 @@ use protocol::visits;
 use super::{compaction::clean_with, *};
 use crate::{
     CleanLimits,
-    cache::{Reader, SegmentFiles, Slot},
+    cache::{ReaderKind, SegmentFiles, Slot},
     disk::OpenFileLimits,
     producer_state::OWN_FILE_NAME,
 };
@@ -104,7 +104,7 @@ fn as_many_segments_stay_open_as_the_limit_allows() {
         let visited = visits::count(|| {
             for slot in slots.iter().chain(&slots) {
                 opens += usize::from(slot.is_empty());
-                assert!(files.make_room(Reader::Other));
+                assert!(files.make_room(ReaderKind::Other));
                 files.get(slot, || disk.open(Path::new("/file"), Open::Existing)).unwrap();
             }
         });

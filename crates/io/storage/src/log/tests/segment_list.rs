@@ -216,7 +216,7 @@ fn leader_epochs_are_verified_again_after_the_list_was_lost() {
 fn a_log_knows_how_far_it_is_compacted_after_losing_its_list_or_its_end() {
     for loses_end in [false, true] {
         let (mut node, log) = filled(&FaultDisk::new(1), true);
-        let (before, active) = ((log.first_dirty(), log.purged()), log.segment_bases().last().unwrap());
+        let (before, active) = ((log.first_dirty(), log.purged_offset()), log.segment_bases().last().unwrap());
         assert!(before.1 < before.0);
         node.stop(log);
         let dir = if loses_end {
@@ -233,6 +233,6 @@ fn a_log_knows_how_far_it_is_compacted_after_losing_its_list_or_its_end() {
             node.start()
         };
         let (log, _) = dir.open_replicated_log(&partition(), TOPIC_ID, config(true), NOW).unwrap();
-        assert_eq!((log.first_dirty(), log.purged()), before, "lost end: {loses_end}");
+        assert_eq!((log.first_dirty(), log.purged_offset()), before, "lost end: {loses_end}");
     }
 }

@@ -121,14 +121,14 @@ fn a_sealed_segment_can_be_read_from_its_copy() {
             let there = log.read(Offset(offset), 1, log.end(), true).unwrap().unwrap();
             assert_eq!(
                 (read.base, read.range.position, read.range.len),
-                (there.base, there.range.position, there.first_len)
+                (there.base, there.range.position, there.first_batch_size)
             );
         }
         assert!(copy.read(first, first.plus(1), 1).is_err());
         let all = copy.read(Offset(0), first, u64::MAX).unwrap();
         assert_eq!(all.range.len, sealed.info.size);
         let half = copy.read(Offset(0), Offset(4), u64::MAX).unwrap();
-        assert_eq!(half.range.len, 2 * half.first_len, "the copy has other records from there on");
+        assert_eq!(half.range.len, 2 * half.first_batch_size, "the copy has other records from there on");
         let found = copy.offset_for_timestamp(Timestamp(1), Offset(0)).unwrap();
         assert_eq!(found, log.offset_for_timestamp(Timestamp(1)).unwrap());
         assert_eq!(copy.offset_for_timestamp(Timestamp(1), Offset(3)).unwrap().unwrap().offset, Offset(3));

@@ -79,7 +79,7 @@ fn a_cut_log_goes_on_where_it_was_cut() {
     assert_eq!((log.end(), log.durable(), log.epochs().latest()), (Offset(12), Offset(12), Some(LeaderEpoch(1))));
     assert_eq!(read_all(&log).len(), 12);
     let repeat = append(&mut log, &sequenced(1, 0, 11, 1)).unwrap();
-    assert_eq!((repeat.offsets.start, repeat.repeated), (Offset(11), Some(NOW)));
+    assert_eq!((repeat.offsets.start, repeat.duplicate_timestamp), (Offset(11), Some(NOW)));
     assert_eq!(offsets(append(&mut log, &sequenced(1, 0, 12, 1))), (12, 13));
     log.truncate_fully(Offset(100), NOW).unwrap();
     assert_eq!((log.start(), log.end(), log.epochs().latest()), (Offset(100), Offset(100), None));
@@ -208,7 +208,7 @@ fn a_truncation_in_a_shortage_does_not_begin_or_is_completed() {
         let mut log = long_log(&mut node);
         disk.run_short(after, 0);
         let cut = log.truncate_to(Offset(10));
-        assert_eq!(matches!(cut, Err(TruncateError::NotNow(AppendError::Shortage(_)))), after == 0, "{cut:?}");
+        assert_eq!(matches!(cut, Err(TruncateError::NotNow(AppendError::ResourceShortage(_)))), after == 0, "{cut:?}");
         let end = Offset(if after == 0 { 80 } else { 10 });
         assert_eq!((log.end(), log.is_usable()), (end, true));
         drop(log);
@@ -306,7 +306,7 @@ fn a_truncation_keeps_the_intact_records_and_the_corruption_below_it() {
             if is_scrubbed && warnings.is_empty() {
                 let mut scrub = log.scrub(None).unwrap().unwrap();
                 scrub.run(u64::MAX);
-                assert!(log.scrubbed(&scrub), "{case}");
+                assert!(log.apply_scrub(&scrub), "{case}");
             }
 
             let stored = |node: &Node| -> Vec<u8> {
@@ -348,7 +348,11 @@ fn records_truncated_from_an_unreadable_part_do_not_come_back() {
     let mut log = node.open(config);
     let first = &log.segments[0];
     let positions = 3 * batch(1).len() as u64..first.size;
-    first.add_hole(&log.shared, &log.dir, Hole { positions, offsets: Offset(3)..first.next, flaw: Flaw::Unreadable });
+    first.add_hole(
+        &log.shared,
+        &log.dir,
+        Hole { positions, offsets: Offset(3)..first.next_offset, flaw: Flaw::Unreadable },
+    );
     log.truncate_to(Offset(4)).unwrap();
     assert_eq!(offsets(append(&mut log, &batch(1))), (4, 5));
     assert_only_corrupt(&log, &[3], "truncated");

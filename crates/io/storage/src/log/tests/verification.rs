@@ -152,7 +152,7 @@ fn a_replica_takes_what_its_leader_took() {
     let guard = begun(&mut log, &record(0, 0), true);
     for (offset, mut bytes) in [record(5, 9), abort(5, 8), abort(4, 7), record(1, 3)].into_iter().enumerate() {
         patch_placement(&mut bytes, Offset(offset as i64), LeaderEpoch(0));
-        log.append_placed(&bytes, NOW).unwrap();
+        log.append_as_follower(&bytes, NOW).unwrap();
     }
     assert_eq!(log.last_stable_offset(log.end()), Offset(3));
     let late = append_with(&mut log, &record(2, 0), AppendOrigin::Client(guard.as_ref()));
@@ -178,5 +178,5 @@ fn a_read_is_rejected_if_its_hole_is_found_before_the_verification() {
     disk.flip_bit(&node.path("00000000000000000000.log"), 2 * batch(1).len() - 1, 0);
     let read = log.read(Offset::ZERO, 1 << 20, log.end(), true).unwrap().unwrap();
     scrub_all(&log);
-    assert!(!log.verification(&read).unwrap().unwrap().verify());
+    assert!(!log.scrub_for_read(&read).unwrap().unwrap().verify());
 }

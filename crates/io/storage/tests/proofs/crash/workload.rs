@@ -374,7 +374,7 @@ impl World {
         let epoch = LeaderEpoch(self.epoch());
         for (outcome, batch) in append_as_leader(&mut self.log, &views, epoch).into_iter().zip(&batches) {
             let appended = outcome.map_err(|error| error.to_string())?;
-            if (appended.offsets.start.0, appended.repeated) != (batch.base, None) {
+            if (appended.offsets.start.0, appended.duplicate_timestamp) != (batch.base, None) {
                 return Err(format!("a batch got {appended:?}, and should be at {}", batch.base));
             }
         }
@@ -446,7 +446,7 @@ impl World {
         promise.batches.extend(batches.iter().cloned());
         self.during(promise);
         let bytes: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes.clone()).collect();
-        self.log.append_placed(&bytes, NOW).map_err(|error| error.to_string())?;
+        self.log.append_as_follower(&bytes, NOW).map_err(|error| error.to_string())?;
         self.appended(batches);
         Ok(())
     }

@@ -19,9 +19,9 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 use replica_manager::{
-    FetchWaiter, HolePolicy, Isolation, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, Topic,
+    FetchIsolation, FetchWaiter, HolePolicy, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, Topic,
 };
-use replication::fetch_session::{FetchPartition, Session, Slot, Told, TopicKey};
+use replication::fetch_session::{FetchPartition, SentPartitionState, Session, Slot, TopicKey};
 use server_common::{
     disk_lock::{self, LockTimeout},
     metrics::Metrics,
@@ -59,8 +59,8 @@ pub(super) enum SessionKind {
 /// A fetch that may have to wait.
 pub(super) struct FetchOperation {
     pub version: i16,
-    pub kind: SessionKind,
-    pub by_id: bool,
+    pub session_kind: SessionKind,
+    pub uses_topic_ids: bool,
     pub follower: Option<BrokerId>,
     /// Whether another replica wants the records for a repair.
     pub is_repair: bool,
@@ -74,7 +74,7 @@ pub(super) struct FetchOperation {
     pub partitions: Vec<(Slot, FetchPartition)>,
     /// Whether the session has other partitions, which have no news yet.
     pub has_unchanged_partitions: bool,
-    pub isolation: Isolation,
+    pub isolation: FetchIsolation,
     pub max_bytes: i32,
     /// Whether its quota has lowered `max_bytes`.
     pub is_limited_by_quota: bool,
@@ -124,17 +124,17 @@ struct PartitionResult {
     last_stable: Offset,
     log_start: Offset,
     /// One past the last record that the reader may see.
-    end: Offset,
-    cleaned_by_all: Offset,
-    purged: Offset,
+    readable_end: Offset,
+    min_cleaned_offset: Offset,
+    purged_offset: Offset,
     is_purged_part_clean: bool,
     /// For a repair: where the records that this replica lacks end.
     hole_end: Offset,
     /// Whether those records were deleted on purpose.
     is_trimmed: bool,
-    diverging: EpochEndOffset,
+    diverging_epoch: EpochEndOffset,
     /// The replica to read from instead; -1 for this one.
-    preferred: BrokerId,
+    preferred_read_replica: BrokerId,
     /// `None` becomes null, which is not the same as an empty list: it says that transactions do not concern the
     /// reader.
     aborted: Option<Vec<AbortedTransaction>>,
@@ -156,14 +156,14 @@ impl PartitionResult {
             high_watermark: Offset::NONE,
             last_stable: Offset::NONE,
             log_start: Offset::NONE,
-            end: Offset::NONE,
-            cleaned_by_all: Offset::NONE,
-            purged: Offset::NONE,
+            readable_end: Offset::NONE,
+            min_cleaned_offset: Offset::NONE,
+            purged_offset: Offset::NONE,
             is_purged_part_clean: false,
             hole_end: Offset::NONE,
             is_trimmed: false,
-            diverging: EpochEndOffset::default(),
-            preferred: BrokerId(-1),
+            diverging_epoch: EpochEndOffset::default(),
+            preferred_read_replica: BrokerId(-1),
             aborted: has_aborted_list.then(Vec::new),
             range: None,
             is_remote: false,
@@ -173,13 +173,15 @@ impl PartitionResult {
         }
     }
 
-    fn session_update(&self) -> Told {
-        Told {
+    fn session_update(&self) -> SentPartitionState {
+        SentPartitionState {
             error: self.error,
             high_watermark: self.high_watermark,
             log_start: self.log_start,
-            has_records: self.range.is_some() || self.diverging.epoch >= 0 || self.preferred >= BrokerId(0),
-            again: self.recheck,
+            has_records: self.range.is_some()
+                || self.diverging_epoch.epoch >= 0
+                || self.preferred_read_replica >= BrokerId(0),
+            recheck: self.recheck,
         }
     }
 }
@@ -196,8 +198,11 @@ impl FetchOperation {
     /// How long a follower waits for one partition. Producers of all others wait for its fetch.
     fn lock_timeout(&self) -> Option<LockTimeout> {
         // Only an incremental response can leave a partition out. In others it gets an error.
-        let lock_timeout =
-            if matches!(self.kind, SessionKind::Incremental(_)) { LockTimeout::Short } else { LockTimeout::Long };
+        let lock_timeout = if matches!(self.session_kind, SessionKind::Incremental(_)) {
+            LockTimeout::Short
+        } else {
+            LockTimeout::Long
+        };
         self.follower.map(|_| lock_timeout)
     }
 
@@ -284,7 +289,7 @@ impl FetchOperation {
                         last_fetched_epoch: requested.last_fetched_epoch,
                         cleaned_offset: requested.cleaned_offset,
                         lock_timeout: self.lock_timeout(),
-                        at_hole: match self.follower {
+                        hole_policy: match self.follower {
                             _ if self.is_repair => HolePolicy::Report,
                             // An empty response would tell a follower that it has caught up.
                             Some(_) => HolePolicy::Error,
@@ -303,21 +308,24 @@ impl FetchOperation {
                     }
                     let is_repairing = read.as_ref().is_ok_and(|read| read.is_repairing);
                     if is_repairing
-                        || matches!(read, Err(ReadError::Lacks { .. } | ReadError::Log(storage::ReadError::Damaged(_))))
+                        || matches!(
+                            read,
+                            Err(ReadError::MissingRecords { .. } | ReadError::Log(storage::ReadError::Damaged(_)))
+                        )
                     {
                         replicas.repairs.notify.notify_one();
                     }
                     // Limits may have left out records, and some followers have to fetch again to return to the ISR.
-                    let again = read
-                        .as_ref()
-                        .is_ok_and(|read| is_repairing || read.needs_another_fetch || requested.offset < read.end);
+                    let again = read.as_ref().is_ok_and(|read| {
+                        is_repairing || read.needs_another_fetch || requested.offset < read.readable_end
+                    });
                     let follower = self.follower.filter(|id| replicas.is_throttled_follower(&partition, *id));
                     if let (Some(follower), Ok(read)) = (follower, &mut read)
                         && read.range.is_some()
                         && let Some(until) = replicas.follower_throttled_until(&partition, follower, now)
                     {
                         // Treat the follower as if it were at the end, so that it waits.
-                        (read.range, read.end) = (None, requested.offset);
+                        (read.range, read.readable_end) = (None, requested.offset);
                         pass.respond_by = Some(until);
                     }
                     let result = PartitionResult {
@@ -331,7 +339,7 @@ impl FetchOperation {
                     remote_budget -= if result.is_remote { bytes } else { 0 };
                     // An error of the store waits like a copy, or clients would ask again in a loop.
                     pass.must_respond |=
-                        result.error != ErrorCode::NONE && !result.is_remote || result.diverging.epoch >= 0;
+                        result.error != ErrorCode::NONE && !result.is_remote || result.diverging_epoch.epoch >= 0;
                     // A copy never grows.
                     pass.must_respond |= result.is_remote && result.range.is_some();
                     pass.awaits_remote |= result.is_remote && result.range.is_none();
@@ -354,13 +362,13 @@ impl FetchOperation {
     /// Adds the session's partitions that have news.
     fn add_changed_partitions(&mut self, sessions: &FetchSessionCache) {
         let mut news = self.waiter.take_changed();
-        if let SessionKind::Incremental(id) = self.kind
+        if let SessionKind::Incremental(id) = self.session_kind
             && !news.is_empty()
         {
             let known = self.partitions.iter().map(|(slot, _)| *slot).collect::<SortedSet<_>>();
             news.retain(|slot| !known.contains(slot));
             if !news.is_empty() {
-                self.partitions.extend(sessions.with_shard(id, |shard| shard.note(id, &news)));
+                self.partitions.extend(sessions.with_shard(id, |shard| shard.mark_due_and_get(id, &news)));
             }
         }
     }
@@ -379,7 +387,7 @@ impl FetchOperation {
             broker.is_some_and(|broker| !broker.fenced && broker.listener(&self.listener).is_some())
         };
         let (replica, read) = partition.preferred_replica(requested.offset, requested.current_leader_epoch, is_near)?;
-        Some(PartitionResult { preferred: replica, ..self.partition_result(Ok(read)) })
+        Some(PartitionResult { preferred_read_replica: replica, ..self.partition_result(Ok(read)) })
     }
 
     /// Counts the available bytes, including those that limits left out.
@@ -390,10 +398,10 @@ impl FetchOperation {
         for (partition, at) in &pass.readable {
             let ((_, requested), result) = (&self.partitions[*at], &pass.results[*at]);
             // Most waiting readers are at the end. Others wait until a copy in the remote store is open.
-            if requested.offset >= result.end || result.is_remote {
+            if requested.offset >= result.readable_end || result.is_remote {
                 continue;
             }
-            let Some(ahead) = partition.bytes_ahead(requested.offset, self.isolation, self.lock_timeout()) else {
+            let Some(ahead) = partition.available_bytes(requested.offset, self.isolation, self.lock_timeout()) else {
                 pass.must_respond = true;
                 return;
             };
@@ -403,21 +411,21 @@ impl FetchOperation {
     }
 
     fn partition_result(&self, read: Result<ReadInfo, ReadError>) -> PartitionResult {
-        let committed = self.isolation == Isolation::Committed;
+        let committed = self.isolation == FetchIsolation::TxnCommitted;
         match read {
             Ok(read) => PartitionResult {
                 error: ErrorCode::NONE,
                 high_watermark: read.high_watermark,
                 last_stable: read.last_stable,
                 log_start: read.log_start,
-                end: read.end,
-                cleaned_by_all: read.cleaned_by_all,
-                purged: read.purged,
+                readable_end: read.readable_end,
+                min_cleaned_offset: read.min_cleaned_offset,
+                purged_offset: read.purged_offset,
                 is_purged_part_clean: read.is_purged_part_clean,
                 hole_end: Offset::NONE,
                 is_trimmed: false,
-                diverging: EpochEndOffset::default(),
-                preferred: BrokerId(-1),
+                diverging_epoch: EpochEndOffset::default(),
+                preferred_read_replica: BrokerId(-1),
                 aborted: committed.then(|| read.aborted.iter().map(to_aborted_transaction).collect()),
                 range: read.range,
                 is_remote: read.is_remote,
@@ -429,10 +437,10 @@ impl FetchOperation {
                 PartitionResult { is_stalled: true, ..PartitionResult::failed(error.code(), false) }
             }
             Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => PartitionResult {
-                diverging: EpochEndOffset { epoch, end_offset },
+                diverging_epoch: EpochEndOffset { epoch, end_offset },
                 ..PartitionResult::failed(ErrorCode::NONE, false)
             },
-            Err(ref error @ ReadError::Lacks { until, ref aborted, .. }) => {
+            Err(ref error @ ReadError::MissingRecords { until, ref aborted, .. }) => {
                 let with_marker = |entry: &AbortedTxn| AbortedTransaction {
                     marker_offset: entry.last_offset,
                     ..to_aborted_transaction(entry)
@@ -445,11 +453,11 @@ impl FetchOperation {
                 is_trimmed: true,
                 ..PartitionResult::failed(error.code(), false)
             },
-            Err(error @ ReadError::Moved { log_start }) => {
+            Err(error @ ReadError::MovedToTieredStorage { log_start }) => {
                 PartitionResult { log_start, ..PartitionResult::failed(error.code(), false) }
             }
             Err(error) => PartitionResult {
-                is_remote: error == ReadError::Remote,
+                is_remote: error == ReadError::RemoteUnavailable,
                 ..PartitionResult::failed(error.code(), false)
             },
         }
@@ -479,13 +487,14 @@ impl FetchOperation {
                 }
             });
         }
-        let (session_id, included) = match self.kind {
+        let (session_id, included) = match self.session_kind {
             SessionKind::Sessionless => (0, None),
             SessionKind::Full => {
                 let told = outcomes.iter().map(PartitionResult::session_update);
                 let answered = self.partitions.iter().map(|(_, requested)| requested.clone()).zip(told);
                 let is_follower = self.follower.is_some();
-                let create = || Session::new(Arc::clone(&self.waiter), self.by_id, is_follower, answered, now.mono);
+                let create =
+                    || Session::new(Arc::clone(&self.waiter), self.uses_topic_ids, is_follower, answered, now.mono);
                 (sessions.open(is_follower, now.mono, create), None)
             }
             SessionKind::Incremental(id) => {
@@ -530,14 +539,14 @@ impl FetchOperation {
                 high_watermark: result.high_watermark,
                 last_stable_offset: result.last_stable,
                 log_start_offset: result.log_start,
-                cleaned_offset: result.cleaned_by_all,
-                purged_offset: result.purged,
+                cleaned_offset: result.min_cleaned_offset,
+                purged_offset: result.purged_offset,
                 is_purged_part_clean: result.is_purged_part_clean,
                 hole_end: result.hole_end,
                 is_trimmed: result.is_trimmed,
-                diverging_epoch: result.diverging,
+                diverging_epoch: result.diverging_epoch,
                 current_leader,
-                preferred_read_replica: result.preferred,
+                preferred_read_replica: result.preferred_read_replica,
                 aborted_transactions: result.aborted,
                 records: Some(records),
                 ..PartitionData::default()
@@ -585,18 +594,18 @@ impl DelayedOperation for DelayedFetch {
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, BrokenPromise>> {
         let Self { fetch, missing_bytes, replicas, sessions, metrics } = self;
-        let due = now.mono >= fetch.deadline || fetch.waiter.take_ended();
-        if !due && fetch.is_waiting && fetch.waiter.is_waiting(waker) {
+        let due = now.mono >= fetch.deadline || fetch.waiter.take_force_completed();
+        if !due && fetch.is_waiting && fetch.waiter.refresh_waker_if_waiting(waker) {
             return Poll::Pending;
         }
-        if missing_bytes.take().is_some_and(|bytes| !due && fetch.waiter.wait_for(bytes, waker)) {
+        if missing_bytes.take().is_some_and(|bytes| !due && fetch.waiter.try_wait(bytes, waker)) {
             fetch.is_waiting = true;
             return Poll::Pending;
         }
         loop {
             fetch.add_changed_partitions(sessions);
             // A session stays registered after this request is answered.
-            let registers = !due || matches!(fetch.kind, SessionKind::Incremental(_));
+            let registers = !due || matches!(fetch.session_kind, SessionKind::Incremental(_));
             let seen = fetch.read_partitions(replicas, registers, now.mono, |partition, _, read| partition.read(read));
             if due || seen.can_complete(fetch) {
                 return Poll::Ready(Ok(fetch.build_response(replicas, sessions, metrics, seen, now)));
@@ -605,7 +614,7 @@ impl DelayedOperation for DelayedFetch {
                 fetch.deadline = seen.respond_by.map_or(fetch.deadline, |until| until.min(fetch.deadline));
             }
             // If something has happened since that look, there is no wait, but another look.
-            fetch.is_waiting = fetch.waiter.wait_for(seen.missing_bytes(fetch), waker);
+            fetch.is_waiting = fetch.waiter.try_wait(seen.missing_bytes(fetch), waker);
             if fetch.is_waiting {
                 return Poll::Pending;
             }

@@ -10,8 +10,8 @@ use coordinator_runtime::MemoryReservation;
 use protocol::{
     ErrorCode,
     records::{
-        Validated,
-        schema_ids::{self, Found, SubjectNameStrategy},
+        ValidatedBatch,
+        schema_ids::{self, SchemaIdUses, SubjectNameStrategy},
     },
     types::{Monotonic, Now},
 };
@@ -26,7 +26,7 @@ const REFRESH_TIMEOUT_MS: u64 = 10_000;
 
 /// The ids of a batch that are not known to be its topic's.
 pub(super) struct UnknownSchemaIds {
-    ids: Found,
+    ids: SchemaIdUses,
     strategies: [Option<SubjectNameStrategy>; 2],
     schemas: Arc<dyn Schemas>,
 }
@@ -38,7 +38,7 @@ impl UnknownSchemaIds {
         node: &Node,
         partition: &Partition,
         config: &PartitionConfig,
-        batch: &Validated<'_>,
+        batch: &ValidatedBatch<'_>,
         now: Now,
     ) -> Result<Option<Self>, ProduceError> {
         let strategies = config.topic.schema_validation;
@@ -72,23 +72,29 @@ impl UnknownSchemaIds {
     pub(super) fn check_after_refresh(
         &mut self,
         partition: &Partition,
-        batch: &Validated<'_>,
+        batch: &ValidatedBatch<'_>,
         read: &Result<(), String>,
         now: Now,
     ) -> Result<(), ProduceError> {
         self.remove_known(partition);
         match read {
             _ if self.ids.is_empty() => Ok(()),
-            Ok(()) => {
-                Err(ProduceError::Invalid { error: schema_ids::refusal(&self.ids), log_start: partition.log_start() })
-            }
+            Ok(()) => Err(ProduceError::Invalid {
+                error: schema_ids::unknown_ids_error(&self.ids),
+                log_start: partition.log_start(),
+            }),
             Err(why) => Err(schemas_unavailable(partition, batch, why, now)),
         }
     }
 }
 
 /// Clients retry this error after a while.
-pub(super) fn schemas_unavailable(partition: &Partition, batch: &Validated<'_>, why: &str, now: Now) -> ProduceError {
+pub(super) fn schemas_unavailable(
+    partition: &Partition,
+    batch: &ValidatedBatch<'_>,
+    why: &str,
+    now: Now,
+) -> ProduceError {
     partition.record_retriable_rejection(&batch.bytes, now.wall);
     let reason = format!("the topic validates schema IDs, but _schemas cannot be read: {why}").into();
     ProduceError::Unverified { code: ErrorCode::NOT_ENOUGH_REPLICAS, reason }
@@ -97,7 +103,7 @@ pub(super) fn schemas_unavailable(partition: &Partition, batch: &Validated<'_>, 
 /// A batch that waits only for `_schemas`. It owns its bytes.
 pub(super) struct BatchAwaitingSchemas {
     pub(super) partition: Arc<Partition>,
-    pub(super) batch: Validated<'static>,
+    pub(super) batch: ValidatedBatch<'static>,
     pub(super) guard: Option<storage::VerificationGuard>,
     pub(super) unknown_schemas: UnknownSchemaIds,
     pub(super) _memory: MemoryReservation,

@@ -13,7 +13,7 @@ use coordinator_runtime::{
 };
 use protocol::{
     ErrorCode,
-    records::Validated,
+    records::ValidatedBatch,
     types::{Monotonic, Now, ProducerEpoch, ProducerId},
 };
 use replica_manager::{Partition, ReplicaManager};
@@ -37,7 +37,7 @@ const ABORTABLE_SINCE: i16 = 11;
 /// A batch that waits for the coordinator. It owns its bytes.
 pub(super) struct UnverifiedBatch {
     partition: Arc<Partition>,
-    batch: Validated<'static>,
+    batch: ValidatedBatch<'static>,
     guard: VerificationGuard,
     /// Its schema ids that wait for a read of `_schemas`.
     pub(super) unknown_schemas: Option<UnknownSchemaIds>,
@@ -49,11 +49,11 @@ impl UnverifiedBatch {
     ///
     /// # Errors
     /// The batch cannot be written, whatever the coordinator answers.
-    pub(super) fn check(
+    pub(super) fn verification_need(
         node: &Node,
         params: &ProduceParams<'_>,
         partition: &Arc<Partition>,
-        batch: &Validated<'_>,
+        batch: &ValidatedBatch<'_>,
         now: Now,
     ) -> Result<VerificationNeed, ProduceError> {
         if params.transactional_id.is_none() {
@@ -63,9 +63,9 @@ impl UnverifiedBatch {
         let (producer, adds) = ((header.producer_id, header.producer_epoch), params.version >= ADDS_PARTITIONS_SINCE);
         let begun = partition.begin_transaction(producer, header.base_sequence, adds, now);
         let guard = begun.map_err(|error| ProduceError::Append { error, log_start: partition.log_start() })?;
-        let Some(guard) = guard else { return Ok(VerificationNeed::None(None)) };
+        let Some(guard) = guard else { return Ok(VerificationNeed::NotRequired(None)) };
         if !TransactionVerifier::is_needed(&node.metadata_cache, adds) {
-            return Ok(VerificationNeed::None(Some(guard)));
+            return Ok(VerificationNeed::NotRequired(Some(guard)));
         }
         if params.acks == 0 {
             return Err(ProduceError::Code(ErrorCode::INVALID_REQUIRED_ACKS));
@@ -76,7 +76,7 @@ impl UnverifiedBatch {
             .verifier
             .reserve_memory(batch.bytes.len())
             .ok_or(ProduceError::Code(ErrorCode::NOT_ENOUGH_REPLICAS))?;
-        let batch = Validated { bytes: batch.bytes.clone().into_owned().into(), ..*batch };
+        let batch = ValidatedBatch { bytes: batch.bytes.clone().into_owned().into(), ..*batch };
         let pending = Self { partition: Arc::clone(partition), batch, guard, unknown_schemas: None, _memory: memory };
         Ok(VerificationNeed::Required(Box::new(pending)))
     }
@@ -100,7 +100,7 @@ impl UnverifiedBatch {
 /// Whether a batch begins a transaction.
 pub(super) enum VerificationNeed {
     /// No, or the coordinator need not be asked. If there is a guard, write the batch with it.
-    None(Option<VerificationGuard>),
+    NotRequired(Option<VerificationGuard>),
     /// Yes: the batch has to wait for the coordinator.
     Required(Box<UnverifiedBatch>),
 }

@@ -19,7 +19,7 @@ use server_common::{
     notify::Notify,
     outbox::{Destination, NoResponse, NodeApiVersions, RawResponse},
     request::Peer,
-    response::{Answer, DelayedResponse, ResponseFrame},
+    response::{DelayedResponse, ResponseAction, ResponseFrame},
 };
 
 use super::{Cluster, Member, port};
@@ -179,14 +179,14 @@ impl Cluster {
         let address = from.map_or(SocketAddr::from(([127, 0, 0, 1], 50_000)), |(from, ..)| address_of(from));
         let peer = Peer::new(address, listener.into(), is_controller);
         match dispatch(self.node(to), &peer, &frame[api::FRAME_SIZE_LEN..], self.now) {
-            Answer::Send(response) => self.answer(from, number, Ok(response)),
-            Answer::Delay(pending) | Answer::SendAndClose(pending, _) => {
+            ResponseAction::Send(response) => self.answer(from, number, Ok(response)),
+            ResponseAction::Delay(pending) | ResponseAction::SendAndClose(pending, _) => {
                 let notify = Arc::new(Notify::default());
                 notify.notify_one();
                 self.calls.push(Call { to, pending, notify, from, number });
             }
-            Answer::NoResponse => {}
-            Answer::Close(reason) => {
+            ResponseAction::NoResponse => {}
+            ResponseAction::Close(reason) => {
                 eprintln!("closed: {reason}");
                 self.answer(from, number, Err(NoResponse::Disconnected));
             }

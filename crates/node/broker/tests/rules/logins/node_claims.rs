@@ -25,8 +25,8 @@ fn greeting(node_claim: NodeClaim<'static>) -> Vec<u8> {
 }
 
 /// Whether the broker confirms a delegation. `None` if it closes the connection.
-fn confirmation(answer: Answer) -> Option<bool> {
-    let Answer::Send(response) = answer else { return None };
+fn confirmation(answer: ResponseAction) -> Option<bool> {
+    let ResponseAction::Send(response) = answer else { return None };
     Some(decode_frame::<ApiVersionsRequest<'_>>(4, response.bytes).is_delegated)
 }
 
@@ -85,7 +85,7 @@ fn another_broker_verifies_the_key_by_the_metadata_and_requires_cluster_action()
     ] {
         let peer = Peer::new(SocketAddr::from(([10, 0, 0, 9], 1)), "PLAINTEXT".into(), is_controller);
         let (mut peer, frame) = (peer.with_principal(Principal::user(user)), greeting(for_eve(identity.clone())));
-        let answer = receive(receiver, &mut peer, None, &frame[FRAME_SIZE_LEN..], crate::requests::START);
+        let answer = handle_request(receiver, &mut peer, None, &frame[FRAME_SIZE_LEN..], crate::requests::START);
         assert_eq!(confirmation(answer), expected, "{user}, {is_controller}");
     }
 }
@@ -100,7 +100,7 @@ fn only_a_node_acting_for_itself_is_exempt_from_quotas() {
         (|_| NodeClaim::default(), false),
     ];
     for (number, (claim, is_exempt)) in claims.into_iter().enumerate() {
-        for client_id in [None, Some(server_common::request::REGISTRY)] {
+        for client_id in [None, Some(server_common::request::REGISTRY_CLIENT_ID)] {
             let mut door = Door::new(&[]);
             door.node.topic("t", 1, &[]);
             quotas::set(&door.node, "user", "producer_byte_rate", 1000.0);

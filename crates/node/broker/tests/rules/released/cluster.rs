@@ -3,7 +3,7 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use broker::{authenticator::Authenticator, dispatch::receive, node::Node};
+use broker::{authenticator::Authenticator, dispatch::handle_request, node::Node};
 use protocol::{
     ErrorCode,
     api::{self, FRAME_SIZE_LEN},
@@ -21,7 +21,7 @@ use security::{
     login::{Login, Next},
     sasl::scram::Hash,
 };
-use server_common::{request::Peer, response::Answer};
+use server_common::{request::Peer, response::ResponseAction};
 
 use super::{LATER, counted, unpacked, unpacked_in};
 use crate::{
@@ -111,18 +111,18 @@ fn write(cluster: &mut Cluster, topic: &'static str, number: i32) {
 
 fn local_start(cluster: &Cluster, at: usize) -> Offset {
     let topic = cluster.node(at).replicas.topics.by_name("orders").expect("a topic");
-    topic.partition(0).expect("a replica").local_start().0
+    topic.partition(0).expect("a replica").earliest_local_offset().0
 }
 
 /// The topics that `ann` sees after she has logged in.
 fn seen_by_ann(node: &Node, now: Now) -> Vec<String> {
     let mut peer = Peer::new(SocketAddr::from(([127, 0, 0, 1], 1)), "USERS".into(), false);
     let mut authenticator = Authenticator::new(now.mono);
-    let mut ask = |frame: &[u8]| match receive(node, &mut peer, Some(&mut authenticator), &frame[FRAME_SIZE_LEN..], now)
-    {
-        Answer::Send(response) => response.into_bytes().expect("it can be read"),
-        _ => panic!("ann is refused"),
-    };
+    let mut ask =
+        |frame: &[u8]| match handle_request(node, &mut peer, Some(&mut authenticator), &frame[FRAME_SIZE_LEN..], now) {
+            ResponseAction::Send(response) => response.into_bytes().expect("it can be read"),
+            _ => panic!("ann is refused"),
+        };
     let credentials = Credentials::new(Mechanism::Scram(Hash::Sha512), "ann".to_owned(), "ann-secret".into());
     let (mut login, mut frame) = Login::begin(&credentials, "nonce".to_owned(), 2);
     while let Next::Send(next) = login.receive(&ask(&frame)[FRAME_SIZE_LEN..]).expect("ann logs in") {

@@ -24,7 +24,7 @@ use protocol::{
 };
 use server_common::{
     request::{FORWARDED_APIS, Peer, Principal, SERVED_APIS},
-    response::Answer,
+    response::ResponseAction,
 };
 
 use super::{
@@ -124,8 +124,10 @@ impl Track {
             .with_principal(Principal::user(if way == Way::Envelope { "root" } else { user }));
         let (frame, now) = (&frame[api::FRAME_SIZE_LEN..], self.node.now());
         match dispatch_with_image(&self.node.node, &|| Arc::clone(image), &peer, frame, now) {
-            Answer::Send(response) => Exchange::Done(Got::Frame(response.into_bytes().expect("the disk reads"))),
-            Answer::Delay(pending) => look(Exchange::Waiting(pending), now),
+            ResponseAction::Send(response) => {
+                Exchange::Done(Got::Frame(response.into_bytes().expect("the disk reads")))
+            }
+            ResponseAction::Delay(pending) => look(Exchange::Waiting(pending), now),
             _ => Exchange::Done(Got::Closed),
         }
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use broker::{
     authenticator::Authenticator,
-    dispatch::{dispatch, receive},
+    dispatch::{dispatch, handle_request},
 };
 use metadata::authorizer::{CLUSTER, Operation, ResourceKind};
 use protocol::{
@@ -15,7 +15,7 @@ use protocol::{
 };
 use server_common::{
     request::{Peer, Principal},
-    response::Answer,
+    response::ResponseAction,
 };
 
 use super::{
@@ -39,11 +39,11 @@ fn ask(cluster: &Cluster, user: &str, name: &str, version: i16, request: &str) -
         &frame[FRAME_SIZE_LEN..],
         cluster.now,
     ) {
-        Answer::Send(response) => {
+        ResponseAction::Send(response) => {
             let frame = response.into_bytes().expect("it has no files");
             table::show(api(name), version, &frame[FRAME_SIZE_LEN..], &|_| String::new())
         }
-        Answer::Close(_) => "closed".to_owned(),
+        ResponseAction::Close(_) => "closed".to_owned(),
         _ => "later".to_owned(),
     }
 }
@@ -99,7 +99,7 @@ fn no_login_by_scram_is_judged_before_its_users_are_read() {
     let goes_on = |cluster: &Cluster, mechanism: &str| {
         let frame = table::frame(api("SaslHandshake"), 1, &format!("mechanism: {mechanism}"), &|_| Uuid::ZERO);
         let (login, frame) = (&mut Authenticator::new(cluster.now.mono), &frame[FRAME_SIZE_LEN..]);
-        matches!(receive(cluster.node(0), &mut peer(), Some(login), frame, cluster.now), Answer::Send(_))
+        matches!(handle_request(cluster.node(0), &mut peer(), Some(login), frame, cluster.now), ResponseAction::Send(_))
     };
     assert!(goes_on(&cluster, "PLAIN") && !goes_on(&cluster, "SCRAM-SHA-256"));
     start_the_others(&mut cluster);

@@ -22,7 +22,7 @@ use protocol::{
 };
 use server_common::{
     request::{Peer, Principal, is_served},
-    response::{Answer, ResponseFrame},
+    response::{ResponseAction, ResponseFrame},
 };
 use storage::Disk;
 
@@ -181,12 +181,12 @@ impl MeteredNode {
         responses
     }
 
-    fn finish(&mut self, answer: Answer) -> ResponseFrame {
+    fn finish(&mut self, answer: ResponseAction) -> ResponseFrame {
         let mut pending = match answer {
-            Answer::Send(response) => return response,
-            Answer::Delay(pending) | Answer::SendAndClose(pending, _) => pending,
-            Answer::NoResponse => panic!("there is no response"),
-            Answer::Close(reason) => panic!("the connection was closed: {reason}"),
+            ResponseAction::Send(response) => return response,
+            ResponseAction::Delay(pending) | ResponseAction::SendAndClose(pending, _) => pending,
+            ResponseAction::NoResponse => panic!("there is no response"),
+            ResponseAction::Close(reason) => panic!("the connection was closed: {reason}"),
         };
         for polls in 0..10_000 {
             let poll = || pending.poll(self.now, Waker::noop());

@@ -337,7 +337,7 @@ fn walk(
 fn read(file: &dyn DiskFile, position: u64, bytes: &mut [u8]) -> Result<(), DiskError> {
     // In a small cache, other readers may push the bytes out again before they are read.
     while let Err(error) = read_exact(file, position, bytes) {
-        let far = error.far_bytes().ok_or(error)?;
+        let far = error.missing_range().ok_or(error)?;
         file.bring_in(far.start, far.end - far.start)?;
     }
     Ok(())

@@ -67,7 +67,7 @@ fn the_purged_offset_covers_the_records_that_made_a_commit_marker_obsolete() {
     }
     let superseding = headers(&log)[0].base_offset;
     assert_eq!(superseding, Offset(2), "the first transaction and its marker are gone");
-    assert!(log.purged() > superseding, "{}", log.purged());
+    assert!(log.purged_offset() > superseding, "{}", log.purged_offset());
 }
 
 fn headers(log: &Log) -> Vec<protocol::records::BatchHeader> {
@@ -97,7 +97,7 @@ fn small_segments_become_one_and_none_becomes_larger_than_it_may() {
         model.check(log);
         assert_eq!(records_of(log).len(), keys);
         assert!(log.segments.iter().all(|segment| segment.size <= u64::from(segment_bytes)));
-        assert!(log.segments.windows(2).all(|pair| pair[0].next == pair[1].base), "they tile");
+        assert!(log.segments.windows(2).all(|pair| pair[0].next_offset == pair[1].base), "they tile");
         log.segment_bases().map(|base| base.0).collect::<Vec<_>>()
     };
     let split = again(&mut log, 400);
