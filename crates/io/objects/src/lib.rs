@@ -1,6 +1,6 @@
 //! Object stores as a [`Disk`](storage::Disk): S3, Google Cloud Storage and Azure.
 //!
-//! The remote store of tiered topics (`broker::replicas::remote::store`) works on a `Disk`. With this crate, it may be
+//! The remote store of tiered topics (in `tiered-storage`) works on a `Disk`. With this crate, it may be
 //! an object store, with the same files as in a folder:
 //!
 //! ```text

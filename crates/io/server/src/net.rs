@@ -7,7 +7,7 @@
 //! - [`listener`]: binds ports, and accepts connections.
 //! - [`connection_quotas`]: keeps connections within `max.connections` and `max.connections.per.ip`.
 //! - [`creation_rate`]: limits how fast clients connect.
-//! - [`seats`]: keeps connections within the limit on open files.
+//! - [`connection_slots`]: keeps connections within the limit on open files.
 //! - [`unauthenticated`]: which client without a login gives way at a limit, and the memory of such clients.
 //! - [`pool`]: the threads that serve connections, and their sockets.
 //! - [`connection`]: the task that serves a connection.
@@ -52,7 +52,7 @@ pub mod pool;
 pub mod request_budget;
 pub mod request_times;
 mod restart;
-pub mod seats;
+pub mod connection_slots;
 mod socket_buffers;
 pub(crate) mod status;
 mod tls;
@@ -91,7 +91,7 @@ pub struct Shared {
     /// How many connections the limit on open files allows.
     pub connection_limits: ConnectionLimits,
     /// The seats that all listeners for clients share.
-    pub seats_of_clients: Arc<seats::ConnectionSlots>,
+    pub seats_of_clients: Arc<connection_slots::ConnectionSlots>,
     /// The number of open connections.
     pub connections: AtomicUsize,
     /// The same by listener.

@@ -142,7 +142,10 @@ impl State {
         let response = response.and_then(|response| RequestError::check(response.error_code).map(|()| response));
         let result = response.as_ref().map(drop).map_err(|error| *error);
         if let Some(error) = self.slot.record(result, (failures, Operation::AlterPartition), now) {
-            tracing::warn!(target: LOG_TARGET, refused = %error, partitions = self.sent.len(), "the controller did not apply an ISR change");
+            tracing::warn!(
+                target: LOG_TARGET, refused = %error, partitions = self.sent.len(),
+                "the controller did not apply an ISR change"
+            );
         }
         let Ok(response) = response else { return self.requeue(now) };
         for topic in response.topics {

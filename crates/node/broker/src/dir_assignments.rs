@@ -57,7 +57,10 @@ impl AssignmentsManager {
             let code = response.and_then(|response| Ok(response.read::<AssignReplicasToDirsRequest>()?.error_code));
             let result = code.map_err(Into::into).and_then(RequestError::check);
             if let Some(error) = state.slot.record(result, (failures, Operation::AssignReplicasToDirs), channel.now) {
-                tracing::warn!(target: LOG_TARGET, refused = %error, replicas = sent.len(), "failed to report log directory assignments to the controller");
+                tracing::warn!(
+                    target: LOG_TARGET, refused = %error, replicas = sent.len(),
+                    "failed to report log directory assignments to the controller"
+                );
             }
             if result.is_err() {
                 sent.into_iter().for_each(|(partition, dir)| _ = state.placed.entry(partition).or_insert(dir));

@@ -63,7 +63,7 @@ use startup::NotLoaded;
 pub use quotas::{expects_no_response, partial_throttled_until, record_handler_time, throttled_until};
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
-/// [names](server_common::request::Outdated) that client.
+/// [names](server_common::request::OutdatedClients) that client.
 pub const UNSUPPORTED_VERSION_REASON: &str = "unsupported API version";
 
 /// Handles one request of a connection. On a listener with logins, its `authenticator` sees the request first.
@@ -174,23 +174,23 @@ fn try_dispatch(
     if matches!(permit, Some(None)) {
         return Ok(ResponseAction::Close("too many requests are waiting for the controller"));
     }
-    let is_own = image.is_none()
+    let is_loopback = image.is_none()
         || peer.is_controller_listener && is_between_nodes() && node.outbox.is_own_connection(&peer.address);
-    let room = ResponseBudget::new(node.settings.response_bytes_max);
+    let budget = ResponseBudget::new(node.settings.response_bytes_max);
     let cx = RequestContext {
         header: to,
         client_id: header.client_id,
         peer,
-        is_loopback: is_own,
+        is_loopback: is_loopback,
         frame,
         envelope: None,
-        budget: room,
+        budget: budget,
         permissions,
     };
-    if !is_own {
+    if !is_loopback {
         node.metrics.requests.count(header.api_key);
     }
-    if !is_own && tracing::enabled!(target: REQUEST_LOGGER, tracing::Level::DEBUG) {
+    if !is_loopback && tracing::enabled!(target: REQUEST_LOGGER, tracing::Level::DEBUG) {
         let (principal, client_id) = (truncate(&peer.principal.to_string()), cx.audit_context().client_id);
         let (address, listener, bytes) = (peer.address, &*peer.listener, frame.len());
         tracing::debug!(
@@ -413,12 +413,12 @@ fn alter_incrementally(
     let Ok(frame) = api::request_frame(&request, to.version, to.correlation_id, cx.client_id.clone()) else {
         return Ok(ResponseAction::Close("a request cannot be forwarded"));
     };
-    let (frame, room) = (&frame[FRAME_SIZE_LEN..], ResponseBudget::new(node.settings.response_bytes_max));
+    let (frame, budget) = (&frame[FRAME_SIZE_LEN..], ResponseBudget::new(node.settings.response_bytes_max));
     let reader = &mut Reader::new(frame);
     RequestHeader::decode_start(reader)?.decode_rest(reader, to.api.request_header_version(to.version))?;
     let cx = RequestContext {
         frame,
-        budget: room,
+        budget: budget,
         client_id: cx.client_id.clone(),
         permissions: cx.permissions.clone(),
         ..*cx

@@ -359,7 +359,11 @@ impl BrokerLifecycleManager {
         match heard {
             Ok(code) if is_forgotten && state.stage == Stage::Member => {
                 if before != state.refusal {
-                    tracing::error!(target: LOG_TARGET, %code, "this broker is no longer registered: it was unregistered, or another process has its node.id; restart it to register it again");
+                    tracing::error!(
+                        target: LOG_TARGET, %code,
+                        "this broker is no longer registered: it was unregistered, or another process has its \
+                         node.id; restart it to register it again"
+                    );
                 }
             }
             // After a crash, the controller first makes sure that the old process is dead.
@@ -375,7 +379,10 @@ impl BrokerLifecycleManager {
             // While a cluster starts, its controllers have yet to elect one of them.
             Ok(ErrorCode::NOT_CONTROLLER) if state.failures != QUIET_REFUSALS => {}
             Ok(code) => {
-                tracing::warn!(target: LOG_TARGET, %code, "the controller rejected this broker's registration or heartbeat")
+                tracing::warn!(
+                    target: LOG_TARGET, %code,
+                    "the controller rejected this broker's registration or heartbeat"
+                )
             }
             Err(error) if !was_unheard => {
                 tracing::warn!(target: LOG_TARGET, %error, "the controller is not responding to this broker")

@@ -122,9 +122,9 @@ impl Pipeline {
         let mut muted_until = Monotonic::default();
         for slot in &mut self.slots {
             if let Slot::Waiting(pending) = slot
-                && let Poll::Ready(action) = pending.poll(now, waker)
+                && let Poll::Ready(result) = pending.poll(now, waker)
             {
-                let response = ResponseFrame { ready_at: Some(now.mono), ..action? };
+                let response = ResponseFrame { ready_at: Some(now.mono), ..result? };
                 muted_until = muted_until.max(response.muted_until);
                 self.ready_bytes += response.bytes.len();
                 *slot = Slot::Ready(response);
@@ -155,7 +155,7 @@ impl Pipeline {
         }
     }
 
-    /// Whether an answer may grow while it waits; see [`Pending::may_grow`].
+    /// Whether an answer may grow while it waits; see [`DelayedResponse::may_grow`].
     #[must_use]
     pub fn may_grow(&self) -> bool {
         self.slots.iter().any(|slot| matches!(slot, Slot::Waiting(pending) if pending.may_grow()))
@@ -179,27 +179,27 @@ impl Pipeline {
 mod tests {
     use super::*;
 
-    /// Answers with the byte `action` once the clock has reached that number.
+    /// Answers with the byte `ready_at` once the clock has reached that number.
     struct Wait {
-        action: u8,
-        is_appended: bool,
+        ready_at: u8,
+        allows_pipelining: bool,
     }
 
     impl DelayedResponse for Wait {
         fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<ResponseFrame, &'static str>> {
-            if now.mono < Monotonic(self.action.into()) {
+            if now.mono < Monotonic(self.ready_at.into()) {
                 Poll::Pending
             } else {
-                Poll::Ready(Ok(response(self.action)))
+                Poll::Ready(Ok(response(self.ready_at)))
             }
         }
 
         fn deadline(&self) -> Option<Monotonic> {
-            Some(Monotonic(self.action.into()))
+            Some(Monotonic(self.ready_at.into()))
         }
 
         fn allows_pipelining(&self) -> bool {
-            self.is_appended
+            self.allows_pipelining
         }
     }
 
@@ -226,8 +226,8 @@ mod tests {
         ResponseFrame { bytes: vec![byte], ..ResponseFrame::default() }
     }
 
-    fn wait(action: u8, is_appended: bool) -> ResponseAction {
-        ResponseAction::Delay(Box::new(Wait { action, is_appended }))
+    fn wait(ready_at: u8, allows_pipelining: bool) -> ResponseAction {
+        ResponseAction::Delay(Box::new(Wait { ready_at, allows_pipelining }))
     }
 
     fn ask_at(pipeline: &mut Pipeline, time: u64) {

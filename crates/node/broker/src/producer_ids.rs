@@ -40,7 +40,7 @@ pub(crate) struct ProducerIdManager {
 
 impl std::fmt::Debug for ProducerIdManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("ProducerIds").field(&self.state.lock().left).finish()
+        f.debug_tuple("ProducerIdManager").field(&self.state.lock().left).finish()
     }
 }
 
@@ -86,8 +86,14 @@ impl ProducerIdManager {
             } else if state.slot.is_failing() {
                 tracing::info!(target: LOG_TARGET, "the controller is allocating producer IDs again");
             }
-            if let Some(reason) = state.slot.record(result, (failures, Operation::AllocateProducerIds), channel.now) {
-                tracing::warn!(target: LOG_TARGET, %reason, "cannot get producer IDs from the controller, so new producers must wait");
+            // Causes could alternate as fast as producers retry, so only the first of an outage is logged.
+            let was_failing = state.slot.is_failing();
+            let new_cause = state.slot.record(result, (failures, Operation::AllocateProducerIds), channel.now);
+            if let Some(reason) = new_cause.filter(|_| !was_failing) {
+                tracing::warn!(
+                    target: LOG_TARGET, %reason,
+                    "cannot get producer IDs from the controller, so new producers must wait"
+                );
             }
         }
         while !state.waiting.is_empty()

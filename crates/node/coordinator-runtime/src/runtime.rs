@@ -173,7 +173,7 @@ impl<C: CoordinatorKind> Default for Table<C> {
 impl<C: CoordinatorKind> std::fmt::Debug for CoordinatorRuntime<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let hosted = self.table.read().hosted.keys().copied().collect::<Vec<_>>();
-        f.debug_struct("Host").field("topic", &C::TOPIC).field("partitions", &hosted).finish_non_exhaustive()
+        f.debug_struct("CoordinatorRuntime").field("topic", &C::TOPIC).field("partitions", &hosted).finish_non_exhaustive()
     }
 }
 
@@ -527,7 +527,11 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         let operation = Operation::LoadCoordinator(partition.name());
         self.replicas.failures.clear(&operation);
         if is_repairable {
-            tracing::warn!(target: LOG_TARGET, ?partition, "a partition of {} is loaded once its log has been repaired", C::TOPIC);
+            tracing::warn!(
+                target: LOG_TARGET, ?partition,
+                "a partition of {} is loaded once its log has been repaired",
+                C::TOPIC
+            );
             self.replicas.repairs.examine(&partition, None);
         } else if let Some(Err(error)) = &loaded {
             tracing::error!(target: LOG_TARGET, ?partition, %error, "cannot load a partition of {}", C::TOPIC);

@@ -55,7 +55,7 @@ enum Stage<C: CoordinatorKind> {
 
 impl<C: CoordinatorKind> std::fmt::Debug for CoordinatorShard<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Hosted({:?} in epoch {})", self.partition, self.epoch)
+        write!(f, "CoordinatorShard({:?} in epoch {})", self.partition, self.epoch)
     }
 }
 

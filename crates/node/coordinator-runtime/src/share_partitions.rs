@@ -78,7 +78,7 @@ pub struct SharePartitionManager {
 
 impl std::fmt::Debug for SharePartitionManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shares").field("led", &self.led.lock().len()).finish_non_exhaustive()
+        f.debug_struct("SharePartitionManager").field("led", &self.led.lock().len()).finish_non_exhaustive()
     }
 }
 

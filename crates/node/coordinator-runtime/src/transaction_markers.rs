@@ -199,7 +199,10 @@ impl State {
                 Some(open) => {
                     let count = markers.lost(topic, *partition, open);
                     if count > 0 {
-                        tracing::warn!(target: LOG_TARGET, %topic, partition, count, "the new leader was missing transaction markers");
+                        tracing::warn!(
+                            target: LOG_TARGET, %topic, partition, count,
+                            "the new leader was missing transaction markers"
+                        );
                     }
                 }
             }
@@ -218,7 +221,10 @@ impl State {
             }
             for refused in markers.heard(std::mem::take(missing), response.as_ref().ok(), now) {
                 let (id, topic, partition) = (&refused.transactional_id, &refused.topic, refused.partition);
-                tracing::warn!(target: LOG_TARGET, %id, %topic, partition, error = %refused.error, "a transaction marker was rejected");
+                tracing::warn!(
+                    target: LOG_TARGET, %id, %topic, partition, error = %refused.error,
+                    "a transaction marker was rejected"
+                );
             }
             false
         });

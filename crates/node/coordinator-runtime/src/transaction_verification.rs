@@ -283,7 +283,10 @@ fn take_answer(about: Vec<Waiting>, answer: Result<RawResponse, NoResponse>, now
         // An older coordinator does not support the question. Append the batch unchecked.
         Err(NoResponse::Unsupported) => ErrorCode::NONE,
         Err(error) => {
-            tracing::warn!(target: LOG_TARGET, %error, "cannot verify open transactions with a transaction coordinator");
+            tracing::warn!(
+                target: LOG_TARGET, %error,
+                "cannot verify open transactions with a transaction coordinator"
+            );
             ErrorCode::NETWORK_EXCEPTION
         }
     };

@@ -1,7 +1,7 @@
 //! Fetches the records of mirror topics from their source clusters.
 //!
 //! ```text
-//!  assigned ──▶ Copiers ──▶ Worker ──▶ Source (one mirror) ──▶ Link (one source broker) ── Fetch ──▶ outbox
+//!  listener ──▶ manager ──▶ fetcher ─▶ Source (one mirror) ──▶ Link (one source broker) ── Fetch ──▶ outbox
 //!                  ▲                      │                      │
 //!  status ─────────┴────── Report ◀───── Slot (one partition) ◀──┘ ──▶ partition: append
 //! ```

@@ -206,7 +206,10 @@ impl Active {
                      leadership to other brokers"
                 ),
                 false => {
-                    tracing::info!(target: LOG_TARGET, broker = %id, changes, "a broker is receiving metadata updates again")
+                    tracing::info!(
+                        target: LOG_TARGET, broker = %id, changes,
+                        "a broker is receiving metadata updates again"
+                    )
                 }
             }
         }
@@ -558,10 +561,16 @@ impl QuorumController {
         active.controller.note_refusing(id, refuses);
         match active.doubt_changed(&self.quorum, id, "refuses connections", now) {
             Ok(changes) if refuses => {
-                tracing::warn!(target: LOG_TARGET, broker = %id, changes, "a broker process died; moving leadership to other brokers");
+                tracing::warn!(
+                    target: LOG_TARGET, broker = %id, changes,
+                    "a broker process died; moving leadership to other brokers"
+                );
             }
             Ok(changes) => {
-                tracing::warn!(target: LOG_TARGET, broker = %id, changes, "a broker that refused connections is reachable again")
+                tracing::warn!(
+                    target: LOG_TARGET, broker = %id, changes,
+                    "a broker that refused connections is reachable again"
+                )
             }
             Err(AppendFailed::NotLeader) => {}
             Err(error) => {

@@ -211,7 +211,10 @@ impl Quorum {
     pub fn failed(&self, error: AppendFailed) {
         let reason = match error {
             AppendFailed::NoRoom => {
-                tracing::error!(target: LOG_TARGET, "rejected a metadata change: the disk is full, including the reserve");
+                tracing::error!(
+                    target: LOG_TARGET,
+                    "rejected a metadata change: the disk is full, including the reserve"
+                );
                 // So that another node can take over the decisions, if there is one.
                 return self.wake();
             }

@@ -341,7 +341,7 @@ impl Partition {
     }
 
     /// Whether the log is closed because there was no space or no descriptor to open it.
-    /// [`Replicas::open_late`](crate::Replicas) tries again.
+    /// [`ReplicaManager::open_late`](crate::ReplicaManager) tries again.
     #[must_use]
     pub fn needs_space(&self) -> bool {
         self.needs_space.load(Ordering::Acquire)

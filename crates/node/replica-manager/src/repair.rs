@@ -250,7 +250,10 @@ impl ReplicaManager {
     pub fn report_corruption(&self) {
         for damage in self.dirs.all().flat_map(|dir| dir.log_dir.take_damage()) {
             let Damage { partition, .. } = &damage;
-            tracing::error!(target: LOG_TARGET, %partition, %damage, "found corrupt records; all other records remain available");
+            tracing::error!(
+                target: LOG_TARGET, %partition, %damage,
+                "found corrupt records; all other records remain available"
+            );
             self.repairs.notify.notify_one();
         }
     }

@@ -121,14 +121,17 @@ pub struct AutoTopicCreationManager {
 
 impl fmt::Debug for AutoTopicCreationManager {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("NewTopics").field("known", &self.state.lock().known).finish_non_exhaustive()
+        f.debug_struct("AutoTopicCreationManager").field("known", &self.state.lock().known).finish_non_exhaustive()
     }
 }
 
 impl AutoTopicCreationManager {
     pub fn new(waker: Waker) -> Self {
         let log_limit = LogLimit::per_minute(|topic, count| {
-            tracing::info!(target: LOG_TARGET, topic, count, "suppressed log messages that exceeded the per-minute limit");
+            tracing::info!(
+                target: LOG_TARGET, topic, count,
+                "suppressed log messages that exceeded the per-minute limit"
+            );
         });
         Self { state: Mutex::default(), waker, log_limit, reserved: ReservedNames::default() }
     }
@@ -255,7 +258,10 @@ impl AutoTopicCreationManager {
         state.names = topics.iter().map(|topic| topic.name.to_string()).collect();
         let internal = topics.iter().filter(|topic| client.is_none() && has_state_of_brokers(&topic.name.to_text()));
         state.internal = internal.map(|topic| (topic.name.to_string(), topic.replication_factor)).collect();
-        tracing::debug!(target: LOG_TARGET, topics = state.names.join(", "), "auto-creating topics that clients requested");
+        tracing::debug!(
+            target: LOG_TARGET, topics = state.names.join(", "),
+            "auto-creating topics that clients requested"
+        );
         let request = CreateTopicsRequest { topics, timeout_ms: 30_000, validate_only: false };
         let pending = match &client {
             Some(client) => channel.send(wrap(&request, client)),

@@ -125,7 +125,7 @@ pub struct ForwardingManager {
 
 impl std::fmt::Debug for ForwardingManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Forwarding").field("requests", &self.requests.lock().len()).finish()
+        f.debug_struct("ForwardingManager").field("requests", &self.requests.lock().len()).finish()
     }
 }
 

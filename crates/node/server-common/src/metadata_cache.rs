@@ -109,7 +109,7 @@ pub struct MetadataCache {
 /// Leaves out `file`, which may contain passwords.
 impl fmt::Debug for MetadataCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Published")
+        f.debug_struct("MetadataCache")
             .field("node_id", &self.node_id)
             .field("offset", &self.offset)
             .finish_non_exhaustive()

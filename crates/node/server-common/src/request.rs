@@ -208,7 +208,7 @@ impl RequestContext<'_> {
     /// Kafka, the APIs between nodes are exempt for any principal with ClusterAction.
     #[must_use]
     pub fn is_quota_exempt(&self) -> bool {
-        let is_of_node = match self.header.api.key {
+        let is_inter_node = match self.header.api.key {
             ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => return true,
             _ if self.is_loopback => return true,
             ApiKey::FETCH if self.peer.is_controller_listener || self.peer.is_follower.get() => true,
@@ -221,7 +221,7 @@ impl RequestContext<'_> {
             key if !is_served(key, false) => true,
             _ => self.peer.is_node(),
         };
-        is_of_node && self.is_authorized(Operation::ClusterAction, Resource::CLUSTER)
+        is_inter_node && self.is_authorized(Operation::ClusterAction, Resource::CLUSTER)
     }
 
     /// The sender, as the log names it beside a change.
@@ -245,16 +245,16 @@ impl RequestContext<'_> {
 
     /// How many bytes a consumer's quota lets it fetch now: what is left, but at least its share of a second. `None`
     /// if it has yet to wait for a debt.
-    pub fn fetch_bytes_max(&self, quotas: &ClientQuotaManager, most: i32, now: Monotonic) -> Option<i32> {
-        let Some(meter) = self.quota_meter(quotas, QuotaType::Fetch, now) else { return Some(most) };
-        let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.quota_state.borrow_mut());
+    pub fn fetch_bytes_max(&self, quotas: &ClientQuotaManager, max_bytes: i32, now: Monotonic) -> Option<i32> {
+        let Some(meter) = self.quota_meter(quotas, QuotaType::Fetch, now) else { return Some(max_bytes) };
+        let ((balance, limit), quota_state) = (meter.balance(now), &mut *self.peer.quota_state.borrow_mut());
         let paid_at = now.plus_ms((-balance / limit * 1000.0).min(i32::MAX.into()) as u64);
-        tenant.fetch_throttled_until =
-            Some(tenant.fetch_throttled_until.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
+        quota_state.fetch_throttled_until =
+            Some(quota_state.fetch_throttled_until.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
         // Each connection that uses the meter holds it, and so do the node and this function.
         let consumers = Arc::strong_count(&meter).saturating_sub(2).max(1);
         let bytes = balance.max(limit / consumers as f64).max(1.0);
-        tenant.fetch_throttled_until.is_none().then(|| most.min(bytes as i32))
+        quota_state.fetch_throttled_until.is_none().then(|| max_bytes.min(bytes as i32))
     }
 
     /// The metadata to answer from: those that the sender's rights follow from.

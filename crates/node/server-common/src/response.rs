@@ -171,7 +171,7 @@ enum PromiseState<R> {
     Broken,
 }
 
-/// The sending end of a [`PendingResult`]. If it is dropped before [`complete`](Self::complete), the ticket gets [`Broken`].
+/// The sending end of a [`PendingResult`]. If it is dropped before [`complete`](Self::complete), the ticket gets [`BrokenPromise`].
 pub struct Promise<R>(Arc<Mutex<PromiseState<R>>>);
 
 /// The receiving end of a [`Promise`].
@@ -235,7 +235,7 @@ impl<R> PendingResult<R> {
             }
             PromiseState::Complete(_) => match std::mem::replace(&mut *state, PromiseState::Broken) {
                 PromiseState::Complete(value) => Poll::Ready(Ok(value)),
-                _ => unreachable!("it was kept a line ago"),
+                _ => unreachable!("it was matched above"),
             },
             PromiseState::Broken => Poll::Ready(Err(BrokenPromise)),
         }
@@ -390,7 +390,7 @@ pub trait DelayedResponse: Send {
     /// As [`DelayedOperation::deadline`].
     fn deadline(&self) -> Option<Monotonic>;
 
-    /// As [`DelayedOperation::is_appended`].
+    /// As [`DelayedOperation::allows_pipelining`].
     fn allows_pipelining(&self) -> bool;
 
     /// As [`DelayedOperation::may_grow`].
@@ -428,7 +428,10 @@ impl<R: ResponseBody> DelayedResponse for EncodingResponse<R> {
 
 fn encode_frame<R: ResponseBody>(body: R, request: RequestInfo) -> Result<ResponseFrame, &'static str> {
     body.into_frame(request).map_err(|error| {
-        tracing::error!(target: LOG_TARGET, api = request.api.name, version = request.version, %error, "cannot encode a response");
+        tracing::error!(
+            target: LOG_TARGET, api = request.api.name, version = request.version, %error,
+            "cannot encode a response"
+        );
         "cannot encode a response"
     })
 }

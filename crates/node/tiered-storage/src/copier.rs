@@ -293,7 +293,10 @@ impl RemoteLogManager {
             self.activity.copy_errors.add(1);
             // Each attempt has another name, so what is left of this one would only take up space.
             if let Err(error) = store.discard(&task.copy) {
-                tracing::debug!(target: LOG_TARGET, copy = %task.copy, %error, "cannot delete an incomplete remote segment yet");
+                tracing::debug!(
+                    target: LOG_TARGET, copy = %task.copy, %error,
+                    "cannot delete an incomplete remote segment yet"
+                );
             }
             // Once the log knows of the damage, it does not offer the segment again.
             let is_known = matches!(error, StoreError::Damaged)

@@ -274,7 +274,10 @@ impl RemoteLogManager {
                 Ok(())
             }
             Err(error @ StoreError::Lost { .. }) if self.may_upload_again(key) && self.set_missing(&copy, true) => {
-                tracing::warn!(target: LOG_TARGET, %copy, %error, "a remote segment is missing or corrupt, so the local segment is kept");
+                tracing::warn!(
+                    target: LOG_TARGET, %copy, %error,
+                    "a remote segment is missing or corrupt, so the local segment is kept"
+                );
                 self.show_copied(partition);
                 self.copy_soon(key);
                 // There may be a second one.

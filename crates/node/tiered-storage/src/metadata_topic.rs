@@ -528,12 +528,18 @@ fn written_at(answer: &RawResponse) -> Result<Result<Offset, ErrorCode>, String>
 /// Applies the records of a batch from `from` on.
 fn apply(remote: &RemoteLogManager, batch: &RecordBatch<'_>, from: Offset, changed: &mut Vec<PartitionKey>) {
     let Ok(body) = batch.decompress(DECOMPRESSED_MAX) else {
-        tracing::warn!(target: LOG_TARGET, offset = %batch.base_offset, "skipped remote log metadata records that cannot be decompressed");
+        tracing::warn!(
+            target: LOG_TARGET, offset = %batch.base_offset,
+            "skipped remote log metadata records that cannot be decompressed"
+        );
         return;
     };
     for record in batch.records(&body).map_while(Result::ok).filter(|record| record.offset >= from) {
         let Some((key, topic, change)) = record.value.and_then(Record::decode) else {
-            tracing::warn!(target: LOG_TARGET, offset = %record.offset, "skipped an unknown remote log metadata record");
+            tracing::warn!(
+                target: LOG_TARGET, offset = %record.offset,
+                "skipped an unknown remote log metadata record"
+            );
             continue;
         };
         if remote.replay(key, &topic, change.written_by(batch.producer_id), record.offset) && !changed.contains(&key) {

@@ -40,7 +40,10 @@ impl RemoteLogManager {
             let producers = self.producers_before(store, copy, Losses::Fail);
             match producers.and_then(|producers| Ok(segment.rebuild_aborted(producers)?)) {
                 Ok(()) => {
-                    tracing::warn!(target: LOG_TARGET, %copy, "rebuilt the missing or corrupt transaction index of a remote segment")
+                    tracing::warn!(
+                        target: LOG_TARGET, %copy,
+                        "rebuilt the missing or corrupt transaction index of a remote segment"
+                    )
                 }
                 Err(error) if error.is_loss() => {}
                 Err(error) => return Err(error),
@@ -56,7 +59,10 @@ impl RemoteLogManager {
         }
         let producers = self.producers_at(store, copy, copy.end, Losses::Fail)?;
         let end = CopyEnd::parse(copy.end, &self.epochs_after(store, copy)?.to_bytes(), &producers.to_snapshot());
-        tracing::warn!(target: LOG_TARGET, %copy, "rebuilt the missing or corrupt producer snapshot or leader epochs of a remote segment");
+        tracing::warn!(
+            target: LOG_TARGET, %copy,
+            "rebuilt the missing or corrupt producer snapshot or leader epochs of a remote segment"
+        );
         end.ok_or_else(|| store.damaged(copy))
     }
 
@@ -82,7 +88,10 @@ impl RemoteLogManager {
                 return Err("remote storage lacks the snapshot, and may be outdated".to_owned());
             }
             (None, Some(copy)) => {
-                tracing::warn!(target: LOG_TARGET, ?partition, %offset, "rebuilding a producer snapshot without the lost remote records");
+                tracing::warn!(
+                    target: LOG_TARGET, ?partition, %offset,
+                    "rebuilding a producer snapshot without the lost remote records"
+                );
                 Some(self.producers_at(store, copy, offset, Losses::Skip))
             }
             (producers, _) => producers,

@@ -128,7 +128,10 @@ impl RemoteLogManager {
             Ok(()) => _ = stuck.remove(&partition.key()),
             Err(reason) if stuck.get(&partition.key()) == Some(&reason) => {}
             Err(reason) => {
-                tracing::warn!(target: LOG_TARGET, ?partition, "cannot restore a producer snapshot from remote storage yet: {reason}");
+                tracing::warn!(
+                    target: LOG_TARGET, ?partition,
+                    "cannot restore a producer snapshot from remote storage yet: {reason}"
+                );
                 stuck.insert(partition.key(), reason);
             }
         }

@@ -88,7 +88,10 @@ impl RemoteLogManager {
             Some(_) => Listed::Forgotten(partition.topic().into(), count),
         };
         if let (Some(Listed::Doubted), Listed::Forgotten(..)) = (&before, &listed) {
-            tracing::error!(target: LOG_TARGET, ?partition, count, "remote storage has segments that are not in the remote log metadata");
+            tracing::error!(
+                target: LOG_TARGET, ?partition, count,
+                "remote storage has segments that are not in the remote log metadata"
+            );
         }
         self.inspector.lock().listings.insert(key, listed);
     }

@@ -87,7 +87,10 @@ impl RemoteLogManager {
                     self.set_missing(&other.copy, true);
                     if other.copy.end <= end && self.is_superseded(&other.copy, view) {
                         store.invalidate(&other.copy)?;
-                        tracing::info!(target: LOG_TARGET, segment = %other.copy, "deleted a corrupt remote segment that has been replaced");
+                        tracing::info!(
+                            target: LOG_TARGET, segment = %other.copy,
+                            "deleted a corrupt remote segment that has been replaced"
+                        );
                     }
                 }
                 Err(StoreError::Lost { .. }) => _ = self.set_missing(&other.copy, true),

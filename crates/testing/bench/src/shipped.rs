@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 /// What only a binary with the feature contains: the module of the switch in the name of a symbol, and the name of a
 /// bug for a binary without symbols. That name is a long one, because the compiler turns short ones into instructions.
-const SIGNS: [&str; 2] = ["milena_protocol4bugs6switch", "metadata-log-begins-behind-snapshot"];
+const SIGNS: [&str; 2] = ["milena_bug_switches6switch", "metadata-log-begins-behind-snapshot"];
 
 /// Refuses a binary of Milena that has the feature `bugs`.
 pub(crate) fn check(binary: &Path) -> Result<()> {
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn the_switch_gives_a_binary_away() {
-        assert!(has_bugs(b"\xff\0_ZN15milena_protocol4bugs6switch2ON29_\0"));
+        assert!(has_bugs(b"\xff\0_ZN19milena_bug_switches6switch2ON29_\0"));
         assert!(!has_bugs(b"\xff\0_ZN15milena_protocol4bugs2on17h\0"), "without the feature, not optimised");
     }
 }

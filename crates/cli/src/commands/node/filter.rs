@@ -1,6 +1,6 @@
 //! Turns log levels, from `--log` and from clients, into a filter that also accepts the targets of earlier releases.
 
-use broker::loggers::{AUTHORIZER_LOGGER, REQUEST_LOGGER};
+use broker::loggers::{AUTHORIZER_LOGGER, Loggers, REQUEST_LOGGER};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
 use crate::terminal::note;
@@ -12,6 +12,15 @@ mod tests;
 /// later. Do not add to this list: code that moves keeps its target in a `LOG_TARGET` constant.
 const MOVED: &[(&str, &str)] = &[
     ("milena_broker", "milena_server"),
+    ("milena_broker::cleaner", "milena_broker::replicas::cleaner"),
+    ("milena_broker::groups", "milena_broker::coordinators"),
+    ("milena_broker::log_dirs", "milena_broker::replicas::log_dirs"),
+    ("milena_broker::metadata_log", "milena_broker::quorum"),
+    ("milena_broker::mover", "milena_broker::replicas::mover"),
+    ("milena_broker::partition", "milena_broker::replicas::partition"),
+    ("milena_broker::runtime::opener", "milena_broker::work::opener"),
+    ("milena_broker::scrubber", "milena_broker::replicas::scrubber"),
+    ("milena_broker::space", "milena_broker::replicas::space"),
     ("milena_server::http", "milena_server::metrics"),
     ("milena_server::metrics::pages", "milena_server::metrics::listener"),
     ("milena_broker::node", "milena_broker::work"),
@@ -40,13 +49,16 @@ const MOVED: &[(&str, &str)] = &[
 #[derive(Clone, Debug, Default)]
 pub(super) struct Directives {
     pub(super) default: Option<LevelFilter>,
-    pub(super) targets: Vec<(String, LevelFilter)>,
+    targets: Vec<(String, LevelFilter)>,
+    /// The levels that clients have set, after those of `targets`.
+    pub(super) runtime: Vec<(String, LevelFilter)>,
 }
 
 impl Directives {
     pub(super) fn with_default(level: LevelFilter) -> Self {
         // The object store library logs each retry without naming the object. The node reports permanent failures.
-        Self { default: Some(level), targets: vec![("object_store".to_owned(), level.min(LevelFilter::WARN))] }
+        let targets = vec![("object_store".to_owned(), level.min(LevelFilter::WARN))];
+        Self { default: Some(level), targets, runtime: Vec::new() }
     }
 
     /// Parses a text such as `info,milena_server::net=debug`. A typo must not keep a node from starting, so an invalid
@@ -67,23 +79,29 @@ impl Directives {
 
     pub(super) fn to_filter(&self) -> Targets {
         // These two log every request, so the default level does not enable their debug lines.
-        let is_set = |name: &str| self.targets.iter().any(|(target, _)| name.starts_with(target));
+        let explicit = [&self.targets[..], &self.runtime].concat();
+        let is_set = |name: &str| explicit.iter().any(|(target, _)| name.starts_with(target));
         let quiet = self.default.unwrap_or(LevelFilter::OFF).min(LevelFilter::INFO);
         let verbose =
             [AUTHORIZER_LOGGER, REQUEST_LOGGER].into_iter().filter(|name| !is_set(name)).map(|name| (name, quiet));
-        let implied = self.targets.iter().flat_map(|(target, level)| aliases(target).map(|alias| (alias, *level)));
+        // Each logger that clients can list has its own level, which setting another one must not change.
+        let at_runtime = implied(&self.runtime).filter(|(alias, _)| Loggers::find(alias).is_none());
+        let implied = implied(&self.targets).chain(at_runtime);
         // Explicit levels come last, so that they replace implied ones.
-        let filter = Targets::new().with_targets(verbose).with_targets(implied).with_targets(self.targets.clone());
+        let filter = Targets::new().with_targets(verbose).with_targets(implied).with_targets(explicit.clone());
         self.default.into_iter().fold(filter, Targets::with_default)
     }
 }
 
-/// The current targets of the lines that once had `target`.
-fn aliases(target: &str) -> impl Iterator<Item = String> {
-    let mut names = vec![target.to_owned()];
-    for (old, new) in MOVED {
-        let moved = names.iter().filter(|name| name.starts_with(old)).map(|name| name.replacen(old, new, 1));
-        names.extend(moved.collect::<Vec<_>>());
-    }
-    names.into_iter()
+/// The levels for the current targets of lines that have moved out of `levels`' targets.
+fn implied(levels: &[(String, LevelFilter)]) -> impl Iterator<Item = (String, LevelFilter)> {
+    levels.iter().flat_map(|(target, level)| {
+        let mut names = vec![target.clone()];
+        for (old, new) in MOVED {
+            let moved = names.iter().filter(|name| name.starts_with(old)).map(|name| name.replacen(old, new, 1));
+            names.extend(moved.collect::<Vec<_>>());
+        }
+        // The target covers these already, and as longer names they would override the levels in between.
+        names.into_iter().filter(move |name| !name.starts_with(target)).map(|name| (name, *level))
+    })
 }

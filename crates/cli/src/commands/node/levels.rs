@@ -37,7 +37,7 @@ impl Filter for Levels {
     fn change(&self, root: Option<LevelFilter>, targets: &[(&str, LevelFilter)]) {
         let mut directives = self.at_start.clone();
         directives.default = root.or(directives.default);
-        directives.targets.extend(targets.iter().map(|(target, level)| ((*target).to_owned(), *level)));
+        directives.runtime.extend(targets.iter().map(|(target, level)| ((*target).to_owned(), *level)));
         _ = self.handle.reload(directives.to_filter());
     }
 
@@ -61,5 +61,18 @@ mod tests {
         assert_eq!(levels.level_of(moved), LevelFilter::DEBUG);
         levels.change(None, &[]);
         assert_eq!(levels.level_of(moved), LevelFilter::OFF);
+    }
+
+    #[test]
+    fn a_level_set_at_runtime_overrides_no_other_logger() {
+        let at_start = Directives::parse("info");
+        let (_layer, handle) = Layer::new(at_start.to_filter());
+        let levels = Levels { at_start, handle };
+        let (error, debug) = (LevelFilter::ERROR, LevelFilter::DEBUG);
+        levels.change(None, &[("milena_broker", error), ("milena_broker::replicas", debug)]);
+        assert_eq!(levels.level_of("milena_broker::replicas::checks::logs"), debug);
+        assert_eq!(levels.level_of("milena_server"), LevelFilter::INFO);
+        levels.change(None, &[("milena_broker::controller", error)]);
+        assert_eq!(levels.level_of("milena_broker::state"), LevelFilter::INFO);
     }
 }

@@ -13,11 +13,7 @@ use tokio::{
 };
 
 use super::Pages;
-use crate::net::{
-    certificates,
-    seats::{self, ConnectionSlot, ConnectionSlots},
-    unauthenticated::CloseHandle,
-};
+use crate::net::{certificates, connection_slots::{self, ConnectionSlot, ConnectionSlots}, unauthenticated::CloseHandle};
 
 /// Answers one request on each connection, until the future is dropped.
 pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
@@ -28,7 +24,7 @@ pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
             // The client is gone already, or there are too many open files for now.
             Err(error) => {
                 tracing::debug!(%error, "cannot accept an HTTP connection");
-                seats::make_way().await;
+                connection_slots::make_way().await;
                 continue;
             }
         };

@@ -27,19 +27,7 @@ use protocol::{
 };
 use tokio::time::Sleep;
 
-use super::{
-    Shared,
-    buffers::{Buffer, BufferPool, READ_SIZE},
-    certificates::CrlVersion,
-    connection_quotas::QuotaPermit,
-    output::{Output, WriteStatus, load_into_page_cache},
-    pool::Socket,
-    request_budget::{Lane, Reservation},
-    request_times::RequestTimer,
-    seats::ConnectionSlot,
-    tls::{Failure, Tls},
-    unauthenticated::{CloseHandle, LoginMemory},
-};
+use super::{Shared, buffers::{Buffer, BufferPool, READ_SIZE}, certificates::CrlVersion, connection_quotas::QuotaPermit, output::{Output, WriteStatus, load_into_page_cache}, pool::Socket, request_budget::{Lane, Reservation}, request_times::RequestTimer, connection_slots::ConnectionSlot, tls::{Failure, Tls}, unauthenticated::{CloseHandle, LoginMemory}};
 use broker::{
     authenticator::{
         self, AUTHENTICATION_FAILED_REASON, AUTHENTICATION_TIMEOUT_MS, Authenticator, UNAUTHENTICATED_REQUEST_REASON,
@@ -350,8 +338,8 @@ impl Connection {
     /// The largest request that the client may send now.
     fn max_frame_size(&self) -> usize {
         let max = self.shared.limits.request_bytes_max;
-        let of_login = self.authenticator.as_ref().map_or(authenticator::FRAME_MAX, |login| login.frame_max());
-        if self.is_unauthenticated() { max.min(of_login) } else { max }
+        let login_max = self.authenticator.as_ref().map_or(authenticator::FRAME_MAX, |login| login.frame_max());
+        if self.is_unauthenticated() { max.min(login_max) } else { max }
     }
 
     /// Where its buffers are from.
@@ -397,16 +385,16 @@ impl Connection {
         {
             self.pipeline.push(action);
         }
-        let mut done = 0;
+        let mut consumed = 0;
         while self.pipeline.close_reason().is_none() {
-            match next_frame(&self.buffer.bytes()[done..], self.max_frame_size()) {
+            match next_frame(&self.buffer.bytes()[consumed..], self.max_frame_size()) {
                 NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TLS_ON_PLAINTEXT_REASON),
                 NextFrame::Refused { .. } => self.pipeline.close("invalid request size"),
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
                     let Shared { node, clock, request_metrics: requests, .. } = &*self.shared;
                     let now = clock.now();
                     // A request with a reservation has passed this check before it reserved, and must not wait now.
-                    let is_reserved = done == 0 && self.reservation.is_held();
+                    let is_reserved = consumed == 0 && self.reservation.is_held();
                     self.throttled_until = throttled_until(node, &mut self.peer, frame, now).filter(|_| !is_reserved);
                     if let Some(until) = self.throttled_until {
                         // The quota may be raised meanwhile.
@@ -414,7 +402,7 @@ impl Connection {
                         break;
                     }
                     self.peer.fail_on_stalled_disk = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
-                    done += FRAME_SIZE_LEN + frame.len();
+                    consumed += FRAME_SIZE_LEN + frame.len();
                     let action = handle_request(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
                     record_handler_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
                     if let Some(metrics) = requests.as_ref().filter(|_| !matches!(action, ResponseAction::Close(_))) {
@@ -433,14 +421,14 @@ impl Connection {
                 NextFrame::Incomplete { .. } | NextFrame::Whole(_) => break,
             }
         }
-        if done > 0 && !self.is_unauthenticated() {
+        if consumed > 0 && !self.is_unauthenticated() {
             self.admission.slot.note_request();
         }
-        if done >= STREAMING_MIN {
+        if consumed >= STREAMING_MIN {
             self.socket.expect_more();
         }
-        self.buffer.consume(done);
-        if done > 0 || self.pipeline.close_reason().is_some() {
+        self.buffer.consume(consumed);
+        if consumed > 0 || self.pipeline.close_reason().is_some() {
             self.release_reservation();
         }
         self.promote_if_authenticated();
@@ -598,9 +586,9 @@ impl Connection {
             if !self.buffer.ensure_spare(allowance.growth.min(READ_SPARE_MIN)) {
                 self.buffer_pool().grow(&mut self.buffer, allowance.growth);
             }
-            let room = self.buffer.spare_mut();
-            let most = room.len().min(allowance.bytes);
-            match self.socket.read(&mut room[..most])? {
+            let spare = self.buffer.spare_mut();
+            let most = spare.len().min(allowance.bytes);
+            match self.socket.read(&mut spare[..most])? {
                 Some(0) => {
                     self.input_closed = true;
                     return Poll::Ready(Ok(()));

@@ -17,14 +17,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::{
-    Shared,
-    connection::{self, Admission},
-    pool,
-    seats::{self, ConnectionSlots},
-    socket_buffers,
-    unauthenticated::{CloseHandle, LoginMemory},
-};
+use super::{Shared, connection::{self, Admission}, pool, connection_slots::{self, ConnectionSlots}, socket_buffers, unauthenticated::{CloseHandle, LoginMemory}};
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
 /// kernel's one-second retries.
@@ -165,7 +158,7 @@ impl Accepting {
             let (stream, address) = match self.socket.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    if !seats::make_way().await {
+                    if !connection_slots::make_way().await {
                         tracing::warn!(listener = %self.name, %error, "cannot accept a connection");
                     }
                     continue;

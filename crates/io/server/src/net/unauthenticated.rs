@@ -1,7 +1,7 @@
 //! Connections that have not logged in yet, and which of them gives way when a limit is reached.
 //!
 //! Anybody can open such connections. If the newcomer were refused at a limit, they would keep everybody else out. So
-//! at each limit ([seats](super::seats), [quotas](super::connection_quotas), and [memory](LoginMemory)), one of them is
+//! at each limit ([seats](super::connection_slots), [quotas](super::connection_quotas), and [memory](LoginMemory)), one of them is
 //! closed:
 //!
 //! 1. the oldest one, if it has had some seconds;

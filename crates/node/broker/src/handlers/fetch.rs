@@ -47,9 +47,10 @@ use server_common::{
 
 use crate::node::Node;
 
-mod operation;
+mod delayed_fetch;
 
-use operation::{DelayedFetch, FetchOperation, Response, SessionKind};
+use delayed_fetch::{DelayedFetch, FetchOperation, Response, SessionKind};
+
 
 /// Answers Fetch.
 pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Response> {
@@ -124,43 +125,43 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         _ = fetch.waiter.claim_or_check_owner(owner);
     }
     // Only existing sessions register with partitions now. Other fetches do so once they wait.
-    let registers = matches!(fetch.session_kind, SessionKind::Incremental(_));
-    let pass = match follower {
+    let register_waiter = matches!(fetch.session_kind, SessionKind::Incremental(_));
+    let read_results = match follower {
         Some(replica) => {
-            if !registers {
+            if !register_waiter {
                 node.replicas.follower_wakeups.register(replica, &fetch.waiter);
             }
             let standing = broker_liveness(&node.image(), replica);
             if standing.is_some() {
                 node.replicas.checks.follower_fetches.record(replica, request.max_wait_ms, now.mono);
             }
-            let noted = RefCell::new(Vec::new());
-            let pass = fetch.read_partitions(&node.replicas, registers, now.mono, |partition, requested, read| {
+            let fetched_partitions = RefCell::new(Vec::new());
+            let read_results = fetch.read_partitions(&node.replicas, register_waiter, now.mono, |partition, requested, read| {
                 let (offset, log_start) = (requested.offset, requested.log_start);
                 let fetched = FollowerFetch { replica, offset, log_start, broker_epoch, at: now.mono };
                 let (read, effects) = partition.read_for_follower(read, &fetched, standing)?;
                 node.apply_effects(partition, effects);
                 if !node.replicas.follower_wakeups.is_idle(now.mono) {
-                    noted.borrow_mut().push((partition.key(), requested.current_leader_epoch));
+                    fetched_partitions.borrow_mut().push((partition.key(), requested.current_leader_epoch));
                 }
                 Ok(read)
             });
-            node.replicas.follower_wakeups.note_fetch(replica, &noted.into_inner());
-            pass
+            node.replicas.follower_wakeups.note_fetch(replica, &fetched_partitions.into_inner());
+            read_results
         }
-        None => fetch.read_partitions(&node.replicas, registers, now.mono, |partition, _, read| partition.read(read)),
+        None => fetch.read_partitions(&node.replicas, register_waiter, now.mono, |partition, _, read| partition.read(read)),
     };
-    if fetch.is_over_quota || pass.can_complete(&fetch) || request.max_wait_ms <= 0 && !pass.awaits_remote {
-        return fetch.build_response(&node.replicas, &node.clients.fetch_sessions, &node.metrics, pass, now).into();
+    if fetch.is_over_quota || read_results.can_complete(&fetch) || request.max_wait_ms <= 0 && !read_results.awaits_remote {
+        return fetch.build_response(&node.replicas, &node.clients.fetch_sessions, &node.metrics, read_results, now).into();
     }
-    let deadline = match (pass.respond_by, follower) {
+    let deadline = match (read_results.respond_by, follower) {
         (Some(until), _) => until.min(fetch.deadline),
-        _ if pass.awaits_remote => now.mono.plus_ms(node.remote.wait_ms(&node.replicas)),
+        _ if read_results.awaits_remote => now.mono.plus_ms(node.remote.wait_ms(&node.replicas)),
         (None, Some(follower)) => node.replicas.follower_wakeups.deadline(follower, fetch.deadline, now.mono),
         (None, None) => fetch.deadline,
     };
     Reply::later(DelayedFetch {
-        missing_bytes: registers.then(|| pass.missing_bytes(&fetch)),
+        missing_bytes: register_waiter.then(|| read_results.missing_bytes(&fetch)),
         fetch: FetchOperation { deadline, ..fetch },
         replicas: Arc::clone(&node.replicas),
         sessions: Arc::clone(&node.clients.fetch_sessions),

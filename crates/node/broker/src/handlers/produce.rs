@@ -29,7 +29,7 @@
 //! - v10 (KIP-951): NOT_LEADER_OR_FOLLOWER comes with the current leader and its address.
 //!
 //! The first batch of a transaction in a partition waits until the coordinator has confirmed that the transaction is
-//! open (`produce/verifying.rs`). No later request of the connection begins before that. With acks=0, the client could
+//! open (`produce/transaction_verification.rs`). No later request of the connection begins before that. With acks=0, the client could
 //! not learn the result: that is INVALID_REQUIRED_ACKS, which closes the connection.
 //!
 //! In a topic that checks schema ids, a batch with an unknown one waits likewise (`produce/schema_ids.rs`).
@@ -158,24 +158,24 @@ const LINEAR_SEARCH_MAX: usize = 32;
 
 /// The places of batches that do not count, because the request names their partition again later.
 fn superseded_batches(topics: &[TopicProduceData<'_>]) -> SortedSet<ResponseIndex> {
-    let places = || {
+    let positions = || {
         topics
             .iter()
             .enumerate()
             .flat_map(|(t, topic)| topic.partition_data.iter().enumerate().map(move |(p, data)| ((t, p), data.index)))
     };
     let name = |t: usize| (topics[t].topic_id, &topics[t].name);
-    if places().take(LINEAR_SEARCH_MAX + 1).count() <= LINEAR_SEARCH_MAX {
+    if positions().take(LINEAR_SEARCH_MAX + 1).count() <= LINEAR_SEARCH_MAX {
         let again = |((t, p), index): (ResponseIndex, i32)| {
-            let mut later = places().skip_while(|(position, _)| *position <= (t, p));
+            let mut later = positions().skip_while(|(position, _)| *position <= (t, p));
             later.any(|((other, _), same)| same == index && name(other) == name(t)).then_some((t, p))
         };
-        return places().filter_map(again).collect();
+        return positions().filter_map(again).collect();
     }
-    let mut pending = IndexMap::<_, usize, foldhash::fast::FixedState>::default();
-    let numbers = (0..topics.len()).map(|t| *pending.entry(name(t)).or_insert(t)).collect::<Vec<_>>();
+    let mut first_index_by_topic = IndexMap::<_, usize, foldhash::fast::FixedState>::default();
+    let first_topic_index = (0..topics.len()).map(|t| *first_index_by_topic.entry(name(t)).or_insert(t)).collect::<Vec<_>>();
     let mut last = IndexMap::<_, ResponseIndex, foldhash::fast::FixedState>::default();
-    places().filter_map(|((t, p), index)| last.insert((numbers[t], index), (t, p))).collect()
+    positions().filter_map(|((t, p), index)| last.insert((first_topic_index[t], index), (t, p))).collect()
 }
 
 struct AppendInfo {
@@ -313,7 +313,7 @@ fn validate_and_append(
             .replicas
             .topics
             .find_without_opening(topic, index)
-            .is_ok_and(|awaiting_schemas| awaiting_schemas.is_in_stalled_dir())
+            .is_ok_and(|partition| partition.is_in_stalled_dir())
     {
         return Err(ProduceError::Code(ErrorCode::KAFKA_STORAGE_ERROR));
     }
@@ -404,9 +404,9 @@ fn add_current_leaders(
     }
     let mut leaders = None::<CurrentLeaders<'_>>;
     for topic in &mut response.responses {
-        let elsewhere =
+        let is_not_leader =
             |partition: &&mut PartitionProduceResponse<'_>| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER;
-        for partition in topic.partition_responses.iter_mut().filter(elsewhere) {
+        for partition in topic.partition_responses.iter_mut().filter(is_not_leader) {
             let leaders = leaders.get_or_insert_with(|| CurrentLeaders::new(replicas.metadata_cache.image(), listener));
             let key =
                 if version >= 13 { TopicKey::Id(topic.topic_id) } else { TopicKey::Name(topic.name.to_text().into()) };
@@ -475,11 +475,11 @@ impl DelayedOperation for DelayedProduce {
             self.verification = None;
             self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
         }
-        let due = self.deadline.is_some_and(|deadline| now.mono >= deadline);
-        let ResponseBuilder { response, pending_commits: waits, .. } = &mut self.builder;
-        waits.retain_mut(|((topic, partition), ticket)| {
+        let is_expired = self.deadline.is_some_and(|deadline| now.mono >= deadline);
+        let ResponseBuilder { response, pending_commits: pending_commits, .. } = &mut self.builder;
+        pending_commits.retain_mut(|((topic, partition), ticket)| {
             let error = match ticket.poll(waker) {
-                Poll::Pending if due => ErrorCode::REQUEST_TIMED_OUT,
+                Poll::Pending if is_expired => ErrorCode::REQUEST_TIMED_OUT,
                 Poll::Pending => return true,
                 Poll::Ready(Ok(Ok(()))) => return false,
                 Poll::Ready(Ok(Err(code))) => code,
@@ -488,7 +488,7 @@ impl DelayedOperation for DelayedProduce {
             response.responses[*topic].partition_responses[*partition].error_code = error;
             false
         });
-        if waits.is_empty() {
+        if pending_commits.is_empty() {
             add_current_leaders(response, self.version, &self.replicas, &self.listener);
             Poll::Ready(Ok(self.builder.finish(now)))
         } else {

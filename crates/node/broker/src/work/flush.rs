@@ -145,7 +145,10 @@ impl Worker for Syncer {
                 self.stage = Stage::Run(job, result);
             }
             Stage::Run(job, result) => {
-                tracing::debug!(target: LOG_TARGET, ?partition, end = %job.end(), ok = result.is_ok(), "a log was synced");
+                tracing::debug!(
+                    target: LOG_TARGET, ?partition, end = %job.end(), ok = result.is_ok(),
+                    "a log was synced"
+                );
                 node.end_sync(partition, &job, result);
                 self.partition = None;
             }

@@ -65,7 +65,7 @@ impl Node {
                 self.mirroring.fetchers.on_changed(&partition);
             }
             if let Some(dir) = partition.dir().filter(|_| partition.config().remote.is_some()) {
-                // It may just have become tiered: see `Replicas::reconfigure`.
+                // It may just have become tiered: see `ReplicaManager::reconfigure`.
                 drop(self.replicas.log_starts.save(&dir));
             }
         }

@@ -68,7 +68,10 @@ impl Worker for RaftDriver {
                 self.0 = Stage::Run(job, result);
             }
             Stage::Run(job, result) => {
-                tracing::debug!(target: LOG_TARGET, end = %job.end(), ok = result.is_ok(), "the metadata log was synced");
+                tracing::debug!(
+                    target: LOG_TARGET, end = %job.end(), ok = result.is_ok(),
+                    "the metadata log was synced"
+                );
                 if !node.quorum.end_commit(&job, result, now) {
                     // The records themselves may have been committed.
                     node.publisher.notify.notify_one();

@@ -165,7 +165,10 @@ impl Node {
                 return;
             }
         }
-        tracing::warn!(target: LOG_TARGET, "the controller did not approve the controlled shutdown; shutting down anyway");
+        tracing::warn!(
+            target: LOG_TARGET,
+            "the controller did not approve the controlled shutdown; shutting down anyway"
+        );
     }
 }
 

@@ -21,7 +21,10 @@ pub struct DroppedRecords {
 impl Default for DroppedRecords {
     fn default() -> Self {
         let log_limit = LogLimit::per_minute(|group, count| {
-            tracing::warn!(target: LOG_TARGET, group, count, "suppressed further messages about records that reached the delivery limit");
+            tracing::warn!(
+                target: LOG_TARGET, group, count,
+                "suppressed further messages about records that reached the delivery limit"
+            );
         });
         Self { total: AtomicU64::new(0), log_limit }
     }

@@ -132,7 +132,10 @@ impl SharePartitionManager {
         match result {
             Ok(()) => self.go_on(&led, now),
             Err(error) => {
-                tracing::info!(target: LOG_TARGET, ?led, %error, "unloaded a share partition; it will be reloaded on the next fetch");
+                tracing::info!(
+                    target: LOG_TARGET, ?led, %error,
+                    "unloaded a share partition; it will be reloaded on the next fetch"
+                );
                 self.forget(&led, error);
             }
         }

@@ -60,7 +60,10 @@ impl FaultLog {
         if *count == 0 {
             counts.remove(&subject);
             if is_resolved {
-                tracing::info!(target: LOG_TARGET, mirror = subject.0, scope = subject.1, fault = subject.2, "a mirror's fault has ended");
+                tracing::info!(
+                    target: LOG_TARGET, mirror = subject.0, scope = subject.1, fault = subject.2,
+                    "a mirror's fault has ended"
+                );
             }
         }
     }

@@ -58,7 +58,10 @@ impl RegistrationManager {
         if let Some((answer, ())) = answer {
             let code = answer.and_then(|answer| Ok(answer.read::<ControllerRegistrationRequest<'_>>()?.error_code));
             if code != Ok(ErrorCode::NONE) {
-                tracing::debug!(target: LOG_TARGET, ?code, "failed to register this controller with the active controller");
+                tracing::debug!(
+                    target: LOG_TARGET, ?code,
+                    "failed to register this controller with the active controller"
+                );
             }
             // The metadata show the registration a little later.
             slot.back_off(channel.now());

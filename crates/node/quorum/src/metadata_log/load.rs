@@ -220,7 +220,10 @@ fn log_start(found: &Inspection, mode: StartMode) {
         tracing::error!(target: LOG_TARGET, file = %file.display(), reason, "ignoring a corrupt metadata snapshot");
     }
     if let Some((file, position)) = found.tail.locate(found.intact.0) {
-        tracing::warn!(target: LOG_TARGET, file = %file.display(), position, "the metadata log has an incomplete or invalid batch");
+        tracing::warn!(
+            target: LOG_TARGET, file = %file.display(), position,
+            "the metadata log has an incomplete or invalid batch"
+        );
     }
     if let Some((_, synced)) = mode.repair_until {
         tracing::error!(
@@ -231,7 +234,10 @@ fn log_start(found: &Inspection, mode: StartMode) {
         );
     } else if mode.discards && found.has_salvage() {
         let file = found.dir.join(files::DISCARDED);
-        tracing::warn!(target: LOG_TARGET, %end, saved_in = %file.display(), "discarding the end of the metadata log, which may have been committed");
+        tracing::warn!(
+            target: LOG_TARGET, %end, saved_in = %file.display(),
+            "discarding the end of the metadata log, which may have been committed"
+        );
     }
     if found.state.election == Stored::Corrupt && mode.recovery.is_none() {
         let file = found.dir.join(QUORUM_STATE_FILE);
@@ -252,7 +258,10 @@ fn log_start(found: &Inspection, mode: StartMode) {
             RecoveryReason::EmptyDisk => "started with an empty disk",
             RecoveryReason::Unfinished => "is still recovering",
         };
-        tracing::info!(target: LOG_TARGET, "this controller {reason}, so it cannot vote until all other voters have responded");
+        tracing::info!(
+            target: LOG_TARGET,
+            "this controller {reason}, so it cannot vote until all other voters have responded"
+        );
     }
 }
 

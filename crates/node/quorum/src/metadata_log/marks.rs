@@ -159,7 +159,10 @@ impl Quorum {
     pub(super) fn mark_wholly_read(&self) {
         let file = self.disk.open(&self.dir.join(files::RECOVERING), Open::Empty);
         if let Err(error) = file.and_then(|file| file.sync()) {
-            tracing::warn!(target: LOG_TARGET, %error, "cannot record that this controller has read the whole metadata log");
+            tracing::warn!(
+                target: LOG_TARGET, %error,
+                "cannot record that this controller has read the whole metadata log"
+            );
         }
     }
 
@@ -176,7 +179,10 @@ impl Quorum {
     pub(super) fn mark_recovered(&self) {
         tracing::info!(target: LOG_TARGET, "this controller caught up with the other voters and can now vote");
         if let Err(error) = remove(&*self.disk, &self.dir, files::RECOVERING) {
-            tracing::warn!(target: LOG_TARGET, %error, "this controller will wait for all other voters again at its next startup");
+            tracing::warn!(
+                target: LOG_TARGET, %error,
+                "this controller will wait for all other voters again at its next startup"
+            );
         }
     }
 }

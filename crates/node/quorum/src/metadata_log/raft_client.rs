@@ -345,7 +345,10 @@ impl Quorum {
             Err(error) => {
                 // Corruption is logged once, not for every request until it is repaired.
                 if !matches!(error, ReadFailure::Corrupt(_)) {
-                    tracing::warn!(target: LOG_TARGET, %error, "cannot read the metadata that another replica requested");
+                    tracing::warn!(
+                        target: LOG_TARGET, %error,
+                        "cannot read the metadata that another replica requested"
+                    );
                 }
                 let error = match response.answer {
                     Answer::Part { .. } => ErrorCode::SNAPSHOT_NOT_FOUND,
@@ -372,7 +375,10 @@ impl Quorum {
         let snapshot = match Snapshot::read(&bytes) {
             Ok(snapshot) => snapshot,
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, file = %part.display(), %error, "received a corrupt metadata snapshot; fetching it again");
+                tracing::error!(
+                    target: LOG_TARGET, file = %part.display(), %error,
+                    "received a corrupt metadata snapshot; fetching it again"
+                );
                 self.replica.lock().raft.discard_download(now);
                 return Ok(Vec::new());
             }
@@ -397,7 +403,10 @@ impl Quorum {
         installed.map_err(|error| AppendFailed::broken(&error))?;
         drop(replica);
         self.mark_synced(exchange, id.end_offset)?;
-        tracing::info!(target: LOG_TARGET, file = %path.display(), "replacing the local metadata with the leader's snapshot");
+        tracing::info!(
+            target: LOG_TARGET, file = %path.display(),
+            "replacing the local metadata with the leader's snapshot"
+        );
         Ok(effects)
     }
 }

@@ -50,7 +50,10 @@ impl Quorum {
     pub(super) fn note_failure(&self, replica: &mut Replica, failure: &ReadFailure) {
         if let (ReadFailure::Corrupt(corruption), None) = (failure, replica.corruption) {
             let dir = self.dir.display();
-            tracing::error!(target: LOG_TARGET, %dir, %corruption, "found corrupt metadata; rewriting it from memory. Check this disk");
+            tracing::error!(
+                target: LOG_TARGET, %dir, %corruption,
+                "found corrupt metadata; rewriting it from memory. Check this disk"
+            );
             (replica.corruption, replica.is_rewrite_due) = (Some(*corruption), true);
             self.snapshots.notify_one();
         }
@@ -102,7 +105,10 @@ impl Quorum {
         match repaired.and_then(|()| corruption.map_or(Ok(()), |found| self.rewrite(found, metadata_cache, now))) {
             Ok(()) => failures.clear(&Operation::WriteMetadataSnapshot),
             Err(reason) => {
-                tracing::error!(target: LOG_TARGET, %reason, "cannot repair the metadata log yet; keep this node running");
+                tracing::error!(
+                    target: LOG_TARGET, %reason,
+                    "cannot repair the metadata log yet; keep this node running"
+                );
                 let cause = Cause::storage(&format!("cannot repair corrupt metadata: {reason}"));
                 failures.record_failure(Operation::WriteMetadataSnapshot, cause, now.mono);
             }
@@ -131,7 +137,10 @@ impl Quorum {
         if let Some(text) = exchange.election.as_ref().filter(|_| is_election_corrupt) {
             let path = self.dir.join(QUORUM_STATE_FILE);
             self.with_reserve(|| replace_file(disk, &path, text))?;
-            tracing::error!(target: LOG_TARGET, file = %path.display(), "rewrote a corrupt or missing file from memory. Check this disk");
+            tracing::error!(
+                target: LOG_TARGET, file = %path.display(),
+                "rewrote a corrupt or missing file from memory. Check this disk"
+            );
         }
         Ok(())
     }

@@ -325,11 +325,17 @@ impl Link {
         };
         let was_silent = std::mem::replace(&mut self.is_silent, taken.is_err());
         if was_silent && taken.is_ok() {
-            tracing::info!(target: LOG_TARGET, leader = %self.leader, "a leader is responding to replica fetches again");
+            tracing::info!(
+                target: LOG_TARGET, leader = %self.leader,
+                "a leader is responding to replica fetches again"
+            );
         }
         if let Err(error) = taken {
             if !was_silent {
-                tracing::info!(target: LOG_TARGET, leader = %self.leader, %error, "a leader is not responding to replica fetches");
+                tracing::info!(
+                    target: LOG_TARGET, leader = %self.leader, %error,
+                    "a leader is not responding to replica fetches"
+                );
             }
             self.session.lost();
             self.sizing = None;
@@ -350,7 +356,10 @@ impl Link {
         let named = messages::by_key(&response.responses)
             .map(|(key, data)| (key, data.records.as_ref().is_some_and(|records| !records.is_empty())));
         if !self.session.answered(response.error_code, response.session_id, named) {
-            tracing::debug!(target: LOG_TARGET, leader = %self.leader, code = %response.error_code, "resetting a fetch session");
+            tracing::debug!(
+                target: LOG_TARGET, leader = %self.leader, code = %response.error_code,
+                "resetting a fetch session"
+            );
             // A single refusal is normal, for example after a restart of the leader.
             if std::mem::replace(&mut self.is_refused, true) {
                 self.rests_until = Some(around.settings.after_error(around.now.mono));
@@ -403,7 +412,10 @@ impl Link {
                 }
                 self.disagreed.remove(&key);
                 if self.clear_failure(key, around) {
-                    tracing::info!(target: LOG_TARGET, partition = %self.name(key), leader = %self.leader, "a follower resumed fetching");
+                    tracing::info!(
+                        target: LOG_TARGET, partition = %self.name(key), leader = %self.leader,
+                        "a follower resumed fetching"
+                    );
                 }
                 return;
             }
@@ -431,7 +443,10 @@ impl Link {
                 | ErrorCode::UNKNOWN_TOPIC_ID
                 | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             ) => {
-                tracing::debug!(target: LOG_TARGET, %partition, leader = %self.leader, %why, "a follower is waiting for a metadata update");
+                tracing::debug!(
+                    target: LOG_TARGET, %partition, leader = %self.leader, %why,
+                    "a follower is waiting for a metadata update"
+                );
                 let times = self.disagreed.entry(key).or_default();
                 *times += 1;
                 around.settings.after_disagreement(*times, around.now.mono)
@@ -440,7 +455,10 @@ impl Link {
                 self.record_failure(key, &why, around);
                 let why = why.to_string();
                 if self.stuck.get(&key) != Some(&why) {
-                    tracing::warn!(target: LOG_TARGET, %partition, leader = %self.leader, %why, "a follower failed to replicate; retrying");
+                    tracing::warn!(
+                        target: LOG_TARGET, %partition, leader = %self.leader, %why,
+                        "a follower failed to replicate; retrying"
+                    );
                     self.stuck.insert(key, why);
                 }
                 around.settings.after_error(around.now.mono)

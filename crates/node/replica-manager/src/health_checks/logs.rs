@@ -127,7 +127,10 @@ impl LogChecker {
         for name in std::mem::take(&mut self.suspected) {
             if let Some(DiskError { path, source: error, .. }) = check_again(replicas, &name, &mut self.spent) {
                 // `cluster describe` tells operators to search for parts of this message, also in earlier releases.
-                tracing::error!(target: LOG_TARGET, partition = %name, path = %path.display(), %error, "a file of an open log cannot be used");
+                tracing::error!(
+                    target: LOG_TARGET, partition = %name, path = %path.display(), %error,
+                    "a file of an open log cannot be used"
+                );
                 self.checked.inaccessible.insert(name);
             }
         }

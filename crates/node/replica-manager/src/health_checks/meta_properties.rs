@@ -51,13 +51,19 @@ impl MetaState {
         match self {
             Self::Restored(_) if has_manifest(disk, path) => self,
             Self::Restored(_) => {
-                tracing::error!(target: LOG_TARGET, dir = %path.display(), "milena.manifest is also missing from a directory in use");
+                tracing::error!(
+                    target: LOG_TARGET, dir = %path.display(),
+                    "milena.manifest is also missing from a directory in use"
+                );
                 Self::ManifestMissing
             }
             Self::ManifestMissing if !has_manifest(disk, path) => self,
             _ => {
                 if self.is_fault() {
-                    tracing::info!(target: LOG_TARGET, dir = %path.display(), "meta.properties is present in a directory again");
+                    tracing::info!(
+                        target: LOG_TARGET, dir = %path.display(),
+                        "meta.properties is present in a directory again"
+                    );
                 }
                 disk.file_id(path).map_or(self, Self::Present)
             }

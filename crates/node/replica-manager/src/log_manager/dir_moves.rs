@@ -211,7 +211,10 @@ impl LogDirMover {
             match work.map_err(|error| error.to_string()).and_then(|work| work.map(stop).transpose()) {
                 Ok(copy) => stopped.extend(copy),
                 Err(error) => {
-                    tracing::error!(target: LOG_TARGET, partition = ?one.partition, %error, "cannot stop copying a partition")
+                    tracing::error!(
+                        target: LOG_TARGET, partition = ?one.partition, %error,
+                        "cannot stop copying a partition"
+                    )
                 }
             }
         }
@@ -318,7 +321,10 @@ fn begin(
     let config = partition.begin_move();
     let future =
         to.log_dir.future_log(&id(partition), partition.topic_id(), &config, replicas.random.uuid(), now.wall)?;
-    tracing::info!(target: LOG_TARGET, ?partition, to = to.name, from = future.end().0, "moving a partition to another log directory");
+    tracing::info!(
+        target: LOG_TARGET, ?partition, to = to.name, from = future.end().0,
+        "moving a partition to another log directory"
+    );
     Ok(Some(Work { partition: Arc::clone(partition), to: Arc::clone(to), future: Box::new(future), place: here }))
 }
 
@@ -419,7 +425,10 @@ fn advance(
             }
         }
         Switched::Failed(error) => {
-            tracing::error!(target: LOG_TARGET, ?partition, to = to.name, %error, "moved a partition, but it is offline in its new directory");
+            tracing::error!(
+                target: LOG_TARGET, ?partition, to = to.name, %error,
+                "moved a partition, but it is offline in its new directory"
+            );
             Next::Over
         }
     }
@@ -453,7 +462,10 @@ fn retreat(replicas: &ReplicaManager, mut work: Work, now: Now) -> Next {
     match future.delete() {
         Ok(dir) => dir.into_iter().for_each(|dir| replicas.discard_dir(dir, &partition, now)),
         Err(error) => {
-            tracing::warn!(target: LOG_TARGET, ?partition, to = to.name, %error, "cannot delete the future replica of a canceled move")
+            tracing::warn!(
+                target: LOG_TARGET, ?partition, to = to.name, %error,
+                "cannot delete the future replica of a canceled move"
+            )
         }
     }
     Next::Go(None, now.mono)
@@ -464,7 +476,10 @@ fn failed(replicas: &ReplicaManager, work: Work, error: CopyError, now: Now) -> 
     let (partition, to) = (&work.partition, &work.to.name);
     match error {
         CopyError::Target(AppendError::DiskFull) => {
-            tracing::warn!(target: LOG_TARGET, ?partition, to, "paused a move between log directories because a disk is too full");
+            tracing::warn!(
+                target: LOG_TARGET, ?partition, to,
+                "paused a move between log directories because a disk is too full"
+            );
             Next::Go(Some(work).filter(|work| !work.future.is_suspended()), now.mono.plus_ms(DISK_FULL_MS))
         }
         CopyError::Source(ReadError::Corrupt { base }) => {
@@ -481,7 +496,10 @@ fn failed(replicas: &ReplicaManager, work: Work, error: CopyError, now: Now) -> 
         // The partition was deleted, or its directory has failed. Wait until that is handled elsewhere.
         CopyError::Source(ReadError::Offline(_)) => Next::Go(Some(work), now.mono.plus_ms(NAP_MS)),
         CopyError::Target(AppendError::Offline(reason)) => {
-            tracing::error!(target: LOG_TARGET, ?partition, to, %reason, "aborted a move because its target log directory failed");
+            tracing::error!(
+                target: LOG_TARGET, ?partition, to, %reason,
+                "aborted a move because its target log directory failed"
+            );
             if let Some(here) = partition.dir() {
                 replicas.placed(&here, partition.topic_id(), partition.index());
             }

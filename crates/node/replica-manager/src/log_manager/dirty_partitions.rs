@@ -2,7 +2,7 @@
 //!
 //! A partition has one flag per [`Task`], and each log directory has one queue per task. While a flag is set, the
 //! partition is in that queue. Mutable access to a partition's log or role sets all flags
-//! (`partition/locking.rs`), so no caller can forget it, and a busy partition is queued only once per run of a task.
+//! (`partition/lock.rs`), so no caller can forget it, and a busy partition is queued only once per run of a task.
 //!
 //! A task clears its flag before it locks the partition, and therefore misses no change. If work remains, it
 //! [schedules](Partition::schedule) the partition again, or records a deadline in a [`Ranking`](crate::ranking).

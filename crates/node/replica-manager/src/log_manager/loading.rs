@@ -1,6 +1,6 @@
 //! Opens the logs of partitions, when a client asks for one or a worker gets to it.
 //!
-//! [`ToOpen`] lists the logs to open after a start. The workers of `work/opener.rs` open them.
+//! [`ToOpen`] lists the logs to open after a start. The workers of `work/log_loading.rs` open them.
 //!
 //! Opening a log after a kill takes a little space. If there is none, not even in the reserve, the partition is offline
 //! until there is. The directory notes that, and [`ReplicaManager::open_late`] tries one log after the other again: as soon
@@ -91,7 +91,10 @@ impl LogOpener {
             }
             Err(error) if error.is_shortage() => {
                 if dir.space.lacks_descriptors() {
-                    tracing::warn!(target: LOG_TARGET, partition = %id, %error, "temporarily unable to open a log; retrying");
+                    tracing::warn!(
+                        target: LOG_TARGET, partition = %id, %error,
+                        "temporarily unable to open a log; retrying"
+                    );
                 }
                 Err(OpenLogError::NoSpace)
             }
@@ -108,7 +111,10 @@ impl LogOpener {
             }
             Err(error) => {
                 self.lost_ends.remove(self.key());
-                tracing::error!(target: LOG_TARGET, partition = %id, %error, "cannot open a log; the partition is offline");
+                tracing::error!(
+                    target: LOG_TARGET, partition = %id, %error,
+                    "cannot open a log; the partition is offline"
+                );
                 Err(if matches!(error, OpenError::Missing { .. }) {
                     OpenLogError::Missing
                 } else {

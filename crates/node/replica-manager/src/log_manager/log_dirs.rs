@@ -175,10 +175,16 @@ impl DataDir {
     pub fn set_aside(&self, partition: &TopicPartition, unique: Uuid) {
         match self.log_dir.set_aside(partition, unique) {
             Ok(to) => {
-                tracing::warn!(target: LOG_TARGET, %partition, to = %to.display(), "renamed a directory that belongs to no topic")
+                tracing::warn!(
+                    target: LOG_TARGET, %partition, to = %to.display(),
+                    "renamed a directory that belongs to no topic"
+                )
             }
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, %partition, %error, "cannot rename a directory that belongs to no topic")
+                tracing::error!(
+                    target: LOG_TARGET, %partition, %error,
+                    "cannot rename a directory that belongs to no topic"
+                )
             }
         }
     }
@@ -242,7 +248,10 @@ impl LogDirs {
             }
         }
         for (path, reason) in &unusable {
-            tracing::error!(target: LOG_TARGET, dir = path, reason, "cannot use a log directory; its partitions are offline");
+            tracing::error!(
+                target: LOG_TARGET, dir = path, reason,
+                "cannot use a log directory; its partitions are offline"
+            );
         }
         let data = config.log_dirs.iter().filter_map(|path| opened.get(path.as_str())).cloned().collect::<Vec<_>>();
         if data.is_empty() {
@@ -286,7 +295,10 @@ impl LogDirs {
         for dir in self.data.iter().filter(|dir| !Arc::ptr_eq(dir, &self.metadata)) {
             if let Err(error) = dir.log_dir.begin_beside(&self.metadata.log_dir).map(|is_ours| note(dir, is_ours)) {
                 let reason = dir.log_dir.fail(&error);
-                tracing::error!(target: LOG_TARGET, dir = dir.name, %reason, "cannot use a log directory; its partitions are offline");
+                tracing::error!(
+                    target: LOG_TARGET, dir = dir.name, %reason,
+                    "cannot use a log directory; its partitions are offline"
+                );
             }
         }
         Ok(())

@@ -47,7 +47,7 @@ pub struct LogStartCheckpoints(Vec<Queue>);
 
 impl std::fmt::Debug for LogStartCheckpoints {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LogStarts").finish_non_exhaustive()
+        f.debug_struct("LogStartCheckpoints").finish_non_exhaustive()
     }
 }
 

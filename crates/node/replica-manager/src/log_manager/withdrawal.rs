@@ -65,7 +65,10 @@ impl ReplicaManager {
             if !has_room && known.leader.is_some() {
                 return true;
             }
-            tracing::info!(target: LOG_TARGET, ?partition, "a replica that had withdrawn from its partition is back online");
+            tracing::info!(
+                target: LOG_TARGET, ?partition,
+                "a replica that had withdrawn from its partition is back online"
+            );
             partition.set_withdrawn(false);
             self.placed(&dir, topic_id, index);
             self.fetchers.follow(partition, self.fetchers_per_leader(&image));
@@ -76,7 +79,10 @@ impl ReplicaManager {
             let may = |directories: &[Uuid]| !directories.is_empty() && !directories.contains(&directory::LOST);
             // Without a leader, this replica may have the longest log, and the controller has to wait for it.
             if known(partition).is_some_and(|known| known.leader.is_some() && may(&known.directories)) {
-                tracing::warn!(target: LOG_TARGET, ?partition, "{why}: the partition continues without this broker's replica");
+                tracing::warn!(
+                    target: LOG_TARGET, ?partition,
+                    "{why}: the partition continues without this broker's replica"
+                );
                 partition.set_withdrawn(true);
                 let key = partition.key();
                 self.dir_assignments.add(key.0, key.1, directory::LOST);

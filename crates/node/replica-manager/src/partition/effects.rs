@@ -1,7 +1,7 @@
 //! Side effects of a call to a partition.
 //!
 //! A partition knows its log and its role, and nothing around it. It returns what others have to act on, and the caller
-//! passes that to [`Replicas::follow`](crate::Replicas::follow) after the lock is released.
+//! passes that to [`ReplicaManager::apply_effects`](crate::ReplicaManager::apply_effects) after the lock is released.
 
 use std::sync::Arc;
 
@@ -70,6 +70,6 @@ impl std::fmt::Debug for PartitionEffects {
             ..
         } = self;
         let (woken, answered) = (woken.len(), answered.len());
-        write!(f, "Follows(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, proposes: {proposes})")
+        write!(f, "PartitionEffects(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, proposes: {proposes})")
     }
 }

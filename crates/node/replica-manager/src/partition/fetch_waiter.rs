@@ -149,19 +149,19 @@ impl Watches {
 
     /// Notifies all readers. Returns those that now have enough.
     fn notify(&mut self, bytes: i64) -> Vec<Arc<FetchWaiter>> {
-        let mut enough = Vec::new();
+        let mut satisfied = Vec::new();
         self.all.retain(|_, watch| {
             let Some(waiter) = watch.waiter.upgrade() else { return false };
             let news = (!watch.is_reported).then_some(watch.slot);
             watch.is_reported = true;
             match waiter.on_change(news, bytes) {
                 WaitStatus::Waiting => return true,
-                WaitStatus::Satisfied => enough.push(waiter),
+                WaitStatus::Satisfied => satisfied.push(waiter),
                 WaitStatus::NotWaiting => {}
             }
             false
         });
-        enough
+        satisfied
     }
 }
 
@@ -183,11 +183,11 @@ impl Waiters {
 
     /// Counts appended bytes, for readers only if they are committed at once. Returns the waiters that now have enough.
     pub(super) fn on_append(&mut self, bytes: i64, is_committed: bool) -> Vec<Arc<FetchWaiter>> {
-        let mut enough = self.followers.notify(bytes);
+        let mut satisfied = self.followers.notify(bytes);
         if is_committed {
-            enough.extend(self.consumers.notify(bytes));
+            satisfied.extend(self.consumers.notify(bytes));
         }
-        enough
+        satisfied
     }
 
     /// Wakes all readers, because the number of committed bytes is unknown. Followers get the new high watermark with

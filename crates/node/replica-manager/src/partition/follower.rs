@@ -55,7 +55,7 @@ pub struct LeaderResponse<'a> {
 pub enum NextFetch {
     /// At this position.
     At(Wanted),
-    /// At the end of its log, after a sync: see [`Replicas::ask_for_sync`](crate::Replicas::ask_for_sync).
+    /// At the end of its log, after a sync: see [`ReplicaManager::request_sync`](crate::ReplicaManager::request_sync).
     AfterSync,
     /// Nowhere: it has no leader to follow, its log has failed, or it gives way because the disk is full.
     Nowhere,
@@ -503,7 +503,10 @@ impl Partition {
             }
             Next::BackOff => return (FetchOutcome::BackOff(PauseReason::Leader(error)), PartitionEffects::default()),
             Next::Truncate(to) if inner.may_truncate_committed(to) => {
-                tracing::info!(target: LOG_TARGET, partition = ?self, from = %to, to = %end, "truncating a mirror topic like its leader");
+                tracing::info!(
+                    target: LOG_TARGET, partition = ?self, from = %to, to = %end,
+                    "truncating a mirror topic like its leader"
+                );
                 inner.log.truncate_committed(to)
             }
             Next::Truncate(to) if to < committed => inner.log.truncate_preserving(to).inspect(|()| {

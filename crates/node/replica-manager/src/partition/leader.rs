@@ -74,10 +74,10 @@ impl Partition {
         let mut inner = self.lock_log();
         inner.check_writable()?;
         let start = inner.log.start();
-        let is_beginning = inner.is_restoring_tier_state();
+        let is_restoring_tier_state = inner.is_restoring_tier_state();
         let refusal = match inner.role.leader() {
             None => return Err(AppendError::NotLeader),
-            Some(_) if is_beginning => AppendError::NotLeader,
+            Some(_) if is_restoring_tier_state => AppendError::NotLeader,
             // If replicas leave the ISR after this check, the batch waits until enough are back.
             Some(leader) if acks == -1 && !leader.has_enough_replicas() => AppendError::NotEnoughReplicas,
             Some(_) => return Ok(start),
@@ -214,15 +214,15 @@ impl Partition {
         let leader = inner.role.leader().ok_or(ReadError::NotLeader)?;
         let noted = leader.update_follower_fetch_state(fetched, log, standing, lag_max);
         // The read has already checked that the follower is a replica.
-        let (is_moved, proposes) =
+        let (high_watermark_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
         inner.note_cleaned(fetched.replica, request.cleaned_offset);
-        let effects = PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) };
+        let effects = PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(high_watermark_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
-        let (is_awaited, cleaned_by_all) = (inner.needs_another_fetch(request), inner.min_cleaned_offset());
+        let (needs_another_fetch, cleaned_by_all) = (inner.needs_another_fetch(request), inner.min_cleaned_offset());
         let read = ReadInfo {
             high_watermark: inner.role.high_watermark(),
-            needs_another_fetch: is_awaited,
+            needs_another_fetch: needs_another_fetch,
             min_cleaned_offset: cleaned_by_all,
             ..read
         };
@@ -266,7 +266,7 @@ impl Partition {
     }
 
     /// Moves the start of the log to `before`, or to the high watermark for -1. A restart may undo that until the log
-    /// starts are [saved](crate::log_manager::log_start_offsets::LogStarts::save).
+    /// starts are [saved](crate::log_manager::log_start_offsets::LogStartCheckpoints::save).
     ///
     /// # Errors
     /// [`ReadError::Log`] with `OutOfRange` for an offset that is not committed, or below -1; [`ReadError::NotLeader`];
@@ -324,13 +324,13 @@ impl Partition {
         let State::Open(inner) = state.without_scheduling() else { return PartitionEffects::default() };
         let end = inner.log.end();
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
-        let (is_moved, proposes) = leader.maybe_shrink_isr(now, lag_max);
-        if is_moved || proposes {
+        let (high_watermark_moved, proposes) = leader.maybe_shrink_isr(now, lag_max);
+        if high_watermark_moved || proposes {
             self.schedule_all();
         } else if leader.isr().has_lagging_follower(end) {
             self.schedule(Task::Isr);
         }
-        PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) }
+        PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(high_watermark_moved) }
     }
 
     /// The state of each in-sync follower. Empty unless this node is the leader; `None` while the partition is stalled.
@@ -375,12 +375,12 @@ impl Partition {
         let Some(mut state) = self.try_lock(LockTimeout::Short) else { return (PartitionEffects::default(), true) };
         let State::Open(inner) = &mut *state else { return Default::default() };
         let Some(leader) = inner.role.leader() else { return Default::default() };
-        let (is_moved, settled) = leader.on_alter_partition_result(asked, verdict);
+        let (high_watermark_moved, settled) = leader.on_alter_partition_result(asked, verdict);
         if let (ProposalOutcome::Changed, AlterPartitionResult::Agreed { partition_epoch, isr, .. }) =
             (settled, verdict)
         {
             if *isr != inner.state.isr {
-                // As in `change_term`: a follower that has just left the ISR may be caught up, and rejoins by fetching
+                // As in `apply_state`: a follower that has just left the ISR may be caught up, and rejoins by fetching
                 // this partition.
                 inner.waiters.mark_changed();
             }
@@ -391,7 +391,7 @@ impl Partition {
             }
             (inner.state.partition_epoch, inner.state.isr) = (*partition_epoch, isr.clone());
         }
-        let effects = inner.collect_effects(is_moved);
+        let effects = inner.collect_effects(high_watermark_moved);
         // A leader that is now alone in the ISR may have to sync records that other replicas vouched for before.
         (PartitionEffects { needs_sync: inner.role.wants_sync(), ..effects }, settled == ProposalOutcome::Retry)
     }
@@ -405,8 +405,8 @@ impl State {
     fn update_leader(&mut self, tell: impl FnOnce(&mut Leader<CommitPromise>) -> (bool, bool)) -> PartitionEffects {
         let Self::Open(inner) = self else { return PartitionEffects::default() };
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
-        let (is_moved, proposes) = tell(leader);
-        PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(is_moved) }
+        let (high_watermark_moved, proposes) = tell(leader);
+        PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(high_watermark_moved) }
     }
 
     fn isr_proposal(&mut self) -> Option<(IsrProposal, usize)> {

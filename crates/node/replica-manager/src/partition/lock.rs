@@ -3,7 +3,7 @@
 //! The lock is held while a log is written or recovered, which can take any time. The threads that send heartbeats and
 //! that sync the journal serve all partitions, so they leave their changes with one that is [stalled](server_common::disk_lock).
 //! The next holder of the lock applies them first. So the delay is invisible, except that their side effects
-//! wait for [`Replicas::catch_up`](crate::Replicas).
+//! wait for [`ReplicaManager::catch_up`](crate::ReplicaManager).
 //!
 //! The guard of the lock is also the one place that tells [periodic tasks](crate::log_manager::dirty_partitions) about changes.
 
@@ -99,7 +99,10 @@ impl Partition {
     fn report_stall(&self) {
         let mut inbox = self.inbox.lock();
         let Some(dir) = self.dir().filter(|_| inbox.stalled_in.is_none()) else { return };
-        tracing::warn!(target: LOG_TARGET, partition = ?self, dir = dir.name, "a partition has been waiting for its disk for over a second");
+        tracing::warn!(
+            target: LOG_TARGET, partition = ?self, dir = dir.name,
+            "a partition has been waiting for its disk for over a second"
+        );
         inbox.stalled_in = Some(dir.note_stall());
         self.has_changes.store(true, Ordering::Release);
     }
@@ -163,7 +166,10 @@ impl Partition {
                 let mut inbox = self.inbox.lock();
                 self.has_changes.store(false, Ordering::Release);
                 if inbox.stalled_in.take().is_some() {
-                    tracing::info!(target: LOG_TARGET, partition = ?self, "a partition is no longer waiting for its disk");
+                    tracing::info!(
+                        target: LOG_TARGET, partition = ?self,
+                        "a partition is no longer waiting for its disk"
+                    );
                 }
                 std::mem::take(&mut inbox.changes)
             };

@@ -211,7 +211,10 @@ impl Partition {
             self.on_append_error(inner, error.into());
             return PartitionEffects::default();
         }
-        tracing::warn!(target: LOG_TARGET, partition = ?self, from = %inner.log.end(), to = %end, "truncated a mirror topic on request");
+        tracing::warn!(
+            target: LOG_TARGET, partition = ?self, from = %inner.log.end(), to = %end,
+            "truncated a mirror topic on request"
+        );
         if let Some(mirroring) = &mut inner.mirroring {
             mirroring.cut = None;
         }
@@ -227,7 +230,10 @@ impl Partition {
         if inner.mirroring.as_ref().is_some_and(|it| it.reset_end != Some(inner.log.end())) {
             for (start, producer) in inner.log.producers().open_transactions().collect::<Vec<_>>() {
                 inner.abort(producer, now.wall)?;
-                tracing::warn!(target: LOG_TARGET, partition = ?self, %producer, %start, "aborted a transaction because its mirror stops");
+                tracing::warn!(
+                    target: LOG_TARGET, partition = ?self, %producer, %start,
+                    "aborted a transaction because its mirror stops"
+                );
             }
             if !bugs::on("mirror-without-reset") {
                 inner.log.reset_producers(inner.state.epoch, now.wall)?;

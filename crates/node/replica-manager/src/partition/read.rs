@@ -464,8 +464,8 @@ impl Partition {
             let view = self.tiering_view();
             // Otherwise retention has just taken a segment.
             if view.on_disk.start == local_start {
-                let least = on_disk.as_ref().map_or(Timestamp(0), |found| found.timestamp);
-                return match remote.offset_of_max_timestamp(self.key(), &view, least)? {
+                let min_timestamp = on_disk.as_ref().map_or(Timestamp(0), |found| found.timestamp);
+                return match remote.offset_of_max_timestamp(self.key(), &view, min_timestamp)? {
                     TimestampLookup::Found(found) => Ok(Some(found)),
                     TimestampLookup::Pending => Err(ReadError::RemotePending),
                     TimestampLookup::NotFound => Ok(on_disk),
@@ -508,9 +508,9 @@ impl Partition {
         for _ in 0..MARKERS_MAX {
             let header = self.header_at(offset)?;
             if !header.attributes.is_control() {
-                let begins = header.attributes.timestamp_type() == TimestampType::CreateTime
+                let has_base_timestamp = header.attributes.timestamp_type() == TimestampType::CreateTime
                     && header.delete_horizon().is_none();
-                return Some(if begins { header.base_timestamp } else { header.max_timestamp });
+                return Some(if has_base_timestamp { header.base_timestamp } else { header.max_timestamp });
             }
             offset = header.next_offset();
         }
@@ -660,8 +660,8 @@ impl OpenPartition {
         {
             return Err(storage::ReadError::Damaged(Box::new(hole)).into());
         }
-        let nothing = self.empty_read(request);
-        let (log_start, until) = (nothing.log_start, nothing.readable_end);
+        let empty = self.empty_read(request);
+        let (log_start, until) = (empty.log_start, empty.readable_end);
         if request.offset < log_start {
             return Err(storage::ReadError::OutOfRange { start: log_start, end }.into());
         }
@@ -670,7 +670,7 @@ impl OpenPartition {
         }
         if request.offset < self.log.local_start() {
             // The last stable offset is in a copy until the marker behind it is committed.
-            return Ok((ReadInfo { is_remote: request.offset < until, ..nothing }, None));
+            return Ok((ReadInfo { is_remote: request.offset < until, ..empty }, None));
         }
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");
         let read = if request.follower.is_some() { storage::Log::read_for_follower } else { storage::Log::read };
@@ -682,10 +682,10 @@ impl OpenPartition {
         };
         // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
         let found = found.filter(|(found, _)| request.min_one_batch || found.range.len >= found.first_batch_size);
-        let Some((mut found, aborted)) = found else { return Ok((nothing, None)) };
+        let Some((mut found, aborted)) = found else { return Ok((empty, None)) };
         found.range = request.trim_partial_batch(found.range, found.first_batch_size);
         let verification = self.log.scrub_for_read(&found)?;
-        Ok((ReadInfo { range: Some(found.range), aborted, ..nothing }, verification))
+        Ok((ReadInfo { range: Some(found.range), aborted, ..empty }, verification))
     }
 
     /// See [`ReadInfo::needs_another_fetch`]. The leader notes a follower's position when a request arrives. If the partition

@@ -70,12 +70,19 @@ impl State {
         }
         let (bytes_left, _) = self.pass.insert(Pass::resume(replicas, &self.progress)).remaining(&self.progress);
         (self.save_at, self.measured_at) = (now.mono.plus_ms(SAVE_MS), now.mono);
-        tracing::info!(target: LOG_TARGET, bytes_left, "{} a scrub of all logs", if is_resumed { "resuming" } else { "starting" });
+        tracing::info!(
+            target: LOG_TARGET, bytes_left,
+            "{} a scrub of all logs",
+            if is_resumed { "resuming" } else { "starting" }
+        );
     }
 
     fn complete_pass(&mut self, replicas: &ReplicaManager, now: Now) {
         let seconds = self.progress.started.map(|start| now.wall.0.saturating_sub(start.0) / 1000);
-        tracing::info!(target: LOG_TARGET, bytes = self.progress.bytes_before, seconds, "completed a scrub of all logs");
+        tracing::info!(
+            target: LOG_TARGET, bytes = self.progress.bytes_before, seconds,
+            "completed a scrub of all logs"
+        );
         (self.progress, self.pass) = (self.progress.complete(now.wall), None);
         self.save(replicas);
     }

@@ -167,7 +167,10 @@ impl Task {
         match partition.with_log(|log| log.restore_files(cx.now.wall)) {
             Ok(0) => {}
             Ok(segments) => {
-                tracing::error!(target: LOG_TARGET, ?partition, segments, "files of an open log were deleted; restoring them");
+                tracing::error!(
+                    target: LOG_TARGET, ?partition, segments,
+                    "files of an open log were deleted; restoring them"
+                );
                 replicas.request_sync(partition);
             }
             Err(error) => {
@@ -191,7 +194,10 @@ impl Task {
         if let Ok(update) = self.partition.with_log(|log| Ok(log.list_update()))
             && let Err(error) = update.save()
         {
-            tracing::warn!(target: LOG_TARGET, partition = ?self.partition, %error, "cannot save the list of corrupt records");
+            tracing::warn!(
+                target: LOG_TARGET, partition = ?self.partition, %error,
+                "cannot save the list of corrupt records"
+            );
         }
     }
 
@@ -294,7 +300,10 @@ impl Task {
             Polled::Ready(taken) => taken,
             Polled::Failed(broker, reason) => {
                 if self.retry_ms == RETRY_MS {
-                    tracing::warn!(target: LOG_TARGET, partition = ?self.partition, %broker, reason, "cannot fetch records for a repair");
+                    tracing::warn!(
+                        target: LOG_TARGET, partition = ?self.partition, %broker, reason,
+                        "cannot fetch records for a repair"
+                    );
                 }
                 round.failed.insert(broker);
                 take(Response::Unavailable)
@@ -391,7 +400,10 @@ impl Task {
 
         for offsets in repair.given_up() {
             repairs.discarded_offsets.add(offsets.end.0.abs_diff(offsets.start.0));
-            tracing::warn!(target: LOG_TARGET, ?partition, from = %offsets.start, to = %offsets.end, "discarded lost offsets as requested");
+            tracing::warn!(
+                target: LOG_TARGET, ?partition, from = %offsets.start, to = %offsets.end,
+                "discarded lost offsets as requested"
+            );
         }
         for (producer, first_offset) in repair.presumed_aborted() {
             tracing::error!(
@@ -481,7 +493,10 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
         ),
         RepairState::Waiting { brokers, remote_store } => {
             let brokers = server_common::logging::join_bounded(brokers.iter().map(ToString::to_string));
-            tracing::warn!(target: LOG_TARGET, ?partition, offsets, brokers, remote_store, "a repair is waiting for other copies");
+            tracing::warn!(
+                target: LOG_TARGET, ?partition, offsets, brokers, remote_store,
+                "a repair is waiting for other copies"
+            );
         }
         RepairState::NeedsSpace => {
             tracing::warn!(target: LOG_TARGET, ?partition, "a repair is waiting for free disk space")

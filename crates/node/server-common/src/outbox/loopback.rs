@@ -19,7 +19,7 @@ pub struct LoopbackRequest {
 
 impl fmt::Debug for LoopbackRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OwnRequest").field("correlation_id", &self.correlation_id).finish_non_exhaustive()
+        f.debug_struct("LoopbackRequest").field("correlation_id", &self.correlation_id).finish_non_exhaustive()
     }
 }
 

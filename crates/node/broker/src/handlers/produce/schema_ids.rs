@@ -142,11 +142,11 @@ impl SchemaRefresh {
             Poll::Ready(Ok(read)) => read,
             Poll::Pending | Poll::Ready(Err(_)) => Err("the read timed out".to_owned()),
         };
-        for (position, mut awaiting_schemas) in self.awaiting_schemas.drain(..) {
-            let appended = awaiting_schemas
+        for (position, mut batch) in self.awaiting_schemas.drain(..) {
+            let appended = batch
                 .unknown_schemas
-                .check_after_refresh(&awaiting_schemas.partition, &awaiting_schemas.batch, &read, now)
-                .and_then(|()| write(&awaiting_schemas, builder.acks));
+                .check_after_refresh(&batch.partition, &batch.batch, &read, now)
+                .and_then(|()| write(&batch, builder.acks));
             builder.set_result(position, appended, &ResponseBudget::new(RECORD_ERRORS_BYTES));
         }
         Poll::Ready(read)

@@ -60,11 +60,11 @@ impl UnverifiedBatch {
             return Err(ProduceError::Code(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED));
         }
         let header = &batch.header;
-        let (producer, adds) = ((header.producer_id, header.producer_epoch), params.version >= ADDS_PARTITIONS_SINCE);
-        let begun = partition.begin_transaction(producer, header.base_sequence, adds, now);
+        let (producer, adds_partitions) = ((header.producer_id, header.producer_epoch), params.version >= ADDS_PARTITIONS_SINCE);
+        let begun = partition.begin_transaction(producer, header.base_sequence, adds_partitions, now);
         let guard = begun.map_err(|error| ProduceError::Append { error, log_start: partition.log_start() })?;
         let Some(guard) = guard else { return Ok(VerificationNeed::NotRequired(None)) };
-        if !TransactionVerifier::is_needed(&node.metadata_cache, adds) {
+        if !TransactionVerifier::is_needed(&node.metadata_cache, adds_partitions) {
             return Ok(VerificationNeed::NotRequired(Some(guard)));
         }
         if params.acks == 0 {
@@ -132,14 +132,14 @@ impl TransactionVerification {
         let partition = |(_, pending): &(ResponseIndex, Box<UnverifiedBatch>)| {
             (pending.partition.topic().into(), pending.partition.index())
         };
-        let question = VerificationRequest {
+        let request = VerificationRequest {
             transactional_id: params.transactional_id?.clone().into_owned(),
             producer_id,
             producer_epoch,
             partitions: unverified.iter().map(partition).collect(),
             adds_partitions: params.version >= ADDS_PARTITIONS_SINCE,
         };
-        let ticket = node.coordinators.verifier.verify(&node.metadata_cache, question, now.mono);
+        let ticket = node.coordinators.verifier.verify(&node.metadata_cache, request, now.mono);
         // The verifier gives up earlier. This deadline matters only if no worker drives the verifier.
         Some(Self { unverified, ticket, deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS) })
     }
@@ -163,11 +163,11 @@ impl TransactionVerification {
             }
         };
         for ((position, mut pending), result) in self.unverified.drain(..).zip(results) {
-            let settled = pending.unknown_schemas.take().map_or(Ok(()), |mut unknown_schemas| {
+            let schema_check = pending.unknown_schemas.take().map_or(Ok(()), |mut unknown_schemas| {
                 unknown_schemas.check_after_refresh(&pending.partition, &pending.batch, read, now)
             });
             let appended = match result {
-                ErrorCode::NONE if let Err(rejection) = settled => Err(rejection),
+                ErrorCode::NONE if let Err(rejection) = schema_check => Err(rejection),
                 ErrorCode::NONE => write(&pending, builder.acks).map_err(|rejection| match rejection {
                     ProduceError::Append { error, .. } if error.is_guard_stale() => ProduceError::Unverified {
                         code: ErrorCode::NOT_ENOUGH_REPLICAS,

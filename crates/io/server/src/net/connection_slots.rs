@@ -31,6 +31,8 @@ use tokio::{
 
 use super::unauthenticated::{CloseHandle, Unauthenticated};
 
+const LOG_TARGET: &str = "milena_server::net::seats";
+
 /// After this long, a connection counts as idle. Group members and brokers send heartbeats more often.
 const IDLE_MS: u64 = 5000;
 
@@ -148,6 +150,7 @@ impl ConnectionSlots {
         if now >= taken.warns_at {
             taken.warns_at = now.plus_ms(WARNED_EVERY_MS);
             tracing::warn!(
+                target: LOG_TARGET,
                 listener,
                 connections = self.count,
                 "the open file limit allows no more connections: new connections replace idle ones or are rejected"

@@ -104,8 +104,8 @@ pub(super) struct ReadResults {
 
 impl ReadResults {
     pub(super) fn can_complete(&self, fetch: &FetchOperation) -> bool {
-        let is_hopeless = self.readable.is_empty() && !fetch.has_unchanged_partitions && !self.is_any_stalled();
-        self.must_respond || self.bytes >= fetch.min_bytes || is_hopeless
+        let has_nothing_to_wait_for = self.readable.is_empty() && !fetch.has_unchanged_partitions && !self.is_any_stalled();
+        self.must_respond || self.bytes >= fetch.min_bytes || has_nothing_to_wait_for
     }
 
     pub(super) fn missing_bytes(&self, fetch: &FetchOperation) -> i64 {
@@ -227,16 +227,16 @@ impl FetchOperation {
     /// Looks at all partitions.
     ///
     /// # Arguments
-    /// - `registers`: whether to register for news of the partitions.
+    /// - `register_waiter`: whether to register for news of the partitions.
     /// - `read`: reads from one partition.
     pub(super) fn read_partitions(
         &self,
         replicas: &ReplicaManager,
-        registers: bool,
+        register_waiter: bool,
         now: Monotonic,
         read: impl Fn(&Arc<Partition>, &FetchPartition, &ReadRequest) -> Result<ReadInfo, ReadError>,
     ) -> ReadResults {
-        let mut pass = ReadResults {
+        let mut read_results = ReadResults {
             results: Vec::with_capacity(self.partitions.len()),
             bytes: 0,
             must_respond: false,
@@ -245,42 +245,42 @@ impl FetchOperation {
             awaits_remote: false,
         };
         protocol::visits::add(self.partitions.len());
-        let mut left = i64::from(self.max_bytes);
-        let (mut downloads, mut remote_budget) = (Vec::new(), left);
+        let mut remaining_bytes = i64::from(self.max_bytes);
+        let (mut downloads, mut remote_budget) = (Vec::new(), remaining_bytes);
         let permissions =
             self.permissions.as_ref().map(|permissions| permissions.refreshed(replicas.metadata_cache.image(), now));
         for (at, (slot, requested)) in self.partitions.iter().enumerate() {
             let Some(found) = self.find_partition(replicas, permissions.as_ref(), requested) else {
-                pass.results.push(self.partition_result(Err(ReadError::Stalled)));
+                read_results.results.push(self.partition_result(Err(ReadError::Stalled)));
                 continue;
             };
             let result = match found {
                 Err(code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
-                    pass.must_respond = true;
+                    read_results.must_respond = true;
                     PartitionResult::failed(code, true)
                 }
                 // The partition exists, but its leader is elsewhere or it is out of use: waiting would not help.
                 Err(code @ (ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR)) => {
-                    pass.must_respond = true;
+                    read_results.must_respond = true;
                     PartitionResult::failed(code, false)
                 }
                 Err(code) => PartitionResult::failed(code, true),
                 // Apache Kafka answers a negative limit with the same error.
                 Ok(_) if requested.max_bytes.min(self.max_bytes) < 0 => {
-                    pass.must_respond = true;
+                    read_results.must_respond = true;
                     PartitionResult::failed(ErrorCode::UNKNOWN_SERVER_ERROR, false)
                 }
                 Ok(partition) => {
                     if let Some(preferred) = self.preferred_read_replica(replicas, &partition, requested) {
-                        pass.must_respond = true;
-                        pass.results.push(preferred);
+                        read_results.must_respond = true;
+                        read_results.results.push(preferred);
                         continue;
                     }
                     let request = ReadRequest {
                         offset: requested.offset,
-                        max_bytes: i64::from(requested.max_bytes).min(left),
-                        min_one_batch: pass.bytes == 0 && !self.is_over_quota,
-                        is_limited_by_quota: self.is_limited_by_quota && left < requested.max_bytes.into(),
+                        max_bytes: i64::from(requested.max_bytes).min(remaining_bytes),
+                        min_one_batch: read_results.bytes == 0 && !self.is_over_quota,
+                        is_limited_by_quota: self.is_limited_by_quota && remaining_bytes < requested.max_bytes.into(),
                         isolation: self.isolation,
                         follower: self.follower,
                         // Older consumers cannot read from followers.
@@ -297,14 +297,14 @@ impl FetchOperation {
                         },
                     };
                     let registered =
-                        if registers { partition.register_reader(&request, &self.waiter, *slot) } else { Ok(()) };
+                        if register_waiter { partition.register_reader(&request, &self.waiter, *slot) } else { Ok(()) };
                     let mut read = registered.and_then(|()| read(&partition, requested, &request));
                     if matches!(read, Err(ReadError::Stalled)) {
-                        pass.results.push(self.partition_result(read));
+                        read_results.results.push(self.partition_result(read));
                         continue;
                     }
-                    if let Some(requested) = read.as_mut().ok().and_then(|read| read.download.take()) {
-                        downloads.push((requested, request.max_bytes));
+                    if let Some(download) = read.as_mut().ok().and_then(|read| read.download.take()) {
+                        downloads.push((download, request.max_bytes));
                     }
                     let is_repairing = read.as_ref().is_ok_and(|read| read.is_repairing);
                     if is_repairing
@@ -316,7 +316,7 @@ impl FetchOperation {
                         replicas.repairs.notify.notify_one();
                     }
                     // Limits may have left out records, and some followers have to fetch again to return to the ISR.
-                    let again = read.as_ref().is_ok_and(|read| {
+                    let recheck = read.as_ref().is_ok_and(|read| {
                         is_repairing || read.needs_another_fetch || requested.offset < read.readable_end
                     });
                     let follower = self.follower.filter(|id| replicas.is_throttled_follower(&partition, *id));
@@ -326,49 +326,49 @@ impl FetchOperation {
                     {
                         // Treat the follower as if it were at the end, so that it waits.
                         (read.range, read.readable_end) = (None, requested.offset);
-                        pass.respond_by = Some(until);
+                        read_results.respond_by = Some(until);
                     }
                     let result = PartitionResult {
-                        recheck: again,
+                        recheck: recheck,
                         is_throttled: follower.is_some(),
                         ..self.partition_result(read)
                     };
                     let bytes = result.range.as_ref().map_or(0, |range| range.len as i64);
-                    pass.bytes += bytes;
-                    left = (left - bytes).max(0);
+                    read_results.bytes += bytes;
+                    remaining_bytes = (remaining_bytes - bytes).max(0);
                     remote_budget -= if result.is_remote { bytes } else { 0 };
                     // An error of the store waits like a copy, or clients would ask again in a loop.
-                    pass.must_respond |=
+                    read_results.must_respond |=
                         result.error != ErrorCode::NONE && !result.is_remote || result.diverging_epoch.epoch >= 0;
                     // A copy never grows.
-                    pass.must_respond |= result.is_remote && result.range.is_some();
-                    pass.awaits_remote |= result.is_remote && result.range.is_none();
-                    pass.readable.push((partition, at));
+                    read_results.must_respond |= result.is_remote && result.range.is_some();
+                    read_results.awaits_remote |= result.is_remote && result.range.is_none();
+                    read_results.readable.push((partition, at));
                     result
                 }
             };
-            pass.results.push(result);
+            read_results.results.push(result);
         }
-        if pass.is_any_stalled() {
-            pass.respond_by = Some(now.plus_ms(disk_lock::STALLED_RETRY_MS));
+        if read_results.is_any_stalled() {
+            read_results.respond_by = Some(now.plus_ms(disk_lock::STALLED_RETRY_MS));
         }
         replicas.download_remote(downloads, remote_budget, now);
-        if !pass.can_complete(self) {
-            self.count_available_bytes(&mut pass);
+        if !read_results.can_complete(self) {
+            self.count_available_bytes(&mut read_results);
         }
-        pass
+        read_results
     }
 
     /// Adds the session's partitions that have news.
     fn add_changed_partitions(&mut self, sessions: &FetchSessionCache) {
-        let mut news = self.waiter.take_changed();
+        let mut changed = self.waiter.take_changed();
         if let SessionKind::Incremental(id) = self.session_kind
-            && !news.is_empty()
+            && !changed.is_empty()
         {
             let known = self.partitions.iter().map(|(slot, _)| *slot).collect::<SortedSet<_>>();
-            news.retain(|slot| !known.contains(slot));
-            if !news.is_empty() {
-                self.partitions.extend(sessions.with_shard(id, |shard| shard.mark_due_and_get(id, &news)));
+            changed.retain(|slot| !known.contains(slot));
+            if !changed.is_empty() {
+                self.partitions.extend(sessions.with_shard(id, |shard| shard.mark_due_and_get(id, &changed)));
             }
         }
     }
@@ -382,32 +382,32 @@ impl FetchOperation {
     ) -> Option<PartitionResult> {
         let rack = self.rack.as_deref()?;
         let image = replicas.metadata_cache.image();
-        let is_near = |id| {
+        let is_in_rack = |id| {
             let broker = image.cluster.broker(id).filter(|broker| broker.rack.as_deref() == Some(rack));
             broker.is_some_and(|broker| !broker.fenced && broker.listener(&self.listener).is_some())
         };
-        let (replica, read) = partition.preferred_replica(requested.offset, requested.current_leader_epoch, is_near)?;
+        let (replica, read) = partition.preferred_replica(requested.offset, requested.current_leader_epoch, is_in_rack)?;
         Some(PartitionResult { preferred_read_replica: replica, ..self.partition_result(Ok(read)) })
     }
 
     /// Counts the available bytes, including those that limits left out.
     ///
     /// Source: Kafka `DelayedFetch.tryComplete`.
-    fn count_available_bytes(&self, pass: &mut ReadResults) {
+    fn count_available_bytes(&self, read_results: &mut ReadResults) {
         let mut bytes = 0;
-        for (partition, at) in &pass.readable {
-            let ((_, requested), result) = (&self.partitions[*at], &pass.results[*at]);
+        for (partition, at) in &read_results.readable {
+            let ((_, requested), result) = (&self.partitions[*at], &read_results.results[*at]);
             // Most waiting readers are at the end. Others wait until a copy in the remote store is open.
             if requested.offset >= result.readable_end || result.is_remote {
                 continue;
             }
             let Some(ahead) = partition.available_bytes(requested.offset, self.isolation, self.lock_timeout()) else {
-                pass.must_respond = true;
+                read_results.must_respond = true;
                 return;
             };
             bytes += ahead.min(i64::from(requested.max_bytes));
         }
-        pass.bytes = pass.bytes.max(bytes);
+        read_results.bytes = read_results.bytes.max(bytes);
     }
 
     fn partition_result(&self, read: Result<ReadInfo, ReadError>) -> PartitionResult {
@@ -469,16 +469,16 @@ impl FetchOperation {
         replicas: &ReplicaManager,
         sessions: &FetchSessionCache,
         metrics: &Metrics,
-        pass: ReadResults,
+        read_results: ReadResults,
         now: Now,
     ) -> Response {
-        let outcomes = pass.results;
+        let results = read_results.results;
         let mut topic = None::<Arc<Topic>>;
-        for (partition, at) in &pass.readable {
+        for (partition, at) in &read_results.readable {
             if topic.as_ref().is_none_or(|topic| topic.id != partition.topic_id()) {
                 topic = replicas.topics.by_id(partition.topic_id());
             }
-            let PartitionResult { error, range, .. } = &outcomes[*at];
+            let PartitionResult { error, range, .. } = &results[*at];
             metrics.count(topic.as_ref().map(|topic| &*topic.traffic), |traffic| {
                 traffic.fetch_requests.add(1);
                 traffic.fetch_failures.add(u64::from(error.is_error()));
@@ -490,23 +490,23 @@ impl FetchOperation {
         let (session_id, included) = match self.session_kind {
             SessionKind::Sessionless => (0, None),
             SessionKind::Full => {
-                let told = outcomes.iter().map(PartitionResult::session_update);
-                let answered = self.partitions.iter().map(|(_, requested)| requested.clone()).zip(told);
+                let updates = results.iter().map(PartitionResult::session_update);
+                let answered = self.partitions.iter().map(|(_, requested)| requested.clone()).zip(updates);
                 let is_follower = self.follower.is_some();
                 let create =
                     || Session::new(Arc::clone(&self.waiter), self.uses_topic_ids, is_follower, answered, now.mono);
                 (sessions.open(is_follower, now.mono, create), None)
             }
             SessionKind::Incremental(id) => {
-                let told =
-                    self.partitions.iter().zip(&outcomes).map(|((slot, _), result)| (*slot, result.session_update()));
+                let updates =
+                    self.partitions.iter().zip(&results).map(|((slot, _), result)| (*slot, result.session_update()));
                 // A stalled partition counts as one with an error, so that the next request looks at it again.
-                (id, Some(sessions.with_shard(id, |shard| shard.update(id, told))))
+                (id, Some(sessions.with_shard(id, |shard| shard.update(id, updates))))
             }
         };
         let (mut responses, mut ranges) = (Vec::<FetchableTopicResponse<'static>>::new(), Vec::new());
         let (mut last_topic, mut leaders) = (None, None::<CurrentLeaders<'_>>);
-        for (i, ((_, requested), result)) in self.partitions.iter().zip(outcomes).enumerate() {
+        for (i, ((_, requested), result)) in self.partitions.iter().zip(results).enumerate() {
             if included.as_ref().is_some_and(|included| !included[i] || result.is_stalled) {
                 continue;
             }
@@ -605,16 +605,16 @@ impl DelayedOperation for DelayedFetch {
         loop {
             fetch.add_changed_partitions(sessions);
             // A session stays registered after this request is answered.
-            let registers = !due || matches!(fetch.session_kind, SessionKind::Incremental(_));
-            let seen = fetch.read_partitions(replicas, registers, now.mono, |partition, _, read| partition.read(read));
-            if due || seen.can_complete(fetch) {
-                return Poll::Ready(Ok(fetch.build_response(replicas, sessions, metrics, seen, now)));
+            let register_waiter = !due || matches!(fetch.session_kind, SessionKind::Incremental(_));
+            let read_results = fetch.read_partitions(replicas, register_waiter, now.mono, |partition, _, read| partition.read(read));
+            if due || read_results.can_complete(fetch) {
+                return Poll::Ready(Ok(fetch.build_response(replicas, sessions, metrics, read_results, now)));
             }
-            if seen.is_any_stalled() {
-                fetch.deadline = seen.respond_by.map_or(fetch.deadline, |until| until.min(fetch.deadline));
+            if read_results.is_any_stalled() {
+                fetch.deadline = read_results.respond_by.map_or(fetch.deadline, |until| until.min(fetch.deadline));
             }
             // If something has happened since that look, there is no wait, but another look.
-            fetch.is_waiting = fetch.waiter.try_wait(seen.missing_bytes(fetch), waker);
+            fetch.is_waiting = fetch.waiter.try_wait(read_results.missing_bytes(fetch), waker);
             if fetch.is_waiting {
                 return Poll::Pending;
             }
