@@ -1,7 +1,7 @@
 //! The groups in a cluster snapshot. The number of requests depends on the brokers, not on groups or partitions.
 //!
-//! [`coordinators`] and [`log_offsets`] collect the facts, [`crate::group_progress::Progress`] interprets them, and [`lag`]
-//! finds the groups that need attention.
+//! [`coordinators`] and [`log_offsets`] collect the facts, [`crate::group_progress::Progress`] interprets them, and
+//! [`lag`] finds the groups that need attention.
 
 use client::cluster::Topic;
 use protocol::{

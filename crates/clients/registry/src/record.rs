@@ -1,14 +1,15 @@
 //! The records of `_schemas`. Keys and values are JSON.
 //!
 //! ```text
-//! {"keytype":"SCHEMA","subject":"a","version":3,"magic":1}  {"subject":"a","version":3,"id":41,"schema":"…","deleted":false}
-//! {"keytype":"CONFIG","subject":"a","magic":0}              {"subject":"a","compatibilityLevel":"FULL"}
-//! {"keytype":"MODE","subject":"a","magic":0}                {"subject":"a","mode":"READONLY"}
-//! {"keytype":"DELETE_SUBJECT","subject":"a","magic":0}      {"subject":"a","version":3}
-//! {"keytype":"NOOP","magic":0}                              {"producerId":7,"fenced":false}
-//! {"keytype":"NOOP","magic":0}                              {"retiredId":41,"context":"","guid":"…","fingerprint":"…"}
-//! {"keytype":"NOOP","magic":0}                              {"formerId":41,"subject":":.eu:a"}
-//! {"keytype":"NOOP","magic":0}                              {"reservedId":2000,"context":""}
+//! {"keytype":"SCHEMA","subject":"a","version":3,"magic":1}
+//! {"subject":"a","version":3,"id":41,"schema":"…","deleted":false} {"keytype":"CONFIG","subject":"a","magic":0}
+//! {"subject":"a","compatibilityLevel":"FULL"} {"keytype":"MODE","subject":"a","magic":0}
+//! {"subject":"a","mode":"READONLY"} {"keytype":"DELETE_SUBJECT","subject":"a","magic":0}
+//! {"subject":"a","version":3} {"keytype":"NOOP","magic":0}
+//! {"producerId":7,"fenced":false} {"keytype":"NOOP","magic":0}
+//! {"retiredId":41,"context":"","guid":"…","fingerprint":"…"} {"keytype":"NOOP","magic":0}
+//! {"formerId":41,"subject":":.eu:a"} {"keytype":"NOOP","magic":0}
+//! {"reservedId":2000,"context":""}
 //! ```
 //!
 //! The last four are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for

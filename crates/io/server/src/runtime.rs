@@ -32,7 +32,20 @@ use tokio::{
     sync::Notify,
 };
 
-use crate::{metrics, net::{BindError, Limits, Listener, Shared, authorities::Authorities, buffers::BufferPool, certificates::{CertificateError, Certificates}, host, listener, peers, pool::Pool, request_budget::RequestBudget, connection_slots::ConnectionSlots, unauthenticated::LoginMemory}};
+use crate::{
+    metrics,
+    net::{
+        BindError, Limits, Listener, Shared,
+        authorities::Authorities,
+        buffers::BufferPool,
+        certificates::{CertificateError, Certificates},
+        connection_slots::ConnectionSlots,
+        host, listener, peers,
+        pool::Pool,
+        request_budget::RequestBudget,
+        unauthenticated::LoginMemory,
+    },
+};
 
 mod machine;
 mod open_files;

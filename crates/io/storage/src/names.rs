@@ -5,8 +5,8 @@
 //! orders-0/00000000000000000042.log              its records from offset 42 on; likewise .index, .timeindex, .txnindex
 //! orders-0/00000000000000000042.snapshot         its producers below offset 42
 //! orders-0/00000000000000000000.log.deleted      waits to be removed
-//! orders-0.<32 hex digits>-delete/               a removed partition; -stray: one without a topic; -future: a copy that
-//!                                                will replace a partition in another log directory
+//! orders-0.<32 hex digits>-delete/               a removed partition; -stray: one without a topic; -future: a copy
+//! that will replace a partition in another log directory
 //! ```
 //!
 //! Source: Kafka `LogFileUtils`, `UnifiedLog.parseTopicPartitionName`.

@@ -351,7 +351,8 @@ impl Segment {
         self.flags.has_lost_page.load(Ordering::Relaxed)
     }
 
-    /// Loads a saved index into the segment, to continue with [`track_batch`](Self::track_batch) at the batch of its last entry.
+    /// Loads a saved index into the segment, to continue with [`track_batch`](Self::track_batch) at the batch of its
+    /// last entry.
     pub(crate) fn resume(&mut self, index: PagedIndex, Cursor { position, next }: Cursor) {
         self.next_offset = next;
         self.entries_to_last_gap = if index.layout == Layout::Indexed { index.offsets.len() } else { 0 };

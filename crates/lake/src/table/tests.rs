@@ -1,4 +1,5 @@
-//! Tables in a store in memory. `crates/testing/conformance/suites/sql/tables.py` has real stores, and other engines as judges.
+//! Tables in a store in memory. `crates/testing/conformance/suites/sql/tables.py` has real stores, and other engines as
+//! judges.
 
 mod evolution;
 mod faults;

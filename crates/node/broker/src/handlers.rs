@@ -1,9 +1,9 @@
 //! One handler per API, each a plain function in a file of its own.
 //!
 //! A handler gets the node, the request and its context, and the time. It answers at once or returns a
-//! [`DelayedOperation`](server_common::response::DelayedOperation). It may lock a partition, never two, and holds no lock when it returns. Its header
-//! says which versions it serves, how it behaves where Apache Kafka's documentation is silent, and what is still
-//! missing.
+//! [`DelayedOperation`](server_common::response::DelayedOperation). It may lock a partition, never two, and holds no
+//! lock when it returns. Its header says which versions it serves, how it behaves where Apache Kafka's documentation is
+//! silent, and what is still missing.
 
 use std::sync::Arc;
 

@@ -65,7 +65,8 @@ impl Current {
         }
     }
 
-    /// The metadata now. `permissions` are those of the client that asks; without them, a guarded node matches no patterns.
+    /// The metadata now. `permissions` are those of the client that asks; without them, a guarded node matches no
+    /// patterns.
     pub(crate) fn snapshot(&self, permissions: Option<&Permissions>) -> Snapshot {
         // Read the versions before the image. They may then be older than the image, but never newer: the worst that
         // happens is that a group computes something twice.

@@ -17,8 +17,8 @@
 //!
 //! Metadata of an earlier epoch come too late and change nothing.
 //!
-//! A shard stays locked while its partition is [stalled](server_common::disk_lock). Threads that serve all coordinators then leave
-//! what they have with it. The next one to lock it does that first, or else the worker of the timers.
+//! A shard stays locked while its partition is [stalled](server_common::disk_lock). Threads that serve all coordinators
+//! then leave what they have with it. The next one to lock it does that first, or else the worker of the timers.
 //!
 //! Source: Kafka `CoordinatorRuntime`.
 
@@ -74,8 +74,8 @@ pub trait CoordinatorKind:
     fn refuse(request: &Self::Request<'_>, error: ErrorCode) -> Self::Response;
 }
 
-/// When the worker that calls [`CoordinatorRuntime::tick`] will next do so. Only earlier deadlines need to wake it: every offset
-/// commit sets a deadline, and hardly any is ever reached.
+/// When the worker that calls [`CoordinatorRuntime::tick`] will next do so. Only earlier deadlines need to wake it:
+/// every offset commit sets a deadline, and hardly any is ever reached.
 #[derive(Debug)]
 pub struct NextTick(AtomicU64);
 
@@ -173,7 +173,10 @@ impl<C: CoordinatorKind> Default for Table<C> {
 impl<C: CoordinatorKind> std::fmt::Debug for CoordinatorRuntime<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let hosted = self.table.read().hosted.keys().copied().collect::<Vec<_>>();
-        f.debug_struct("CoordinatorRuntime").field("topic", &C::TOPIC).field("partitions", &hosted).finish_non_exhaustive()
+        f.debug_struct("CoordinatorRuntime")
+            .field("topic", &C::TOPIC)
+            .field("partitions", &hosted)
+            .finish_non_exhaustive()
     }
 }
 

@@ -76,7 +76,8 @@ pub struct VerificationRequest {
     pub adds_partitions: bool,
 }
 
-/// The coordinator's answer for each partition of a [`VerificationRequest`], in the same order. NONE: the batch may be appended.
+/// The coordinator's answer for each partition of a [`VerificationRequest`], in the same order. NONE: the batch may be
+/// appended.
 pub type VerificationResults = Vec<ErrorCode>;
 
 struct Waiting {

@@ -16,8 +16,8 @@
 //! All [`reads`] are verified, and a running node repairs corrupt files with a [`rewrite`].
 //!
 //! An append that fails leaves the controller ahead of the log, and the node can no longer do its work: it stops and
-//! says why ([`Quorum::trouble`]). A full disk is no such failure: see [`disk_space`]. Neither is a shortage of descriptors.
-//! What raft has decided cannot be refused, so it waits for the end of one ([`wait_in_shortage`]).
+//! says why ([`Quorum::trouble`]). A full disk is no such failure: see [`disk_space`]. Neither is a shortage of
+//! descriptors. What raft has decided cannot be refused, so it waits for the end of one ([`wait_in_shortage`]).
 //!
 //! Source: Kafka `KafkaRaftClient`, `KafkaRaftLog`.
 
@@ -227,8 +227,8 @@ impl Quorum {
         });
     }
 
-    /// Appends metadata records as one batch. [`QuorumEvent::Committed`] reports when it is committed. The caller must call
-    /// [`wake`](Self::wake) once the batch can be synced.
+    /// Appends metadata records as one batch. [`QuorumEvent::Committed`] reports when it is committed. The caller must
+    /// call [`wake`](Self::wake) once the batch can be synced.
     ///
     /// # Errors
     /// Nothing was appended, except if the log is broken.

@@ -1,4 +1,5 @@
-//! What is left to do for partitions that were [stalled](server_common::disk_lock) when the metadata changed or a sync ended.
+//! What is left to do for partitions that were [stalled](server_common::disk_lock) when the metadata changed or a sync
+//! ended.
 
 use std::sync::Arc;
 

@@ -17,8 +17,9 @@
 //! occupy, so that one is always left for the others. No worker waits for a link that another one has. If one is stuck
 //! in a partition, the others are [rescued](rescue).
 //!
-//! A driver whose thread may wait for a disk can [deliver](ReplicaFetcherManager::deliver) a response and [write](fetcher_step_once) it
-//! there. That saves two switches between threads for each fetch, and the records are still in the CPU's cache.
+//! A driver whose thread may wait for a disk can [deliver](ReplicaFetcherManager::deliver) a response and
+//! [write](fetcher_step_once) it there. That saves two switches between threads for each fetch, and the records are
+//! still in the CPU's cache.
 //!
 //! Source: Kafka `ReplicaFetcherManager`, `AbstractFetcherManager`.
 
@@ -256,8 +257,8 @@ impl ReplicaFetcherManager {
         }
     }
 
-    /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call [`fetcher_step_once`] next,
-    /// or wake one.
+    /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call
+    /// [`fetcher_step_once`] next, or wake one.
     pub fn deliver(&self, answer: impl FnOnce()) {
         self.links.lock().deliveries += 1;
         answer();

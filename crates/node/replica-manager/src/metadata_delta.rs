@@ -7,9 +7,10 @@
 //! | the topic is deleted, or this node is no longer a replica | the partition's directory is deleted |
 //! | at the start: a directory is no partition of this node | it is renamed to `-stray`, and no longer used |
 //!
-//! A partition gets its directory when it is taken up ([`LogDirs::place`](super::log_manager::log_dirs::LogDirs::place)). The first
-//! request opens its log, or [`ReplicaManager::open_logs`]. If a node has one directory, the controller knows the place in
-//! advance. Otherwise the node reports it afterwards, and repeats that until the controller has confirmed it.
+//! A partition gets its directory when it is taken up
+//! ([`LogDirs::place`](super::log_manager::log_dirs::LogDirs::place)). The first request opens its log, or
+//! [`ReplicaManager::open_logs`]. If a node has one directory, the controller knows the place in advance. Otherwise the
+//! node reports it afterwards, and repeats that until the controller has confirmed it.
 //!
 //! Source: Kafka `ReplicaManager.applyDelta`, `LogManager.isStrayReplica`.
 

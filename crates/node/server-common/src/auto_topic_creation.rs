@@ -163,8 +163,8 @@ impl AutoTopicCreationManager {
         has_room
     }
 
-    /// Waits until each of `names`, [mentioned](Self::request_topic) before, exists or was refused, or until the deadline.
-    /// `None` if clients wait for too many topics already.
+    /// Waits until each of `names`, [mentioned](Self::request_topic) before, exists or was refused, or until the
+    /// deadline. `None` if clients wait for too many topics already.
     pub fn wait_for(&self, names: SortedSet<String>, deadline: Monotonic) -> Option<PendingResult<()>> {
         let mut state = self.state.lock();
         if state.waiting.iter().map(|waiting| waiting.names.len()).sum::<usize>() + names.len() > TOPICS_MAX {

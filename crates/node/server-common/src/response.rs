@@ -1,10 +1,11 @@
 //! The answers of handlers, and how the node waits for those that take time.
 //!
-//! A handler is a plain function. It answers at once, or it returns a [`DelayedOperation`]: a value that can be polled for the
-//! answer, and that names a deadline. A connection's task polls it under tokio, the simulator on its single thread.
-//! Both can use the same value, because it holds all that the answer is made from and needs only a [`Waker`].
+//! A handler is a plain function. It answers at once, or it returns a [`DelayedOperation`]: a value that can be polled
+//! for the answer, and that names a deadline. A connection's task polls it under tokio, the simulator on its single
+//! thread. Both can use the same value, because it holds all that the answer is made from and needs only a [`Waker`].
 //!
-//! The most common `DelayedOperation` is a [`PendingResult`]: it gets its answer from the holder of the matching [`Promise`].
+//! The most common `DelayedOperation` is a [`PendingResult`]: it gets its answer from the holder of the matching
+//! [`Promise`].
 
 use std::{
     sync::Arc,
@@ -171,7 +172,8 @@ enum PromiseState<R> {
     Broken,
 }
 
-/// The sending end of a [`PendingResult`]. If it is dropped before [`complete`](Self::complete), the ticket gets [`BrokenPromise`].
+/// The sending end of a [`PendingResult`]. If it is dropped before [`complete`](Self::complete), the ticket gets
+/// [`BrokenPromise`].
 pub struct Promise<R>(Arc<Mutex<PromiseState<R>>>);
 
 /// The receiving end of a [`Promise`].

@@ -5,11 +5,11 @@
 //!                    ▼                                                        │
 //!  start ─► Unattached ── election timeout ──► Prospective ── pre-votes of ──► Candidate ── votes of ──► Leader
 //!                    │                          ▲   ▲          a majority,     │   (+ 1)     a majority     │
-//!       a leader is  │                          │   │          epoch + 1       │ timeout                    │ no majority
-//!       heard of     ▼                          │   └──────────────────────────┘                            │ fetches, Resign,
-//!                Follower ── fetch timeout ─────┘                                                           ▼ Shutdown
-//!                    ▲                                                     Unattached ◄── timeout ──── Resigned
-//!                    └── any role, when it learns of a leader in its epoch or a later one   epoch + 1
+//!       a leader is  │                          │   │          epoch + 1       │ timeout                    │ no
+//!       majority heard of     ▼                          │   └──────────────────────────┘                            │
+//!       fetches, Resign, Follower ── fetch timeout ─────┘                                                           ▼
+//!       Shutdown ▲                                                     Unattached ◄── timeout ──── Resigned └── any
+//!       role, when it learns of a leader in its epoch or a later one   epoch + 1
 //! ```
 //!
 //! | from | to | when | epoch |

@@ -255,7 +255,8 @@ impl<W> Leader<W> {
     /// [`proposal`](Self::proposal).
     ///
     /// # Arguments
-    /// - `log`: the offsets of the leader's log when it was read for this fetch. For the others, see [`Isr::update_follower_fetch_state`].
+    /// - `log`: the offsets of the leader's log when it was read for this fetch. For the others, see
+    ///   [`Isr::update_follower_fetch_state`].
     ///
     /// # Errors
     /// See [`FetchRefused`].
@@ -272,7 +273,8 @@ impl<W> Leader<W> {
         Ok((self.advance(), proposes))
     }
 
-    /// Checks which followers have lagged for too long. Returns the same as [`update_follower_fetch_state`](Self::update_follower_fetch_state).
+    /// Checks which followers have lagged for too long. Returns the same as
+    /// [`update_follower_fetch_state`](Self::update_follower_fetch_state).
     pub fn maybe_shrink_isr(&mut self, now: Monotonic, lag_max: Duration) -> (bool, bool) {
         let proposes = self.isr.shrink(self.epoch, self.log_end, now, lag_max);
         (self.advance(), proposes)

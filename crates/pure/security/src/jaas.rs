@@ -2,10 +2,9 @@
 //!
 //! ```text
 //! KafkaServer {                                                            only in a file: the name of a section
-//!   org.apache.kafka.common.security.plain.PlainLoginModule required       the class, and a flag that means nothing here
-//!     username="node" password="n1"                                        who this node is at other nodes
-//!     user_node="n1" user_app="a1";                                        who may log in here, with their passwords
-//! };
+//!   org.apache.kafka.common.security.plain.PlainLoginModule required       the class, and a flag that means nothing
+//!   here username="node" password="n1"                                        who this node is at other nodes
+//!   user_node="n1" user_app="a1";                                        who may log in here, with their passwords };
 //! ```
 //!
 //! A config such as `sasl.jaas.config` has one module without a section around it. Only in a file, `${name}` in a value

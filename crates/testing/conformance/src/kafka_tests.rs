@@ -32,7 +32,8 @@ const SAMPLE: usize = 30;
 /// Run Apache Kafka's own integration tests against Milena
 ///
 /// Builds Milena, and runs the published tests of Apache Kafka 4.3.1 that need brokers. Fails if a test that is listed
-/// as failing passes, or if one fails that is not: crates/testing/conformance/suites/kafka-tests/results.tsv is the list.
+/// as failing passes, or if one fails that is not: crates/testing/conformance/suites/kafka-tests/results.tsv is the
+/// list.
 ///
 /// Needs Java 17, Maven and MIT's KDC. A full run takes more than an hour.
 #[derive(Debug, clap::Args)]

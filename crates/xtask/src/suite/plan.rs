@@ -179,10 +179,9 @@ pub(super) mod tests {
         assert_eq!(names("--only moves --against kafka"), ["install-kafka", "moves"]);
         assert!(jobs("--quick").unwrap().iter().all(|job| job.load != Load::Download && job.name != "build"));
         let plan = Plan::new(&options("--only broker,seeds"), None).unwrap();
-        assert_eq!(
-            words(&plan.tests),
-            ["milena-broker --lib", "milena-broker --test=rules", "milena-sim --test=seeds"]
-        );
+        let (unit, others): (Vec<_>, Vec<_>) = words(&plan.tests).into_iter().partition(|id| id.ends_with("--lib"));
+        assert_eq!(others, ["milena-broker --test=rules", "milena-sim --test=seeds"]);
+        assert!(unit.contains(&"milena-replica-manager --lib") && !unit.contains(&"milena-storage --lib"), "{unit:?}");
     }
 
     #[test]

@@ -13,7 +13,11 @@ use tokio::{
 };
 
 use super::Pages;
-use crate::net::{certificates, connection_slots::{self, ConnectionSlot, ConnectionSlots}, unauthenticated::CloseHandle};
+use crate::net::{
+    certificates,
+    connection_slots::{self, ConnectionSlot, ConnectionSlots},
+    unauthenticated::CloseHandle,
+};
 
 /// Answers one request on each connection, until the future is dropped.
 pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {

@@ -180,7 +180,8 @@ impl BufferPool {
         self.count(before, buffer.usage());
     }
 
-    /// Makes [`spare_mut`](Buffer::spare_mut) for at least `additional` bytes. The caller is responsible for the budget.
+    /// Makes [`spare_mut`](Buffer::spare_mut) for at least `additional` bytes. The caller is responsible for the
+    /// budget.
     pub fn grow(&self, buffer: &mut Buffer, additional: usize) {
         if buffer.ensure_spare(additional) {
             return;

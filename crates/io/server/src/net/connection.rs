@@ -27,7 +27,19 @@ use protocol::{
 };
 use tokio::time::Sleep;
 
-use super::{Shared, buffers::{Buffer, BufferPool, READ_SIZE}, certificates::CrlVersion, connection_quotas::QuotaPermit, output::{Output, WriteStatus, load_into_page_cache}, pool::Socket, request_budget::{Lane, Reservation}, request_times::RequestTimer, connection_slots::ConnectionSlot, tls::{Failure, Tls}, unauthenticated::{CloseHandle, LoginMemory}};
+use super::{
+    Shared,
+    buffers::{Buffer, BufferPool, READ_SIZE},
+    certificates::CrlVersion,
+    connection_quotas::QuotaPermit,
+    connection_slots::ConnectionSlot,
+    output::{Output, WriteStatus, load_into_page_cache},
+    pool::Socket,
+    request_budget::{Lane, Reservation},
+    request_times::RequestTimer,
+    tls::{Failure, Tls},
+    unauthenticated::{CloseHandle, LoginMemory},
+};
 use broker::{
     authenticator::{
         self, AUTHENTICATION_FAILED_REASON, AUTHENTICATION_TIMEOUT_MS, Authenticator, UNAUTHENTICATED_REQUEST_REASON,

@@ -1,8 +1,8 @@
 //! Keeps connections from taking the descriptors that the logs need, and idle ones from keeping others out.
 //!
-//! Each connection takes a [`ConnectionSlot`]. The listeners for clients share their [`ConnectionSlots`]. Each listener for nodes and the
-//! HTTP listener have their own. Clients may use the listener of the brokers too, so it borrows seats of clients when
-//! its own are taken. When all are taken, a new connection gets the seat of
+//! Each connection takes a [`ConnectionSlot`]. The listeners for clients share their [`ConnectionSlots`]. Each listener
+//! for nodes and the HTTP listener have their own. Clients may use the listener of the brokers too, so it borrows seats
+//! of clients when its own are taken. When all are taken, a new connection gets the seat of
 //!
 //! 1. the oldest *silent* connection, which has not logged in and sent a request yet, if it has had some seconds;
 //! 2. or else a connection that has been idle for some seconds, unless many are silent already;

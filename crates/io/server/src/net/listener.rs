@@ -17,7 +17,13 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::{Shared, connection::{self, Admission}, pool, connection_slots::{self, ConnectionSlots}, socket_buffers, unauthenticated::{CloseHandle, LoginMemory}};
+use super::{
+    Shared,
+    connection::{self, Admission},
+    connection_slots::{self, ConnectionSlots},
+    pool, socket_buffers,
+    unauthenticated::{CloseHandle, LoginMemory},
+};
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
 /// kernel's one-second retries.

@@ -80,7 +80,8 @@ pub(super) enum WriteStatus {
     Done,
     /// The socket accepts no more for now.
     WouldBlock,
-    /// [`load_into_page_cache`] must first read this range into the page cache. After that, `write_some` does not check it again.
+    /// [`load_into_page_cache`] must first read this range into the page cache. After that, `write_some` does not check
+    /// it again.
     NotCached(FileRange),
 }
 

@@ -1,8 +1,8 @@
 //! Connections that have not logged in yet, and which of them gives way when a limit is reached.
 //!
 //! Anybody can open such connections. If the newcomer were refused at a limit, they would keep everybody else out. So
-//! at each limit ([seats](super::connection_slots), [quotas](super::connection_quotas), and [memory](LoginMemory)), one of them is
-//! closed:
+//! at each limit ([seats](super::connection_slots), [quotas](super::connection_quotas), and [memory](LoginMemory)), one
+//! of them is closed:
 //!
 //! 1. the oldest one, if it has had some seconds;
 //! 2. or else the oldest one from the address that has the most, including the newcomer. So a client that reconnects as

@@ -4,7 +4,8 @@
 //! before     0.log  42.log  70.log                  0.log.cleaned         written, synced; a start removes it
 //! 1          0.log  42.log  70.log                  0.log.swap            decided: a start continues from here
 //! 2          0.log  42.log.deleted  70.log.deleted  0.log.swap
-//! 3          0.log                                                        the new segment, which replaced the old 0.log
+//! 3          0.log                                                        the new segment, which replaced the old
+//! 0.log
 //! ```
 //!
 //! The directory is synced between the steps, so that no step can survive without the earlier ones. The indexes of a

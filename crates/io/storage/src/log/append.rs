@@ -256,11 +256,12 @@ impl Log {
         self.append_at_offsets(bytes, None, now)
     }
 
-    /// Like [`append_as_follower`](Self::append_as_follower), for batches from another cluster. They keep every byte except their
-    /// leader epoch, which becomes `epoch`.
+    /// Like [`append_as_follower`](Self::append_as_follower), for batches from another cluster. They keep every byte
+    /// except their leader epoch, which becomes `epoch`.
     ///
     /// # Errors
-    /// The same as [`append_as_follower`](Self::append_as_follower). Old formats are malformed, because they have no epoch.
+    /// The same as [`append_as_follower`](Self::append_as_follower). Old formats are malformed, because they have no
+    /// epoch.
     ///
     /// # Panics
     /// If `epoch` is below the last one in the log.

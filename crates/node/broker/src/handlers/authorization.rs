@@ -4,8 +4,8 @@
 //! is taken out, the handler answers the rest, and then the refused parts get their errors. So handlers know nothing of
 //! rights, except where a request asks for "all", or waits: those get the [`Permissions`] from the context.
 //!
-//! A check sees only the image of its [`Permissions`]. A topic that is not there is taken out as well, unless the sender has
-//! the right for its name: the handler may know the topic already, or still. For the same reason, handlers
+//! A check sees only the image of its [`Permissions`]. A topic that is not there is taken out as well, unless the
+//! sender has the right for its name: the handler may know the topic already, or still. For the same reason, handlers
 //! [find](super::find) only partitions of that image.
 //!
 //! An API without an implementation of [`Authorize`] does not compile.

@@ -51,7 +51,6 @@ mod delayed_fetch;
 
 use delayed_fetch::{DelayedFetch, FetchOperation, Response, SessionKind};
 
-
 /// Answers Fetch.
 pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Response> {
     let (replica, broker_epoch) = if cx.version() >= 15 {
@@ -136,23 +135,31 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
                 node.replicas.checks.follower_fetches.record(replica, request.max_wait_ms, now.mono);
             }
             let fetched_partitions = RefCell::new(Vec::new());
-            let read_results = fetch.read_partitions(&node.replicas, register_waiter, now.mono, |partition, requested, read| {
-                let (offset, log_start) = (requested.offset, requested.log_start);
-                let fetched = FollowerFetch { replica, offset, log_start, broker_epoch, at: now.mono };
-                let (read, effects) = partition.read_for_follower(read, &fetched, standing)?;
-                node.apply_effects(partition, effects);
-                if !node.replicas.follower_wakeups.is_idle(now.mono) {
-                    fetched_partitions.borrow_mut().push((partition.key(), requested.current_leader_epoch));
-                }
-                Ok(read)
-            });
+            let read_results =
+                fetch.read_partitions(&node.replicas, register_waiter, now.mono, |partition, requested, read| {
+                    let (offset, log_start) = (requested.offset, requested.log_start);
+                    let fetched = FollowerFetch { replica, offset, log_start, broker_epoch, at: now.mono };
+                    let (read, effects) = partition.read_for_follower(read, &fetched, standing)?;
+                    node.apply_effects(partition, effects);
+                    if !node.replicas.follower_wakeups.is_idle(now.mono) {
+                        fetched_partitions.borrow_mut().push((partition.key(), requested.current_leader_epoch));
+                    }
+                    Ok(read)
+                });
             node.replicas.follower_wakeups.note_fetch(replica, &fetched_partitions.into_inner());
             read_results
         }
-        None => fetch.read_partitions(&node.replicas, register_waiter, now.mono, |partition, _, read| partition.read(read)),
+        None => {
+            fetch.read_partitions(&node.replicas, register_waiter, now.mono, |partition, _, read| partition.read(read))
+        }
     };
-    if fetch.is_over_quota || read_results.can_complete(&fetch) || request.max_wait_ms <= 0 && !read_results.awaits_remote {
-        return fetch.build_response(&node.replicas, &node.clients.fetch_sessions, &node.metrics, read_results, now).into();
+    if fetch.is_over_quota
+        || read_results.can_complete(&fetch)
+        || request.max_wait_ms <= 0 && !read_results.awaits_remote
+    {
+        return fetch
+            .build_response(&node.replicas, &node.clients.fetch_sessions, &node.metrics, read_results, now)
+            .into();
     }
     let deadline = match (read_results.respond_by, follower) {
         (Some(until), _) => until.min(fetch.deadline),

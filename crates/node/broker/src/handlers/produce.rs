@@ -29,8 +29,8 @@
 //! - v10 (KIP-951): NOT_LEADER_OR_FOLLOWER comes with the current leader and its address.
 //!
 //! The first batch of a transaction in a partition waits until the coordinator has confirmed that the transaction is
-//! open (`produce/transaction_verification.rs`). No later request of the connection begins before that. With acks=0, the client could
-//! not learn the result: that is INVALID_REQUIRED_ACKS, which closes the connection.
+//! open (`produce/transaction_verification.rs`). No later request of the connection begins before that. With acks=0,
+//! the client could not learn the result: that is INVALID_REQUIRED_ACKS, which closes the connection.
 //!
 //! In a topic that checks schema ids, a batch with an unknown one waits likewise (`produce/schema_ids.rs`).
 
@@ -173,7 +173,8 @@ fn superseded_batches(topics: &[TopicProduceData<'_>]) -> SortedSet<ResponseInde
         return positions().filter_map(again).collect();
     }
     let mut first_index_by_topic = IndexMap::<_, usize, foldhash::fast::FixedState>::default();
-    let first_topic_index = (0..topics.len()).map(|t| *first_index_by_topic.entry(name(t)).or_insert(t)).collect::<Vec<_>>();
+    let first_topic_index =
+        (0..topics.len()).map(|t| *first_index_by_topic.entry(name(t)).or_insert(t)).collect::<Vec<_>>();
     let mut last = IndexMap::<_, ResponseIndex, foldhash::fast::FixedState>::default();
     positions().filter_map(|((t, p), index)| last.insert((first_topic_index[t], index), (t, p))).collect()
 }
@@ -309,11 +310,7 @@ fn validate_and_append(
         return Err(ProduceError::Code(ErrorCode::INVALID_REQUIRED_ACKS));
     }
     if params.fail_on_stalled_disk
-        && node
-            .replicas
-            .topics
-            .find_without_opening(topic, index)
-            .is_ok_and(|partition| partition.is_in_stalled_dir())
+        && node.replicas.topics.find_without_opening(topic, index).is_ok_and(|partition| partition.is_in_stalled_dir())
     {
         return Err(ProduceError::Code(ErrorCode::KAFKA_STORAGE_ERROR));
     }
@@ -476,7 +473,7 @@ impl DelayedOperation for DelayedProduce {
             self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
         }
         let is_expired = self.deadline.is_some_and(|deadline| now.mono >= deadline);
-        let ResponseBuilder { response, pending_commits: pending_commits, .. } = &mut self.builder;
+        let ResponseBuilder { response, pending_commits, .. } = &mut self.builder;
         pending_commits.retain_mut(|((topic, partition), ticket)| {
             let error = match ticket.poll(waker) {
                 Poll::Pending if is_expired => ErrorCode::REQUEST_TIMED_OUT,

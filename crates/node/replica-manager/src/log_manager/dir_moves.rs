@@ -19,8 +19,8 @@
 //! | the current directory fails | the partition is offline; the next start goes on |
 //! | a part of the log is damaged | the move waits for the repair, unless that part is already copied |
 //!
-//! Each worker takes the move that has waited longest and does one step of it ([`dir_move_step`]). The simulator can thus let
-//! anything happen between two steps.
+//! Each worker takes the move that has waited longest and does one step of it ([`dir_move_step`]). The simulator can
+//! thus let anything happen between two steps.
 //!
 //! Source: Kafka `ReplicaAlterLogDirsManager`, `ReplicaAlterLogDirsThread`; KIP-113, KIP-858.
 

@@ -3,7 +3,8 @@
 //! A follower learns the start of its leader's log from its fetches. One without space does not fetch, so neither
 //! DeleteRecords nor the leader's retention would ever make room for it. It asks with ListOffsets instead.
 //!
-//! A replica that [lost its end](crate::repair::lost_ends) sends the same request, to confirm that its leader's log is open.
+//! A replica that [lost its end](crate::repair::lost_ends) sends the same request, to confirm that its leader's log is
+//! open.
 
 use std::{
     sync::Arc,

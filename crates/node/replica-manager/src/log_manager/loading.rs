@@ -3,11 +3,12 @@
 //! [`ToOpen`] lists the logs to open after a start. The workers of `work/log_loading.rs` open them.
 //!
 //! Opening a log after a kill takes a little space. If there is none, not even in the reserve, the partition is offline
-//! until there is. The directory notes that, and [`ReplicaManager::open_late`] tries one log after the other again: as soon
-//! as more space is free than at the last try, and every 30 seconds. Requests do not try, because each would read the
-//! log up to that point again. A log that finds no descriptor waits in the same way, but only for a second.
+//! until there is. The directory notes that, and [`ReplicaManager::open_late`] tries one log after the other again: as
+//! soon as more space is free than at the last try, and every 30 seconds. Requests do not try, because each would read
+//! the log up to that point again. A log that finds no descriptor waits in the same way, but only for a second.
 //!
-//! A replicated log that lost its end or all its files stays closed until that is safe: see [`crate::repair::lost_ends`].
+//! A replicated log that lost its end or all its files stays closed until that is safe: see
+//! [`crate::repair::lost_ends`].
 
 use std::{
     collections::VecDeque,

@@ -1,5 +1,5 @@
-//! What a partition does for the [mover](crate::log_manager::dir_moves): it has its log copied to another directory, and goes
-//! on there.
+//! What a partition does for the [mover](crate::log_manager::dir_moves): it has its log copied to another directory,
+//! and goes on there.
 //!
 //! All that readers and writers notice is one wait for a running sync. [`storage::Log::switch`] describes how the logs
 //! change places.

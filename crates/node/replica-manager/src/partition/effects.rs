@@ -70,6 +70,9 @@ impl std::fmt::Debug for PartitionEffects {
             ..
         } = self;
         let (woken, answered) = (woken.len(), answered.len());
-        write!(f, "PartitionEffects(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, proposes: {proposes})")
+        write!(
+            f,
+            "PartitionEffects(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, proposes: {proposes})"
+        )
     }
 }

@@ -1,11 +1,12 @@
 //! The lock of a partition, and changes that cannot wait for it.
 //!
 //! The lock is held while a log is written or recovered, which can take any time. The threads that send heartbeats and
-//! that sync the journal serve all partitions, so they leave their changes with one that is [stalled](server_common::disk_lock).
-//! The next holder of the lock applies them first. So the delay is invisible, except that their side effects
-//! wait for [`ReplicaManager::catch_up`](crate::ReplicaManager).
+//! that sync the journal serve all partitions, so they leave their changes with one that is
+//! [stalled](server_common::disk_lock). The next holder of the lock applies them first. So the delay is invisible,
+//! except that their side effects wait for [`ReplicaManager::catch_up`](crate::ReplicaManager).
 //!
-//! The guard of the lock is also the one place that tells [periodic tasks](crate::log_manager::dirty_partitions) about changes.
+//! The guard of the lock is also the one place that tells [periodic tasks](crate::log_manager::dirty_partitions) about
+//! changes.
 
 use std::{
     ops::{Deref, DerefMut},

@@ -688,8 +688,8 @@ impl OpenPartition {
         Ok((ReadInfo { range: Some(found.range), aborted, ..empty }, verification))
     }
 
-    /// See [`ReadInfo::needs_another_fetch`]. The leader notes a follower's position when a request arrives. If the partition
-    /// appears later, while the request waits, the leader does not know that position yet.
+    /// See [`ReadInfo::needs_another_fetch`]. The leader notes a follower's position when a request arrives. If the
+    /// partition appears later, while the request waits, the leader does not know that position yet.
     pub(super) fn needs_another_fetch(&self, request: &ReadRequest) -> bool {
         match (request.follower, &self.role) {
             (Some(follower), Role::Leader(leader)) => {

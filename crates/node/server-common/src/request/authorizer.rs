@@ -1,7 +1,7 @@
 //! What the sender of a request may do.
 //!
-//! ACLs name topics, and requests often give only their ids. So [`Permissions`] keep the image that they judge by, and grant
-//! nothing for an id that it lacks.
+//! ACLs name topics, and requests often give only their ids. So [`Permissions`] keep the image that they judge by, and
+//! grant nothing for an id that it lacks.
 //!
 //! Source: Kafka `AuthHelper`, `StandardAuthorizer`.
 
@@ -190,8 +190,8 @@ impl Permissions {
         self.log(&self.decide(operation, resource), operation, resource)
     }
 
-    /// Like [`authorize`](Self::authorize), but only an ACL whose resource name begins with `namespace` decides. `None` if there is
-    /// none, or if a broader deny ACL cancels it.
+    /// Like [`authorize`](Self::authorize), but only an ACL whose resource name begins with `namespace` decides. `None`
+    /// if there is none, or if a broader deny ACL cancels it.
     #[must_use]
     pub fn may_within(&self, namespace: &str, operation: Operation, resource: Resource<'_>) -> Option<bool> {
         if self.authorizer.is_super_user(&self.names.principal) {

@@ -1,8 +1,8 @@
 //! Limits the memory that one answer may take.
 //!
 //! Kafka describes most things as often as a request names them, so a small request that repeats a name could ask for
-//! gigabytes. Handlers that copy the node's state into an answer call [`ResponseBudget::try_reserve`] while they build it, not
-//! afterwards. [`EncodedList`] does so by itself. `tests/rules/effort.rs` sends such requests to every API.
+//! gigabytes. Handlers that copy the node's state into an answer call [`ResponseBudget::try_reserve`] while they build
+//! it, not afterwards. [`EncodedList`] does so by itself. `tests/rules/effort.rs` sends such requests to every API.
 
 use std::cell::Cell;
 

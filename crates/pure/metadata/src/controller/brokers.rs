@@ -3,8 +3,8 @@
 //! ```text
 //!            register            heartbeat                 heartbeat, wants to leave
 //! (unknown) ─────────▶ FENCED ─────────────▶ UNFENCED ─────────────────────────────▶ CONTROLLED_SHUTDOWN
-//!                        ▲      has caught up   │ wants to be fenced, or leads nothing    │ all know that it leads nothing
-//!                        └──────────────────────┴─────────────────────────────────────────┘
+//!                        ▲      has caught up   │ wants to be fenced, or leads nothing    │ all know that it leads
+//!                        nothing └──────────────────────┴─────────────────────────────────────────┘
 //! ```
 //!
 //! A broker that returns names the incarnation that wrote its clean-shutdown marker. If that is the registered one, its

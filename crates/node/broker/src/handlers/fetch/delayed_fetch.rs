@@ -104,7 +104,8 @@ pub(super) struct ReadResults {
 
 impl ReadResults {
     pub(super) fn can_complete(&self, fetch: &FetchOperation) -> bool {
-        let has_nothing_to_wait_for = self.readable.is_empty() && !fetch.has_unchanged_partitions && !self.is_any_stalled();
+        let has_nothing_to_wait_for =
+            self.readable.is_empty() && !fetch.has_unchanged_partitions && !self.is_any_stalled();
         self.must_respond || self.bytes >= fetch.min_bytes || has_nothing_to_wait_for
     }
 
@@ -386,7 +387,8 @@ impl FetchOperation {
             let broker = image.cluster.broker(id).filter(|broker| broker.rack.as_deref() == Some(rack));
             broker.is_some_and(|broker| !broker.fenced && broker.listener(&self.listener).is_some())
         };
-        let (replica, read) = partition.preferred_replica(requested.offset, requested.current_leader_epoch, is_in_rack)?;
+        let (replica, read) =
+            partition.preferred_replica(requested.offset, requested.current_leader_epoch, is_in_rack)?;
         Some(PartitionResult { preferred_read_replica: replica, ..self.partition_result(Ok(read)) })
     }
 
@@ -606,7 +608,8 @@ impl DelayedOperation for DelayedFetch {
             fetch.add_changed_partitions(sessions);
             // A session stays registered after this request is answered.
             let register_waiter = !due || matches!(fetch.session_kind, SessionKind::Incremental(_));
-            let read_results = fetch.read_partitions(replicas, register_waiter, now.mono, |partition, _, read| partition.read(read));
+            let read_results =
+                fetch.read_partitions(replicas, register_waiter, now.mono, |partition, _, read| partition.read(read));
             if due || read_results.can_complete(fetch) {
                 return Poll::Ready(Ok(fetch.build_response(replicas, sessions, metrics, read_results, now)));
             }

@@ -60,7 +60,8 @@ impl UnverifiedBatch {
             return Err(ProduceError::Code(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED));
         }
         let header = &batch.header;
-        let (producer, adds_partitions) = ((header.producer_id, header.producer_epoch), params.version >= ADDS_PARTITIONS_SINCE);
+        let (producer, adds_partitions) =
+            ((header.producer_id, header.producer_epoch), params.version >= ADDS_PARTITIONS_SINCE);
         let begun = partition.begin_transaction(producer, header.base_sequence, adds_partitions, now);
         let guard = begun.map_err(|error| ProduceError::Append { error, log_start: partition.log_start() })?;
         let Some(guard) = guard else { return Ok(VerificationNeed::NotRequired(None)) };

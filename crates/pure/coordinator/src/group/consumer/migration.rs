@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!           a consumer heartbeat joins                  the last member of the new protocol leaves
-//! classic ──────────────────────────────▶ consumer ──────────────────────────────────────────────▶ classic, rebalancing
-//!           its members stay, in the same                its members stay, with their targets
-//!           generation and with their partitions
+//! classic ──────────────────────────────▶ consumer ──────────────────────────────────────────────▶ classic,
+//! rebalancing its members stay, in the same                its members stay, with their targets generation and with
+//! their partitions
 //! ```
 //!
 //! Each way is one batch: first the tombstones of the old group, then the whole new one. Members of the classic
