@@ -181,10 +181,10 @@ fn try_dispatch(
         header: to,
         client_id: header.client_id,
         peer,
-        is_loopback: is_loopback,
+        is_loopback,
         frame,
         envelope: None,
-        budget: budget,
+        budget,
         permissions,
     };
     if !is_loopback {
@@ -416,13 +416,8 @@ fn alter_incrementally(
     let (frame, budget) = (&frame[FRAME_SIZE_LEN..], ResponseBudget::new(node.settings.response_bytes_max));
     let reader = &mut Reader::new(frame);
     RequestHeader::decode_start(reader)?.decode_rest(reader, to.api.request_header_version(to.version))?;
-    let cx = RequestContext {
-        frame,
-        budget: budget,
-        client_id: cx.client_id.clone(),
-        permissions: cx.permissions.clone(),
-        ..*cx
-    };
+    let cx =
+        RequestContext { frame, budget, client_id: cx.client_id.clone(), permissions: cx.permissions.clone(), ..*cx };
     let rest = decide(&cx, reader)?;
     Ok(rest.modify_frame(now.mono, move |response, _| {
         let bytes = std::mem::take(&mut response.bytes);

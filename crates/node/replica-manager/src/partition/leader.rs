@@ -222,7 +222,7 @@ impl Partition {
         let (needs_another_fetch, cleaned_by_all) = (inner.needs_another_fetch(request), inner.min_cleaned_offset());
         let read = ReadInfo {
             high_watermark: inner.role.high_watermark(),
-            needs_another_fetch: needs_another_fetch,
+            needs_another_fetch,
             min_cleaned_offset: cleaned_by_all,
             ..read
         };

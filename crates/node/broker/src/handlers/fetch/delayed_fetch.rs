@@ -329,11 +329,8 @@ impl FetchOperation {
                         (read.range, read.readable_end) = (None, requested.offset);
                         read_results.respond_by = Some(until);
                     }
-                    let result = PartitionResult {
-                        recheck: recheck,
-                        is_throttled: follower.is_some(),
-                        ..self.partition_result(read)
-                    };
+                    let result =
+                        PartitionResult { recheck, is_throttled: follower.is_some(), ..self.partition_result(read) };
                     let bytes = result.range.as_ref().map_or(0, |range| range.len as i64);
                     read_results.bytes += bytes;
                     remaining_bytes = (remaining_bytes - bytes).max(0);
