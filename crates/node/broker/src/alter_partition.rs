@@ -143,7 +143,7 @@ impl State {
         let result = response.as_ref().map(drop).map_err(|error| *error);
         if let Some(error) = self.slot.record(result, (failures, Operation::AlterPartition), now) {
             tracing::warn!(
-                target: LOG_TARGET, refused = %error, partitions = self.sent.len(),
+                target: LOG_TARGET, refused = error.to_string(), partitions = self.sent.len(),
                 "the controller did not apply an ISR change"
             );
         }

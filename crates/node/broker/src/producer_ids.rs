@@ -91,7 +91,7 @@ impl ProducerIdManager {
             let new_cause = state.slot.record(result, (failures, Operation::AllocateProducerIds), channel.now);
             if let Some(reason) = new_cause.filter(|_| !was_failing) {
                 tracing::warn!(
-                    target: LOG_TARGET, %reason,
+                    target: LOG_TARGET, reason = reason.to_string(),
                     "cannot get producer IDs from the controller, so new producers must wait"
                 );
             }
