@@ -94,8 +94,8 @@ pub fn dispatch(node: &Node, peer: &Peer, frame: &[u8], now: Now) -> ResponseAct
     dispatch_with_image(node, &|| node.image(), peer, frame, now)
 }
 
-/// Like [`dispatch`], with the sender's rights by `image`. The metadata can change at any time after a thread has taken
-/// the image, so tests pass an older one.
+/// Like [`dispatch`], with the sender's permissions by `image`. The metadata can change at any time after a thread has
+/// taken the image, so tests pass an older one.
 #[must_use]
 pub fn dispatch_with_image(
     node: &Node,
@@ -127,7 +127,7 @@ pub(crate) fn dispatch_loopback(node: &Node, is_controller: bool, frame: &[u8], 
     })
 }
 
-/// `image` has the sender's rights. It is `None` for this node's own requests, which need none.
+/// `image` has the sender's permissions. It is `None` for this node's own requests, which need none.
 fn try_dispatch(
     node: &Node,
     image: Option<&dyn Fn() -> Arc<Image>>,
@@ -205,7 +205,7 @@ fn try_dispatch(
 const METADATA_NOT_LOADED_REASON: &str =
     "this node serves only super users and the quorum until it has loaded the metadata";
 
-/// The rights of a request's sender; `None` without an authorizer.
+/// The permissions of a request's sender; `None` without an authorizer.
 fn permissions_of(
     node: &Node,
     image: &dyn Fn() -> Arc<Image>,

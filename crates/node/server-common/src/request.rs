@@ -257,7 +257,7 @@ impl RequestContext<'_> {
         quota_state.fetch_throttled_until.is_none().then(|| max_bytes.min(bytes as i32))
     }
 
-    /// The metadata to answer from: those that the sender's rights follow from.
+    /// The metadata to answer from: those that the sender's permissions follow from.
     pub fn image(&self, metadata_cache: &MetadataCache) -> Arc<Image> {
         self.permissions.as_ref().map_or_else(|| metadata_cache.image(), |permissions| Arc::clone(permissions.image()))
     }

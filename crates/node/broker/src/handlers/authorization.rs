@@ -2,7 +2,7 @@
 //!
 //! Without an authorizer, nothing here runs. With one, a request is checked before its handler sees it. What is refused
 //! is taken out, the handler answers the rest, and then the refused parts get their errors. So handlers know nothing of
-//! rights, except where a request asks for "all", or waits: those get the [`Permissions`] from the context.
+//! permissions, except where a request asks for "all", or waits: those get the [`Permissions`] from the context.
 //!
 //! A check sees only the image of its [`Permissions`]. A topic that is not there is taken out as well, unless the
 //! sender has the right for its name: the handler may know the topic already, or still. For the same reason, handlers

@@ -181,7 +181,7 @@ struct Fetching {
     metrics: Arc<Metrics>,
     replicas: Arc<ReplicaManager>,
     listener: Arc<str>,
-    /// What the member may read. Its session remembers partitions, and rights can end.
+    /// What the member may read. Its session remembers partitions, and permissions can end.
     permissions: Option<Permissions>,
     member: Member,
     settings: ShareGroupConfig,

@@ -200,7 +200,7 @@ impl Parking {
             return Some(Err(verdict));
         }
         let (id, room) = (self.client_id.as_ref(), &ResponseBudget::new(ResponseBudget::BYTES));
-        // The rights to commit were checked before, and nothing else is asked for.
+        // The permissions to commit were checked before, and nothing else is asked for.
         let client = GroupClient { version, id, host: &self.host, room, permissions: None };
         let body = Body::TxnOffsetCommit(self.request.clone());
         let guard = Some(&self.verifying.guard);

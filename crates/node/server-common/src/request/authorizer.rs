@@ -135,25 +135,25 @@ impl Permissions {
         Self { authorizer: Arc::clone(authorizer), image, names: peer.acl_names(), api, now }
     }
 
-    /// The rights of the same client later. A request that waits must not get what has been taken away since.
+    /// The permissions of the same client later. A request that waits must not get what has been taken away since.
     #[must_use]
     pub fn refreshed(&self, image: Arc<Image>, now: Monotonic) -> Self {
         Self { image, now, ..self.clone() }
     }
 
-    /// The rights of the same client by other metadata, for an action that uses those.
+    /// The permissions of the same client by other metadata, for an action that uses those.
     #[must_use]
     pub fn with_image(&self, image: Arc<Image>) -> Self {
         self.refreshed(image, self.now)
     }
 
-    /// The metadata that these rights follow from.
+    /// The metadata that these permissions follow from.
     #[must_use]
     pub fn image(&self) -> &Arc<Image> {
         &self.image
     }
 
-    /// Who has these rights: the principal and its address.
+    /// Who has these permissions: the principal and its address.
     #[must_use]
     pub fn owner(&self) -> String {
         format!("{} {}", self.names.principal, self.names.host)

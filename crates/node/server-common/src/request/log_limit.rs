@@ -46,9 +46,12 @@ pub struct LogLimit {
 
 impl Default for LogLimit {
     fn default() -> Self {
-        Self::new(
-            |client, count| tracing::info!(target: LOG_TARGET, client, count, "suppressed log messages that exceeded the per-second limit"),
-        )
+        Self::new(|client, count| {
+            tracing::info!(
+                target: LOG_TARGET, client, count,
+                "suppressed log messages that exceeded the per-second limit"
+            );
+        })
     }
 }
 

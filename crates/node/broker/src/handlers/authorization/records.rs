@@ -73,7 +73,7 @@ impl Authorize<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
     }
 }
 
-/// The topics of consumers are checked where they are read: a session remembers them, and rights can end.
+/// The topics of consumers are checked where they are read: a session remembers them, and permissions can end.
 impl Authorize<WithFileRanges<FetchResponse<'static>>> for FetchRequest<'_> {
     fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, WithFileRanges<FetchResponse<'static>>> {
         let replica = if by.version >= 15 { self.replica_state.replica_id } else { self.replica_id };

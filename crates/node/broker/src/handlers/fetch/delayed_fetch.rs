@@ -68,7 +68,7 @@ pub(super) struct FetchOperation {
     pub rack: Option<Box<str>>,
     /// The listener that the request came to.
     pub listener: Arc<str>,
-    /// What a consumer may read. A session remembers its partitions, and rights can end.
+    /// What a consumer may read. A session remembers its partitions, and permissions can end.
     pub permissions: Option<Permissions>,
     /// The partitions to look at, each with the number under which `waiter` gets its news.
     pub partitions: Vec<(Slot, FetchPartition)>,

@@ -2,7 +2,7 @@
 //!
 //! A change reaches the parts of a node one after the other: the controller, the published image, the replicas and the
 //! coordinators. A request can arrive between any two. Its thread can also be held up after it has taken the image for
-//! its rights. Whenever it arrives, it must get the answer for a topic that exists, or that for one that does not.
+//! its permissions. Whenever it arrives, it must get the answer for a topic that exists, or that for one that does not.
 
 use std::{
     cell::Cell,
@@ -106,7 +106,7 @@ impl Track {
         Self { node, topic: "raced".to_owned(), id: Cell::new(GHOST), requests: Cell::new(0) }
     }
 
-    /// Sends a request whose rights are those of `image`. The node does nothing else.
+    /// Sends a request whose permissions are those of `image`. The node does nothing else.
     fn send(&self, user: &str, api: &Api, (version, way): (i16, Way), request: &str, image: &Arc<Image>) -> Exchange {
         let request = request.replace('%', &self.topic).replace('$', &self.requests.get().to_string());
         let id_of = |name: &str| image.topics.id(name).filter(|_| name != self.topic).unwrap_or(self.id.get());
@@ -167,7 +167,7 @@ impl Track {
     }
 
     /// Lets the super user ask for changes, which are committed together. Calls `at` at each moment on their way, with
-    /// the image that a request has for its rights.
+    /// the image that a request has for its permissions.
     fn change(&self, changes: &[(&str, i16, &str)], mut at: impl FnMut(&'static str, &Arc<Image>)) {
         let node = &self.node.node;
         let (mark, before) = node.metadata_cache.latest();

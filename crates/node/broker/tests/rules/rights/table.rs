@@ -32,7 +32,7 @@ struct Story {
 }
 
 struct Answer {
-    /// Whether a new user gets the rights.
+    /// Whether a new user gets the permissions.
     is_new: bool,
     rights: Vec<&'static str>,
     expected: Vec<(RangeInclusive<i16>, &'static str)>,
