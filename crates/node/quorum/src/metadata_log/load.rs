@@ -280,7 +280,11 @@ fn open_intact_log(
         save(files::SALVAGE)?;
     }
     if mode.discards && found.has_salvage() {
-        save(files::DISCARDED)?;
+        // An interrupted start has saved these bytes, together with the later segments that it then deleted.
+        let saved = marks::read_optional(disk, &found.dir.join(files::DISCARDED), u64::MAX)?;
+        if !saved.is_some_and(|saved| saved.starts_with(found.salvage.bytes())) {
+            save(files::DISCARDED)?;
+        }
     }
     for (path, _) in found.corrupt_snapshots.iter().rev() {
         disk.rename(path, &found.dir.join(files::CORRUPT_SNAPSHOT))?;

@@ -300,6 +300,30 @@ fn the_only_voter_stops_and_keeps_its_log_until_an_operator_accepts_the_loss() {
 }
 
 #[test]
+fn an_interrupted_discard_keeps_all_discarded_bytes() {
+    let node = TestNode::new();
+    TOPICS.into_iter().for_each(|name| _ = node.topic(name, 1, &[]));
+    let (disk, settings, now) = node.die();
+    let mut first = read(&disk, &segment());
+    let second = first.split_off(batch_of(&disk, TOPICS[2]));
+    let base = next_batch(&second).unwrap().expect("a batch").0.base_offset;
+    write_file(&disk, &segment(), &first).unwrap();
+    write_file(&disk, &metadata_dir().join(format!("{:020}.log", base.0)), &second).unwrap();
+    corrupt(&disk, TOPICS[0]);
+    delete(&disk, files::COMMITTED);
+    disk.keep_history();
+    drop(TestNode::open(disk.clone(), settings.clone(), now).unwrap());
+    let discarded = read(&disk, &metadata_dir().join(files::DISCARDED));
+    for disk in disk.take_history() {
+        disk.kill();
+        // The start may have created this file again before it was done, and then the operator confirms once more.
+        _ = disk.unlink(&metadata_dir().join(files::COMMITTED));
+        drop(TestNode::open(disk.clone(), settings.clone(), now).unwrap());
+        assert_eq!(read(&disk, &metadata_dir().join(files::DISCARDED)), discarded);
+    }
+}
+
+#[test]
 fn the_only_voter_loses_nothing_if_a_snapshot_covers_the_corrupt_batch() {
     for byte in [70, LEADER_EPOCH_AT + 1, LEADER_EPOCH_AT + 3] {
         let node = TestNode::with(&SNAPSHOTS[..1]);
