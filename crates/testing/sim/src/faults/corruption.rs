@@ -185,8 +185,7 @@ impl World {
 
         let last_copies = self.last_copies(host, log, offsets.clone());
         let committed = &mut self.history.ledger.logs[log];
-        let around = segment.base..replica.segments.get(i + 1).map_or(committed.end(), |next| next.base);
-        if !committed.keeps_salvage_exact(may_move.then_some(around), &last_copies) {
+        if !committed.keeps_salvage_exact(faults.hides_move().then(|| offsets_of(replica, segment)), &last_copies) {
             return;
         }
         if !last_copies.is_empty() {
@@ -233,7 +232,10 @@ impl World {
         let (mut faults, inode) = (replica.faults_of(segment), segment.file.inode);
         faults.has_lost_index = true;
         let hole = hole_around(replica, segment, &[faults.unverifiable(&self.history.ledger.logs[log])]);
-        if hole.is_some_and(|offsets| !self.last_copies(host, log, offsets).is_empty()) {
+        let misplaced = faults.hides_move().then(|| offsets_of(replica, segment));
+        if hole.is_some_and(|offsets| !self.last_copies(host, log, offsets).is_empty())
+            || !self.history.ledger.logs[log].keeps_salvage_exact(misplaced, &[])
+        {
             return;
         }
         self.replicas[log].hosts[host].faults.insert(inode, faults);
@@ -280,7 +282,9 @@ impl World {
         let newer = replica.segments.iter().filter(|segment| !replica.backup_faults.contains_key(&*segment.file.name));
         let needs_list = newer.clone().any(|segment| replica.faults_of(segment).needs_list);
         let newer: Vec<_> = newer.map(|segment| segment.file.inode).collect();
-        if !self.may_lose_replica(host, log) {
+        // The restored segments are outdated, so nothing verifies their offsets.
+        let misplaced = replica.backup_faults.values().any(|faults| faults.needs_list).then_some(0..i64::MAX);
+        if !self.may_lose_replica(host, log) || !self.history.ledger.logs[log].keeps_salvage_exact(misplaced, &[]) {
             return;
         }
         let replica = &mut self.replicas[log].hosts[host];
@@ -341,6 +345,12 @@ impl World {
         self.replicas[log].hosts[host].was_corrupted = true;
         self.history.ledger.was_corrupted = true;
     }
+}
+
+/// The offsets from the base of a segment to that of the next one.
+fn offsets_of(replica: &Replica, segment: &Segment) -> Range<i64> {
+    let next = replica.segments.iter().map(|next| next.base).find(|base| *base > segment.base);
+    segment.base..next.unwrap_or(i64::MAX)
 }
 
 /// The offsets that a replica loses with these bytes. They include the gaps next to the batches.

@@ -224,11 +224,14 @@ impl CommittedLog {
         self.record(offset).may_be_lost && self.discarded.iter().any(|offsets| offsets.contains(&offset))
     }
 
-    /// Whether a fault may corrupt a base offset in the segment with the offsets `misplaced`, and destroy the last
-    /// copies of `lost`. The two must not meet: rather than drop a whole compacted segment without anchors, a discard
-    /// keeps its intact batches where their headers place them.
+    /// Whether a fault may leave a wrong base offset that nothing reveals among the offsets `misplaced`, and destroy
+    /// the last copies of `lost`.
+    ///
+    /// No system could handle both in one place. That segment has the only copy of its batches, and no record of their
+    /// offsets but their headers. A discard then either drops them all, or keeps a batch at a wrong offset.
     pub(crate) fn keeps_salvage_exact(&mut self, misplaced: Option<Range<i64>>, lost: &[i64]) -> bool {
-        let misplaced = misplaced.filter(|_| self.is_compacted);
+        let misplaced =
+            misplaced.filter(|_| self.is_compacted).map(|offsets| offsets.start..offsets.end.min(self.end()));
         let is_lost = |offset| lost.contains(&offset) || offset < self.end() && self.record(offset).may_be_lost;
         let is_exact = !self.misplaced.iter().chain(&misplaced).cloned().flatten().any(is_lost);
         self.misplaced.extend(misplaced.filter(|_| is_exact));

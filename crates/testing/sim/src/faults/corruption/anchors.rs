@@ -31,6 +31,11 @@ impl SegmentFaults {
         self.end = self.end.max(bytes.end);
     }
 
+    /// Whether a batch may have moved, and nothing is left that shows where it belongs.
+    pub(super) fn hides_move(&self) -> bool {
+        self.needs_list && (self.has_lost_index || self.is_outdated)
+    }
+
     pub(super) fn is_harmed(&self) -> bool {
         self.end > 0 || self.is_outdated
     }
