@@ -45,10 +45,10 @@ pub use config::{LocalRetention, LogConfig};
 pub use disk::{Disk, DiskError, FileRange, OsDisk};
 pub use log::{
     AbortEvidence, AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog,
-    Installed, ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenWarning, ReadError, Reindex,
-    Repair, RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog,
-    Switch, SwitchError, SyncJob, SyncScope, TRUNCATION_REMNANT_BYTES, TimestampOffset, TransactionScan, TruncateError,
-    WalkError, walk,
+    Installed, ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenWarning, OutdatedLog, ReadError,
+    Reindex, Repair, RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync,
+    StoppedLog, Switch, SwitchError, SyncJob, SyncScope, TRUNCATION_REMNANT_BYTES, TimestampOffset, TransactionScan,
+    TruncateError, WalkError, walk,
 };
 pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,

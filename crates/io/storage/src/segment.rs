@@ -452,6 +452,8 @@ impl Segment {
         let follows_hole = self.may_have_gaps
             && self.is_damaged()
             && self.recent.back().is_none_or(|it| it.last.plus(1) < self.next_offset);
+        // A digest proves that the offsets between its batches are gaps.
+        self.digest = self.digest.filter(|_| !follows_hole);
         if header.base_offset != self.next_offset || follows_hole {
             self.note_gap(Some(batch));
         }

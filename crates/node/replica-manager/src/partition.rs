@@ -32,6 +32,7 @@ use protocol::{
     ErrorCode, bugs,
     types::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
 };
+use replication::follower::compacted::CompactedCopy;
 use server_common::disk_lock::{DiskLock, LockTimeout};
 use storage::{
     Checkpoint, DeletedDir, Log, LogConfig, RetiredSegments, StoppedLog, SyncScope,
@@ -180,6 +181,7 @@ struct OpenPartition {
     cleaned: CleanedOffsets,
     repair: RepairWaits,
     absence: follower::Absence,
+    copy: CompactedCopy,
     /// As in the configuration.
     remote: Option<Arc<dyn RemoteLog>>,
     /// Set for mirror topics.
@@ -434,6 +436,7 @@ impl Partition {
             cleaned: CleanedOffsets::default(),
             repair: RepairWaits::default(),
             absence: follower::Absence::default(),
+            copy: CompactedCopy::default(),
             remote: config.remote.clone(),
             mirroring: None,
         };

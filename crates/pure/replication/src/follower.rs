@@ -26,6 +26,7 @@ use protocol::{
     types::{LeaderEpoch, Offset},
 };
 
+pub mod compacted;
 pub mod fetch_size;
 pub mod session;
 
@@ -61,7 +62,7 @@ pub enum Next {
     Truncate(Offset),
     /// Delete all records, continue at this offset, and fetch again: the leader's log begins there.
     StartAt(Offset),
-    /// The same, because the log [is outdated](is_outdated). Keep its files until it has caught up.
+    /// The same, because the log [is outdated](compacted). Keep its files until it has caught up.
     CopyAgain(Offset),
     /// Ask the leader where its log begins and ends, and pass that to [`out_of_range`].
     AskForOffsets,
@@ -137,16 +138,6 @@ pub fn out_of_range(position: Position, leader_start: Offset, leader_end: Offset
 pub fn begin_again(position: Position, start: Offset, leader_start: Offset) -> Option<Next> {
     let is_blank = position.last_epoch < LeaderEpoch(0) && start == position.offset;
     (is_blank && (Offset::ZERO..start).contains(&leader_start)).then_some(Next::StartAt(leader_start))
-}
-
-/// Whether a follower with records of a compacted topic must not continue at `end`. The leader has purged tombstones or
-/// transaction markers that the follower has not fetched, so the records that they cancel would come back.
-///
-/// # Arguments
-/// - `purged`: how far the follower's own log is purged. A follower that copies a log takes this from its source.
-#[must_use]
-pub fn is_outdated(end: Offset, purged: Offset, leader_purged: Offset) -> bool {
-    end.max(purged) < leader_purged && !bugs::on("outdated-follower-continues")
 }
 
 /// The new high watermark of a follower whose log ends at `end`, after an answer with the high watermark of its leader.

@@ -7,7 +7,8 @@
 //!
 //! Compaction needs more care, because a tombstone or transaction marker is eventually *purged*. Two logs can only be
 //! combined if neither has purged one whose records the other still has ([`Compaction`]). Otherwise the compacted part
-//! is replaced as a whole, from a single source.
+//! is replaced as a whole, from a single source. A batch that [is known](Wanted::lost_batches) to be the lost one
+//! changes nothing about compaction, and is taken from any source.
 //!
 //! Source: R. Alagappan and others, "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, for the idea.
 
@@ -16,6 +17,7 @@ use std::{collections::VecDeque, ops::Range};
 use protocol::{
     bugs,
     records::{BatchHeader, StoredBatch, next_stored},
+    sorted::SortedSet,
     types::{BrokerId, LeaderEpoch, Offset, OffsetRange},
 };
 
@@ -37,6 +39,11 @@ pub struct Compaction {
     pub purged: Offset,
 }
 
+impl Compaction {
+    /// For batches that leave a log as compacted as it was.
+    const UNCHANGED: Self = Self { cleaned: Offset(i64::MAX), purged: Offset::ZERO };
+}
+
 /// What a source has at the requested offset.
 #[derive(Clone, Copy, Debug)]
 pub enum Response<'a> {
@@ -46,6 +53,8 @@ pub enum Response<'a> {
         /// `None` from a source that does not verify what it sends, and may skip its own holes.
         compaction: Option<Compaction>,
     },
+    /// Unverified batches of a log that it has set aside, because that has missed tombstones.
+    Outdated { bytes: &'a [u8] },
     /// It has no intact records from there to `until`.
     Lacks { until: Offset },
     /// Like [`Lacks`](Self::Lacks), but it has batches there that it cannot verify, and would keep in a discard.
@@ -75,7 +84,7 @@ pub struct Piece {
 }
 
 /// The log under repair.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Wanted {
     /// In order.
     pub holes: Vec<OffsetRange>,
@@ -84,9 +93,11 @@ pub struct Wanted {
     pub compaction: Option<Compaction>,
     /// The start of the first hole, if no transaction is open there.
     pub outside_transactions: Option<Offset>,
+    /// The base offsets and CRCs of those lost batches whose headers are left.
+    pub lost_batches: SortedSet<(Offset, u32)>,
 }
 
-/// Which batches of a source can be used.
+/// Which batches of a source can be used, besides the [lost ones](Wanted::lost_batches).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Trust {
     Nothing,
@@ -191,6 +202,13 @@ impl Search {
             Response::Batches { bytes, compaction } if !bytes.is_empty() => {
                 self.take_batches(source, bytes, compaction, epochs)
             }
+            Response::Outdated { bytes } if self.mode == Mode::Salvage => {
+                let pieces = self.take_batches(source, bytes, None, epochs);
+                // Waiting would settle nothing, because this log never gets in sync.
+                self.unavailable.retain(|other| *other != source);
+                pieces
+            }
+            Response::Outdated { bytes } => self.take_lost_batches(bytes, epochs),
             Response::Lacks { until } | Response::Unverified { until } => {
                 self.cursor = until.max(asked.plus(1));
                 if let (Response::Unverified { .. }, Source::Replica { id, .. }) = (response, source) {
@@ -222,6 +240,34 @@ impl Search {
         pieces
     }
 
+    /// The hole at the cursor.
+    fn requested_hole(&self) -> OffsetRange {
+        self.wanted.holes.iter().find(|hole| hole.end > self.cursor).expect("one was requested").clone()
+    }
+
+    fn is_lost_batch(&self, batch: &Batch, hole: &OffsetRange, epochs: &impl Epochs) -> bool {
+        let Batch { offsets, header, is_intact, .. } = batch;
+        self.wanted.lost_batches.contains(&(offsets.start, header.crc))
+            && (*is_intact && hole.start <= offsets.start && offsets.end <= hole.end)
+            && self.match_epoch(epochs, hole, offsets.start, header.partition_leader_epoch) != EpochMatch::Other
+    }
+
+    /// Takes only the [lost batches](Wanted::lost_batches), from a source whose other records could be deleted ones.
+    fn take_lost_batches(&mut self, bytes: &[u8], epochs: &impl Epochs) -> Vec<Piece> {
+        let (mut rest, mut seen_to) = (self.requested_hole(), self.cursor.plus(1));
+        let mut pieces = Vec::new();
+        for batch in parse(bytes, self.cursor) {
+            seen_to = seen_to.max(batch.offsets.end);
+            if self.is_lost_batch(&batch, &rest, epochs) {
+                rest.start = batch.offsets.end;
+                join(&mut pieces, Piece { offsets: batch.offsets, bytes: batch.bytes, source: Compaction::UNCHANGED });
+            }
+        }
+        let next = self.wanted.lost_batches.range((seen_to, 0)..).next();
+        self.cursor = next.map_or(rest.end, |(base, _)| rest.end.min(*base));
+        pieces
+    }
+
     fn take_batches(
         &mut self,
         source: Source,
@@ -229,10 +275,13 @@ impl Search {
         compaction: Option<Compaction>,
         epochs: &impl Epochs,
     ) -> Vec<Piece> {
-        let asked = self.cursor;
-        let hole = self.wanted.holes.iter().find(|hole| hole.end > asked).expect("one was requested").clone();
+        let (asked, hole) = (self.cursor, self.requested_hole());
         let trust = self.trust(&hole, compaction);
         let is_in_sync = matches!(source, Source::Replica { is_in_sync: true, .. });
+        if trust == Trust::Nothing {
+            self.note_incompatible(source);
+            return self.take_lost_batches(bytes, epochs);
+        }
         let is_committed = is_in_sync || source == Source::RemoteStore;
         let purged = if trust == Trust::Gaps { hole.end } else { Offset::ZERO };
         let mut assumed = compaction.unwrap_or(Compaction { cleaned: Offset::ZERO, purged });
@@ -244,8 +293,7 @@ impl Search {
         let mut pieces = Vec::<Piece>::new();
         // Up to where the source has shown all that it has.
         let mut shown = Some(asked);
-        let mut is_incompatible = trust == Trust::Nothing;
-        for (at, batch) in batches.iter().enumerate().take_while(|_| trust > Trust::Nothing) {
+        for (at, batch) in batches.iter().enumerate() {
             let Batch { offsets, header, .. } = batch;
             let follows = shown == Some(offsets.start) || at == 0 && offsets.contains(&asked);
             let next = batches.get(at + 1).map(|next| next.offsets.start);
@@ -278,12 +326,17 @@ impl Search {
             let gap = shown.map(|shown| shown..offsets.start.min(hole.end)).filter(|gap| !gap.is_empty());
             let is_complete = batch.is_legacy || i64::from(header.record_count) == offsets.end.0 - offsets.start.0;
             let is_inside = offsets.end <= hole.end;
-            is_incompatible |= trust == Trust::Complete && (gap.is_some() || is_inside && !is_complete);
+            if trust == Trust::Complete && (gap.is_some() || is_inside && !is_complete) {
+                self.note_incompatible(source);
+            }
             if let Some(gap) = gap.filter(|_| has_epoch && trust == Trust::Gaps) {
                 join(&mut pieces, Piece { offsets: gap, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
             }
             if has_epoch && is_inside && (is_complete || trust > Trust::Complete) {
                 join(&mut pieces, Piece { offsets: offsets.clone(), bytes: batch.bytes.clone(), source: assumed });
+            } else if self.is_lost_batch(batch, &hole, epochs) {
+                let (offsets, bytes) = (offsets.clone(), batch.bytes.clone());
+                join(&mut pieces, Piece { offsets, bytes, source: Compaction::UNCHANGED });
             }
             shown = has_epoch.then_some(offsets.end);
             if offsets.end >= hole.end {
@@ -294,12 +347,15 @@ impl Search {
             // Nothing was usable. The header of a corrupt batch usually still shows where the next one begins.
             let ends =
                 batches.first().map(|first| first.offsets.end).filter(|end| (asked.plus(1)..hole.end).contains(end));
-            self.cursor = ends.filter(|_| trust > Trust::Nothing).unwrap_or(hole.end);
-        }
-        if is_incompatible && is_in_sync && !self.incompatible.contains(&source) {
-            self.incompatible.push(source);
+            self.cursor = ends.unwrap_or(hole.end);
         }
         pieces
+    }
+
+    fn note_incompatible(&mut self, source: Source) {
+        if matches!(source, Source::Replica { is_in_sync: true, .. }) && !self.incompatible.contains(&source) {
+            self.incompatible.push(source);
+        }
     }
 
     fn match_epoch(&self, epochs: &impl Epochs, hole: &OffsetRange, base: Offset, epoch: LeaderEpoch) -> EpochMatch {
@@ -420,7 +476,10 @@ fn parse(bytes: &[u8], asked: Offset) -> Vec<Batch> {
 
 fn join(pieces: &mut Vec<Piece>, piece: Piece) {
     match pieces.last_mut() {
-        Some(last) if last.offsets.end == piece.offsets.start && last.bytes.end == piece.bytes.start => {
+        Some(last)
+            if (last.offsets.end, last.bytes.end, last.source)
+                == (piece.offsets.start, piece.bytes.start, piece.source) =>
+        {
             (last.offsets.end, last.bytes.end) = (piece.offsets.end, piece.bytes.end);
         }
         _ => pieces.push(piece),

@@ -16,7 +16,7 @@ use std::{
 
 use protocol::types::{LeaderEpoch, Offset, Timestamp};
 
-use super::{AppendError, DiskError, Log, TruncateError};
+use super::{AppendError, DiskError, Log, TruncateError, outdated::LastRead};
 use crate::{
     disk::{Disk, DiskFile, FileRange, Open},
     names::{FileName, OUTDATED_PREFIX, parse_file_name},
@@ -37,6 +37,7 @@ pub(super) struct Preserved {
     pub(super) has_outdated: bool,
     /// Whether [`KEEP_OUTDATED`] is known to exist.
     is_outdated_kept: bool,
+    pub(super) last_read: LastRead,
 }
 
 impl Log {
@@ -63,6 +64,7 @@ impl Log {
     /// As for `truncate_fully`.
     pub fn restart_outdated(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
         (self.preserved.prefix, self.preserved.has_outdated) = (Some(OUTDATED_PREFIX), true);
+        self.preserved.last_read = LastRead::default();
         let truncated = self.truncate_fully(at, now);
         self.preserved.prefix = None;
         truncated

@@ -38,6 +38,7 @@ use crate::{
     txn_index::AbortedTxn,
 };
 
+mod evidence;
 mod giving_up;
 mod merge;
 

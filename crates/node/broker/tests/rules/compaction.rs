@@ -20,11 +20,12 @@ use crate::{
     configs::{BROKER, SET, TOPIC, alter, change},
     groups::coordinating_with,
     node::TestNode,
-    repair::{discard_in, state},
     requests::{
         START, bytes, fetch_partition, fetch_request, led_by_each, only_fetched, only_produced, produce_request,
     },
 };
+
+mod repairs;
 
 /// A topic that is compacted as soon as anything in it can be; each batch has a segment of its own.
 const EAGER: &[(&str, &str)] =
@@ -104,6 +105,10 @@ fn a_consumer_gets_the_last_value_of_each_key_at_its_offset_whatever_happens_to_
 
 /// Three nodes with an eagerly compacted topic. Partition 0 is on the nodes 1, 2 and 3, in this order.
 fn replicated(delete_retention_ms: &'static str) -> Cluster {
+    replicated_with(&[EAGER, &[("delete.retention.ms", delete_retention_ms)]].concat())
+}
+
+fn replicated_with(configs: &[(&'static str, &'static str)]) -> Cluster {
     let settings = [
         ("log.cleaner.backoff.ms", "100"),
         ("leader.imbalance.check.interval.seconds", "1"),
@@ -115,7 +120,7 @@ fn replicated(delete_retention_ms: &'static str) -> Cluster {
         name: name.into(),
         value: Some(value.into()),
     };
-    let configs = EAGER.iter().chain(&[("delete.retention.ms", delete_retention_ms)]).map(config).collect();
+    let configs = configs.iter().map(config).collect();
     let topics = vec![CreatableTopic { configs, ..led_by_each() }];
     let controller = cluster.controller().expect("there is one");
     cluster.ask(controller, 7, &CreateTopicsRequest { topics, ..CreateTopicsRequest::default() });
@@ -199,79 +204,6 @@ pub(crate) fn a_replica_from_an_old_backup_does_not_bring_deleted_keys_back() {
     assert_eq!(values_of_a(&mut cluster, 2), []);
     let files = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");
     assert!(files.iter().all(|file| !file.name.starts_with("milena.outdated-")), "{files:?}");
-}
-
-fn segment(offset: i64) -> std::path::PathBuf {
-    format!("/data/t-0/{offset:020}.log").into()
-}
-
-/// Discards whatever is lost, as `milena topic discard-lost` does.
-fn discard_lost(cluster: &mut Cluster) {
-    for _ in 0..3 {
-        (0..3).for_each(|at| _ = discard_in(cluster, at, "t", 0..100));
-        cluster.pass(5000);
-    }
-    assert!((0..3).all(|at| state(cluster, at).is_none()));
-}
-
-#[test]
-fn after_a_discard_every_replica_has_the_records_that_one_could_not_verify() {
-    for restored in [&[0][..], &[2], &[1, 2]] {
-        let mut cluster = replicated("100");
-        let request =
-            produce_request(-1, &[("t", 0, pairs(CompressionType::None, &[("a", Some("1")), ("b", Some("1"))]))]);
-        assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
-        let backup = storage::disk::read_file(&cluster.members[0].disk, &segment(0), 1 << 20).expect("a segment");
-        (0..4).for_each(|_| write(&mut cluster, 0, "b", Some("2")));
-        (0..3).rev().for_each(|at| _ = cluster.stop(at));
-        (0..3).for_each(|at| cluster.members[at].disk.unlink(&segment(0)).expect("a segment"));
-        for at in restored {
-            storage::disk::write_file(&cluster.members[*at].disk, &segment(0), &backup).expect("space");
-        }
-        (0..3).for_each(|at| cluster.start(at));
-        cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
-        discard_lost(&mut cluster);
-        (0..3).for_each(|at| assert_eq!(values_of_a(&mut cluster, at), [Some("1".to_owned())], "{restored:?}, {at}"));
-    }
-}
-
-#[test]
-fn an_outdated_log_is_kept_if_it_may_have_the_last_copy_of_discarded_records() {
-    let mut cluster = replicated("100");
-    write(&mut cluster, 0, "a", Some("1"));
-    write(&mut cluster, 0, "b", Some("1"));
-    cluster.stop(2);
-    write(&mut cluster, 0, "b", None);
-    let backup = cluster.members[2].disk.fork();
-    cluster.start(2);
-    (0..8).for_each(|_| write(&mut cluster, 0, "c", Some("2")));
-    cluster.stop(2);
-    cluster.members[2].disk = backup;
-    (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), 65, 0));
-    cluster.start(2);
-    cluster.until("a loss", |cluster| state(cluster, 0) == Some(RepairState::Lost));
-    cluster.stop(2);
-    cluster.start(2);
-    discard_lost(&mut cluster);
-    assert_eq!(values_of_a(&mut cluster, 2), []);
-    let files = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");
-    assert!(files.iter().any(|file| file.name.starts_with("milena.truncated-00000000000000000000")), "{files:?}");
-}
-
-#[test]
-fn a_replica_that_lost_its_end_keeps_the_last_copy_of_an_earlier_record() {
-    let mut cluster = replicated("100");
-    for key in ["a", "b", "c", "d"] {
-        write(&mut cluster, 0, key, Some("1"));
-    }
-    (0..3).rev().for_each(|at| _ = cluster.stop(at));
-    (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), 65, 0));
-    (2..4).for_each(|offset| cluster.members[2].disk.unlink(&segment(offset)).expect("a segment"));
-    (0..3).for_each(|at| cluster.start(at));
-    cluster.pass(10_000);
-    values_of_a(&mut cluster, 0);
-    cluster.pass(5000);
-    assert_eq!(values_of_a(&mut cluster, 0), [Some("1".to_owned())]);
 }
 
 #[test]

@@ -223,7 +223,11 @@ pub(crate) fn news_of_a_partition_do_not_make_its_leader_begin_again() {
 
 /// A follower in epoch 9 of a topic without records, to which nothing happens but what a test does.
 pub(crate) fn follower() -> (Cluster, Arc<Partition>) {
-    let cluster = replicated(&[]);
+    follower_with(&[])
+}
+
+fn follower_with(settings: &[(&'static str, &'static str)]) -> (Cluster, Arc<Partition>) {
+    let cluster = replicated(settings);
     let partition = replica(&cluster, 2);
     let known = partition.current_state().expect("it is open");
     _ = partition.apply_state(PartitionState {
@@ -262,6 +266,7 @@ const NOTHING: LeaderResponse<'static> = LeaderResponse {
     cleaned_by_all: Offset::NONE,
     purged: Offset::NONE,
     is_purged_part_clean: false,
+    repair_count: 0,
     records: &[],
 };
 
@@ -291,6 +296,29 @@ pub(crate) fn a_follower_cuts_what_differs_before_it_takes_more_for_committed() 
         FetchOutcome::Truncated(0)
     );
     assert_eq!((partition.log_end(), partition.high_watermark()), (Offset(4), Offset(2)));
+}
+
+/// The first leader may still have a value, and the second may have purged its tombstone.
+#[test]
+fn a_copy_from_a_leader_that_is_purged_further_than_it_is_compacted_is_not_continued_elsewhere() {
+    for (is_clean, is_next_clean) in [(true, true), (false, true), (true, false), (false, false)] {
+        let (cluster, partition) = follower_with(&[("log.cleanup.policy", "compact")]);
+        let fetch = |is_purged_part_clean| {
+            let (asked, mut records) = (position(&partition), batch(&["value"]));
+            patch_placement(&mut records, asked.offset, LeaderEpoch(9));
+            let (purged, high_watermark) = (Offset(10), Offset(20));
+            let response =
+                LeaderResponse { records: &records, purged, is_purged_part_clean, high_watermark, ..NOTHING };
+            _ = partition.handle_fetch_response(asked, &response, cluster.now);
+            partition.log_end().0
+        };
+        assert_eq!([fetch(is_clean), fetch(is_clean)], [1, 2]);
+        let known = partition.current_state().expect("it is open");
+        let (epoch, partition_epoch) = (LeaderEpoch(10), known.partition_epoch + 1);
+        _ = partition.apply_state(PartitionState { epoch, partition_epoch, ..known });
+        let expected = if is_clean && is_next_clean { [3, 4] } else { [0, 1] };
+        assert_eq!([fetch(is_next_clean), fetch(is_next_clean)], expected, "{is_clean} {is_next_clean}");
+    }
 }
 
 #[test]

@@ -91,6 +91,7 @@ pub(super) fn answer<'a>(data: &'a PartitionData<'_>) -> LeaderResponse<'a> {
         cleaned_by_all: data.cleaned_offset,
         purged: data.purged_offset,
         is_purged_part_clean: data.is_purged_part_clean,
+        repair_count: data.repair_count,
         records: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
     }
 }

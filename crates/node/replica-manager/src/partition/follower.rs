@@ -20,7 +20,11 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp},
 };
 use replication::{
-    follower::{self, EpochEnd, Next, Position, session::Wanted},
+    follower::{
+        self, EpochEnd, Next, Position,
+        compacted::{LeaderLog, Verdict},
+        session::Wanted,
+    },
     repair,
 };
 use storage::CopyEnd;
@@ -46,6 +50,8 @@ pub struct LeaderResponse<'a> {
     pub purged: Offset,
     /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
     pub is_purged_part_clean: bool,
+    /// See [`LeaderLog::repair_count`].
+    pub repair_count: i32,
     /// Batches; the last one may be incomplete.
     pub records: &'a [u8],
 }
@@ -160,29 +166,37 @@ impl OpenPartition {
         self.position().is_some_and(|position| position == asked || bugs::on("late-answer-counts"))
     }
 
-    /// Whether the records of a response must not be appended to this log: see [`follower::is_outdated`].
-    fn is_outdated(&mut self, answer: &LeaderResponse<'_>, now: Now) -> bool {
-        let (end, log) = (self.log.end(), &mut self.log);
-        if !log.config().compact {
-            return false;
+    /// Whether the records of a response may be appended to this log: see [`follower::compacted`].
+    fn check_compaction(&mut self, response: &LeaderResponse<'_>, now: Now) -> Verdict {
+        if !self.log.config().compact {
+            return Verdict::Clean;
         }
-        if answer.purged >= Offset::ZERO {
-            let is_outdated = log.start() < end && follower::is_outdated(end, log.purged_offset(), answer.purged);
-            if !is_outdated && end < answer.purged {
-                log.note_purged(answer.purged);
-            }
-            return is_outdated;
+        if response.purged < Offset::ZERO {
+            return if self.has_missed_tombstones(response, now) { Verdict::Outdated } else { Verdict::Clean };
         }
+        let LeaderResponse { purged, repair_count, is_purged_part_clean: is_clean, .. } = *response;
+        let leader = LeaderLog { epoch: self.state.epoch, purged, repair_count, is_clean };
+        let offsets = self.log.start()..self.log.end();
+        let verdict = self.copy.check(&offsets, self.log.purged_offset(), leader);
+        if verdict == Verdict::Clean && offsets.end < purged {
+            self.log.note_purged(purged);
+        }
+        verdict
+    }
+
+    /// Judges by [`Absence`], for a leader that does not report how far it has purged.
+    fn has_missed_tombstones(&mut self, response: &LeaderResponse<'_>, now: Now) -> bool {
+        let (end, log) = (self.log.end(), &self.log);
         // Earlier releases keep tombstones until all replicas have them.
-        if answer.cleaned_by_all >= Offset::ZERO {
+        if response.cleaned_by_all >= Offset::ZERO {
             return false;
         }
         let newest = || log.segments_from(log.start()).ok()?.iter().filter(|it| it.size > 0).map(|it| it.newest).max();
         let since = self.absence.last_response.replace(now.wall).or_else(newest).unwrap_or(now.wall);
         self.absence.was_long |=
             now.wall.0.saturating_sub(since.0) > log.config().delete_retention_ms.max(ABSENCE_MIN_MS);
-        self.absence.was_long &= end < answer.high_watermark && log.start() < end;
-        self.absence.was_long && repair::is_compacted(answer.records, end)
+        self.absence.was_long &= end < response.high_watermark && log.start() < end;
+        self.absence.was_long && repair::is_compacted(response.records, end)
     }
 
     /// Advances the log start toward the leader's, as far as the log is committed. `None` if it has not moved.
@@ -279,42 +293,42 @@ impl Partition {
     pub fn handle_fetch_response(
         &self,
         asked: Position,
-        answer: &LeaderResponse<'_>,
+        response: &LeaderResponse<'_>,
         now: Now,
     ) -> (FetchOutcome, PartitionEffects) {
         // Check the batches before taking the lock, because it takes time.
-        let (size, flaw) = intact(answer.records, asked.epoch);
+        let (size, flaw) = intact(response.records, asked.epoch);
         let mut guard = self.lock_log();
         let inner = &mut *guard;
         if !inner.is_at(asked) {
             return (FetchOutcome::Stale, PartitionEffects::default());
         }
         if bugs::on("commits-before-it-truncates") {
-            _ = self.take_watermarks(inner, answer);
+            _ = self.take_watermarks(inner, response);
         }
         let own = |epoch| {
             let known = inner.log.epochs().end_offset_for(epoch, inner.log.end());
             known.map(|(epoch, end)| EpochEnd { epoch, end })
         };
-        let next = match follower::fetched(asked, answer.error, answer.diverging, own) {
+        let next = match follower::fetched(asked, response.error, response.diverging, own) {
             // A replica that lacks committed records cannot be elected, so its end may go back.
-            Next::Append if answer.high_watermark > asked.offset => {
-                follower::begin_again(asked, inner.log.start(), answer.log_start).unwrap_or(Next::Append)
+            Next::Append if response.high_watermark > asked.offset => {
+                follower::begin_again(asked, inner.log.start(), response.log_start).unwrap_or(Next::Append)
             }
             next => next,
         };
-        let next = if next == Next::Append && inner.is_outdated(answer, now) {
-            Next::CopyAgain(answer.log_start)
-        } else {
-            next
-        };
         match next {
-            Next::Append if size == 0 && flaw.is_some() => {
-                (FetchOutcome::BackOff(PauseReason::Damaged(flaw.unwrap_or_default())), PartitionEffects::default())
-            }
-            Next::Append => self.append_fetched(inner, &answer.records[..size], answer, now),
-            Next::BeginBehindCopies => (FetchOutcome::Moved(answer.log_start), PartitionEffects::default()),
-            next => self.truncate_fetched(inner, next, answer.error, now),
+            Next::Append => match inner.check_compaction(response, now) {
+                Verdict::Outdated => {
+                    self.truncate_fetched(inner, Next::CopyAgain(response.log_start), response.error, now)
+                }
+                _ if size == 0 && flaw.is_some() => {
+                    (FetchOutcome::BackOff(PauseReason::Damaged(flaw.unwrap_or_default())), PartitionEffects::default())
+                }
+                verdict => self.append_fetched(inner, &response.records[..size], response, verdict, now),
+            },
+            Next::BeginBehindCopies => (FetchOutcome::Moved(response.log_start), PartitionEffects::default()),
+            next => self.truncate_fetched(inner, next, response.error, now),
         }
     }
 
@@ -399,13 +413,14 @@ impl Partition {
         &self,
         inner: &mut OpenPartition,
         records: &[u8],
-        answer: &LeaderResponse<'_>,
+        response: &LeaderResponse<'_>,
+        verdict: Verdict,
         now: Now,
     ) -> (FetchOutcome, PartitionEffects) {
         if let Some(leader) = inner.state.leader {
-            inner.note_cleaned(leader, answer.cleaned_by_all);
+            inner.note_cleaned(leader, response.cleaned_by_all);
         }
-        let may_be_purged = answer.purged < Offset::ZERO
+        let may_be_purged = response.purged < Offset::ZERO
             && inner.log.config().compact
             && repair::is_compacted(records, inner.log.end());
         let from = inner.log.end();
@@ -421,18 +436,21 @@ impl Partition {
                 Err(error) => Err(error.into()),
             };
         }
-        if answer.is_purged_part_clean {
-            inner.log.note_copied_clean(from..answer.purged.min(inner.log.end()));
+        let purged = response.purged.min(inner.log.end());
+        if verdict == Verdict::Unclean {
+            inner.log.note_purged(purged);
+        } else if response.is_purged_part_clean {
+            inner.log.note_copied_clean(from..purged);
         }
         if may_be_purged {
             inner.log.note_purged(inner.log.end());
         }
-        if inner.log.end() >= answer.high_watermark {
+        if inner.log.end() >= response.high_watermark {
             inner.log.remove_outdated();
         }
         // Also after an error: some batches may have been written.
         let effects =
-            PartitionEffects { needs_sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
+            PartitionEffects { needs_sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, response) };
         match appended {
             Ok(_) => (FetchOutcome::Appended(records.len()), effects),
             Err(error @ (storage::AppendError::UnexpectedOffset { .. } | storage::AppendError::Malformed(_))) => {
@@ -446,16 +464,16 @@ impl Partition {
     }
 
     /// Takes over the leader's high watermark and log start, as far as the log has the records.
-    fn take_watermarks(&self, inner: &mut OpenPartition, answer: &LeaderResponse<'_>) -> PartitionEffects {
+    fn take_watermarks(&self, inner: &mut OpenPartition, response: &LeaderResponse<'_>) -> PartitionEffects {
         let end = inner.log.end();
-        self.lag.store((answer.high_watermark.0 - end.0).max(0), Ordering::Relaxed);
+        self.lag.store((response.high_watermark.0 - end.0).max(0), Ordering::Relaxed);
         let Role::Follower { high_watermark, .. } = &mut inner.role else { return PartitionEffects::default() };
         let before = *high_watermark;
-        *high_watermark = follower::high_watermark(before, answer.high_watermark, end);
+        *high_watermark = follower::high_watermark(before, response.high_watermark, end);
         let high_watermark = *high_watermark;
         // The new start is never above the log's end, so this fails only if the log is offline. The next append reports
         // that.
-        let (start, new_start) = (inner.log.start(), answer.log_start.min(high_watermark));
+        let (start, new_start) = (inner.log.start(), response.log_start.min(high_watermark));
         if new_start > start {
             _ = inner.log.advance_start(new_start);
             inner.saved_start.get_or_insert(start);

@@ -255,6 +255,8 @@ impl Partition {
                 min_cleaned_offset: Offset::NONE,
                 purged_offset: Offset::NONE,
                 is_purged_part_clean: false,
+                repair_count: 0,
+                is_outdated: false,
                 is_repairing: false,
                 range: None,
                 aborted: Vec::new(),

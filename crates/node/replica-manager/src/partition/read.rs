@@ -118,6 +118,10 @@ pub struct ReadInfo {
     pub purged_offset: Offset,
     /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
     pub is_purged_part_clean: bool,
+    /// How many repairs have changed the log, for readers below `purged_offset`.
+    pub repair_count: i32,
+    /// Whether `range` is in an [outdated log](storage::OutdatedLog). Only a repair gets those records.
+    pub is_outdated: bool,
     /// Whether the reader has to wait for a repair, which wakes it.
     pub is_repairing: bool,
     /// The records; `None` if there are none (yet).
@@ -273,10 +277,27 @@ impl Partition {
     /// # Errors
     /// See [`ReadError`].
     pub fn read(&self, request: &ReadRequest) -> Result<ReadInfo, ReadError> {
-        let read = self.read_verified(request)?;
+        let read = match self.read_verified(request) {
+            Err(ReadError::MissingRecords { until: Offset(i64::MAX), .. }) => return self.read_outdated(request),
+            read => read?,
+        };
         match &self.config.load().remote {
             Some(remote) if read.is_remote && request.max_bytes > 0 => remote.read(self, request, read),
             _ => Ok(read),
+        }
+    }
+
+    /// Serves a repair that has asked for offsets beyond the end of the log.
+    fn read_outdated(&self, request: &ReadRequest) -> Result<ReadInfo, ReadError> {
+        let (outdated, empty) = {
+            let inner = &mut *self.lock_log();
+            (inner.log.outdated(), inner.empty_read(request))
+        };
+        let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0);
+        let found = outdated.map_or(Ok(Err(Offset(i64::MAX))), |log| log.read(request.offset, max_bytes));
+        match found.map_err(|error| storage::ReadError::ResourceShortage(error.to_string().into()))? {
+            Ok(range) => Ok(ReadInfo { range: Some(range), purged_offset: Offset::NONE, is_outdated: true, ..empty }),
+            Err(until) => Err(ReadError::MissingRecords { until, aborted: None, has_unverified: false }),
         }
     }
 
@@ -612,6 +633,8 @@ impl OpenPartition {
             min_cleaned_offset: cleaned_by_all,
             purged_offset: purged,
             is_purged_part_clean: request.offset < purged && purged <= self.log.first_dirty(),
+            repair_count: if request.offset < purged { self.repair.installed } else { 0 },
+            is_outdated: false,
             is_repairing: false,
             range: None,
             aborted: Vec::new(),

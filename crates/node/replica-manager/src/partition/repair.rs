@@ -24,6 +24,8 @@ pub(super) struct RepairWaits {
     pub(super) has_failed_read: bool,
     /// How many reads have failed because of holes and unreadable files.
     pub(super) failed_reads: u64,
+    /// How many repairs have changed the log.
+    pub(super) installed: i32,
 }
 
 impl OpenPartition {
@@ -151,7 +153,11 @@ impl Partition {
         repair: &Repair,
         group: CleanedGroup,
     ) -> Option<(Option<RetiredSegments>, PartitionEffects)> {
-        let installed = self.lock_log().log.install_repair(repair, group);
+        let installed = {
+            let inner = &mut *self.lock_log();
+            inner.repair.installed = inner.repair.installed.wrapping_add(1);
+            inner.log.install_repair(repair, group)
+        };
         let (retired, is_installed) = self.swap(installed);
         is_installed.then(|| {
             (

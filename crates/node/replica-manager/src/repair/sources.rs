@@ -194,13 +194,15 @@ fn abort_evidence(offset: Offset, data: &PartitionData<'_>) -> Option<AbortEvide
 }
 
 fn interpret<'a>(data: &'a PartitionData<'_>) -> Response<'a> {
+    let bytes = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
     match data.error_code {
         _ if data.is_trimmed => Response::Trimmed { log_start: data.hole_end },
         ErrorCode::CORRUPT_MESSAGE if data.hole_end >= Offset::ZERO => Response::Unverified { until: data.hole_end },
         _ if data.hole_end >= Offset::ZERO => Response::Lacks { until: data.hole_end },
         ErrorCode::OFFSET_OUT_OF_RANGE => Response::Lacks { until: Offset(i64::MAX) },
+        ErrorCode::NONE if data.is_outdated => Response::Outdated { bytes },
         ErrorCode::NONE => Response::Batches {
-            bytes: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
+            bytes,
             compaction: (data.purged_offset >= Offset::ZERO)
                 .then_some(Compaction { cleaned: data.cleaned_offset, purged: data.purged_offset }),
         },

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use protocol::{
+    backoff::ExponentialBackoff,
     sorted::SortedSet,
     status::RepairState,
     types::{BrokerId, Monotonic, Offset, OffsetRange},
@@ -27,10 +28,9 @@ const BUSY_MS: u64 = 10;
 /// How long to wait for that before the round ends.
 const BUSY_MAX_MS: u64 = 10_000;
 
-/// The pause between rounds doubles from the first value to one of the others. Lost records rarely come back.
-const RETRY_MS: u64 = 250;
-const RETRY_MAX_MS: u64 = 4_000;
-const RETRY_LOST_MAX_MS: u64 = 120_000;
+/// The pauses between rounds. Lost records rarely come back.
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(250, 4_000);
+const LOST_BACKOFF: ExponentialBackoff = ExponentialBackoff::new(250, 120_000);
 
 /// A search installs what it has found once it has this much. One hole can span most of a log if the segment list was
 /// lost, and fetched records take twice their space until they are installed.
@@ -41,7 +41,8 @@ pub(super) struct Task {
     pub(super) partition: Arc<Partition>,
     /// When to take the next step.
     pub(super) due: Monotonic,
-    retry_ms: u64,
+    /// How many rounds have ended since the sources last changed.
+    rounds: u32,
     /// For the next round.
     work: Option<Work>,
     sources: Sources,
@@ -110,7 +111,7 @@ impl From<AppendError> for Pause {
 impl Task {
     pub(super) fn new(partition: Arc<Partition>) -> Self {
         let (due, sources) = (Monotonic::default(), Sources::default());
-        Self { partition, due, retry_ms: RETRY_MS, work: None, sources, round: None }
+        Self { partition, due, rounds: 0, work: None, sources, round: None }
     }
 
     pub(super) fn add(&mut self, more: Work) {
@@ -129,7 +130,7 @@ impl Task {
     /// Ends the pause between rounds if a replica has returned, or was added or removed.
     pub(super) fn notice_sources(&mut self, replicas: &ReplicaManager) {
         if !self.is_running() && Sources::of(replicas, &self.partition).is_some_and(|now| now != self.sources) {
-            (self.due, self.retry_ms) = (Monotonic::default(), RETRY_MS);
+            (self.due, self.rounds) = (Monotonic::default(), 0);
         }
     }
 
@@ -224,7 +225,7 @@ impl Task {
                 repair.reread().map_err(|error| self.pause_after(error))?;
                 let is_wanted = |hole: &OffsetRange| round.discards.iter().any(|it| !intersection(it, hole).is_empty());
                 let mode = if repair.holes().iter().any(is_wanted) { Mode::Salvage } else { Mode::Merge };
-                round.attempt = Some(self.attempt(repair, mode, self.sources.reachable.clone(), None));
+                round.attempt = Some(self.attempt(repair, mode, self.sources.reachable.clone(), None)?);
                 Ok(false)
             }
             NextRepair::AfterSync => {
@@ -264,11 +265,18 @@ impl Task {
         Ok(())
     }
 
-    fn attempt(&self, repair: Box<Repair>, mode: Mode, sources: Vec<Source>, replacing: Option<Replacing>) -> Attempt {
+    fn attempt(
+        &self,
+        repair: Box<Repair>,
+        mode: Mode,
+        sources: Vec<Source>,
+        replacing: Option<Replacing>,
+    ) -> Result<Attempt, Pause> {
         let compaction = repair.has_gaps().then(|| self.partition.compaction());
         let (holes, outside_transactions) = (repair.holes(), repair.outside_transactions());
-        let wanted = Wanted { holes, log_start: repair.log_start(), compaction, outside_transactions };
-        Attempt { repair, search: Search::new(wanted, mode, sources), request: None, replacing }
+        let lost_batches = repair.lost_batches().map_err(|error| self.pause_after(error.into()))?;
+        let wanted = Wanted { holes, log_start: repair.log_start(), compaction, outside_transactions, lost_batches };
+        Ok(Attempt { repair, search: Search::new(wanted, mode, sources), request: None, replacing })
     }
 
     /// Sends the next request, or takes its response. Returns whether the search is over.
@@ -281,7 +289,7 @@ impl Task {
         let last_missing = search.last_missing().unwrap_or(offset);
         let mut take = |response: Response<'_>| {
             let pieces = search.take(response, &LogEpochs(repair.epochs()));
-            let Response::Batches { bytes, .. } = response else { return Ok(()) };
+            let (Response::Batches { bytes, .. } | Response::Outdated { bytes }) = response else { return Ok(()) };
             pieces.into_iter().try_for_each(|piece| {
                 repair.add(piece.offsets, &bytes[piece.bytes], (piece.source.cleaned, piece.source.purged))
             })
@@ -299,7 +307,7 @@ impl Task {
             Polled::Pending(at) => return Err(Pause::Until(at)),
             Polled::Ready(taken) => taken,
             Polled::Failed(broker, reason) => {
-                if self.retry_ms == RETRY_MS {
+                if self.rounds == 0 {
                     tracing::warn!(
                         target: LOG_TARGET, partition = ?self.partition, %broker, reason,
                         "cannot fetch records for a repair"
@@ -332,6 +340,7 @@ impl Task {
     /// Installs what a search has found, or moves on.
     fn conclude(&self, round: &mut Round, cx: &mut Context<'_>) -> Result<(), Pause> {
         let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
+        repair.accept_own_gaps().map_err(|error| self.pause_after(error))?;
         let is_lost = replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty();
         if is_lost && !search.awaits_other_discard(cx.replicas.metadata_cache.broker_id(), repair.has_unverified()) {
             for discard in &round.discards {
@@ -376,7 +385,7 @@ impl Task {
         if let Some(source) = replacing.sources.pop() {
             let end = replacing.end.max(self.partition.compaction().purged);
             if let Some(repair) = self.partition.with_log(|log| Ok(log.replacement(end)))? {
-                round.attempt = Some(self.attempt(Box::new(repair), Mode::Replace, vec![source], Some(replacing)));
+                round.attempt = Some(self.attempt(Box::new(repair), Mode::Replace, vec![source], Some(replacing))?);
                 return Ok(());
             }
             round.is_incomplete = true;
@@ -474,9 +483,10 @@ impl Task {
 
         let has_work = partition.with_log(|log| Ok(log.needs_repair() || log.needs_reindex())).unwrap_or(false);
         // New work waits too after a failure, or a persistent one would keep the worker busy.
-        let is_urgent = self.work.is_some() && (!round.is_incomplete || self.retry_ms == RETRY_MS);
-        self.due = if is_urgent { cx.now.mono } else { cx.now.mono.plus_ms(self.retry_ms) };
-        self.retry_ms = (2 * self.retry_ms).min(if is_lost { RETRY_LOST_MAX_MS } else { RETRY_MAX_MS });
+        let is_urgent = self.work.is_some() && (!round.is_incomplete || self.rounds == 0);
+        let backoff = if is_lost { LOST_BACKOFF } else { BACKOFF };
+        self.due = if is_urgent { cx.now.mono } else { cx.now.mono.plus_ms(backoff.delay_ms(self.rounds)) };
+        self.rounds = self.rounds.saturating_add(1);
         !has_work && !round.is_incomplete && self.work.is_none()
     }
 }

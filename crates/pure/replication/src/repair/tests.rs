@@ -70,7 +70,7 @@ fn run(
         holes: std::iter::once(Offset(2)..Offset(10)).collect(),
         log_start: Offset::ZERO,
         compaction: own,
-        outside_transactions: None,
+        ..Wanted::default()
     };
     run_for(wanted, logs, mode, compaction)
 }
@@ -145,6 +145,19 @@ fn compacted_logs_are_only_combined_if_neither_has_purged_what_the_other_needs()
     }
 }
 
+#[test]
+fn a_batch_that_is_known_to_be_the_lost_one_is_taken_from_any_source() {
+    let at = |cleaned, purged| Some(Compaction { cleaned: Offset(cleaned), purged: Offset(purged) });
+    let crc = |base| BatchHeader::read(&batch(base, EPOCH)).expect("a batch").crc;
+    // The batch at 4 was another version, and compaction had removed the one at 6.
+    let lost_batches = [(Offset(2), crc(2)), (Offset(4), !crc(4)), (Offset(8), crc(8))].into_iter().collect();
+    let holes = Vec::from([Offset(2)..Offset(10)]);
+    let wanted = Wanted { holes, compaction: at(12, 12), lost_batches, ..Wanted::default() };
+    for (stored, expected) in [(Stored::Intact, &[2, 8][..]), (Stored::OtherEpoch, &[8]), (Stored::BadCrc, &[8])] {
+        assert_eq!(run_for(wanted.clone(), &[with(1, stored)], Mode::Merge, at(0, 0)).1, expected, "{stored:?}");
+    }
+}
+
 /// Otherwise two logs with holes could wait for each other forever, because a hole stops compaction.
 #[test]
 fn outside_transactions_a_log_only_has_to_be_compacted_to_the_end_of_its_hole() {
@@ -153,7 +166,13 @@ fn outside_transactions_a_log_only_has_to_be_compacted_to_the_end_of_its_hole() 
     let compacted = [with(4, Stored::Absent)];
     for (cleaned, outside, is_filled) in [(10, Some(2), true), (9, Some(2), false), (10, None, false)] {
         let (holes, outside_transactions) = (Vec::from([Offset(2)..Offset(10)]), outside.map(Offset));
-        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: at(cleaned, 0), outside_transactions };
+        let wanted = Wanted {
+            holes,
+            log_start: Offset::ZERO,
+            compaction: at(cleaned, 0),
+            outside_transactions,
+            ..Wanted::default()
+        };
         let (search, _) = run_for(wanted, &compacted, Mode::Merge, at(12, 12));
         assert_eq!(search.missing().is_empty(), is_filled, "cleaned to {cleaned}, {outside:?}");
     }
@@ -167,7 +186,7 @@ fn the_sources_of_one_search_must_also_be_compatible_with_each_other() {
     let purged = ([&with(1, Stored::BadCrc)[..4], &[Stored::Absent, Stored::Intact]].concat(), at(12, 12));
     for (sources, missing) in [([&restored, &purged], 8..10), ([&purged, &restored], 2..4)] {
         let holes = Vec::from([Offset(2)..Offset(10)]);
-        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: at(12, 0), outside_transactions: None };
+        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: at(12, 0), ..Wanted::default() };
         let mut search = Search::new(wanted, Mode::Merge, vec![replica(0), replica(1)]);
         while let Some((Source::Replica { id, .. }, offset)) = search.next_request() {
             let (log, compaction) = sources[id.0 as usize];
@@ -190,7 +209,7 @@ fn a_replacement_ends_at_the_first_batch_that_its_source_cannot_provide() {
 fn search_from(log_start: i64, source: Source) -> Search {
     let holes = std::iter::once(Offset(2)..Offset(6)).collect();
     Search::new(
-        Wanted { holes, log_start: Offset(log_start), compaction: None, outside_transactions: None },
+        Wanted { holes, log_start: Offset(log_start), compaction: None, ..Wanted::default() },
         Mode::Merge,
         vec![source],
     )
@@ -237,7 +256,7 @@ fn a_hole_is_not_trimmed_while_a_source_may_have_it() {
         holes: Vec::from([Offset(2)..Offset(4)]),
         log_start: Offset(0),
         compaction: None,
-        outside_transactions: None,
+        ..Wanted::default()
     };
     for (other, expected) in
         [(Response::Unavailable, None), (Response::Lacks { until: Offset(9) }, Some((BrokerId(0), Offset(4))))]
@@ -266,7 +285,7 @@ fn an_epoch_that_may_have_ended_in_the_hole_needs_an_in_sync_source() {
 
     for is_in_sync in [false, true] {
         let holes = std::iter::once(Offset(2)..Offset(4)).collect();
-        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None, outside_transactions: None };
+        let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None, ..Wanted::default() };
         let mut search = Search::new(wanted, Mode::Merge, vec![Source::Replica { id: BrokerId(0), is_in_sync }]);
         search.take(Response::Batches { bytes: &batch(2, EPOCH), compaction: None }, &Rebuilt);
         assert_eq!([search.missing().is_empty(), search.unavailable().is_empty()], [is_in_sync; 2]);
@@ -276,7 +295,7 @@ fn an_epoch_that_may_have_ended_in_the_hole_needs_an_in_sync_source() {
 #[test]
 fn records_are_not_lost_while_a_batch_that_extends_beyond_the_hole_has_them() {
     let holes = std::iter::once(Offset(2)..Offset(5)).collect();
-    let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None, outside_transactions: None };
+    let wanted = Wanted { holes, log_start: Offset::ZERO, compaction: None, ..Wanted::default() };
     let mut search = Search::new(wanted, Mode::Merge, vec![replica(0)]);
     while let Some((_, offset)) = search.next_request() {
         search.take(Response::Batches { bytes: &respond(&with(0, Stored::Intact), offset), compaction: None }, &Exact);

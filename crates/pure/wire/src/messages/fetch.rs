@@ -231,6 +231,12 @@ pub struct PartitionData<'a> {
     /// Milena's own, for followers: whether the leader's log is known to be compacted up to `purged_offset`.
     #[field(versions = "12+", tag = 20004, ignorable)]
     pub is_purged_part_clean: bool,
+    /// Milena's own, for followers below `purged_offset`: how many repairs the leader has made to its log.
+    #[field(versions = "12+", tag = 20005, ignorable)]
+    pub repair_count: i32,
+    /// Milena's own, for repairs: whether the records are from an outdated log that the responder has set aside.
+    #[field(versions = "12+", tag = 20006, ignorable)]
+    pub is_outdated: bool,
     /// The aborted transactions that have records here, for `read_committed` consumers; null for others. With
     /// `hole_end`, those that overlap with the hole; null if they are unknown.
     #[field(nullable, default = Some(Default::default()), ignorable)]

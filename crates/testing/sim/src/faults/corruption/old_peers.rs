@@ -21,11 +21,11 @@ impl World {
         let decoded = api::decode_response::<FetchRequest<'_>>(&frame[FRAME_SIZE_LEN..], version);
         let (correlation_id, mut response) = decoded.expect("repairs send only Fetch");
         for data in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            if data.is_trimmed || data.hole_end == Offset(i64::MAX) {
-                data.error_code = ErrorCode::OFFSET_OUT_OF_RANGE;
+            if data.is_trimmed || data.is_outdated || data.hole_end == Offset(i64::MAX) {
+                (data.error_code, data.records) = (ErrorCode::OFFSET_OUT_OF_RANGE, None);
             }
             (data.hole_end, data.cleaned_offset, data.purged_offset) = (Offset::NONE, Offset::NONE, Offset::NONE);
-            data.is_trimmed = false;
+            (data.is_trimmed, data.is_outdated) = (false, false);
         }
         let (mut writer, api) = (Writer::new(), Api::of(ApiKey::FETCH).expect("an API"));
         api::write_response(&mut writer, api, version, correlation_id, &response).expect("it was encoded before");

@@ -1,0 +1,160 @@
+//! Repairs of compacted logs lose no key, and bring back no deleted one.
+
+use protocol::{ErrorCode, records::CompressionType, status::RepairState};
+use storage::disk::Disk;
+
+use super::{all_of, pairs, replicated, replicated_with, values_of_a, write};
+use crate::{
+    cluster::Cluster,
+    repair::{discard_in, state},
+    requests::{bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
+};
+
+fn keys(cluster: &mut Cluster, at: usize) -> Vec<String> {
+    let request = |offset| fetch_request(&[("t", &[fetch_partition(0, offset)])]);
+    let all = all_of(|offset| bytes(&only_fetched(cluster.ask(at, 12, &request(offset)))));
+    all.into_iter().map(|(_, key, _)| key).collect()
+}
+
+/// Lets every replica run into its holes, and waits until it has repaired them.
+fn repair_all(cluster: &mut Cluster) {
+    (0..3).for_each(|at| _ = keys(cluster, at));
+    cluster.pass(15_000);
+    (0..3).for_each(|at| assert_eq!(state(cluster, at), None, "{at}"));
+}
+
+fn segment(offset: i64) -> std::path::PathBuf {
+    format!("/data/t-0/{offset:020}.log").into()
+}
+
+/// Discards whatever is lost, as `milena topic discard-lost` does.
+fn discard_lost(cluster: &mut Cluster) {
+    for _ in 0..3 {
+        (0..3).for_each(|at| _ = discard_in(cluster, at, "t", 0..100));
+        cluster.pass(5000);
+    }
+    assert!((0..3).all(|at| state(cluster, at).is_none()));
+}
+
+#[test]
+fn after_a_discard_every_replica_has_the_records_that_one_could_not_verify() {
+    for restored in [&[0][..], &[2], &[1, 2]] {
+        let mut cluster = replicated("100");
+        let request =
+            produce_request(-1, &[("t", 0, pairs(CompressionType::None, &[("a", Some("1")), ("b", Some("1"))]))]);
+        assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
+        let backup = storage::disk::read_file(&cluster.members[0].disk, &segment(0), 1 << 20).expect("a segment");
+        (0..4).for_each(|_| write(&mut cluster, 0, "b", Some("2")));
+        (0..3).rev().for_each(|at| _ = cluster.stop(at));
+        (0..3).for_each(|at| cluster.members[at].disk.unlink(&segment(0)).expect("a segment"));
+        for at in restored {
+            storage::disk::write_file(&cluster.members[*at].disk, &segment(0), &backup).expect("space");
+        }
+        (0..3).for_each(|at| cluster.start(at));
+        cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+        discard_lost(&mut cluster);
+        (0..3).for_each(|at| assert_eq!(values_of_a(&mut cluster, at), [Some("1".to_owned())], "{restored:?}, {at}"));
+    }
+}
+
+/// Node 3 is stopped, and has a backup from before a tombstone for `b`, which the other nodes have purged.
+fn with_outdated_replica(batches: &[&[(&str, Option<&str>)]]) -> Cluster {
+    let mut cluster = replicated("100");
+    for records in batches {
+        let request = produce_request(-1, &[("t", 0, pairs(CompressionType::None, records))]);
+        assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
+    }
+    cluster.pass(1000);
+    cluster.stop(2);
+    write(&mut cluster, 0, "b", None);
+    let backup = cluster.members[2].disk.fork();
+    cluster.start(2);
+    (0..8).for_each(|_| write(&mut cluster, 0, "c", Some("2")));
+    cluster.stop(2);
+    cluster.members[2].disk = backup;
+    cluster
+}
+
+const A: (&str, Option<&str>) = ("a", Some("1"));
+const B: (&str, Option<&str>) = ("b", Some("1"));
+
+#[test]
+fn an_outdated_replica_provides_the_batches_that_compaction_has_not_changed() {
+    // In the leader epoch, the attributes and the record.
+    for byte in [15, 22, 65] {
+        let mut cluster = with_outdated_replica(&[&[A], &[B]]);
+        (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), byte, 0));
+        cluster.start(2);
+        repair_all(&mut cluster);
+        for at in 0..3 {
+            assert_eq!(keys(&mut cluster, at).iter().filter(|key| *key != "c").collect::<Vec<_>>(), ["a"], "{byte}");
+        }
+    }
+}
+
+#[test]
+fn an_outdated_version_of_a_batch_is_not_used_without_a_discard() {
+    let mut cluster = with_outdated_replica(&[&[A, B]]);
+    (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), 65, 0));
+    cluster.start(2);
+    cluster.until("a loss", |cluster| state(cluster, 0) == Some(RepairState::Lost));
+    discard_lost(&mut cluster);
+    assert_eq!(values_of_a(&mut cluster, 0), [Some("1".to_owned())]);
+}
+
+#[test]
+fn an_outdated_log_is_kept_if_it_may_have_the_last_copy_of_discarded_records() {
+    let mut cluster = with_outdated_replica(&[&[A], &[B]]);
+    (0..2).for_each(|at| cluster.members[at].disk.overwrite(&segment(0), 0, &[0; 64]));
+    cluster.start(2);
+    cluster.until("a loss", |cluster| state(cluster, 0) == Some(RepairState::Lost));
+    cluster.stop(2);
+    cluster.start(2);
+    let outdated = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");
+    let first = outdated.iter().find(|file| file.name.starts_with("milena.outdated-00000000000000000000"));
+    cluster.members[2].disk.flip_bit(&segment(0).with_file_name(&first.expect("a segment").name), 8, 7);
+    discard_lost(&mut cluster);
+    assert_eq!(values_of_a(&mut cluster, 2), []);
+    let files = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");
+    assert!(files.iter().any(|file| file.name.starts_with("milena.truncated-00000000000000000000")), "{files:?}");
+}
+
+#[test]
+fn a_replica_that_lost_its_end_keeps_the_last_copy_of_an_earlier_record() {
+    let mut cluster = replicated("100");
+    for key in ["a", "b", "c", "d"] {
+        write(&mut cluster, 0, key, Some("1"));
+    }
+    (0..3).rev().for_each(|at| _ = cluster.stop(at));
+    (0..2).for_each(|at| cluster.members[at].disk.flip_bit(&segment(0), 65, 0));
+    (2..4).for_each(|offset| cluster.members[2].disk.unlink(&segment(offset)).expect("a segment"));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.pass(10_000);
+    values_of_a(&mut cluster, 0);
+    cluster.pass(5000);
+    assert_eq!(values_of_a(&mut cluster, 0), [Some("1".to_owned())]);
+}
+
+#[test]
+fn no_discard_is_needed_for_a_compaction_gap_between_the_holes_of_different_replicas() {
+    const BATCH_BYTES: usize = 70;
+    for zeroes_header in [false, true] {
+        // The first segment has four batches, and compaction removes the second.
+        let configs =
+            [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("internal.segment.bytes", "300")];
+        let mut cluster = replicated_with(&configs);
+        "abcdbefgh".chars().for_each(|key| write(&mut cluster, 0, &key.to_string(), Some("1")));
+        let expected = ["a", "c", "d", "b", "e", "f", "g", "h"];
+        (0..3).for_each(|at| assert_eq!(keys(&mut cluster, at), expected));
+        for (at, position) in [0, 0, BATCH_BYTES].into_iter().enumerate() {
+            let disk = &cluster.members[at].disk;
+            if zeroes_header {
+                disk.overwrite(&segment(0), position, &[0; BATCH_BYTES]);
+            } else {
+                disk.flip_bit(&segment(0), position + 65, 0);
+            }
+        }
+        repair_all(&mut cluster);
+        (0..3).for_each(|at| assert_eq!(keys(&mut cluster, at), expected));
+    }
+}
