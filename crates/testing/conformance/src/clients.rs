@@ -313,13 +313,15 @@ pub(crate) fn compile(kafka: &Kafka, from: &Path, classes: &Path) -> Result<Stri
     javac.args(SHORT_LIVED_JVM.map(|option| format!("-J{option}"))).arg("-proc:none");
     javac.arg("-d").arg(classes).args(["-cp", kafka.class_path()]).args(sources);
     process::run(&mut javac, "", COMPILE_TIMEOUT)?.success()?;
-    Ok(format!("{}:{}", classes.display(), kafka.class_path()))
+    // The class archive only applies if Kafka's jars come first.
+    Ok(format!("{}:{}", kafka.class_path(), classes.display()))
 }
 
 fn install_java(scratch: &Path) -> Result<Program> {
-    let class_path = compile_java(&KAFKA.kafka()?, scratch)?;
-    let command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path, "Cells"];
-    Ok(foreign_program(&command.map(Path::new), Vec::new()))
+    let kafka = KAFKA.kafka()?;
+    let class_path = compile_java(&kafka, scratch)?;
+    let command = ["java"].into_iter().chain(kafka.client_options()).chain(["-cp", &class_path, "Cells"]);
+    Ok(foreign_program(&command.map(Path::new).collect::<Vec<_>>(), Vec::new()))
 }
 
 /// The numbered records as lines of text, `key TAB value`, each with `prefix`.

@@ -13,6 +13,8 @@ use anyhow::{Result, ensure};
 
 use crate::{cache, maven, process};
 
+mod class_archive;
+
 /// The release that we compare Milena with.
 pub const VERSION: &str = "4.3.1";
 /// The last release before 4.0, and the oldest whose directories Milena can use.
@@ -83,6 +85,8 @@ pub struct Kafka {
     class_path: String,
     /// The JVM options of its brokers.
     broker_options: &'static [&'static str],
+    /// The options of all its JVMs.
+    options: Vec<String>,
 }
 
 impl Kafka {
@@ -159,7 +163,7 @@ impl Kafka {
             fs::remove_file(folder.join(".installed"))?;
             anyhow::bail!("{gone} is missing from Maven's repository; run this again to download it");
         }
-        Ok(Kafka { version, folder, class_path, broker_options: &["-XX:+UseG1GC"] })
+        Ok(Kafka { version, folder, class_path, broker_options: &["-XX:+UseG1GC"], options: Vec::new() })
     }
 
     /// Trades the throughput of its brokers for a cheaper start, so it is not for benchmarks.
@@ -195,6 +199,11 @@ impl Kafka {
         java
     }
 
+    /// The JVM options for a short-lived program whose class path begins with [`Kafka::class_path`].
+    pub fn client_options(&self) -> impl Iterator<Item = &str> {
+        SHORT_LIVED_JVM.into_iter().chain(self.options.iter().map(String::as_str))
+    }
+
     /// A Java command for a long-running class, with the heap of Kafka Connect's scripts.
     #[must_use]
     pub fn service(&self, class: &str) -> Command {
@@ -210,6 +219,7 @@ impl Kafka {
         java.arg(format!("-Dlog4j2.configurationFile={}", file.display()))
             .arg(format!("-Dlog4j.configuration=file:{}", file.display()))
             .arg(format!("-Dlog.level={log_level}"))
+            .args(&self.options)
             .args(["-cp", &self.class_path]);
         java
     }

@@ -6,6 +6,8 @@ use std::{process::Command, time::Duration};
 use anyhow::{Result, bail};
 use testkit::{node::Node, process::Background};
 
+use crate::dependencies::KAFKA;
+
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The topic of the numbers.
 pub(crate) const TOPIC: &str = "numbers";
@@ -42,7 +44,8 @@ impl Numbers {
     /// Fails if Java cannot start.
     pub(crate) fn start_with(class_path: &str, bootstrap: &str, settings: &[(&str, &str)]) -> Result<Self> {
         let mut java = Command::new("java");
-        java.args(["-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", class_path, "OnceInOrder"])
+        java.args(KAFKA.kafka()?.client_options())
+            .args(["-Xmx1g", "-cp", class_path, "OnceInOrder"])
             .env("BOOTSTRAP", bootstrap);
         java.envs(settings.iter().copied());
         Background::start(&mut java).map(Self)
