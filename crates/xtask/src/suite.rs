@@ -64,7 +64,12 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
             .ok(),
         None => None,
     };
-    run_all(&Plan::new(&options.checks, changes.as_ref())?, &options.checks)
+    let plan = Plan::new(&options.checks, changes.as_ref())?;
+    if let Some(changes) = changes.filter(|_| plan.checks().next().is_some()) {
+        println!("Affected packages: {}", changes.packages().collect::<Vec<_>>().join(", "));
+        println!("Selected checks: {}", plan.checks().collect::<Vec<_>>().join(", "));
+    }
+    run_all(&plan, &options.checks)
 }
 
 /// Has each job's output and results.

@@ -98,6 +98,11 @@ impl Changes {
         self.paths.iter().any(|path| patterns.iter().any(|pattern| matches(pattern, path)))
     }
 
+    /// The packages whose programs or tests are affected.
+    pub(super) fn packages(&self) -> impl Iterator<Item = &str> {
+        self.tests.iter().copied()
+    }
+
     pub(super) fn affects_program(&self, package: &str) -> bool {
         self.programs.contains(package)
     }

@@ -95,6 +95,10 @@ impl Plan {
         Ok(serde_json::from_slice(&fs::read(scratch.join(Self::FILE))?)?)
     }
 
+    pub(super) fn checks(&self) -> impl Iterator<Item = &str> {
+        self.checks.iter().map(String::as_str)
+    }
+
     pub(super) fn test_targets(&self) -> Result<impl Iterator<Item = TestTarget>> {
         Ok(TestTarget::all()?.filter(|test| self.tests.contains(&test.id())))
     }

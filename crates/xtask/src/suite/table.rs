@@ -22,7 +22,12 @@ const LINT: &str = "lint";
 const DUMP_LOG: &str = "dump-log";
 /// Every check that uses third-party software and needs a build.
 const THIRD_PARTY: &str = "clients";
-const GROUPS: [&str; 4] = [RUST, LINT, DUMP_LOG, THIRD_PARTY];
+const GROUPS: [(&str, &str); 4] = [
+    (RUST, "the Rust tests, except those of milena-lake"),
+    (LINT, "all builds, which run Clippy"),
+    (DUMP_LOG, "the checks that verify files with Apache Kafka's kafka-dump-log"),
+    (THIRD_PARTY, "the checks that run third-party software against Milena"),
+];
 
 const IDENTITY_SUITE: &str = "crates/testing/conformance/suites/identity/";
 const SQL_SUITE: &str = "crates/testing/conformance/suites/sql/";
@@ -188,11 +193,11 @@ pub(super) fn help() -> String {
     checks.sort_unstable();
     let clients: Vec<_> = CLIENTS.iter().map(|client| client.name).collect();
     format!(
-        "Checks (see docs/development/testing.md): {}\n\nGroups: {}\n\nClients: {}\n\n\
+        "Checks (see docs/development/testing.md): {}\n\nGroups:{}\n\nClients: {}\n\n\
          Examples:\n  cargo xtask test --quick\n  cargo xtask test --changed\n  cargo xtask test --only fmt,lint\n  \
          cargo xtask test --only kafkajs\n  cargo xtask test --against kafka",
         checks.join(", "),
-        GROUPS.join(", "),
+        GROUPS.map(|(name, checks)| format!("\n  {name:10}{checks}")).concat(),
         clients.join(", ")
     )
 }
