@@ -5,7 +5,6 @@
 //! A file without servers only replaces the login, and never changes the cluster.
 
 use std::{
-    error::Error,
     fmt,
     path::{Path, PathBuf},
 };
@@ -53,34 +52,15 @@ impl Naming {
 }
 
 /// Why no cluster is known.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum TargetError {
-    Usage(Usage),
-    Profile(ProfileError),
+    #[error("{0}")]
+    Usage(#[source] Usage),
+    #[error(transparent)]
+    Profile(#[from] ProfileError),
     /// What is wrong with a file; it has no secret.
+    #[error("{0}")]
     File(String),
-}
-
-impl fmt::Display for TargetError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Usage(error) => error.fmt(f),
-            Self::Profile(error) => error.fmt(f),
-            Self::File(problem) => f.write_str(problem),
-        }
-    }
-}
-
-impl Error for TargetError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        if let Self::Usage(error) = self { Some(error) } else { None }
-    }
-}
-
-impl From<ProfileError> for TargetError {
-    fn from(error: ProfileError) -> Self {
-        Self::Profile(error)
-    }
 }
 
 /// The cluster of a command.

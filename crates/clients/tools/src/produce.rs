@@ -1,6 +1,6 @@
 //! What `milena produce` does: it turns lines into records, sends them, and knows which lines are written.
 
-use std::{error::Error, fmt, ops::Range, vec};
+use std::{ops::Range, vec};
 
 use client::{
     Admin, Cluster, Producer,
@@ -34,52 +34,28 @@ const REQUEST_MAX: usize = 100 << 20;
 const JSON_GROWTH: usize = 6;
 
 /// Why an import has ended early.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     /// A line is no record.
-    Line {
-        number: u64,
-        problem: String,
-    },
+    #[error("line {number}: {problem}")]
+    Line { number: u64, problem: String },
     /// A line is too large. `limit` is the topic's `max.message.bytes`, if that is known.
-    TooLarge {
-        number: u64,
-        size: u64,
-        limit: Option<usize>,
-    },
-    Produce(ProduceError),
+    #[error("line {number} is {}", describe_excess(*.size, *.limit))]
+    TooLarge { number: u64, size: u64, limit: Option<usize> },
+    #[error("{0}")]
+    Produce(#[from] ProduceError),
 }
 
-impl fmt::Display for ImportError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Line { number, problem } => write!(f, "line {number}: {problem}"),
-            Self::TooLarge { number, size, limit } => {
-                let mut sizes =
-                    [*size as i64, limit.unwrap_or(REQUEST_MAX) as i64].map(|bytes| (human::size(bytes), bytes));
-                if sizes[0].0 == sizes[1].0 {
-                    sizes.iter_mut().for_each(|(shown, bytes)| *shown = human::counted(*bytes, "byte"));
-                }
-                let [(size, _), (max, _)] = sizes;
-                match limit {
-                    Some(_) => write!(f, "line {number} is {size}, but the topic's max.message.bytes allows {max}"),
-                    None => write!(f, "line {number} is {size}, but brokers accept at most {max} by default"),
-                }
-            }
-            Self::Produce(error) => error.fmt(f),
-        }
+/// Compares a size with its limit, in bytes if the two would look the same when rounded.
+fn describe_excess(size: u64, limit: Option<usize>) -> String {
+    let mut sizes = [size as i64, limit.unwrap_or(REQUEST_MAX) as i64].map(|bytes| (human::size(bytes), bytes));
+    if sizes[0].0 == sizes[1].0 {
+        sizes.iter_mut().for_each(|(shown, bytes)| *shown = human::counted(*bytes, "byte"));
     }
-}
-
-impl Error for ImportError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        if let Self::Produce(error) = self { Some(error) } else { None }
-    }
-}
-
-impl From<ProduceError> for ImportError {
-    fn from(error: ProduceError) -> Self {
-        Self::Produce(error)
+    let [(size, _), (max, _)] = sizes;
+    match limit {
+        Some(_) => format!("{size}, but the topic's max.message.bytes allows {max}"),
+        None => format!("{size}, but brokers accept at most {max} by default"),
     }
 }
 

@@ -62,17 +62,26 @@ pub enum ResolveError {
 }
 
 /// Why a provider has no value.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Problem {
     /// This parameter of the provider forbids it.
+    #[error("{0} does not allow it")]
     NotAllowed(&'static str),
+    #[error("cannot read the file: {0}")]
     Unreadable(io::ErrorKind),
+    #[error("not a regular file")]
     NoFile,
+    #[error("the key is not a valid file name")]
     NoFileName,
+    #[error("the file is larger than 1 MiB")]
     TooLarge,
+    #[error("the file is not a valid properties file")]
     NoProperties,
+    #[error("the value is not valid UTF-8")]
     NoText,
+    #[error("the file has no line {0}=…")]
     NoLine(String),
+    #[error("environment variable {0} is not set")]
     NoVariable(String),
 }
 
@@ -111,22 +120,6 @@ impl fmt::Display for ResolveError {
 }
 
 impl std::error::Error for ResolveError {}
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotAllowed(parameter) => write!(f, "{parameter} does not allow it"),
-            Self::Unreadable(error) => write!(f, "cannot read the file: {error}"),
-            Self::NoFile => f.write_str("not a regular file"),
-            Self::NoFileName => f.write_str("the key is not a valid file name"),
-            Self::TooLarge => f.write_str("the file is larger than 1 MiB"),
-            Self::NoProperties => f.write_str("the file is not a valid properties file"),
-            Self::NoText => f.write_str("the value is not valid UTF-8"),
-            Self::NoLine(key) => write!(f, "the file has no line {key}=…"),
-            Self::NoVariable(key) => write!(f, "environment variable {key} is not set"),
-        }
-    }
-}
 
 impl From<io::Error> for Problem {
     fn from(error: io::Error) -> Self {

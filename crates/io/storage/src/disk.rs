@@ -46,7 +46,8 @@ pub use salvage::salvage_file;
 pub(crate) use tolerant::TolerantFile;
 
 /// An operation on the disk failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {operation} {path}: {source}")]
 pub struct DiskError {
     /// What failed: `open`, `write`, `sync`, …
     pub operation: &'static str,
@@ -112,18 +113,6 @@ impl DiskError {
 #[derive(Debug, thiserror::Error)]
 #[error("bytes {} to {} are not fetched yet", .0.start, .0.end)]
 struct Far(Range<u64>);
-
-impl fmt::Display for DiskError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot {} {}: {}", self.operation, self.path.display(), self.source)
-    }
-}
-
-impl std::error::Error for DiskError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&self.source)
-    }
-}
 
 /// The result of most operations.
 pub type Result<T, E = DiskError> = std::result::Result<T, E>;

@@ -192,52 +192,43 @@ impl Connector {
 }
 
 /// Why there can be no TLS. Messages name the config or file, and never contain a password.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum TlsError {
     /// A listener needs a certificate.
+    #[error("TLS requires a certificate: set ssl.keystore.location")]
     NoKeyStore,
     /// No trust store is configured, and the system has no trusted certificates.
+    #[error("the system has no trusted certificates: set ssl.truststore.location, or install ca-certificates")]
     NoTrustStore,
     /// A file that cannot be read.
+    #[error("{} {path}: {error}", cannot_read(*.error, .user))]
     Unreadable { path: PathBuf, error: io::ErrorKind, user: String },
     /// A file or config whose content is of no use.
+    #[error("{place}: {problem}")]
     Store { place: String, problem: Problem },
     /// A file of revoked certificates that is of no use.
+    #[error("{CRL}={path}: {problem}")]
     Lists { path: PathBuf, problem: ListProblem },
     /// None of `ssl.cipher.suites` is there for the versions of TLS.
+    #[error("none of ssl.cipher.suites can be used with ssl.enabled.protocols; {}", explain::SUITES)]
     CipherSuites,
     /// The system has no random numbers.
+    #[error("the system random number generator is unavailable")]
     Random,
     /// The server refuses the client.
+    #[error("the server rejected the client: {}", explain(.0))]
     ByServer(rustls::Error),
     /// The client refuses the server.
+    #[error("the client rejected the server: {}", explain(.0))]
     ByClient(rustls::Error),
 }
 
-impl fmt::Display for TlsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoKeyStore => f.write_str("TLS requires a certificate: set ssl.keystore.location"),
-            Self::NoTrustStore => f.write_str(
-                "the system has no trusted certificates: set ssl.truststore.location, or install ca-certificates",
-            ),
-            Self::Unreadable { path, error: error @ io::ErrorKind::PermissionDenied, user } => {
-                write!(f, "user {user} does not have permission to read {}: {error}", path.display())
-            }
-            Self::Unreadable { path, error, .. } => write!(f, "cannot read {}: {error}", path.display()),
-            Self::Store { place, problem } => write!(f, "{place}: {problem}"),
-            Self::Lists { path, problem } => write!(f, "{CRL}={}: {problem}", path.display()),
-            Self::CipherSuites => {
-                write!(f, "none of ssl.cipher.suites can be used with ssl.enabled.protocols; {}", explain::SUITES)
-            }
-            Self::Random => f.write_str("the system random number generator is unavailable"),
-            Self::ByServer(error) => write!(f, "the server rejected the client: {}", explain(error)),
-            Self::ByClient(error) => write!(f, "the client rejected the server: {}", explain(error)),
-        }
+fn cannot_read(error: io::ErrorKind, user: &str) -> String {
+    match error {
+        io::ErrorKind::PermissionDenied => format!("user {user} does not have permission to read"),
+        _ => "cannot read".to_owned(),
     }
 }
-
-impl std::error::Error for TlsError {}
 
 #[expect(deprecated, reason = "aws-lc-rs has post-quantum algorithms, but is a large library in C")]
 fn ring_provider() -> CryptoProvider {

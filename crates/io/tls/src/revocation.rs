@@ -49,26 +49,20 @@ const CRL_SIGN: u8 = 6;
 static IN_USE: Mutex<Vec<(Digest, Weak<Lists>)>> = Mutex::new(Vec::new());
 
 /// What is wrong with a file of lists.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ListProblem {
     /// It cannot be read, for this reason.
+    #[error("{0}")]
     Unreadable(String),
+    #[error("the file is larger than 256 MiB or contains more than 1000 CRLs")]
     TooLarge,
+    #[error("no CRL found; expected DER, or PEM starting with -----BEGIN X509 CRL-----")]
     NoList,
+    #[error("a CRL in the file is corrupt or incomplete")]
     Damaged,
     /// One of its lists cannot be used, for this reason.
+    #[error("{0}")]
     Unusable(String),
-}
-
-impl fmt::Display for ListProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unreadable(why) | Self::Unusable(why) => why,
-            Self::TooLarge => "the file is larger than 256 MiB or contains more than 1000 CRLs",
-            Self::NoList => "no CRL found; expected DER, or PEM starting with -----BEGIN X509 CRL-----",
-            Self::Damaged => "a CRL in the file is corrupt or incomplete",
-        })
-    }
 }
 
 /// All lists of a file.

@@ -92,88 +92,62 @@ impl fmt::Display for SegmentName {
 }
 
 /// Why the store cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StoreError {
+    #[error("{0}")]
     Disk(DiskError),
     /// The store has no `milena.cluster`, although there are copies.
-    Unmounted {
-        root: PathBuf,
-    },
+    #[error("{root} has no {OWNER}: check that its disk is mounted and that all nodes use the same remote storage")]
+    Unmounted { root: PathBuf },
     /// It belongs to another cluster.
-    OtherCluster {
-        root: PathBuf,
-        id: String,
-    },
+    #[error("{root} belongs to cluster {id}, according to its {OWNER} file")]
+    OtherCluster { root: PathBuf, id: String },
     /// Its copies have another layout than the config says.
-    OtherLayout {
-        root: PathBuf,
-        layout: RemoteLayout,
-    },
+    #[error(fmt = fmt_other_layout)]
+    OtherLayout { root: PathBuf, layout: RemoteLayout },
     /// It lacks the copy that was completed last.
-    Outdated {
-        file: PathBuf,
-    },
+    #[error(
+        "the latest remote segment, {file}, is missing: check that the disk is mounted and that all nodes use the \
+         same remote storage. If the segment is lost, empty the file {OWNER} to continue"
+    )]
+    Outdated { file: PathBuf },
     /// The disk of the store has too little room for another copy.
-    Full {
-        root: PathBuf,
-        free: u64,
-    },
+    #[error(
+        "the disk of {root} has only {free} bytes free, not enough for a remote segment plus \
+         milena.disk.reserve.bytes"
+    )]
+    Full { root: PathBuf, free: u64 },
     /// The store is ours, and lacks a file of a copy or a part of it.
+    #[error(fmt = fmt_lost)]
     Lost {
         file: PathBuf,
         /// Why it is of no use, if it is there.
         reason: Option<String>,
     },
     /// The segment to copy is damaged.
+    #[error("the segment is corrupt")]
     Damaged,
     /// A copy cannot be read.
+    #[error("{0}")]
     Copy(RemoteSegmentError),
 }
 
-impl fmt::Display for StoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk(error) => error.fmt(f),
-            Self::Unmounted { root } => write!(
-                f,
-                "{} has no {OWNER}: check that its disk is mounted and that all nodes use the same remote storage",
-                root.display()
-            ),
-            Self::OtherLayout { root, layout } => {
-                let (copies, verb) = match layout {
-                    RemoteLayout::Aiven => ("are", "set"),
-                    RemoteLayout::Local => ("are not", "remove"),
-                };
-                write!(f, "the remote segments in {} {copies} in the layout of Aiven's plugin: ", root.display())?;
-                write!(f, "{verb} remote.log.storage.manager.class.name={AIVEN_PLUGIN}")
-            }
-            Self::Outdated { file } => write!(
-                f,
-                "the latest remote segment, {}, is missing: check that the disk is mounted and that all nodes use \
-                 the same remote storage. If the segment is lost, empty the file {OWNER} to continue",
-                file.display()
-            ),
-            Self::Lost { file, reason: Some(reason) } => write!(f, "cannot read {}: {reason}", file.display()),
-            Self::Lost { file, reason: None } => {
-                let file = file.display();
-                write!(f, "{file} is missing or truncated: check that all nodes use the same remote storage")
-            }
-            Self::Damaged => f.write_str("the segment is corrupt"),
-            Self::OtherCluster { root, id } => {
-                write!(f, "{} belongs to cluster {id}, according to its {OWNER} file", root.display())
-            }
-            Self::Full { root, free } => write!(
-                f,
-                "the disk of {} has only {free} bytes free, not enough for a remote segment plus \
-                 milena.disk.reserve.bytes",
-                root.display()
-            ),
-            Self::Copy(error) => error.fmt(f),
-        }
-    }
+fn fmt_other_layout(root: &Path, layout: &RemoteLayout, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let (are, verb) = match layout {
+        RemoteLayout::Aiven => ("are", "set"),
+        RemoteLayout::Local => ("are not", "remove"),
+    };
+    write!(f, "the remote segments in {} {are} in the layout of Aiven's plugin: ", root.display())?;
+    write!(f, "{verb} remote.log.storage.manager.class.name={AIVEN_PLUGIN}")
 }
 
-impl std::error::Error for StoreError {}
+fn fmt_lost(file: &Path, reason: &Option<String>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let file = file.display();
+    match reason {
+        Some(reason) => write!(f, "cannot read {file}: {reason}"),
+        None => write!(f, "{file} is missing or truncated: check that all nodes use the same remote storage"),
+    }
+}
 
 impl StoreError {
     /// Whether the store works, but a copy in it is missing or damaged.

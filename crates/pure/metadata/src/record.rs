@@ -140,11 +140,13 @@ fn decode_record<'a, R: Message + codec::Decode<'a>>(reader: &mut Reader<'a>, ve
 }
 
 /// Why a value cannot be decoded as a metadata record.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The three numbers at the start are wrong.
+    #[error("this is not a metadata record: {0}")]
     Frame(DecodeError),
     /// A kind of record that Kafka 4.3 does not have.
+    #[error(fmt = fmt_unknown_kind)]
     UnknownKind {
         /// Its number.
         kind: i16,
@@ -152,6 +154,7 @@ pub enum RecordError {
         version: i16,
     },
     /// Kafka 4.3 does not have this version, or the bytes are malformed.
+    #[error("{name} in version {version}: {error}")]
     Record {
         /// The kind.
         name: &'static str,
@@ -162,22 +165,12 @@ pub enum RecordError {
     },
 }
 
-impl fmt::Display for RecordError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Frame(error) => write!(f, "this is not a metadata record: {error}"),
-            Self::UnknownKind { kind: 29, version } => {
-                write!(f, "an UnregisterControllerRecord (version {version}) requires a newer version of Milena")
-            }
-            Self::UnknownKind { kind, version } => {
-                write!(f, "unknown metadata record: kind {kind}, version {version}")
-            }
-            Self::Record { name, version, error } => write!(f, "{name} in version {version}: {error}"),
-        }
+fn fmt_unknown_kind(kind: &i16, version: &i16, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match kind {
+        29 => write!(f, "an UnregisterControllerRecord (version {version}) requires a newer version of Milena"),
+        _ => write!(f, "unknown metadata record: kind {kind}, version {version}"),
     }
 }
-
-impl std::error::Error for RecordError {}
 
 #[cfg(test)]
 mod tests;

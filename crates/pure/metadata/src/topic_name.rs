@@ -6,7 +6,7 @@
 //!
 //! Source: Kafka `Topic`.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
 
 /// The longest valid name.
 pub const LENGTH_MAX: usize = 249;
@@ -71,44 +71,33 @@ pub fn collision_key(name: &str) -> Option<String> {
 }
 
 /// Why a topic name is not valid.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTopicName {
     /// It is empty.
+    #[error("Topic name is invalid: the empty string is not allowed")]
     Empty,
     /// It is `.` or `..`, which have a special meaning as a directory.
+    #[error("Topic name is invalid: '{name}' is not allowed")]
     Dots {
         /// The name.
         name: String,
     },
     /// It has more than [`LENGTH_MAX`] characters.
+    #[error("Topic name is invalid: the length of '{name}' is longer than the max allowed length {LENGTH_MAX}")]
     TooLong {
         /// The name.
         name: String,
     },
     /// It has a character that is not allowed.
+    #[error(
+        "Topic name is invalid: '{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' \
+         and '-'"
+    )]
     Character {
         /// The name.
         name: String,
     },
 }
-
-impl fmt::Display for InvalidTopicName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Topic name is invalid: ")?;
-        match self {
-            Self::Empty => f.write_str("the empty string is not allowed"),
-            Self::Dots { name } => write!(f, "'{name}' is not allowed"),
-            Self::TooLong { name } => {
-                write!(f, "the length of '{name}' is longer than the max allowed length {LENGTH_MAX}")
-            }
-            Self::Character { name } => {
-                write!(f, "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'")
-            }
-        }
-    }
-}
-
-impl std::error::Error for InvalidTopicName {}
 
 #[cfg(test)]
 mod tests {

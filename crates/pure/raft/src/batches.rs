@@ -2,7 +2,7 @@
 //!
 //! They are never compressed, have no producer, and every record has the time at which the batch was created.
 
-use std::{fmt, ops::Range};
+use std::ops::Range;
 
 use protocol::{
     DecodeError, Encode,
@@ -175,22 +175,15 @@ pub(crate) fn control_records(batch: &RecordBatch<'_>) -> Result<Vec<(Offset, Co
 }
 
 /// Why the records of a control batch cannot be read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum ControlError {
     /// They are compressed, which a quorum never does.
+    #[error("a control batch is compressed")]
     Compressed,
+    #[error("a control record without key or value")]
     Null,
+    #[error("{0}")]
     Record(RecordError),
+    #[error("{0}")]
     Decode(DecodeError),
-}
-
-impl fmt::Display for ControlError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Compressed => f.write_str("a control batch is compressed"),
-            Self::Null => f.write_str("a control record without key or value"),
-            Self::Record(error) => error.fmt(f),
-            Self::Decode(error) => error.fmt(f),
-        }
-    }
 }

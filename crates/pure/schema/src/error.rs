@@ -1,13 +1,12 @@
 //! Why a schema cannot be parsed, or a record not be decoded or encoded.
 
-use std::fmt;
-
 use budget::Exceeded;
 
 use crate::Full;
 
 /// Why a text is not a schema, or not JSON.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}{why}", .place.map(|(line, column)| format!("line {line}, column {column}: ")).unwrap_or_default())]
 pub struct Invalid {
     /// Line and column, both from 1, if the fault has a place.
     pub place: Option<(usize, usize)>,
@@ -33,17 +32,6 @@ impl From<Exceeded> for Invalid {
     }
 }
 
-impl fmt::Display for Invalid {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.place {
-            Some((line, column)) => write!(f, "line {line}, column {column}: {}", self.why),
-            None => f.write_str(&self.why),
-        }
-    }
-}
-
-impl std::error::Error for Invalid {}
-
 /// Why bytes cannot be decoded with a schema.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Undecodable {
@@ -66,7 +54,12 @@ impl From<Full> for Undecodable {
 }
 
 /// Why JSON cannot be encoded with a schema.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{path}{}{why}{}",
+    if .path.is_empty() { "" } else { ": " },
+    if *.may_be_avro_json { ". If the input uses Avro's JSON encoding, add --avro-json" } else { "" }
+)]
 pub struct Unfit {
     /// The field, such as `items[2].price`; empty for the whole value.
     pub path: String,
@@ -110,16 +103,6 @@ impl From<Invalid> for Unfit {
         })
     }
 }
-
-impl fmt::Display for Unfit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let colon = if self.path.is_empty() { "" } else { ": " };
-        let hint = if self.may_be_avro_json { ". If the input uses Avro's JSON encoding, add --avro-json" } else { "" };
-        write!(f, "{}{colon}{}{hint}", self.path, self.why)
-    }
-}
-
-impl std::error::Error for Unfit {}
 
 /// As much of a user's text as a message repeats.
 pub(crate) fn excerpt(text: &str) -> String {

@@ -36,19 +36,25 @@ pub enum Next {
 }
 
 /// Why a login failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginError {
     /// The server does not have the mechanism.
+    #[error("the mechanism {mechanism} is not enabled on the server; use one of {}", .enabled.join(", "))]
     Mechanism { mechanism: Mechanism, enabled: Vec<String> },
     /// The server does not know the user or the password, or refuses for another reason.
+    #[error(fmt = fmt_refused)]
     Refused { code: ErrorCode, message: String },
     /// The listener wants no login.
+    #[error("the listener does not use authentication: its security protocol is PLAINTEXT")]
     NotNeeded,
     /// The server does not know the password itself, or does not keep to the protocol.
+    #[error("authentication failed because the server could not be verified: {0}")]
     Server(&'static str),
     /// The client gets no token or ticket.
+    #[error("cannot authenticate: {0}")]
     Credential(Failure),
     /// The server has closed the connection. It does so if it cannot check the credential now.
+    #[error("the server closed the connection during authentication; see the server log for the reason")]
     Closed,
 }
 
@@ -60,29 +66,12 @@ impl LoginError {
     }
 }
 
-impl fmt::Display for LoginError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Mechanism { mechanism, enabled } => {
-                write!(f, "the mechanism {mechanism} is not enabled on the server; use one of {}", enabled.join(", "))
-            }
-            Self::Refused { code, message } if message.is_empty() => write!(f, "authentication failed: {code}"),
-            Self::Refused { message, .. } => write!(f, "cannot authenticate: {message}"),
-            Self::NotNeeded => {
-                f.write_str("the listener does not use authentication: its security protocol is PLAINTEXT")
-            }
-            Self::Credential(failure) => write!(f, "cannot authenticate: {failure}"),
-            Self::Closed => {
-                f.write_str("the server closed the connection during authentication; see the server log for the reason")
-            }
-            Self::Server(reason) => {
-                write!(f, "authentication failed because the server could not be verified: {reason}")
-            }
-        }
+fn fmt_refused(code: &ErrorCode, message: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match message {
+        "" => write!(f, "authentication failed: {code}"),
+        _ => write!(f, "cannot authenticate: {message}"),
     }
 }
-
-impl std::error::Error for LoginError {}
 
 /// What the client waits for: a message of the server, or a reply to its question.
 #[derive(Clone, Copy)]

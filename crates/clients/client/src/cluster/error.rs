@@ -10,14 +10,16 @@ use protocol::{
 use crate::connection::{CallError, ConnectError};
 
 /// Why a cluster or its metadata is not available.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ClusterError {
     /// None of the bootstrap servers can be reached.
+    #[error("{}", .tried.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Unreachable {
         /// The error for each of them.
         tried: Vec<ConnectError>,
     },
     /// A broker cannot be reached at its advertised address.
+    #[error("broker {id} advertises {}, but is unreachable at that address: {error}", .error.address())]
     Broker {
         /// The broker.
         id: BrokerId,
@@ -25,11 +27,13 @@ pub enum ClusterError {
         error: ConnectError,
     },
     /// The cluster has no such broker, or it is down.
+    #[error("broker {id} is down or is not part of the cluster")]
     UnknownBroker {
         /// The broker.
         id: BrokerId,
     },
     /// The topic cannot be used.
+    #[error(fmt = fmt_topic)]
     Topic {
         /// Its name.
         topic: String,
@@ -37,6 +41,10 @@ pub enum ClusterError {
         code: ErrorCode,
     },
     /// The topic has no such partition.
+    #[error(
+        "topic '{}' has {count} partition{}, so partition {} does not exist",
+        .partition.topic, if *.count == 1 { "" } else { "s" }, .partition.partition
+    )]
     UnknownPartition {
         /// The partition.
         partition: TopicPartition,
@@ -44,6 +52,7 @@ pub enum ClusterError {
         count: usize,
     },
     /// The partition has no leader.
+    #[error("partition {partition} has no leader ({code})")]
     NoLeader {
         /// The partition.
         partition: TopicPartition,
@@ -51,6 +60,7 @@ pub enum ClusterError {
         code: ErrorCode,
     },
     /// The coordinator of the group is not available.
+    #[error("{}", no_coordinator("group", .group, *.code, ErrorCode::GROUP_AUTHORIZATION_FAILED))]
     Coordinator {
         /// The group.
         group: String,
@@ -58,6 +68,12 @@ pub enum ClusterError {
         code: ErrorCode,
     },
     /// The coordinator of the transactional id is not available.
+    #[error(
+        "{}",
+        no_coordinator(
+            "transactional ID", .transactional_id, *.code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        )
+    )]
     TransactionCoordinator {
         /// The transactional id.
         transactional_id: String,
@@ -65,7 +81,8 @@ pub enum ClusterError {
         code: ErrorCode,
     },
     /// A request failed.
-    Call(CallError),
+    #[error(transparent)]
+    Call(#[from] CallError),
 }
 
 impl ClusterError {
@@ -84,63 +101,18 @@ impl ClusterError {
     }
 }
 
-impl fmt::Display for ClusterError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreachable { tried } => {
-                let all: Vec<String> = tried.iter().map(ToString::to_string).collect();
-                f.write_str(&all.join("; "))
-            }
-            Self::Broker { id, error } => {
-                write!(f, "broker {id} advertises {}, but is unreachable at that address: {error}", error.address())
-            }
-            Self::UnknownBroker { id } => write!(f, "broker {id} is down or is not part of the cluster"),
-            Self::Topic { topic, code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } => {
-                write!(f, "topic '{topic}' does not exist")
-            }
-            Self::Topic { topic, code } => write!(f, "topic '{topic}': {} ({code})", code.message()),
-            Self::UnknownPartition { partition: TopicPartition { topic, partition }, count } => {
-                let s = if *count == 1 { "" } else { "s" };
-                write!(f, "topic '{topic}' has {count} partition{s}, so partition {partition} does not exist")
-            }
-            Self::NoLeader { partition, code } => write!(f, "partition {partition} has no leader ({code})"),
-            Self::Coordinator { group, code: code @ ErrorCode::GROUP_AUTHORIZATION_FAILED } => {
-                write!(f, "this user is not authorized for group '{group}' ({code})")
-            }
-            Self::TransactionCoordinator {
-                transactional_id,
-                code: code @ ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-            } => {
-                write!(f, "this user is not authorized for transactional ID '{transactional_id}' ({code})")
-            }
-            Self::Coordinator { group, code: code @ ErrorCode::COORDINATOR_NOT_AVAILABLE } => {
-                write!(f, "the coordinator of group '{group}' is not available ({code})")
-            }
-            Self::TransactionCoordinator {
-                transactional_id: id,
-                code: code @ ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            } => {
-                write!(f, "the coordinator of transactional ID '{id}' is not available ({code})")
-            }
-            Self::Coordinator { group, code } => {
-                write!(f, "the coordinator of group '{group}' is not available: {} ({code})", code.message())
-            }
-            Self::TransactionCoordinator { transactional_id, code } => {
-                let message = code.message();
-                write!(
-                    f,
-                    "the coordinator of transactional ID '{transactional_id}' is not available: {message} ({code})"
-                )
-            }
-            Self::Call(error) => error.fmt(f),
-        }
+fn fmt_topic(topic: &str, code: &ErrorCode, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match *code {
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => write!(f, "topic '{topic}' does not exist"),
+        _ => write!(f, "topic '{topic}': {} ({code})", code.message()),
     }
 }
 
-impl std::error::Error for ClusterError {}
-
-impl From<CallError> for ClusterError {
-    fn from(error: CallError) -> Self {
-        Self::Call(error)
+/// Explains a failed coordinator lookup. `denied` is the authorization error for this `kind` of key.
+fn no_coordinator(kind: &str, key: &str, code: ErrorCode, denied: ErrorCode) -> String {
+    match code {
+        _ if code == denied => format!("this user is not authorized for {kind} '{key}' ({code})"),
+        ErrorCode::COORDINATOR_NOT_AVAILABLE => format!("the coordinator of {kind} '{key}' is not available ({code})"),
+        _ => format!("the coordinator of {kind} '{key}' is not available: {} ({code})", code.message()),
     }
 }

@@ -1,7 +1,5 @@
 //! The metadata of a cluster, as owned values.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode,
     messages::metadata::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic},
@@ -49,7 +47,8 @@ impl Broker {
 
 /// Several brokers that advertise the same address, such as `localhost:9092` on each of their machines. A client that
 /// connects to it reaches only one of them.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("brokers {} all advertise {address}", .brokers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))]
 pub struct Clash {
     /// `host:port`.
     pub address: String,
@@ -67,15 +66,6 @@ impl Clash {
         clashes.map(|(address, brokers)| Self { address, brokers }).collect()
     }
 }
-
-impl fmt::Display for Clash {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ids = self.brokers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        write!(f, "brokers {ids} all advertise {}", self.address)
-    }
-}
-
-impl std::error::Error for Clash {}
 
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,14 +11,16 @@ fn in_millis(time: Duration) -> Duration {
 }
 
 /// Why a connection could not be opened.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ConnectError {
     /// The address is not `host:port`.
+    #[error("invalid address '{address}'; expected host:port")]
     Address {
         /// The address.
         address: String,
     },
     /// The host name cannot be resolved.
+    #[error("cannot resolve the host name in {address}: {error}")]
     Resolve {
         /// `host:port`.
         address: String,
@@ -26,11 +28,13 @@ pub enum ConnectError {
         error: Arc<io::Error>,
     },
     /// Nothing listens on the port.
+    #[error("nothing is listening on {address}")]
     Refused {
         /// `host:port`.
         address: String,
     },
     /// There was no answer in time.
+    #[error("{address} did not respond within {:?}", in_millis(*after))]
     TimedOut {
         /// `host:port`.
         address: String,
@@ -38,6 +42,7 @@ pub enum ConnectError {
         after: Duration,
     },
     /// Another network error.
+    #[error("cannot connect to {address}: {error}")]
     Io {
         /// `host:port`.
         address: String,
@@ -45,6 +50,7 @@ pub enum ConnectError {
         error: Arc<io::Error>,
     },
     /// The peer is not a Kafka broker.
+    #[error(fmt = fmt_not_kafka)]
     NotKafka {
         /// `host:port`.
         address: String,
@@ -52,6 +58,7 @@ pub enum ConnectError {
         response: PeerResponse,
     },
     /// Both ends do not agree about TLS.
+    #[error("{address}: TLS handshake failed: {error}")]
     Tls {
         /// `host:port`.
         address: String,
@@ -59,6 +66,7 @@ pub enum ConnectError {
         error: Arc<io::Error>,
     },
     /// The login failed.
+    #[error("{address}: {error}")]
     Login {
         /// `host:port`.
         address: String,
@@ -66,6 +74,7 @@ pub enum ConnectError {
         error: LoginError,
     },
     /// The broker refused the ApiVersions request.
+    #[error("{address} rejected the first request: {code}")]
     Refusal {
         /// `host:port`.
         address: String,
@@ -73,11 +82,13 @@ pub enum ConnectError {
         code: ErrorCode,
     },
     /// The broker cannot apply an HTTP client's ACLs to a node's connection.
+    #[error("{address} runs Apache Kafka or Milena 0.1, which serve HTTP users only with a SASL password or token")]
     DelegationUnsupported {
         /// `host:port`.
         address: String,
     },
     /// An advertised address leads to another cluster.
+    #[error("{address} belongs to cluster {found}, not to cluster {expected}; check advertised.listeners")]
     WrongCluster {
         /// `host:port`.
         address: String,
@@ -87,6 +98,7 @@ pub enum ConnectError {
         found: Box<str>,
     },
     /// The broker did not report its cluster ID.
+    #[error("{error}")]
     Unverified {
         /// `host:port`.
         address: String,
@@ -156,41 +168,20 @@ impl ConnectError {
     }
 }
 
-impl fmt::Display for ConnectError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Address { address } => write!(f, "invalid address '{address}'; expected host:port"),
-            Self::Resolve { address, error } => write!(f, "cannot resolve the host name in {address}: {error}"),
-            Self::Refused { address } => write!(f, "nothing is listening on {address}"),
-            Self::TimedOut { address, after } => write!(f, "{address} did not respond within {:?}", in_millis(*after)),
-            Self::Io { address, error } => write!(f, "cannot connect to {address}: {error}"),
-            Self::NotKafka { address, response: response @ PeerResponse::Closed } => {
-                write!(f, "{address}: {response}; it may not be a broker, or a connection limit or quota was reached")
-            }
-            Self::NotKafka { address, response } => {
-                write!(f, "{address} does not speak the Kafka protocol: {response}")
-            }
-            Self::Tls { address, error } => write!(f, "{address}: TLS handshake failed: {error}"),
-            Self::Login { address, error } => write!(f, "{address}: {error}"),
-            Self::Refusal { address, code } => write!(f, "{address} rejected the first request: {code}"),
-            Self::WrongCluster { address, expected, found } => {
-                write!(f, "{address} belongs to cluster {found}, not to cluster {expected}; check advertised.listeners")
-            }
-            Self::Unverified { error, .. } => error.fmt(f),
-            Self::DelegationUnsupported { address } => write!(
-                f,
-                "{address} runs Apache Kafka or Milena 0.1, which serve HTTP users only with a SASL password or token"
-            ),
+fn fmt_not_kafka(address: &str, response: &PeerResponse, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match response {
+        PeerResponse::Closed => {
+            write!(f, "{address}: {response}; it may not be a broker, or a connection limit or quota was reached")
         }
+        _ => write!(f, "{address} does not speak the Kafka protocol: {response}"),
     }
 }
 
-impl std::error::Error for ConnectError {}
-
 /// Why a request failed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum CallError {
     /// The connection was closed first. We do not know whether the broker handled the request.
+    #[error(fmt = fmt_closed)]
     Closed {
         /// `host:port`.
         address: String,
@@ -198,6 +189,7 @@ pub enum CallError {
         reason: Option<Arc<io::Error>>,
     },
     /// There was no response in time. We do not know whether the broker handled the request.
+    #[error("{address} did not respond to {api} within {:?}", in_millis(*after))]
     TimedOut {
         /// `host:port`.
         address: String,
@@ -207,6 +199,7 @@ pub enum CallError {
         after: Duration,
     },
     /// The broker does not support the API, or only in versions that this client lacks.
+    #[error("{address} {}", version_mismatch(*.api, *.ours, *.theirs))]
     Unsupported {
         /// `host:port`.
         address: String,
@@ -218,6 +211,7 @@ pub enum CallError {
         theirs: Option<(i16, i16)>,
     },
     /// The version does not support a value in the request.
+    #[error("cannot encode {api}: {error}")]
     Encode {
         /// The API.
         api: ApiKey,
@@ -225,6 +219,7 @@ pub enum CallError {
         error: EncodeError,
     },
     /// The response is malformed.
+    #[error("cannot decode the response to {api}: {error}")]
     Decode {
         /// The API.
         api: ApiKey,
@@ -232,6 +227,7 @@ pub enum CallError {
         error: DecodeError,
     },
     /// A Fetch response was discarded, because it does not fit into the memory budget.
+    #[error("cannot receive the response: {0}")]
     Memory(budget::Exceeded),
 }
 
@@ -243,27 +239,14 @@ impl CallError {
     }
 }
 
-impl fmt::Display for CallError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Closed { address, reason: None } => write!(f, "{address} closed the connection"),
-            Self::Closed { address, reason: Some(reason) } => {
-                write!(f, "the connection to {address} was lost: {reason}")
-            }
-            Self::TimedOut { address, api, after } => {
-                write!(f, "{address} did not respond to {api} within {:?}", in_millis(*after))
-            }
-            Self::Unsupported { address, api, theirs: None, .. } => write!(f, "{address} does not support {api}"),
-            Self::Unsupported { address, api, ours, theirs: Some(theirs) } => write!(
-                f,
-                "{address} supports {api} versions {}-{}, but this client supports {}-{}",
-                theirs.0, theirs.1, ours.0, ours.1
-            ),
-            Self::Memory(error) => write!(f, "cannot receive the response: {error}"),
-            Self::Encode { api, error } => write!(f, "cannot encode {api}: {error}"),
-            Self::Decode { api, error } => write!(f, "cannot decode the response to {api}: {error}"),
-        }
+fn fmt_closed(address: &str, reason: &Option<Arc<io::Error>>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match reason {
+        None => write!(f, "{address} closed the connection"),
+        Some(reason) => write!(f, "the connection to {address} was lost: {reason}"),
     }
 }
 
-impl std::error::Error for CallError {}
+fn version_mismatch(api: ApiKey, ours: (i16, i16), theirs: Option<(i16, i16)>) -> String {
+    let Some((min, max)) = theirs else { return format!("does not support {api}") };
+    format!("supports {api} versions {min}-{max}, but this client supports {}-{}", ours.0, ours.1)
+}

@@ -1,6 +1,6 @@
 //! Why records cannot be read.
 
-use std::{fmt, ops::Range};
+use std::ops::Range;
 
 use protocol::{
     ErrorCode,
@@ -10,11 +10,13 @@ use protocol::{
 use crate::cluster::ClusterError;
 
 /// Why records cannot be read.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ConsumeError {
     /// The leader cannot be found or reached, or does not respond.
-    Cluster(ClusterError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
     /// The position is not in the log.
+    #[error("offset {offset} is out of range for {partition}, which {}", describe_offsets(.holds))]
     OutOfRange {
         /// The partition.
         partition: TopicPartition,
@@ -24,6 +26,7 @@ pub enum ConsumeError {
         holds: Range<Offset>,
     },
     /// The response has an error for a partition.
+    #[error("cannot read {partition}: {} ({code})", .code.message())]
     Partition {
         /// The partition.
         partition: TopicPartition,
@@ -31,21 +34,25 @@ pub enum ConsumeError {
         code: ErrorCode,
     },
     /// The response has an error for the whole request.
+    #[error("the broker rejected the fetch: {} ({code})", .code.message())]
     Fetch {
         /// The error.
         code: ErrorCode,
     },
     /// The leader rejected the acknowledgements of a share consumer.
+    #[error("the broker rejected the acknowledgement: {} ({code})", .code.message())]
     Acknowledge {
         /// The error.
         code: ErrorCode,
     },
     /// The topic was deleted and created again, so the positions mean nothing any more.
+    #[error("topic '{topic}' was deleted and recreated")]
     Recreated {
         /// Its name.
         topic: String,
     },
     /// The log has lost records that it had when the reading began.
+    #[error("{partition} was truncated near offset {offset} while it was being consumed")]
     Truncated {
         /// The partition.
         partition: TopicPartition,
@@ -53,6 +60,7 @@ pub enum ConsumeError {
         offset: Offset,
     },
     /// The leader has the records, but sends none.
+    #[error("the leader of {partition} has records from offset {offset} but returned none")]
     Stalled {
         /// The partition.
         partition: TopicPartition,
@@ -60,6 +68,7 @@ pub enum ConsumeError {
         offset: Offset,
     },
     /// The next record or its batch does not fit into the memory budget. The position is unchanged.
+    #[error("cannot read offset {offset} of {partition}: {error}")]
     Memory {
         /// The partition.
         partition: TopicPartition,
@@ -69,6 +78,7 @@ pub enum ConsumeError {
         error: budget::Exceeded,
     },
     /// A batch is invalid.
+    #[error("the batch at offset {offset} of {partition} from broker {broker} is invalid: {problem}")]
     Unreadable {
         /// The partition.
         partition: TopicPartition,
@@ -105,53 +115,9 @@ impl ConsumeError {
     }
 }
 
-impl fmt::Display for ConsumeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cluster(error) => error.fmt(f),
-            Self::OutOfRange { partition, offset, holds } if holds.is_empty() => {
-                write!(
-                    f,
-                    "offset {offset} is out of range for {partition}, which is empty with end offset {}",
-                    holds.end
-                )
-            }
-            Self::OutOfRange { partition, offset, holds } => {
-                write!(
-                    f,
-                    "offset {offset} is out of range for {partition}, which has offsets {} to {}",
-                    holds.start,
-                    holds.end.0 - 1
-                )
-            }
-            Self::Partition { partition, code } => {
-                write!(f, "cannot read {partition}: {} ({code})", code.message())
-            }
-            Self::Fetch { code } => write!(f, "the broker rejected the fetch: {} ({code})", code.message()),
-            Self::Acknowledge { code } => {
-                write!(f, "the broker rejected the acknowledgement: {} ({code})", code.message())
-            }
-            Self::Recreated { topic } => write!(f, "topic '{topic}' was deleted and recreated"),
-            Self::Truncated { partition, offset } => {
-                write!(f, "{partition} was truncated near offset {offset} while it was being consumed")
-            }
-            Self::Stalled { partition, offset } => {
-                write!(f, "the leader of {partition} has records from offset {offset} but returned none")
-            }
-            Self::Memory { partition, offset, error } => {
-                write!(f, "cannot read offset {offset} of {partition}: {error}")
-            }
-            Self::Unreadable { partition, broker, offset, problem } => {
-                write!(f, "the batch at offset {offset} of {partition} from broker {broker} is invalid: {problem}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for ConsumeError {}
-
-impl From<ClusterError> for ConsumeError {
-    fn from(error: ClusterError) -> Self {
-        Self::Cluster(error)
+fn describe_offsets(offsets: &Range<Offset>) -> String {
+    match offsets.is_empty() {
+        true => format!("is empty with end offset {}", offsets.end),
+        false => format!("has offsets {} to {}", offsets.start, offsets.end.0 - 1),
     }
 }

@@ -31,13 +31,16 @@ impl fmt::Display for GroupRequest {
 }
 
 /// Why a member cannot join, commit or read.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum GroupError {
     /// The coordinator cannot be found or reached, or does not respond.
-    Cluster(ClusterError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
     /// Records cannot be read.
-    Consume(ConsumeError),
+    #[error(transparent)]
+    Consume(#[from] ConsumeError),
     /// The coordinator refused a request.
+    #[error("cannot {what} group '{group}': {} ({code})", rejection_reason(.what, *.code))]
     Refused {
         /// The group.
         group: String,
@@ -47,39 +50,17 @@ pub enum GroupError {
         code: ErrorCode,
     },
     /// The names of the topics are too long.
+    #[error("cannot encode the subscription: {error}")]
     Subscription {
         /// The error.
         error: EncodeError,
     },
 }
 
-impl fmt::Display for GroupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cluster(error) => error.fmt(f),
-            Self::Consume(error) => error.fmt(f),
-            // Joining creates a missing group, so this code means that the name belongs to another type of group.
-            Self::Refused { group, what: GroupRequest::Join, code } if *code == ErrorCode::GROUP_ID_NOT_FOUND => {
-                write!(f, "cannot join group '{group}': it is another type of group ({code})")
-            }
-            Self::Refused { group, what, code } => {
-                write!(f, "cannot {what} group '{group}': {} ({code})", code.message())
-            }
-            Self::Subscription { error } => write!(f, "cannot encode the subscription: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for GroupError {}
-
-impl From<ClusterError> for GroupError {
-    fn from(error: ClusterError) -> Self {
-        Self::Cluster(error)
-    }
-}
-
-impl From<ConsumeError> for GroupError {
-    fn from(error: ConsumeError) -> Self {
-        Self::Consume(error)
+fn rejection_reason(request: &GroupRequest, code: ErrorCode) -> &'static str {
+    match (request, code) {
+        // Joining creates a missing group, so this code means that the name belongs to another type of group.
+        (GroupRequest::Join, ErrorCode::GROUP_ID_NOT_FOUND) => "it is another type of group",
+        _ => code.message(),
     }
 }

@@ -1,17 +1,19 @@
 //! Why records were not written.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use protocol::{ErrorCode, types::TopicPartition};
 
 use crate::{admin::Refusal, cluster::ClusterError};
 
 /// Why records were not written, or may not have been written.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ProduceError {
     /// The leader cannot be found or reached, or does not respond.
-    Cluster(ClusterError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
     /// The leader refused the batch.
+    #[error("{partition} {}", describe_rejection(*.code, .message.as_deref()))]
     Refused {
         /// The partition.
         partition: TopicPartition,
@@ -21,16 +23,22 @@ pub enum ProduceError {
         message: Option<String>,
     },
     /// The response lacks the batch.
+    #[error("the response to Produce does not contain {partition}")]
     Unanswered {
         /// The partition.
         partition: TopicPartition,
     },
     /// With acks=0, the leader has closed the connection. That is also how it refuses a batch.
+    #[error("broker {leader} rejected records or went down. With acks=0, brokers do not report errors; try acks=1")]
     Unconfirmed {
         /// The leader.
         leader: protocol::types::BrokerId,
     },
     /// With acks=0, the leader is silent. That is also how it makes a client wait for its quota.
+    #[error(
+        "broker {leader} did not respond for {after:?}, but may have written the records. With acks=0, brokers \
+         cannot report throttling; try acks=all"
+    )]
     Held {
         /// The leader.
         leader: protocol::types::BrokerId,
@@ -38,6 +46,7 @@ pub enum ProduceError {
         after: Duration,
     },
     /// The topic does not exist, and a rule keeps the cluster from creating it.
+    #[error("topic '{topic}' does not exist and was not auto-created: {refusal}")]
     NotCreated {
         /// The name.
         topic: String,
@@ -45,22 +54,26 @@ pub enum ProduceError {
         refusal: Refusal,
     },
     /// The topic that has taken the earlier records is gone, and another has its name.
+    #[error("topic {topic} was deleted and recreated, so the records produced so far are lost")]
     Recreated {
         /// The name.
         topic: String,
     },
     /// There is no producer id.
+    #[error("cannot get a producer ID: {} ({code})", .code.message())]
     NoProducerId {
         /// The error.
         code: ErrorCode,
     },
     /// A newer producer with the same transactional id has taken over, or the transaction took longer than its timeout.
     /// Either way, the coordinator has aborted it.
+    #[error("another producer took over transactional ID '{transactional_id}', or the transaction timed out")]
     Fenced {
         /// The transactional id.
         transactional_id: String,
     },
     /// The coordinator refused a request of the transaction.
+    #[error("cannot {what} the transaction of '{transactional_id}': {} ({code})", .code.message())]
     Transaction {
         /// The transactional id.
         transactional_id: String,
@@ -70,6 +83,7 @@ pub enum ProduceError {
         code: ErrorCode,
     },
     /// An idempotent producer needs [`Acks::All`](super::Acks::All).
+    #[error("an idempotent producer requires acks=all")]
     IdempotenceNeedsAcksAll,
 }
 
@@ -102,58 +116,13 @@ impl ProduceError {
     }
 }
 
-impl fmt::Display for ProduceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cluster(error) => error.fmt(f),
-            Self::Refused { partition, code, message } => {
-                let message = message.as_deref().filter(|m| !m.is_empty()).unwrap_or(code.message());
-                match *code {
-                    // The leader gives these answers after it has appended the batch.
-                    ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
-                        write!(
-                            f,
-                            "{partition} did not acknowledge the records, but may have written them: {message} ({code})"
-                        )
-                    }
-                    _ => write!(f, "{partition} rejected the records: {message} ({code})"),
-                }
-            }
-            Self::Unanswered { partition } => write!(f, "the response to Produce does not contain {partition}"),
-            Self::Unconfirmed { leader } => write!(
-                f,
-                "broker {leader} rejected records or went down. With acks=0, brokers do not report errors; try acks=1"
-            ),
-            Self::Held { leader, after } => write!(
-                f,
-                "broker {leader} did not respond for {after:?}, but may have written the records. With acks=0, \
-                 brokers cannot report throttling; try acks=all"
-            ),
-            Self::NotCreated { topic, refusal } => {
-                write!(f, "topic '{topic}' does not exist and was not auto-created: {refusal}")
-            }
-            Self::Recreated { topic } => {
-                write!(f, "topic {topic} was deleted and recreated, so the records produced so far are lost")
-            }
-            Self::NoProducerId { code } => write!(f, "cannot get a producer ID: {} ({code})", code.message()),
-            Self::Fenced { transactional_id } => {
-                write!(
-                    f,
-                    "another producer took over transactional ID '{transactional_id}', or the transaction timed out"
-                )
-            }
-            Self::Transaction { transactional_id, what, code } => {
-                write!(f, "cannot {what} the transaction of '{transactional_id}': {} ({code})", code.message())
-            }
-            Self::IdempotenceNeedsAcksAll => f.write_str("an idempotent producer requires acks=all"),
+fn describe_rejection(code: ErrorCode, message: Option<&str>) -> String {
+    let message = message.filter(|message| !message.is_empty()).unwrap_or(code.message());
+    match code {
+        // The leader returns these errors after it has appended the batch.
+        ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
+            format!("did not acknowledge the records, but may have written them: {message} ({code})")
         }
-    }
-}
-
-impl std::error::Error for ProduceError {}
-
-impl From<ClusterError> for ProduceError {
-    fn from(error: ClusterError) -> Self {
-        Self::Cluster(error)
+        _ => format!("rejected the records: {message} ({code})"),
     }
 }

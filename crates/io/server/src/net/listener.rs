@@ -4,7 +4,7 @@
 //! serve. Until then, connections are refused, and clients turn to another broker without waiting.
 
 use std::{
-    fmt, io,
+    io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs},
     sync::Arc,
 };
@@ -50,7 +50,8 @@ pub struct Accepting {
 }
 
 /// Why a listener could not be bound.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("listener {listener} cannot use {address}: {}", bind_failure(.source, .holder.as_deref()))]
 pub struct BindError {
     /// The listener's name.
     pub listener: String,
@@ -73,21 +74,11 @@ impl BindError {
     }
 }
 
-impl fmt::Display for BindError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "listener {} cannot use {}: ", self.listener, self.address)?;
-        if self.source.kind() != io::ErrorKind::AddrInUse {
-            return write!(f, "{}", self.source);
-        }
-        let holder = self.holder.as_deref().unwrap_or("another process");
-        write!(f, "{holder} is listening there; stop it, or choose another port")
+fn bind_failure(error: &io::Error, holder: Option<&str>) -> String {
+    if error.kind() != io::ErrorKind::AddrInUse {
+        return error.to_string();
     }
-}
-
-impl std::error::Error for BindError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&self.source)
-    }
+    format!("{} is listening there; stop it, or choose another port", holder.unwrap_or("another process"))
 }
 
 impl Listener {

@@ -6,7 +6,7 @@
 //! After each [`decrypt`](Tls::decrypt), only an incomplete record is left to decrypt. So rustls never finds received
 //! data while it encrypts.
 
-use std::{fmt, io, sync::Arc};
+use std::{io, sync::Arc};
 
 use rustix::net::{SendFlags, send};
 use tls::ServerConfigs;
@@ -30,11 +30,13 @@ const HANDSHAKE_MAX: usize = 64 * 1024;
 pub(super) const ENCRYPTED_AT_ONCE: usize = 3 * 16 * 1024;
 
 /// Why TLS ended a connection.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
     /// The client sends something else.
+    #[error("the client does not use TLS, but the listener does: change its security.protocol")]
     NotTls,
     /// The client, or what it sent, is not acceptable.
+    #[error("TLS: {}", tls::explain(.0))]
     Refused(Error),
 }
 
@@ -50,17 +52,6 @@ impl From<Error> for Failure {
 impl From<Failure> for io::Error {
     fn from(failure: Failure) -> Self {
         Self::other(failure.to_string())
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotTls => {
-                f.write_str("the client does not use TLS, but the listener does: change its security.protocol")
-            }
-            Self::Refused(error) => write!(f, "TLS: {}", tls::explain(error)),
-        }
     }
 }
 

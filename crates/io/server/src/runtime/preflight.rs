@@ -1,6 +1,6 @@
 //! Finds out what would keep a node from starting, without starting it. Writes nothing, and accepts no connections.
 
-use std::{fmt, path::Path};
+use std::path::Path;
 
 use metadata::config::ServerConfig;
 use storage::{LogDirError, OsDisk, log_dir};
@@ -11,10 +11,11 @@ use broker::node::OpenError;
 use crate::net::{Listener, certificates::Certificates};
 
 /// Something that would keep a node from starting.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Obstacle {
     /// A node already uses the directory, probably the one that should be restarted with this configuration. The ports
     /// are not checked then, because that node has them.
+    #[error("process {process} is using {dir}; stop it before you start a node with this file")]
     Running {
         /// The log directory.
         dir: String,
@@ -22,24 +23,14 @@ pub enum Obstacle {
         process: u32,
     },
     /// A log directory that would be offline: the node would start without it.
+    #[error("{0}; the partitions in that log directory would be offline")]
     Offline(LogDirError),
     /// A certificate that has expired or soon will, in words. The node would start with it.
+    #[error("{0}")]
     Expiring(String),
     /// The error with which the start would fail.
+    #[error("{0}")]
     Start(StartError),
-}
-
-impl fmt::Display for Obstacle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Running { dir, process } => {
-                write!(f, "process {process} is using {dir}; stop it before you start a node with this file")
-            }
-            Self::Offline(error) => write!(f, "{error}; the partitions in that log directory would be offline"),
-            Self::Expiring(text) => f.write_str(text),
-            Self::Start(error) => error.fmt(f),
-        }
-    }
 }
 
 /// Checks what can be checked without a start: `meta.properties` in the log directories, their locks, the certificates,

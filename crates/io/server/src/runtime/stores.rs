@@ -3,36 +3,25 @@
 //! Object stores need the feature `full`, because their libraries make the first build longer, and few people who build
 //! Milena themselves need them.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use metadata::config::ServerConfig;
 use storage::disk::{Disk, OsDisk};
 
 /// Why the remote store cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// It is an object store, and this build has none.
+    #[error(
+        "milena.remote.storage={url}: this build does not support object stores; use a package, or `cargo install \
+         --features full`"
+    )]
     NotBuilt { url: String },
     /// The URL or the environment is wrong.
     #[cfg(feature = "full")]
+    #[error("milena.remote.storage: {0}")]
     Objects(objects::StoreUrlError),
 }
-
-impl fmt::Display for StoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotBuilt { url } => write!(
-                f,
-                "milena.remote.storage={url}: this build does not support object stores; use a package, or `cargo \
-                 install --features full`"
-            ),
-            #[cfg(feature = "full")]
-            Self::Objects(error) => write!(f, "milena.remote.storage: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for StoreError {}
 
 /// Checks whether this build can use a remote store. A folder is always possible.
 ///

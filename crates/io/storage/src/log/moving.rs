@@ -26,7 +26,7 @@
 //! first, and if it dies between the two renames, it leaves two logs and does not start.
 
 use std::{
-    fmt, mem,
+    mem,
     path::PathBuf,
     sync::{Arc, atomic::Ordering},
 };
@@ -114,7 +114,8 @@ impl CopyStep {
 }
 
 /// Why a copy has not replaced its log.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .error.as_ref().map_or_else(|| "the copy is not complete yet".to_owned(), ToString::to_string))]
 pub struct SwitchError {
     /// The copy, to continue with or to discard.
     pub future: Box<FutureLog>,
@@ -389,14 +390,3 @@ impl Log {
         self.take_name().map_err(|error| AppendError::Offline(self.shared.fail(&error)))
     }
 }
-
-impl fmt::Display for SwitchError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.error {
-            Some(error) => error.fmt(f),
-            None => f.write_str("the copy is not complete yet"),
-        }
-    }
-}
-
-impl std::error::Error for SwitchError {}

@@ -1,6 +1,6 @@
 //! Why a log directory cannot be used, with messages that tell an operator what to do.
 
-use std::{fmt, path::PathBuf};
+use std::path::PathBuf;
 
 use protocol::types::{BrokerId, TopicPartition, Uuid};
 
@@ -8,9 +8,10 @@ use super::MetaPropertiesError;
 use crate::disk::DiskError;
 
 /// Why a log directory cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum LogDirError {
     /// Another process has it.
+    #[error("{path} is in use by {}", .by.map_or("another node".to_owned(), |pid| format!("process {pid}")))]
     InUse {
         /// The directory.
         path: PathBuf,
@@ -18,11 +19,13 @@ pub enum LogDirError {
         by: Option<u32>,
     },
     /// It is not formatted: `meta.properties` is missing.
+    #[error("{path} is not formatted: it has no meta.properties")]
     NotFormatted {
         /// The directory.
         path: PathBuf,
     },
     /// Its `meta.properties` is invalid.
+    #[error("{path}: {error}")]
     MetaProperties {
         /// The file.
         path: PathBuf,
@@ -30,6 +33,7 @@ pub enum LogDirError {
         error: MetaPropertiesError,
     },
     /// It belongs to another node.
+    #[error("{path} belongs to node {found}, not to node {expected}")]
     OtherNode {
         /// The directory.
         path: PathBuf,
@@ -39,6 +43,7 @@ pub enum LogDirError {
         expected: BrokerId,
     },
     /// It belongs to another cluster.
+    #[error("{path} belongs to cluster {found}, not to cluster {expected}")]
     OtherCluster {
         /// The directory.
         path: PathBuf,
@@ -48,6 +53,10 @@ pub enum LogDirError {
         expected: String,
     },
     /// Two directories have the same id: one is a copy of the other, or they are the same.
+    #[error(
+        "{} and {} have the same directory.id, {id}: one is a copy of the other, or both are the same directory",
+        .dirs[0].display(), .dirs[1].display()
+    )]
     SameId {
         /// Both.
         dirs: [PathBuf; 2],
@@ -55,6 +64,7 @@ pub enum LogDirError {
         id: Uuid,
     },
     /// It contains the metadata log, but the configuration names another directory for that.
+    #[error("the metadata log is in {path}, not in {expected}: set metadata.log.dir to its actual location")]
     MetadataElsewhere {
         /// The directory.
         path: PathBuf,
@@ -62,6 +72,11 @@ pub enum LogDirError {
         expected: PathBuf,
     },
     /// A partition is in two directories.
+    #[error(
+        "{partition} is in two log directories, {} and {}: move the older copy away; it is probably in a directory \
+         that failed recently",
+        .dirs[0].display(), .dirs[1].display()
+    )]
     Twice {
         /// The partition.
         partition: TopicPartition,
@@ -69,49 +84,9 @@ pub enum LogDirError {
         dirs: [PathBuf; 2],
     },
     /// The disk failed.
+    #[error("{0}")]
     Disk(DiskError),
 }
-
-impl fmt::Display for LogDirError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::InUse { path, by: Some(by) } => write!(f, "{} is in use by process {by}", path.display()),
-            Self::InUse { path, by: None } => write!(f, "{} is in use by another node", path.display()),
-            Self::NotFormatted { path } => {
-                write!(f, "{} is not formatted: it has no meta.properties", path.display())
-            }
-            Self::MetaProperties { path, error } => write!(f, "{}: {error}", path.display()),
-            Self::OtherNode { path, found, expected } => {
-                write!(f, "{} belongs to node {found}, not to node {expected}", path.display())
-            }
-            Self::OtherCluster { path, found, expected } => {
-                write!(f, "{} belongs to cluster {found}, not to cluster {expected}", path.display())
-            }
-            Self::SameId { dirs: [one, other], id } => write!(
-                f,
-                "{} and {} have the same directory.id, {id}: one is a copy of the other, or both are the same directory",
-                one.display(),
-                other.display()
-            ),
-            Self::MetadataElsewhere { path, expected } => write!(
-                f,
-                "the metadata log is in {}, not in {}: set metadata.log.dir to its actual location",
-                path.display(),
-                expected.display()
-            ),
-            Self::Twice { partition, dirs: [one, other] } => write!(
-                f,
-                "{partition} is in two log directories, {} and {}: move the older copy away; it is probably in a \
-                 directory that failed recently",
-                one.display(),
-                other.display()
-            ),
-            Self::Disk(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for LogDirError {}
 
 impl From<DiskError> for LogDirError {
     fn from(error: DiskError) -> Self {

@@ -12,7 +12,6 @@
 //! `AddVoterHandler`.
 
 use std::{
-    fmt,
     sync::Arc,
     task::{Poll, Waker},
 };
@@ -39,11 +38,13 @@ pub(super) struct PendingVoterChange {
 }
 
 /// Why a node cannot become a voter.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddVoterError {
     /// The rules forbid it, or do not allow it yet.
+    #[error("{0}")]
     Refused(VoterChangeError),
     /// The node does not answer at the address that it is supposed to listen on.
+    #[error("the voters cannot reach the node: {address} {contact}")]
     Unreachable {
         address: String,
         /// The result of the request.
@@ -57,17 +58,6 @@ impl AddVoterError {
         match self {
             Self::Refused(error) => error.code(),
             Self::Unreachable { .. } => ErrorCode::REQUEST_TIMED_OUT,
-        }
-    }
-}
-
-impl fmt::Display for AddVoterError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(error) => write!(f, "{error}"),
-            Self::Unreachable { address, contact } => {
-                write!(f, "the voters cannot reach the node: {address} {contact}")
-            }
         }
     }
 }

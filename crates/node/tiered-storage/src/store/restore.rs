@@ -71,35 +71,20 @@ const SKIPPED_PRODUCER_IDS: i64 = 1_000_000;
 const PRODUCER_IDS_PER_MS: i64 = 1000;
 
 /// Why nothing can be restored.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The store has no `milena.cluster`.
+    #[error(
+        "there is no {OWNER} in remote storage: check that the location is correct and its disk is mounted. For \
+         remote storage written by Apache Kafka, use `milena format --restore` with --cluster-id"
+    )]
     NoOwner,
     /// There is no complete copy.
+    #[error("remote storage has no complete segments")]
     Nothing,
+    #[error("{0}")]
     Store(StoreError),
 }
-
-impl fmt::Display for RestoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoOwner => {
-                write!(
-                    f,
-                    "there is no {OWNER} in remote storage: check that the location is correct and its disk is \
-                     mounted. "
-                )?;
-                f.write_str(
-                    "For remote storage written by Apache Kafka, use `milena format --restore` with --cluster-id",
-                )
-            }
-            Self::Nothing => f.write_str("remote storage has no complete segments"),
-            Self::Store(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for RestoreError {}
 
 impl From<DiskError> for RestoreError {
     fn from(error: DiskError) -> Self {

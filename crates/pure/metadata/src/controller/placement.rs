@@ -14,8 +14,6 @@
 //!
 //! Source: Kafka `StripedReplicaPlacer`.
 
-use std::fmt;
-
 use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Uuid},
@@ -25,9 +23,13 @@ use super::Doubted;
 use crate::image::{BrokerRegistration, ClusterImage};
 
 /// Why a partition cannot be placed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
     /// There are fewer brokers than replicas.
+    #[error(
+        "The target replication factor of {replication_factor} cannot be reached because only {brokers} broker(s) \
+         are registered or some brokers have all their log directories cordoned."
+    )]
     TooFewBrokers {
         /// The requested number of replicas.
         replication_factor: i16,
@@ -35,22 +37,8 @@ pub enum PlacementError {
         brokers: usize,
     },
     /// No broker can lead.
+    #[error("All brokers are currently fenced, or have all their log directories cordoned.")]
     AllFenced,
-}
-
-impl fmt::Display for PlacementError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooFewBrokers { replication_factor, brokers } => write!(
-                f,
-                "The target replication factor of {replication_factor} cannot be reached because only {brokers} \
-                 broker(s) are registered or some brokers have all their log directories cordoned."
-            ),
-            Self::AllFenced => {
-                f.write_str("All brokers are currently fenced, or have all their log directories cordoned.")
-            }
-        }
-    }
 }
 
 /// Numbers that look random, from a seed (SplitMix64).

@@ -6,7 +6,7 @@
 //!
 //! Source: Kafka `DefaultRecord.readFrom`, `DefaultRecordBatch.RecordIterator`.
 
-use std::{fmt, iter::FusedIterator};
+use std::iter::FusedIterator;
 
 use super::{
     TimestampType,
@@ -92,7 +92,8 @@ impl<'a> Iterator for Headers<'a> {
 impl ExactSizeIterator for Headers<'_> {}
 
 /// What is wrong with the records of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("record {index}: {problem}")]
 pub struct RecordError {
     /// The index of the record, from 0.
     pub index: i32,
@@ -101,13 +102,16 @@ pub struct RecordError {
 }
 
 /// What can be wrong with the records of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordProblem {
     /// There are fewer records than the header says.
+    #[error("the batch contains fewer records than its header declares")]
     Missing,
     /// The length is a varint of more than five bytes.
+    #[error("the record length is not a valid varint")]
     LengthVarint,
     /// The length is negative or larger than the rest of the body.
+    #[error("invalid length {length} with {remaining} bytes remaining")]
     Length {
         /// The length.
         length: i32,
@@ -115,45 +119,30 @@ pub enum RecordProblem {
         remaining: usize,
     },
     /// The fields of the record are longer than its length says.
+    #[error("the fields exceed the record length")]
     Fields,
     /// Bytes follow after the last field of the record.
+    #[error("{count} unexpected bytes after the last field")]
     Trailing {
         /// How many.
         count: usize,
     },
     /// The header count is negative, or too large for the remaining bytes.
+    #[error("invalid header count {count}")]
     HeaderCount {
         /// The count.
         count: i32,
     },
     /// The key of a header is null.
+    #[error("a header key is null")]
     HeaderKey,
     /// Bytes follow after the last record.
+    #[error("{count} unexpected bytes after the last record")]
     BodyTrailing {
         /// How many.
         count: usize,
     },
 }
-
-impl fmt::Display for RecordError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "record {}: ", self.index)?;
-        match self.problem {
-            RecordProblem::Missing => f.write_str("the batch contains fewer records than its header declares"),
-            RecordProblem::LengthVarint => f.write_str("the record length is not a valid varint"),
-            RecordProblem::Length { length, remaining } => {
-                write!(f, "invalid length {length} with {remaining} bytes remaining")
-            }
-            RecordProblem::Fields => f.write_str("the fields exceed the record length"),
-            RecordProblem::Trailing { count } => write!(f, "{count} unexpected bytes after the last field"),
-            RecordProblem::HeaderCount { count } => write!(f, "invalid header count {count}"),
-            RecordProblem::HeaderKey => f.write_str("a header key is null"),
-            RecordProblem::BodyTrailing { count } => write!(f, "{count} unexpected bytes after the last record"),
-        }
-    }
-}
-
-impl std::error::Error for RecordError {}
 
 /// Iterates over the records of a decompressed body, and ends after an error.
 ///

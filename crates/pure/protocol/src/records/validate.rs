@@ -129,17 +129,22 @@ pub struct RejectedRecord {
 pub const REJECTED_RECORDS_MAX: usize = 10_000;
 
 /// Why a batch is refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValidateError {
     /// The bytes are not a complete batch.
+    #[error("{0}")]
     Batch(BatchError),
     /// There are no bytes.
+    #[error("expected exactly one batch per partition, but found none")]
     NoBatch,
     /// There is a second batch.
+    #[error("expected exactly one batch per partition, but found more")]
     SecondBatch,
     /// The producer set a base offset.
+    #[error("the batch's base offset must be 0, but is {0}")]
     BaseOffset(Offset),
     /// The batch is larger than the topic allows, either as sent or as it would be stored.
+    #[error("the batch has {size} bytes and the topic allows {max}")]
     TooLarge {
         /// Its size in bytes.
         size: usize,
@@ -147,11 +152,13 @@ pub enum ValidateError {
         max: usize,
     },
     /// The CRC does not match the bytes.
+    #[error("the batch is corrupt: stored CRC {stored:#010x} does not match")]
     Crc {
         /// The CRC in the header.
         stored: u32,
     },
     /// The record count and last offset delta do not match, or there is less than one record.
+    #[error("a batch cannot have {count} records and a last offset delta of {last_offset_delta}")]
     Count {
         /// The record count.
         count: i32,
@@ -159,14 +166,19 @@ pub enum ValidateError {
         last_offset_delta: i32,
     },
     /// A control batch, which only brokers may write.
+    #[error("clients may not write control batches")]
     Control,
     /// An idempotent producer sent no sequence number.
+    #[error("an idempotent producer's sequence number cannot be {0}")]
     Sequence(i32),
     /// The records cannot be decompressed.
+    #[error("{0}")]
     Decompress(DecompressError),
     /// The records do not match the header or the format.
+    #[error("{0}")]
     Record(RecordError),
     /// The topic does not accept some records. This lists up to [`REJECTED_RECORDS_MAX`] of them.
+    #[error(fmt = fmt_rejected)]
     Rejected(Vec<RejectedRecord>),
 }
 
@@ -220,37 +232,16 @@ impl ValidateError {
     }
 }
 
-impl fmt::Display for ValidateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Batch(e) => e.fmt(f),
-            Self::NoBatch => f.write_str("expected exactly one batch per partition, but found none"),
-            Self::SecondBatch => f.write_str("expected exactly one batch per partition, but found more"),
-            Self::BaseOffset(offset) => write!(f, "the batch's base offset must be 0, but is {offset}"),
-            Self::TooLarge { size, max } => write!(f, "the batch has {size} bytes and the topic allows {max}"),
-            Self::Crc { stored } => write!(f, "the batch is corrupt: stored CRC {stored:#010x} does not match"),
-            Self::Count { count, last_offset_delta } => {
-                write!(f, "a batch cannot have {count} records and a last offset delta of {last_offset_delta}")
-            }
-            Self::Control => f.write_str("clients may not write control batches"),
-            Self::Sequence(sequence) => write!(f, "an idempotent producer's sequence number cannot be {sequence}"),
-            Self::Decompress(e) => e.fmt(f),
-            Self::Record(e) => e.fmt(f),
-            Self::Rejected(records) => {
-                if let [only] = &records[..] {
-                    return write!(f, "record {} was rejected: {}", only.index, only.reason);
-                }
-                write!(f, "{} records were rejected, including", records.len())?;
-                for (i, record) in records.iter().take(3).enumerate() {
-                    write!(f, "{} record {}: {}", if i == 0 { "" } else { ";" }, record.index, record.reason)?;
-                }
-                Ok(())
-            }
-        }
+fn fmt_rejected(records: &[RejectedRecord], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if let [only] = records {
+        return write!(f, "record {} was rejected: {}", only.index, only.reason);
     }
+    write!(f, "{} records were rejected, including", records.len())?;
+    for (i, record) in records.iter().take(3).enumerate() {
+        write!(f, "{} record {}: {}", if i == 0 { "" } else { ";" }, record.index, record.reason)?;
+    }
+    Ok(())
 }
-
-impl std::error::Error for ValidateError {}
 
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

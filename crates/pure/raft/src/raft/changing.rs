@@ -22,8 +22,6 @@
 //!
 //! Source: Kafka `AddVoterHandler`, `RemoveVoterHandler`, `UpdateVoterHandler`, `KRaftVersionUpgrade`; KIP-853.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode,
     types::{BrokerId, Monotonic, Now, Offset, Timestamp},
@@ -66,64 +64,45 @@ pub struct RollCall {
 }
 
 /// Why a change of the voters is refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VoterChangeError {
     /// This node does not lead.
+    #[error("this node is not the leader of the metadata quorum")]
     NotLeader,
     /// The cluster is at this level of `kraft.version`, at which voters come from the configuration.
+    #[error("the voters are fixed by controller.quorum.voters, because the feature kraft.version is at {0}")]
     Static(i16),
     /// The change has to wait for this reason. The caller can retry.
+    #[error("{0}")]
     NotYet(&'static str),
     /// The node is already a voter, with this directory.
+    #[error("node {} with directory {} is already a voter", .0.id, .0.directory_id_or_zero())]
     Known(ReplicaKey),
     /// There is no such voter.
+    #[error("node {} with directory {} is not a voter", .0.id, .0.directory_id_or_zero())]
     Unknown(ReplicaKey),
     /// The node does not support the `kraft.version` of the cluster.
+    #[error("the node does not support kraft.version {0}")]
     Unfit(i16),
     /// It is the last voter.
+    #[error("the last voter cannot be removed")]
     Last,
     /// The log already contains the voters.
+    #[error("the voters are already stored in the metadata log")]
     Upgraded,
     /// The new voters would have no majority, because these do not keep up with the log.
+    #[error("the quorum would have no majority, because {}", describe_lagging(.0))]
     NoMajority(Vec<BrokerId>),
     /// These voters advertise the same address, so the others would reach only one of them.
+    #[error("nodes {0} and {1} advertise the same address for their controllers: correct advertised.listeners")]
     SameAddress(BrokerId, BrokerId),
 }
 
-impl fmt::Display for VoterChangeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = |key: &ReplicaKey| format!("{} with directory {}", key.id, key.directory_id_or_zero());
-        match self {
-            Self::NotLeader => f.write_str("this node is not the leader of the metadata quorum"),
-            Self::Static(level) => write!(
-                f,
-                "the voters are fixed by controller.quorum.voters, because the feature kraft.version is at {level}"
-            ),
-            Self::NotYet(reason) => f.write_str(reason),
-            Self::Known(key) => write!(f, "node {} is already a voter", name(key)),
-            Self::Unknown(key) => write!(f, "node {} is not a voter", name(key)),
-            Self::Unfit(level) => write!(f, "the node does not support kraft.version {level}"),
-            Self::Last => f.write_str("the last voter cannot be removed"),
-            Self::Upgraded => f.write_str("the voters are already stored in the metadata log"),
-            Self::NoMajority(silent) => {
-                let ids = silent.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                let (nodes, keep, them) =
-                    if silent.len() == 1 { ("node", "keeps", "it") } else { ("nodes", "keep", "them") };
-                write!(
-                    f,
-                    "the quorum would have no majority, because {nodes} {ids} no longer {keep} up with the metadata \
-                     log: recover {them} first"
-                )
-            }
-            Self::SameAddress(one, other) => write!(
-                f,
-                "nodes {one} and {other} advertise the same address for their controllers: correct advertised.listeners"
-            ),
-        }
-    }
+fn describe_lagging(voters: &[BrokerId]) -> String {
+    let ids = voters.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let (nodes, keep, them) = if voters.len() == 1 { ("node", "keeps", "it") } else { ("nodes", "keep", "them") };
+    format!("{nodes} {ids} no longer {keep} up with the metadata log: recover {them} first")
 }
-
-impl std::error::Error for VoterChangeError {}
 
 impl VoterChangeError {
     /// The error code for Kafka's clients.

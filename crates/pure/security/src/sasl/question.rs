@@ -47,19 +47,12 @@ pub enum Call {
 pub type Reply = Result<Vec<u8>, Failure>;
 
 /// Why there is no reply. The text never contains a credential.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// The credential is wrong, and will stay so.
+    #[error("{0}")]
     Refused(String),
     /// Something is down, so a later attempt may succeed.
+    #[error("{0}")]
     Unavailable(String),
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Refused(reason) | Self::Unavailable(reason)) = self;
-        f.write_str(reason)
-    }
-}
-
-impl std::error::Error for Failure {}

@@ -11,21 +11,28 @@ use crate::{
 };
 
 /// Why a log could not be opened. Its files have not changed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The directory or all its segments are gone, although it had records.
+    #[error("{dir} or its content is missing, but it had records")]
     Missing {
         /// The directory.
         dir: PathBuf,
     },
     /// A replicated log does not end where it should.
+    #[error("{0}")]
     LostEnd(LostEnd),
     /// The directory belongs to another topic of the same name.
+    #[error(
+        "the directory {}",
+        .found.map_or("has no topic ID".to_owned(), |id| format!("belongs to the topic with ID {id}"))
+    )]
     OtherTopic {
         /// The id in `partition.metadata`; `None` if there is none and the owner of the records is unknown.
         found: Option<Uuid>,
     },
     /// The disk failed.
+    #[error("{0}")]
     Disk(DiskError),
 }
 
@@ -43,20 +50,6 @@ impl OpenError {
         matches!(self, Self::Disk(error) if error.is_shortage())
     }
 }
-
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing { dir } => write!(f, "{} or its content is missing, but it had records", dir.display()),
-            Self::LostEnd(lost) => lost.fmt(f),
-            Self::OtherTopic { found: None } => f.write_str("the directory has no topic ID"),
-            Self::OtherTopic { found: Some(found) } => write!(f, "the directory belongs to the topic with ID {found}"),
-            Self::Disk(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for OpenError {}
 
 impl From<DiskError> for OpenError {
     fn from(error: DiskError) -> Self {

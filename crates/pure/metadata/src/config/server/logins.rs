@@ -40,16 +40,9 @@ pub struct Logins<'a> {
 }
 
 /// Why a mechanism cannot be used on a listener.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(transparent)]
 pub struct LoginConfigError(ServerConfigError);
-
-impl fmt::Display for LoginConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for LoginConfigError {}
 
 impl<'a> Logins<'a> {
     /// The value of a config for a listener, or for all.
