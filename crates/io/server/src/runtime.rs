@@ -25,7 +25,7 @@ use metadata::config::{ServerConfig, server::Machine};
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp, Uuid};
 use rustix::time::{ClockId, clock_gettime};
-use server_common::random::Random;
+use server_common::Random;
 use storage::Disk;
 use tokio::{
     runtime::{Builder, Runtime},

@@ -16,12 +16,7 @@ use protocol::{
 };
 use replica_manager::{Partition, PartitionEffects};
 use replication::isr::{AlterPartitionResult, IsrProposal};
-use server_common::{
-    controller_channel::ControllerChannel,
-    failures::{FailureTracker, Operation},
-    outbox::{NoResponse, RawResponse},
-    request_slot::{RequestError, RequestSlot},
-};
+use server_common::{ControllerChannel, FailureTracker, NoResponse, Operation, RawResponse, RequestError, RequestSlot};
 
 const LOG_TARGET: &str = "milena_broker::broker::isr";
 

@@ -38,8 +38,7 @@ use security::{
     sasl::{self, Admitted, Refusal, Server, Step},
 };
 use server_common::{
-    request::Peer,
-    response::{DelayedOperation, DelayedResponse, Reply, RequestInfo, ResponseAction, ResponseBody, ResponseFrame},
+    DelayedOperation, DelayedResponse, Peer, Reply, RequestInfo, ResponseAction, ResponseBody, ResponseFrame,
 };
 
 mod configs;

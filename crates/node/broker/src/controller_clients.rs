@@ -8,10 +8,7 @@ use std::{sync::Arc, task::Waker};
 use metadata::Image;
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
-use server_common::{
-    auto_topic_creation::AutoTopicCreationManager, controller_channel::ControllerChannel, failures::FailureTracker,
-    forwarding::ForwardingManager, outbox::LoopbackRequest,
-};
+use server_common::{AutoTopicCreationManager, ControllerChannel, FailureTracker, ForwardingManager, LoopbackRequest};
 
 use crate::{
     alter_partition::AlterPartitionManager, dir_assignments::AssignmentsManager, lifecycle::BrokerLifecycleManager,

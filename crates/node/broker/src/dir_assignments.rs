@@ -11,11 +11,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Uuid},
 };
-use server_common::{
-    controller_channel::ControllerChannel,
-    failures::{FailureTracker, Operation},
-    request_slot::{RequestError, RequestSlot},
-};
+use server_common::{ControllerChannel, FailureTracker, Operation, RequestError, RequestSlot};
 
 const LOG_TARGET: &str = "milena_broker::broker::assignments";
 

@@ -34,12 +34,8 @@ use protocol::{
 };
 use quorum::{Decision, NotController};
 use server_common::{
-    forwarding,
-    logging::truncate,
-    request::{
-        FORWARDED_APIS, ListenerType, Peer, Permissions, RequestContext, SERVED_APIS, is_served, served_versions,
-    },
-    response::{Reply, RequestInfo, ResponseAction, ResponseBody, ResponseBudget},
+    FORWARDED_APIS, ListenerType, Peer, Permissions, Reply, RequestContext, RequestInfo, ResponseAction, ResponseBody,
+    ResponseBudget, SERVED_APIS, envelope_response, is_served, logging::truncate, parse_envelope, served_versions,
 };
 
 use crate::{
@@ -63,7 +59,7 @@ use startup::NotLoaded;
 pub use quotas::{expects_no_response, partial_throttled_until, record_handler_time, throttled_until};
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
-/// [names](server_common::request::OutdatedClients) that client.
+/// [names](server_common::OutdatedClients) that client.
 pub const UNSUPPORTED_VERSION_REASON: &str = "unsupported API version";
 
 /// Handles one request of a connection. On a listener with logins, its `authenticator` sees the request first.
@@ -242,10 +238,9 @@ where
     let request = codec::decode_from::<Q>(reader, cx.version())?;
     let (reply, to) = (handle_authorized(node, cx, request, |request| handler(node, cx, request, now)), cx.header);
     Ok(match cx.envelope {
-        Some(envelope) => ResponseAction::from_reply(
-            reply.map(move |response| forwarding::envelope_response(Some(response), to)),
-            envelope,
-        ),
+        Some(envelope) => {
+            ResponseAction::from_reply(reply.map(move |response| envelope_response(Some(response), to)), envelope)
+        }
         None => ResponseAction::from_reply(reply, to),
     })
 }
@@ -465,7 +460,7 @@ where
         let reply =
             if node.quorum.status().is_active { handler(node, cx, request, now) } else { Err(NotController).into() };
         return Ok(ResponseAction::from_reply(
-            reply.map(move |decision| forwarding::envelope_response(decision.ok(), to)),
+            reply.map(move |decision| envelope_response(decision.ok(), to)),
             envelope,
         ));
     }
@@ -495,7 +490,7 @@ fn handle_envelope(
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
         return Ok(ResponseAction::from_reply(EnvelopeResponse { response_data: None, error_code }.into(), cx.header));
     }
-    let action = forwarding::parse_envelope(&envelope).and_then(|(principal, address)| {
+    let action = parse_envelope(&envelope).and_then(|(principal, address)| {
         let unsupported = |_| ErrorCode::UNSUPPORTED_VERSION;
         let frame = &*envelope.request_data;
         let mut reader = Reader::new(frame);

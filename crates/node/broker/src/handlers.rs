@@ -1,7 +1,7 @@
 //! One handler per API, each a plain function in a file of its own.
 //!
 //! A handler gets the node, the request and its context, and the time. It answers at once or returns a
-//! [`DelayedOperation`](server_common::response::DelayedOperation). It may lock a partition, never two, and holds no
+//! [`DelayedOperation`](server_common::DelayedOperation). It may lock a partition, never two, and holds no
 //! lock when it returns. Its header says which versions it serves, how it behaves where Apache Kafka's documentation is
 //! silent, and what is still missing.
 
@@ -11,7 +11,7 @@ use ::metadata::Image;
 use protocol::{ErrorCode, types::BrokerId};
 use replica_manager::{Partition, ReplicaManager};
 use replication::fetch_session::TopicKey;
-use server_common::{disk_lock::LockTimeout, request::Permissions};
+use server_common::{LockTimeout, Permissions};
 
 use crate::node::Node;
 

@@ -29,11 +29,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Offset, Uuid},
 };
 use replica_manager::LogDirs;
-use server_common::{
-    controller_channel::ControllerChannel,
-    outbox::{Destination, NoResponse, RawResponse},
-    request_slot::{RETRY_MS, RequestSlot},
-};
+use server_common::{ControllerChannel, Destination, NoResponse, RETRY_MS, RawResponse, RequestSlot};
 
 const LOG_TARGET: &str = "milena_broker::broker::membership";
 

@@ -27,15 +27,8 @@ use quorum::{AppendFailed, AutoJoin, ControllerStartError, LoadError, Quorum, Qu
 use replica_manager::{LogDirs, Partition, PartitionEffects, ReplicaManager};
 use security::node_key::{NodeIdentity, NodeKey};
 use server_common::{
-    client_metrics::ClientMetricsManager,
-    client_quotas::ClientQuotaManager,
-    metadata_cache::MetadataCache,
-    metrics::Metrics,
-    notify::Notify,
-    outbox::{Destination, Outbox, Purpose},
-    random::Random,
-    request::{Authorizer, OutdatedClients, Principal},
-    response::{Promise, ResponseBudget},
+    Authorizer, ClientMetricsManager, ClientQuotaManager, Destination, MetadataCache, Notify, Outbox, OutdatedClients,
+    Principal, Promise, Purpose, Random, ResponseBudget, metrics::Metrics,
 };
 use storage::{Disk, DiskError, LogDirError};
 use tiered_storage::RemoteLogManager;

@@ -20,7 +20,7 @@ use protocol::{
     api::ApiKey,
     types::{Monotonic, Now},
 };
-use server_common::response::{DelayedResponse, ResponseAction, ResponseFrame};
+use server_common::{DelayedResponse, ResponseAction, ResponseFrame};
 
 /// Once the answers that are ready have this many bytes, they are sent before another request starts. Otherwise a
 /// client that does not read could fill the memory with small requests.

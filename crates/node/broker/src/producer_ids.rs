@@ -10,12 +10,7 @@ use protocol::{
     messages::allocate_producer_ids::AllocateProducerIdsRequest,
     types::{Monotonic, ProducerId},
 };
-use server_common::{
-    controller_channel::ControllerChannel,
-    failures::{FailureTracker, Operation},
-    request_slot::{RequestError, RequestSlot},
-    response::{Promise, Reply, promise},
-};
+use server_common::{ControllerChannel, FailureTracker, Operation, Promise, Reply, RequestError, RequestSlot, promise};
 
 const LOG_TARGET: &str = "milena_broker::broker::producer_ids";
 

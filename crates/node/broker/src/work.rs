@@ -9,7 +9,7 @@
 //!
 //! Source: Kafka's `KafkaScheduler` and its users.
 
-pub use server_common::throttle::{Step, ThrottleFn, Throttler};
+pub use server_common::{Step, ThrottleFn, Throttler};
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ use coordinator_runtime::PersisterContext;
 use mirroring::{MirrorManager, OffsetCopier};
 use protocol::types::{Monotonic, Now};
 use replica_manager::{DirectoryChecker, FollowerChecker, LogChecker, RemoteLog, Repairer};
-use server_common::notify::Notify;
+use server_common::Notify;
 use tiered_storage::RemoteScrubber;
 
 use crate::node::Node;

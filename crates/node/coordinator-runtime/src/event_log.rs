@@ -8,8 +8,8 @@ use protocol::{
     types::{Monotonic, Offset},
 };
 use server_common::{
+    LogLimit,
     logging::{AuditContext, Change, STATE, join_bounded, truncate},
-    request::LogLimit,
 };
 
 /// A connection that sets offsets of a group again within this time belongs to a consumer.

@@ -4,7 +4,7 @@ use std::task::{Poll, Waker};
 
 use coordinator::group::Response;
 use protocol::types::{Monotonic, Now};
-use server_common::response::{BrokenPromise, DelayedOperation, PendingResult, Reply};
+use server_common::{BrokenPromise, DelayedOperation, PendingResult, Reply};
 
 /// A reply with the ticket's response, converted by `answer`.
 pub(crate) fn mapped<R: Send + 'static>(

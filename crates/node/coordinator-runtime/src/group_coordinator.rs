@@ -16,11 +16,7 @@ use protocol::{
 };
 use replica_manager::ReplicaManager;
 use server_common::{
-    logging::AuditContext,
-    metadata_cache::MetadataCache,
-    random::Random,
-    request::{Permissions, RequestContext},
-    response::{PendingResult, Reply, ResponseBudget},
+    MetadataCache, PendingResult, Permissions, Random, Reply, RequestContext, ResponseBudget, logging::AuditContext,
 };
 use storage::VerificationGuard;
 

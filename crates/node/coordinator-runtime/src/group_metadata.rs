@@ -19,7 +19,7 @@ use protocol::{
     types::{Now, Offset, Timestamp, Uuid},
 };
 use replica_manager::ReplicaManager;
-use server_common::{metadata_cache::MetadataCache, request::Permissions};
+use server_common::{MetadataCache, Permissions};
 
 /// Gives group coordinators the current metadata.
 #[derive(Debug)]

@@ -21,11 +21,7 @@ use protocol::{
     types::{Monotonic, ProducerId},
 };
 use replica_manager::{OpenTransaction, Partition, ReplicaManager};
-use server_common::{
-    metadata_cache::MetadataCache,
-    notify::Notify,
-    outbox::{Destination, Outbox, PendingResponse, Purpose},
-};
+use server_common::{Destination, MetadataCache, Notify, Outbox, PendingResponse, Purpose};
 
 const LOG_TARGET: &str = "milena_broker::coordinators::hanging";
 

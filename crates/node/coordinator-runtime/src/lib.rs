@@ -23,7 +23,7 @@ use protocol::{
     types::{Offset, ProducerEpoch},
 };
 use replica_manager::{Partition, ReplicaManager};
-use server_common::{metadata_cache::MetadataCache, random::Random};
+use server_common::{MetadataCache, Random};
 
 mod event_log;
 mod gather;

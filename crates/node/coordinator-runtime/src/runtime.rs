@@ -17,7 +17,7 @@
 //!
 //! Metadata of an earlier epoch come too late and change nothing.
 //!
-//! A shard stays locked while its partition is [stalled](server_common::disk_lock). Threads that serve all coordinators
+//! A shard stays locked while its partition is [stalled](server_common::DiskLock). Threads that serve all coordinators
 //! then leave what they have with it. The next one to lock it does that first, or else the worker of the timers.
 //!
 //! Source: Kafka `CoordinatorRuntime`.
@@ -38,13 +38,10 @@ use protocol::{
 };
 use replica_manager::{MarkerResult, Partition, ReplicaManager, TransactionEnd};
 use server_common::{
-    disk_lock::{self, DiskLock, LockTimeout},
-    failures::{Cause, Operation},
+    Cause, DiskLock, LockTimeout, MetadataCache, Notify, Operation, PendingResult, STALLED_RETRY_MS,
     logging::{AuditContext, STATE, ids},
-    metadata_cache::MetadataCache,
     metrics::{CoordinatorMetrics, Stopwatch},
-    notify::Notify,
-    response::{PendingResult, promise},
+    promise,
 };
 use storage::{VerificationGuard, WalkError};
 
@@ -432,7 +429,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     pub fn catch_up(&self, now: Monotonic) -> Option<Monotonic> {
         let mut behind = std::mem::take(&mut *self.behind.lock());
         behind.retain(|shard| Self::try_lock(shard).map(|hosted| self.with(shard, hosted, |_| ())).is_none());
-        let again = (!behind.is_empty()).then(|| now.plus_ms(disk_lock::STALLED_RETRY_MS));
+        let again = (!behind.is_empty()).then(|| now.plus_ms(STALLED_RETRY_MS));
         let mut all = self.behind.lock();
         behind.retain(|shard| !all.iter().any(|known| Arc::ptr_eq(known, shard)));
         all.extend(behind);
@@ -558,7 +555,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     /// When to call [`tick`](Self::tick).
     #[must_use]
     pub fn poll_timeout(&self, now: Monotonic) -> Option<Monotonic> {
-        let again = Some(now.plus_ms(disk_lock::STALLED_RETRY_MS));
+        let again = Some(now.plus_ms(STALLED_RETRY_MS));
         let due = |shard: &Shared<C>| Self::try_lock(shard).map_or(again, |hosted| hosted.poll_timeout());
         self.all().iter().filter_map(due).min()
     }

@@ -13,7 +13,7 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset, ProducerEpoch, ProducerId},
 };
 use replica_manager::{MarkerResult, Partition, ReplicaManager, TransactionEnd};
-use server_common::{logging::AuditContext, metrics::CoordinatorMetrics, response::Promise};
+use server_common::{Promise, logging::AuditContext, metrics::CoordinatorMetrics};
 use storage::VerificationGuard;
 
 use super::{event_log::EventLog, runtime::CoordinatorKind};

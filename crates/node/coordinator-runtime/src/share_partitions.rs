@@ -34,7 +34,7 @@ use replication::{
     share_partition::Acknowledgement,
     share_session::{Key, Member, ShareSessions},
 };
-use server_common::{metadata_cache::MetadataCache, notify::Notify, response::PendingResult};
+use server_common::{MetadataCache, Notify, PendingResult};
 
 mod alarms;
 pub(crate) mod config;
@@ -116,7 +116,7 @@ impl SharePartitionManager {
     /// Asks the coordinator of a share partition. The ticket always gets a response, if only that there is no
     /// coordinator.
     pub fn ask(&self, key: SharePartitionKey, body: Body, now: Now) -> PendingResult<Response> {
-        let (promise, ticket) = server_common::response::promise();
+        let (promise, ticket) = server_common::promise();
         self.send(key, body, Recipient::Promise(promise), now);
         ticket
     }

@@ -11,7 +11,7 @@ use protocol::{
     types::{Monotonic, Now, ProducerEpoch, Str},
 };
 use replica_manager::ReplicaManager;
-use server_common::{logging::AuditContext, metadata_cache::MetadataCache, outbox::Outbox, response::PendingResult};
+use server_common::{MetadataCache, Outbox, PendingResult, logging::AuditContext};
 
 use super::{
     runtime::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers},

@@ -32,11 +32,7 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, Monotonic, Now, Offset, ProducerEpoch, ProducerId},
 };
-use server_common::{
-    metadata_cache::MetadataCache,
-    notify::Notify,
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-};
+use server_common::{Destination, MetadataCache, NoResponse, Notify, Outbox, PendingResponse, Purpose, RawResponse};
 
 use super::runtime::CoordinatorRuntime;
 

@@ -39,10 +39,8 @@ use protocol::{
     types::{BrokerId, Monotonic, ProducerEpoch, ProducerId, Str},
 };
 use server_common::{
-    metadata_cache::MetadataCache,
-    notify::Notify,
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    response::{PendingResult, Promise, promise},
+    Destination, MetadataCache, NoResponse, Notify, Outbox, PendingResponse, PendingResult, Promise, Purpose,
+    RawResponse, promise,
 };
 
 const LOG_TARGET: &str = "milena_broker::coordinators::verify";

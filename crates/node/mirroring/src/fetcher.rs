@@ -26,11 +26,7 @@ use protocol::{
     types::{Now, Uuid},
 };
 use replica_manager::{Partition, PartitionListener, ReplicaManager};
-use server_common::{
-    notify::Notify,
-    outbox::Outbox,
-    throttle::{Step, TokenBucket},
-};
+use server_common::{Notify, Outbox, Step, TokenBucket};
 
 mod fault_log;
 mod fetch_size;

@@ -37,8 +37,7 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use server_common::{
-    auto_topic_creation::AutoTopicCreationManager, controller_channel::ControllerChannel, logging::truncate,
-    metadata_cache::MetadataCache, notify::Notify, outbox::RawResponse, throttle::Step,
+    AutoTopicCreationManager, ControllerChannel, MetadataCache, Notify, RawResponse, Step, logging::truncate,
 };
 
 use self::{

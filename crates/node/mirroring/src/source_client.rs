@@ -16,7 +16,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::{BrokerId, Monotonic},
 };
-use server_common::outbox::{NoResponse, Outbox, PendingResponse, RawResponse, SourceConnection, SourceId};
+use server_common::{NoResponse, Outbox, PendingResponse, RawResponse, SourceConnection, SourceId};
 
 /// Where a request goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

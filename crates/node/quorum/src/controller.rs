@@ -35,11 +35,10 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 use server_common::{
+    CommittedMetadata, MetadataCache, MetadataPosition, Random, Reply,
     logging::{AuditContext, STATE},
-    metadata_cache::{CommittedMetadata, MetadataCache, MetadataPosition},
     metrics::{Histogram, Stopwatch},
-    random::Random,
-    response::{Reply, promise},
+    promise,
 };
 
 use crate::metadata_log::{AppendFailed, LoadError, Quorum, replay_batch};

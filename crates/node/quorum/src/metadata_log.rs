@@ -32,7 +32,7 @@ use protocol::{
 use raft::{
     Input, ProposeError, Raft, VoterChange, VoterChangeError, message::Token, snapshot::Retention, start::SyncMark,
 };
-use server_common::{notify::Notify, outbox::Outbox, response::Promise};
+use server_common::{Notify, Outbox, Promise};
 use storage::{
     Log, SyncJob, SyncScope,
     disk::{Disk, DiskError, DiskFile, wait_in_shortage},

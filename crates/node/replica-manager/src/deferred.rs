@@ -1,4 +1,4 @@
-//! What is left to do for partitions that were [stalled](server_common::disk_lock) when the metadata changed or a sync
+//! What is left to do for partitions that were [stalled](server_common::DiskLock) when the metadata changed or a sync
 //! ended.
 
 use std::sync::Arc;

@@ -33,12 +33,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, Offset, Uuid},
 };
-use server_common::{
-    metrics::Counter,
-    notify::{NAP, Notify},
-    outbox::Outbox,
-    throttle::Step,
-};
+use server_common::{NAP, Notify, Outbox, Step, metrics::Counter};
 
 use super::{
     ReplicaManager,

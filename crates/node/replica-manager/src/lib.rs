@@ -24,7 +24,7 @@ use metadata::config::ServerConfig;
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp, Uuid};
 use replication::remote_log::PartitionKey;
-use server_common::{disk_lock::LockTimeout, failures::FailureTracker, metadata_cache::MetadataCache, random::Random};
+use server_common::{FailureTracker, LockTimeout, MetadataCache, Random};
 use storage::DeletedDir;
 
 mod deferred;

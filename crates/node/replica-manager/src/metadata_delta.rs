@@ -26,7 +26,7 @@ use protocol::{
     ErrorCode,
     types::{Now, TopicPartition, Uuid},
 };
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 use storage::{Assigned, Holding, UnfinishedMove};
 
 use super::{

@@ -33,7 +33,7 @@ use protocol::{
     types::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
 };
 use replication::follower::compacted::CompactedCopy;
-use server_common::disk_lock::{DiskLock, LockTimeout};
+use server_common::{DiskLock, LockTimeout};
 use storage::{
     Checkpoint, DeletedDir, Log, LogConfig, RetiredSegments, StoppedLog, SyncScope,
     disk::wait_in_shortage,

@@ -16,12 +16,7 @@ use protocol::{
     types::{Monotonic, Now, Offset, OffsetRange, TopicPartition},
 };
 use replication::remote_log::PartitionKey;
-use server_common::{
-    metrics::Counter,
-    notify::Notify,
-    outbox::Outbox,
-    throttle::{Step, ThrottleFn, Throttler},
-};
+use server_common::{Notify, Outbox, Step, ThrottleFn, Throttler, metrics::Counter};
 use storage::{Damage, Flaw};
 
 use super::{ReplicaManager, partition::Partition};

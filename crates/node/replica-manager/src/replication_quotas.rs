@@ -13,7 +13,7 @@
 
 use parking_lot::Mutex;
 use protocol::types::{BrokerId, Monotonic};
-use server_common::throttle::TokenBucket;
+use server_common::TokenBucket;
 
 use super::{ReplicaManager, partition::Partition};
 

@@ -22,7 +22,7 @@ use protocol::{
     visits,
 };
 use replication::fetch_session::TopicKey;
-use server_common::{disk_lock::LockTimeout, metrics::TopicMetrics};
+use server_common::{LockTimeout, metrics::TopicMetrics};
 
 use crate::partition::Partition;
 

@@ -35,7 +35,7 @@ use crate::{
     response::{PendingResult, Promise, promise},
 };
 
-pub mod failures;
+mod failures;
 mod reserved;
 
 const LOG_TARGET: &str = "milena_broker::broker::new_topics";

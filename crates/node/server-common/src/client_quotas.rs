@@ -21,7 +21,9 @@ use crate::{logging::truncate, metadata_cache::MetadataCache, throttle::TokenBuc
 
 mod meter;
 
-pub use meter::{Key, Meter, Reservation, Usage};
+use meter::Key;
+pub(crate) use meter::Meter;
+pub use meter::{Reservation, Usage};
 
 const LOG_TARGET: &str = "milena_broker::quotas";
 

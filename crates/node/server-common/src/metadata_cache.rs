@@ -23,7 +23,7 @@ use protocol::{
 
 mod catching_up;
 
-pub use catching_up::CatchingUp;
+use catching_up::CatchingUp;
 
 /// Committed metadata up to some record, and the last changes.
 #[derive(Debug)]

@@ -26,7 +26,7 @@ mod budget;
 mod fields;
 
 pub use budget::{EncodedList, ResponseBudget};
-pub use fields::ErrorCounts;
+pub(crate) use fields::ErrorCounts;
 
 const LOG_TARGET: &str = "milena_broker::answer";
 

@@ -24,10 +24,7 @@ use protocol::{
 };
 use replica_manager::{Partition, ReplicaManager};
 use replication::remote_log::{Copy, PartitionKey, Record, State};
-use server_common::{
-    response::{BrokenPromise, PendingResult},
-    throttle::Step,
-};
+use server_common::{BrokenPromise, PendingResult, Step};
 use storage::{DiskError, SealedSegment};
 
 use super::{

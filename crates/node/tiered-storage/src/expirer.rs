@@ -24,7 +24,7 @@ use protocol::{
 };
 use replica_manager::{DataDir, Partition, ReplicaManager, RetentionView};
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
-use server_common::{response::PendingResult, throttle::Step};
+use server_common::{PendingResult, Step};
 use storage::Checkpoint;
 
 use super::{RemoteLogManager, activity::Cause, scheduler::Scheduler, store::SegmentName};

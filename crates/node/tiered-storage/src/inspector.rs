@@ -15,7 +15,7 @@ use protocol::{
 };
 use replica_manager::{Partition, ReplicaManager};
 use replication::remote_log::{Copies, PartitionKey, State};
-use server_common::throttle::Step;
+use server_common::Step;
 use storage::Obstacle;
 
 use super::{

@@ -42,7 +42,7 @@ use protocol::{
 };
 use replica_manager::{Partition, ReplicaManager};
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadata_partition};
-use server_common::notify::Notify;
+use server_common::Notify;
 use storage::{Disk, disk::OpenFileLimits};
 
 mod activity;

@@ -25,9 +25,7 @@ use protocol::{
 use replica_manager::ReplicaManager;
 use replication::remote_log::{Copies, PartitionKey, Record, metadata_partition};
 use server_common::{
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    response::{PendingResult, Promise, promise},
-    throttle::Step,
+    Destination, NoResponse, Outbox, PendingResponse, PendingResult, Promise, Purpose, RawResponse, Step, promise,
 };
 
 use super::{RemoteLogManager, RemoteLogMetadataCache, activity::Cause};

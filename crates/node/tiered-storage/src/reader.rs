@@ -23,7 +23,7 @@ use replica_manager::{
     Download, FetchIsolation, LogView, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, TimestampLookup,
 };
 use replication::remote_log::{Epochs, PartitionKey, State};
-use server_common::throttle::Step;
+use server_common::Step;
 use storage::{FileRange, LogRead, RemoteSegment, RemoteSegmentError, disk::read_exact, txn_index::AbortedTxn};
 
 use super::{

@@ -11,7 +11,7 @@ use std::{collections::VecDeque, slice};
 use protocol::types::{Monotonic, Now, Offset, OffsetRange};
 use replica_manager::{ReplicaManager, ScrubProgress, ScrubSchedule};
 use replication::remote_log::PartitionKey;
-use server_common::throttle::{Step, Throttler};
+use server_common::{Step, Throttler};
 use storage::{RemoteSegment, Verification, VerifyCursor, files};
 
 use super::{

@@ -11,7 +11,7 @@ use protocol::{
 };
 use raft::{ElectionState, QUORUM_STATE_FILE};
 use replica_manager::{DataDir, LogDirs};
-use server_common::random::Random;
+use server_common::Random;
 use storage::{
     Holding, Log, LogConfig,
     disk::{Disk, FaultDisk, read_file},

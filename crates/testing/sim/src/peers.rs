@@ -8,7 +8,7 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use protocol::{api::FRAME_SIZE_LEN, types::Monotonic};
-use server_common::outbox::{Destination, NoResponse, NodeApiVersions, Outbox, OutgoingRequest, RawResponse};
+use server_common::{Destination, NoResponse, NodeApiVersions, Outbox, OutgoingRequest, RawResponse};
 
 use crate::{
     host::Look,

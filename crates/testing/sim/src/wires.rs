@@ -23,10 +23,7 @@ use protocol::{
     api::FRAME_SIZE_LEN,
     types::{Monotonic, Now},
 };
-use server_common::{
-    outbox::{Destination, NoResponse},
-    request::{Peer, Principal},
-};
+use server_common::{Destination, NoResponse, Peer, Principal};
 
 use crate::{
     client::{Cx, Input, Output},

@@ -20,7 +20,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Uuid},
 };
-use server_common::outbox::Destination;
+use server_common::Destination;
 use storage::disk::wait_in_shortage;
 
 use crate::{

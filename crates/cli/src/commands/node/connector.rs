@@ -7,7 +7,7 @@ use client::ClusterOptions;
 use metadata::config::value::Address;
 use security::{Credentials, Mechanism};
 use server::{net::certificates::Certificates, runtime::Server};
-use server_common::outbox::{Destination, Purpose};
+use server_common::{Destination, Purpose};
 
 /// Each call uses the node's current credentials and certificates.
 #[derive(Clone)]

@@ -19,10 +19,7 @@ use security::{
     sasl::{Admitted, TokenError},
 };
 use server::runtime::Clock;
-use server_common::{
-    request::{Peer, Permissions},
-    response::Reply,
-};
+use server_common::{Peer, Permissions, Reply};
 use web::{Authenticated, SaslLogin, TokenCheck};
 
 use super::connector::Connector;

@@ -6,7 +6,7 @@ use broker::node::Schemas;
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use registry::{Options, Registry};
 use server::runtime::Server;
-use server_common::response::Promise;
+use server_common::Promise;
 
 use super::connector::Connector;
 
@@ -22,7 +22,7 @@ pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry 
     let connect = move || {
         let mut options = connector.as_node()?;
         options.connect.node = Some(identity.clone());
-        server_common::request::REGISTRY_CLIENT_ID.clone_into(&mut options.connect.client_id);
+        server_common::REGISTRY_CLIENT_ID.clone_into(&mut options.connect.client_id);
         Ok(options)
     };
     let registry = Registry::new(connect, Options::default());

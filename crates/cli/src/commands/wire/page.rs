@@ -7,7 +7,7 @@ use protocol::{
     registry::{self, MessageKind},
     schema::Versions,
 };
-use server_common::request;
+use server_common::is_served;
 
 use super::list;
 
@@ -43,7 +43,7 @@ fn page() -> String {
         let (schema, stable) = (entry.schema, list::stable(&entry));
         let unstable = Versions { min: schema.versions.min.max(schema.stable_max + 1), max: schema.versions.max };
         let unstable = Some(unstable).filter(|versions| versions.min <= versions.max);
-        let served = |is_controller| stable.filter(|_| request::is_served(ApiKey(schema.key), is_controller));
+        let served = |is_controller| stable.filter(|_| is_served(ApiKey(schema.key), is_controller));
         let cells = [stable, unstable, list::flexible(&entry)].map(or_nothing);
         let [broker, controller] = [served(false), served(true)].map(or_nothing);
         let (name, listeners) = (schema.name.trim_end_matches("Request"), list::listeners(&entry).join(", "));

@@ -1,7 +1,7 @@
 //! Every API that a node serves has its lines in the log, or a reason to have none.
 
 use protocol::api::ApiKey as K;
-use server_common::request::SERVED_APIS;
+use server_common::SERVED_APIS;
 
 /// What the log says about the requests of an API.
 pub(super) enum Logged {

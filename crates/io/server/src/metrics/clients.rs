@@ -5,7 +5,7 @@ use std::fmt::Display;
 use broker::node::Node;
 use http::metrics::{Format, Writer};
 use protocol::{otlp::OWN_LABELS, types::Monotonic};
-use server_common::client_metrics::Push;
+use server_common::Push;
 
 fn whose(push: &Push) -> impl Iterator<Item = (&str, &dyn Display)> {
     OWN_LABELS.into_iter().zip([&push.client_id as &dyn Display, &push.instance, &push.user])

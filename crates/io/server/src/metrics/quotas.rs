@@ -8,7 +8,7 @@ use broker::node::Node;
 use http::metrics::Writer;
 use metadata::image::quotas::QuotaType;
 use protocol::types::Monotonic;
-use server_common::client_quotas::Usage;
+use server_common::Usage;
 
 /// The most meters on the page: those that wait most, and then those closest to their limit.
 const METERS_MAX: usize = 1000;

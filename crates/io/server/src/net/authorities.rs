@@ -8,7 +8,7 @@ use metadata::config::{BrokerLayers, ServerConfig};
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 use security::sasl::{self, Call, Failure, Question, Validator};
-use server_common::response::{Reply, promise};
+use server_common::{Reply, promise};
 use tokio::{runtime::Runtime, sync::Semaphore};
 
 /// The most logins that wait for keys, and as many for Kerberos.

@@ -35,7 +35,7 @@ use protocol::{
     types::Timestamp,
 };
 use security::ssl::{ClientAuth, SslConfig, SslConfigError};
-use server_common::outbox::Destination;
+use server_common::Destination;
 use tls::{Acceptor, Connector, ListFile, ServerConfigs, Stamps, TlsError, rustls::pki_types::CertificateDer};
 
 use super::{

@@ -47,7 +47,7 @@ use broker::{
     dispatch::{UNSUPPORTED_VERSION_REASON, expects_no_response, handle_request, record_handler_time, throttled_until},
     pipeline::Pipeline,
 };
-use server_common::{request::Peer, response::ResponseAction};
+use server_common::{Peer, ResponseAction};
 
 mod encrypted;
 mod intake;

@@ -12,7 +12,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
-use server_common::metadata_cache::ConnectionLimits;
+use server_common::ConnectionLimits;
 
 use super::unauthenticated::{CloseHandle, Unauthenticated};
 

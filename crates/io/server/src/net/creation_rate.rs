@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use metadata::image::quotas::QuotaType;
 use parking_lot::Mutex;
 use protocol::types::Monotonic;
-use server_common::throttle::TokenBucket;
+use server_common::TokenBucket;
 use tokio::{net::TcpStream, sync::Semaphore};
 
 use super::Shared;

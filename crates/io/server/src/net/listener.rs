@@ -10,7 +10,7 @@ use std::{
 };
 
 use metadata::config::{BrokerLayers, ServerConfig};
-use server_common::{request::Peer, throttle::TokenBucket};
+use server_common::{Peer, TokenBucket};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::{
     net::{TcpListener, TcpStream},

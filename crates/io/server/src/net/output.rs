@@ -23,7 +23,7 @@ use rustix::{
     io::{Errno, ReadWriteFlags, pread, preadv2, retry_on_intr},
     net::{SendAncillaryBuffer, SendFlags, sendmsg},
 };
-use server_common::response::ResponseFrame;
+use server_common::ResponseFrame;
 use storage::{
     blocking,
     disk::{FileRange, read_exact},

@@ -8,7 +8,7 @@ use protocol::{
     status::PeerFailure,
     types::Monotonic,
 };
-use server_common::outbox::{Destination, Purpose};
+use server_common::{Destination, Purpose};
 use tokio::task::JoinHandle;
 
 use super::{

@@ -1,4 +1,4 @@
-//! Connections to other nodes. They send the requests in the [`Outbox`](server_common::outbox::Outbox), and return the
+//! Connections to other nodes. They send the requests in the [`Outbox`](server_common::Outbox), and return the
 //! responses to it.
 //!
 //! Each [`Link`] serves one [`Destination`], and [`run`] starts a link for every destination that has requests. A link
@@ -37,8 +37,7 @@ use security::{
     sasl::Mechanism,
 };
 use server_common::{
-    metrics::Channel,
-    outbox::{Destination, NoResponse, NodeApiVersions, OutgoingRequest, Purpose, RawResponse},
+    Destination, NoResponse, NodeApiVersions, OutgoingRequest, Purpose, RawResponse, metrics::Channel,
 };
 use tls::HandshakeFailure;
 use tokio::{

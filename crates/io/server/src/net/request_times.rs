@@ -11,7 +11,7 @@ use protocol::{
     sorted::SortedMap,
     types::Monotonic,
 };
-use server_common::{metrics::Histogram, response::ResponseFrame};
+use server_common::{ResponseFrame, metrics::Histogram};
 
 /// The steps of a request, as Kafka's metrics name them, and all of them together.
 pub const STEPS: [(&str, &str); 6] = [

@@ -13,7 +13,7 @@ use protocol::{
     status::{NodeStatus, Sections, StatusReport},
     types::{BrokerId, Monotonic, Now},
 };
-use server_common::outbox::{Destination, PendingResponse, Purpose, RawResponse};
+use server_common::{Destination, PendingResponse, Purpose, RawResponse};
 
 use super::{certificates::Certificates, peer_probes::PeerProber, peers::Failures};
 use crate::runtime::Clock;

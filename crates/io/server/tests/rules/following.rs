@@ -10,7 +10,7 @@ use protocol::{
     types::BrokerId,
 };
 use quorum::{Formatter, InitialVoters};
-use server_common::notify::Notify;
+use server_common::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 

@@ -15,7 +15,7 @@ use protocol::{
     otlp,
     types::Offset,
 };
-use server_common::notify::Notify;
+use server_common::Notify;
 use testkit::wait::assert_eventually;
 
 use crate::{

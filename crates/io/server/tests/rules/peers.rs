@@ -16,7 +16,7 @@ use protocol::{
     },
     types::Uuid,
 };
-use server_common::outbox::Destination;
+use server_common::Destination;
 
 use crate::server::TestServer;
 

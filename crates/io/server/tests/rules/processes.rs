@@ -21,7 +21,7 @@ use protocol::{
     types::Monotonic,
 };
 use quorum::{Formatter, InitialVoters};
-use server_common::notify::Notify;
+use server_common::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 use testkit::process::Process;

@@ -6,7 +6,7 @@ use protocol::{
     ErrorCode,
     messages::{api_versions::ApiVersionsRequest, produce::ProduceRequest},
 };
-use server_common::notify::Notify;
+use server_common::Notify;
 use testkit::wait::assert_eventually;
 
 use crate::{

@@ -19,7 +19,7 @@ use protocol::{
     },
 };
 use security::ssl::SslConfig;
-use server_common::notify::Notify;
+use server_common::Notify;
 use storage::disk::OsDisk;
 use tempfile::TempDir;
 use testkit::wait::assert_eventually;

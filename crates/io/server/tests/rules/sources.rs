@@ -25,10 +25,7 @@ use protocol::{
     types::Monotonic,
 };
 use security::sasl::scram::Hash;
-use server_common::{
-    notify::Notify,
-    outbox::{RawResponse, SourceId},
-};
+use server_common::{Notify, RawResponse, SourceId};
 use testkit::wait::assert_eventually;
 
 use crate::{requests::CLUSTER, server::TestServer};

@@ -19,7 +19,7 @@ use metadata::{
     },
 };
 use parking_lot::Mutex;
-use server_common::metadata_cache::MetadataCache;
+use server_common::MetadataCache;
 
 /// What only the driver can do, because it reads files.
 pub trait Driver: Send + Sync {

@@ -8,7 +8,7 @@ use security::{
     jwt::{NameClaim, Set},
     sasl::{self, Admitted, Step, TokenError, Validator},
 };
-use server_common::{request::Peer, response::Reply};
+use server_common::{Peer, Reply};
 
 use super::Logins;
 

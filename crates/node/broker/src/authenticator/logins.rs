@@ -28,11 +28,8 @@ use security::{
     },
 };
 use server_common::{
+    Destination, LogLimit, MetadataCache, Peer, Reply,
     logging::{truncate, truncate_to},
-    metadata_cache::MetadataCache,
-    outbox::Destination,
-    request::{LogLimit, Peer},
-    response::Reply,
 };
 
 use super::{FRAME_MAX, SecurityConfigs, tokens::TokenCache};

@@ -29,11 +29,8 @@ use protocol::{
     types::{Monotonic, Now, Str},
 };
 use server_common::{
-    forwarding::{ForwardedResponse, build_envelope},
+    BrokenPromise, DelayedOperation, ForwardedResponse, Outbox, Reply, RequestContext, build_envelope,
     logging::truncate_to,
-    outbox::Outbox,
-    request::RequestContext,
-    response::{BrokenPromise, DelayedOperation, Reply},
 };
 
 use crate::{

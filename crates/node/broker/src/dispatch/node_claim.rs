@@ -11,10 +11,7 @@ use protocol::{
     types::{BrokerId, Now, Uuid},
 };
 use security::node_key::NodeIdentity;
-use server_common::{
-    outbox::{Destination, Purpose},
-    request::{Origin, Peer, Permissions},
-};
+use server_common::{Destination, Origin, Peer, Permissions, Purpose};
 
 use crate::{authenticator::AUTHENTICATION_FAILED_REASON, node::Node};
 

@@ -18,11 +18,7 @@ use protocol::{
     messages::produce::ProduceRequest,
     types::{Monotonic, Now, Str},
 };
-use server_common::{
-    client_quotas::Reservation,
-    request::{Peer, Permissions, RequestContext},
-    response::{ResponseAction, ResponseFrame},
-};
+use server_common::{Peer, Permissions, RequestContext, Reservation, ResponseAction, ResponseFrame};
 
 use crate::node::Node;
 

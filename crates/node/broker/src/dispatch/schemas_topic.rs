@@ -9,10 +9,7 @@ use protocol::{
     messages::create_topics::CreateTopicsRequest,
     types::Monotonic,
 };
-use server_common::{
-    request::{REGISTRY_CLIENT_ID, RequestContext},
-    response::ResponseAction,
-};
+use server_common::{REGISTRY_CLIENT_ID, RequestContext, ResponseAction};
 
 use crate::node::Node;
 

@@ -16,7 +16,7 @@ use protocol::{
     types::{LeaderEpoch, Now},
 };
 use quorum::replay_batch;
-use server_common::request::{Authorizer, Peer, Permissions};
+use server_common::{Authorizer, Peer, Permissions};
 
 use crate::node::Node;
 

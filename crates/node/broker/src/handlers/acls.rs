@@ -15,10 +15,7 @@ use protocol::{
     types::Now,
 };
 use quorum::Decision;
-use server_common::{
-    request::RequestContext,
-    response::{Reply, ResponseBudget},
-};
+use server_common::{Reply, RequestContext, ResponseBudget};
 
 use crate::node::Node;
 

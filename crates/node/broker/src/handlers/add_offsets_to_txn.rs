@@ -18,7 +18,7 @@ use protocol::{
     sorted::SortedSet,
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

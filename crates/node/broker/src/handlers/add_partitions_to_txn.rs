@@ -23,10 +23,7 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, ProducerEpoch, Str},
 };
-use server_common::{
-    request::RequestContext,
-    response::{PendingResult, Reply, promise},
-};
+use server_common::{PendingResult, Reply, RequestContext, promise};
 
 use crate::node::Node;
 

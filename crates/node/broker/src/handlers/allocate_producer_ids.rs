@@ -6,7 +6,7 @@ use protocol::{
     messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

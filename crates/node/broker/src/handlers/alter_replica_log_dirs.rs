@@ -29,9 +29,8 @@ use protocol::{
 use replica_manager::{DataDir, Partition};
 use replication::fetch_session::TopicKey;
 use server_common::{
+    Reply, RequestContext,
     logging::{Change, join_bounded},
-    request::RequestContext,
-    response::Reply,
 };
 use storage::LogDir;
 

@@ -19,10 +19,7 @@ use protocol::{
     },
     types::{Now, Str},
 };
-use server_common::{
-    request::{RequestContext, SERVED_APIS, is_served, served_versions},
-    response::Reply,
-};
+use server_common::{Reply, RequestContext, SERVED_APIS, is_served, served_versions};
 
 use crate::node::Node;
 

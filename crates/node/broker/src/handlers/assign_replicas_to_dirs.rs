@@ -6,7 +6,7 @@ use protocol::{
     messages::assign_replicas_to_dirs::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

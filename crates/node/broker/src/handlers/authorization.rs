@@ -211,8 +211,5 @@ macro_rules! open {
     )*};
 }
 
-use server_common::{
-    request::{Permissions, RequestContext},
-    response::Reply,
-};
+use server_common::{Permissions, Reply, RequestContext};
 use {open, whole};

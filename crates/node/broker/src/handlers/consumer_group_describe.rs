@@ -8,7 +8,7 @@ use protocol::{
     messages::consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use super::consumer_group_heartbeat::are_offered;
 use crate::node::Node;

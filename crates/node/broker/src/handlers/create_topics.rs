@@ -12,10 +12,7 @@ use protocol::{
     types::Now,
 };
 use quorum::Decision;
-use server_common::{
-    request::{REGISTRY_CLIENT_ID, RequestContext},
-    response::Reply,
-};
+use server_common::{REGISTRY_CLIENT_ID, Reply, RequestContext};
 
 use crate::node::Node;
 

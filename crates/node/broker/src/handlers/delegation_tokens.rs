@@ -28,10 +28,7 @@ use protocol::{
 };
 use quorum::{Decision, NotController};
 use security::delegation::hmac;
-use server_common::{
-    request::{Principal, RequestContext},
-    response::Reply,
-};
+use server_common::{Principal, Reply, RequestContext};
 
 use crate::node::Node;
 

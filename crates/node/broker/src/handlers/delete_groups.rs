@@ -15,7 +15,7 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, Str},
 };
-use server_common::{logging::AuditContext, request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext, logging::AuditContext};
 
 use crate::node::Node;
 

@@ -29,9 +29,8 @@ use protocol::{
 use replica_manager::{CommitStatus, DataDir, DeletedRecords};
 use replication::fetch_session::TopicKey;
 use server_common::{
+    BrokenPromise, DelayedOperation, PendingResult, Reply, RequestContext,
     logging::{Change, join_bounded},
-    request::RequestContext,
-    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
 };
 
 use crate::node::Node;

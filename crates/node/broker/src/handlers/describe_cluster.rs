@@ -16,7 +16,7 @@ use protocol::{
     status::legacy,
     types::{BrokerId, Now},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

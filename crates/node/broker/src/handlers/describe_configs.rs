@@ -24,10 +24,7 @@ use protocol::{
     status::{Sections, legacy},
     types::{Now, Str},
 };
-use server_common::{
-    request::RequestContext,
-    response::{EncodedList, Reply, ResponseBudget},
-};
+use server_common::{EncodedList, Reply, RequestContext, ResponseBudget};
 
 use crate::node::Node;
 

@@ -8,7 +8,7 @@ use protocol::{
     messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -18,7 +18,7 @@ use protocol::{
     types::{Now, Str},
 };
 use replica_manager::Partition;
-use server_common::{disk_lock::LockTimeout, request::RequestContext, response::Reply};
+use server_common::{LockTimeout, Reply, RequestContext};
 
 use crate::node::Node;
 

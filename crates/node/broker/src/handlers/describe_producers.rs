@@ -9,10 +9,7 @@ use protocol::{
     types::{Now, Offset},
 };
 use replication::fetch_session::TopicKey;
-use server_common::{
-    request::RequestContext,
-    response::{Reply, ResponseBudget},
-};
+use server_common::{Reply, RequestContext, ResponseBudget};
 
 use crate::node::Node;
 

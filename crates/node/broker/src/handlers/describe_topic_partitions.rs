@@ -21,7 +21,7 @@ use protocol::{
     },
     types::{BrokerId, Now},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -10,7 +10,7 @@ use protocol::{
     },
     types::{Now, Str},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

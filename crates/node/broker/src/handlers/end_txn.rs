@@ -15,7 +15,7 @@ use protocol::{
     messages::end_txn::{EndTxnRequest, EndTxnResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

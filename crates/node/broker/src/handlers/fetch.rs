@@ -40,10 +40,7 @@ use replication::{
     fetch_session::{FetchContext, FetchPartition, SessionRequest, TopicKey},
     isr::{FollowerFetch, NO_BROKER_EPOCH},
 };
-use server_common::{
-    request::{Permissions, RequestContext},
-    response::{Reply, WithFileRanges},
-};
+use server_common::{Permissions, Reply, RequestContext, WithFileRanges};
 
 use crate::node::Node;
 

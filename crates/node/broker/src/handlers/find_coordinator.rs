@@ -17,7 +17,7 @@ use protocol::{
     messages::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse},
     types::{BrokerId, Now, Str},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -7,7 +7,7 @@ use protocol::{
     messages::heartbeat::{HeartbeatRequest, HeartbeatResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -20,7 +20,7 @@ use protocol::{
     messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
     types::{Now, ProducerEpoch, ProducerId},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -9,7 +9,7 @@ use protocol::{
     messages::list_config_resources::{ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use super::loggers::BROKER_LOGGER;
 use crate::node::Node;

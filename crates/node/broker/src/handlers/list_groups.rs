@@ -11,7 +11,7 @@ use protocol::{
     messages::list_groups::{ListGroupsRequest, ListGroupsResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -46,11 +46,7 @@ use protocol::{
 };
 use replica_manager::{FetchIsolation, FetchWaiter, Partition, ReplicaManager};
 use replication::fetch_session::TopicKey;
-use server_common::{
-    disk_lock::LockTimeout,
-    request::{Permissions, RequestContext},
-    response::{BrokenPromise, DelayedOperation, Reply},
-};
+use server_common::{BrokenPromise, DelayedOperation, LockTimeout, Permissions, Reply, RequestContext};
 
 use crate::node::Node;
 

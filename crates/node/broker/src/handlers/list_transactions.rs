@@ -17,7 +17,7 @@ use protocol::{
     sorted::SortedSet,
     types::{Now, Str},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -14,7 +14,7 @@ use protocol::{
     sorted::SortedSet,
     types::Str,
 };
-use server_common::{logging::Change, request::RequestContext};
+use server_common::{RequestContext, logging::Change};
 
 use crate::{
     loggers::{LEVELS, Loggers, ROOT},

@@ -37,9 +37,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Now, Str, Uuid},
 };
 use server_common::{
-    metadata_cache::MetadataCache,
-    request::{Permissions, RequestContext},
-    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
+    BrokenPromise, DelayedOperation, MetadataCache, PendingResult, Permissions, Reply, RequestContext,
 };
 
 use crate::node::Node;

@@ -7,7 +7,7 @@ use protocol::{
     messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -15,7 +15,7 @@ use protocol::{
     },
     types::{LeaderEpoch, Now, Offset, Str},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -12,7 +12,7 @@ use protocol::{
     types::Now,
 };
 use replication::fetch_session::TopicKey;
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -24,7 +24,7 @@ use protocol::{
     types::{BrokerId, Now, Str},
 };
 use replica_manager::working_dir;
-use server_common::request::RequestContext;
+use server_common::RequestContext;
 
 use crate::node::Node;
 

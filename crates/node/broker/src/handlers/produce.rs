@@ -56,9 +56,8 @@ use protocol::{
 use replica_manager::{AppendError, CommitStatus, Partition, ReplicaManager};
 use replication::fetch_session::TopicKey;
 use server_common::{
+    BrokenPromise, DelayedOperation, PendingResult, Permissions, Reply, RequestContext, ResponseBudget, Throttled,
     metrics::Metrics,
-    request::{Permissions, RequestContext},
-    response::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget, Throttled},
 };
 use storage::VerificationGuard;
 

@@ -18,10 +18,7 @@ use protocol::{
 };
 use quorum::RequestOrigin;
 use raft::message::{Answer, Response};
-use server_common::{
-    request::{Peer, RequestContext},
-    response::{Reply, WithFileRanges},
-};
+use server_common::{Peer, Reply, RequestContext, WithFileRanges};
 
 use crate::node::Node;
 

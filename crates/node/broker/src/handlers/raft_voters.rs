@@ -24,10 +24,8 @@ use raft::{Endpoint, KRAFT_VERSIONS, ReplicaKey, Voter, VoterChange, VoterChange
 use quorum::{Decision, Quorum};
 use security::Mechanism;
 use server_common::{
+    Destination, Reply, RequestContext,
     logging::{AuditContext, Change, ids},
-    outbox::Destination,
-    request::RequestContext,
-    response::Reply,
 };
 
 use crate::node::Node;

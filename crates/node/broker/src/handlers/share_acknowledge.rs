@@ -24,11 +24,7 @@ use replication::{
     share_partition::Acknowledgement,
     share_session::{FINAL_EPOCH, Key, Member},
 };
-use server_common::{
-    metadata_cache::MetadataCache,
-    request::RequestContext,
-    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
-};
+use server_common::{BrokenPromise, DelayedOperation, MetadataCache, PendingResult, Reply, RequestContext};
 
 use super::current_leaders::CurrentLeaders;
 use crate::node::Node;

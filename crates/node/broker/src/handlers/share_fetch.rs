@@ -33,10 +33,8 @@ use replication::{
     share_session::{FINAL_EPOCH, Fetch, INITIAL_EPOCH, Key, Member, SessionError},
 };
 use server_common::{
-    metadata_cache::MetadataCache,
+    BrokenPromise, DelayedOperation, MetadataCache, Permissions, Reply, RequestContext, WithFileRanges,
     metrics::Metrics,
-    request::{Permissions, RequestContext},
-    response::{BrokenPromise, DelayedOperation, Reply, WithFileRanges},
 };
 use storage::disk::FileRange;
 

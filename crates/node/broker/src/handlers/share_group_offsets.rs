@@ -40,10 +40,8 @@ use protocol::{
 use replica_manager::FetchIsolation;
 use replication::{fetch_session::TopicKey, share_session::Key};
 use server_common::{
+    BrokenPromise, DelayedOperation, Destination, PendingResponse, Purpose, Reply, RequestContext,
     logging::{Change, join_bounded},
-    outbox::{Destination, PendingResponse, Purpose},
-    request::RequestContext,
-    response::{BrokenPromise, DelayedOperation, Reply},
 };
 
 use crate::node::Node;

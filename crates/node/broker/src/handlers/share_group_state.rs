@@ -19,7 +19,7 @@ use protocol::{
     },
     types::{Now, Str, Uuid},
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -7,7 +7,7 @@ use protocol::{
     messages::streams_group_describe::{DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use super::streams_group_heartbeat::are_offered;
 use crate::node::Node;

@@ -7,7 +7,7 @@ use protocol::{
     messages::sync_group::{SyncGroupRequest, SyncGroupResponse},
     types::Now,
 };
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -14,12 +14,7 @@ use protocol::{
     records::compression::{CompressionType, DecompressError, decompress},
     types::{Monotonic, Now, Str, Uuid},
 };
-use server_common::{
-    client_metrics::{ClientInstance, EffectiveSubscription, Push},
-    metrics::Client,
-    request::RequestContext,
-    response::Reply,
-};
+use server_common::{ClientInstance, EffectiveSubscription, Push, Reply, RequestContext, metrics::Client};
 
 use crate::node::Node;
 

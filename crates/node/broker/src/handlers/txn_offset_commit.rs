@@ -29,10 +29,7 @@ use protocol::{
     types::{Monotonic, Now, Str},
 };
 use replication::fetch_session::TopicKey;
-use server_common::{
-    request::RequestContext,
-    response::{BrokenPromise, DelayedOperation, PendingResult, Reply, ResponseBudget},
-};
+use server_common::{BrokenPromise, DelayedOperation, PendingResult, Reply, RequestContext, ResponseBudget};
 use storage::VerificationGuard;
 
 use crate::node::Node;

@@ -7,7 +7,7 @@ use protocol::{
     types::Now,
 };
 use quorum::Decision;
-use server_common::{request::RequestContext, response::Reply};
+use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 

@@ -21,9 +21,8 @@ use protocol::{
 use quorum::{AddVoterError, Decision, NotController, Quorum, VoterProbe};
 use raft::{KRAFT_VERSIONS, VoterChange, VoterChangeError};
 use server_common::{
+    BrokenPromise, DelayedOperation, PendingResult, Reply, RequestContext,
     logging::{AuditContext, Change, PendingChanges},
-    request::RequestContext,
-    response::{BrokenPromise, DelayedOperation, PendingResult, Reply},
 };
 
 use crate::node::Node;

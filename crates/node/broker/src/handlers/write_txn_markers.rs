@@ -26,10 +26,8 @@ use protocol::{
 use replica_manager::{MarkerResult, TransactionEnd};
 use replication::fetch_session::TopicKey;
 use server_common::{
-    disk_lock::LockTimeout,
+    BrokenPromise, DelayedOperation, LockTimeout, Permissions, Reply, RequestContext,
     logging::{Change, PendingChanges, ids},
-    request::{Permissions, RequestContext},
-    response::{BrokenPromise, DelayedOperation, Reply},
 };
 
 use crate::node::Node;

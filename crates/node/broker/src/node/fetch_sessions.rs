@@ -17,7 +17,7 @@ use replica_manager::FetchWaiter;
 use replication::fetch_session::{
     FetchContext, FetchPartition, FetchSessions, Session, SessionError, SessionRequest, TopicKey,
 };
-use server_common::random::Random;
+use server_common::Random;
 
 type Sessions = FetchSessions<Arc<FetchWaiter>>;
 

@@ -5,7 +5,7 @@ use std::{sync::Arc, task::Waker};
 
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Offset};
-use server_common::notify::Notify;
+use server_common::Notify;
 
 /// How long the broker's work on a single change may block the active controller on the same node.
 const BLOCKED_MAX_MS: u64 = 30_000;

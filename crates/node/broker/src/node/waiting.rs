@@ -6,7 +6,7 @@ use protocol::{
     types::{BrokerId, Monotonic},
 };
 use quorum::Contact;
-use server_common::outbox::{Destination, NoResponse};
+use server_common::{Destination, NoResponse};
 
 use super::Node;
 

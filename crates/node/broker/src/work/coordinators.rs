@@ -68,7 +68,7 @@ impl Node {
     /// Runs the timers of all coordinators.
     ///
     /// # Returns
-    /// When to call it again if no [`Notify`](server_common::notify::Notify) wakes the worker first.
+    /// When to call it again if no [`Notify`](server_common::Notify) wakes the worker first.
     pub(super) fn tick_coordinators(&self, now: Now) -> Option<Monotonic> {
         self.coordinators.notifiers.next_tick.find(|| self.tick_all_coordinators(now))
     }

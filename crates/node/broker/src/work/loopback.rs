@@ -11,9 +11,8 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use server_common::{
-    controller_channel::ControllerChannel,
-    outbox::{Destination, LoopbackRequest, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse},
-    response::ResponseAction,
+    ControllerChannel, Destination, LoopbackRequest, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse,
+    ResponseAction,
 };
 
 use super::{Step, ThrottleFn, Worker};

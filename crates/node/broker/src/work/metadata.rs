@@ -7,7 +7,7 @@
 use metadata::{Delta, config::ResourceType};
 use protocol::types::{LeaderEpoch, Now, Offset};
 use quorum::{AppendFailed, ControllerStartError, QuorumEvent};
-use server_common::metadata_cache::CommittedMetadata;
+use server_common::CommittedMetadata;
 
 use super::Step;
 use crate::node::Node;

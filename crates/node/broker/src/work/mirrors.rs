@@ -5,7 +5,7 @@ use std::{cell::Cell, sync::Arc, task::Waker};
 use mirroring::{MirrorContext, MirrorManager, MirrorTasks, OffsetCopier};
 use protocol::types::Now;
 use replica_manager::RemoteLog;
-use server_common::notify::Notify;
+use server_common::Notify;
 
 use super::{Step, ThrottleFn, Worker};
 use crate::node::Node;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use metadata::config::cordoned_log_dirs;
 use protocol::types::{Monotonic, Now};
 use replica_manager::{Partition, PartitionListener, Task, working_dir};
-use server_common::disk_lock;
+use server_common::STALLED_RETRY_MS;
 use storage::{DiskError, SmallSync, SyncJob};
 
 use crate::node::Node;
@@ -56,7 +56,7 @@ impl Node {
         self.replicas.fetchers.synced(partition);
     }
 
-    /// Does what was left because partitions were [stalled](server_common::disk_lock). Returns when to do it again.
+    /// Does what was left because partitions were [stalled](server_common::DiskLock). Returns when to do it again.
     pub(super) fn catch_up(&self, now: Now) -> Option<Monotonic> {
         for (partition, effects) in self.replicas.catch_up() {
             effects.into_iter().for_each(|effects| self.apply_effects(&partition, effects));
@@ -75,7 +75,7 @@ impl Node {
         if self.replicas.fetchers.rescue(now.mono) {
             self.workers_changed.notify_one();
         }
-        self.replicas.is_behind().then(|| now.mono.plus_ms(disk_lock::STALLED_RETRY_MS))
+        self.replicas.is_behind().then(|| now.mono.plus_ms(STALLED_RETRY_MS))
     }
 
     /// Queues new replica directories for the broker's next report to the controller. Returns whether there were any.

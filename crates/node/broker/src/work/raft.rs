@@ -6,7 +6,7 @@
 //! Source: Kafka `KafkaRaftClientDriver`, `BrokerLifecycleManager`.
 
 use protocol::types::{Monotonic, Now};
-use server_common::outbox::Destination;
+use server_common::Destination;
 
 use super::{Step, ThrottleFn, Worker, flush::Stage};
 use crate::node::Node;

@@ -23,11 +23,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Now, Offset, Timestamp, Uuid},
 };
 use quorum::{Formatter, InitialVoters};
-use server_common::{
-    random::Random,
-    request::Peer,
-    response::{Reply, ResponseAction},
-};
+use server_common::{Peer, Random, Reply, ResponseAction};
 use storage::disk::FaultDisk;
 
 use super::LIST;

@@ -13,7 +13,7 @@ use protocol::{
         list_config_resources::ListConfigResourcesRequest,
     },
 };
-use server_common::response::ResponseBudget;
+use server_common::ResponseBudget;
 
 use crate::node::{Got, TestNode};
 

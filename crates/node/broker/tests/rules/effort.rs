@@ -25,7 +25,7 @@ use protocol::{
     schema::{FieldSchema, Kind, Reflect, Scalar, Struct},
     types::Uuid,
 };
-use server_common::request::{SERVED_APIS, is_served};
+use server_common::{SERVED_APIS, is_served};
 
 use crate::{
     batches::sequenced,

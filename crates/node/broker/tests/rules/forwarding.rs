@@ -14,7 +14,7 @@ use protocol::{
     },
     stored::{self, principal::DefaultPrincipalData},
 };
-use server_common::{request::Peer, response::ResponseAction};
+use server_common::{Peer, ResponseAction};
 
 use crate::cluster::{Cluster, is_agreed};
 

@@ -6,10 +6,7 @@ use protocol::{
     messages as m,
     records::{Compression, CompressionType},
 };
-use server_common::{
-    random::Random,
-    request::{ListenerType, SERVED_APIS, is_served},
-};
+use server_common::{ListenerType, Random, SERVED_APIS, is_served};
 
 use crate::{
     batches::{BODY, batch, compressed, parse, patched, sequenced},

@@ -14,10 +14,7 @@ use security::{
     Credentials, Mechanism,
     login::{Login, Next},
 };
-use server_common::{
-    request::Peer,
-    response::{ResponseAction, ResponseFrame},
-};
+use server_common::{Peer, ResponseAction, ResponseFrame};
 
 use crate::{node::TestNode, requests::decode_frame};
 

@@ -13,10 +13,7 @@ use protocol::{
     status::{Sections, StatusReport, legacy},
     types::BrokerId,
 };
-use server_common::{
-    outbox::{Destination, NoResponse},
-    request::{Peer, Principal, REGISTRY_CLIENT_ID},
-};
+use server_common::{Destination, NoResponse, Peer, Principal, REGISTRY_CLIENT_ID};
 
 use crate::{logged::logged, node::TestNode, requests::CLUSTER, rights::AUTHORIZER};
 

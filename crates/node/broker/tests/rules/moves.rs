@@ -20,7 +20,7 @@ use protocol::{
     },
     types::{BrokerId, Uuid},
 };
-use server_common::{request::Peer, response::ResponseAction};
+use server_common::{Peer, ResponseAction};
 use storage::{
     Disk,
     disk::{FaultDisk, FaultRule},

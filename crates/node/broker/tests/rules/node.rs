@@ -32,10 +32,7 @@ use protocol::{
     types::{Monotonic, Now, Timestamp, Uuid},
     visits,
 };
-use server_common::{
-    request::{Peer, Principal},
-    response::{DelayedResponse, ResponseAction, ResponseFrame},
-};
+use server_common::{DelayedResponse, Peer, Principal, ResponseAction, ResponseFrame};
 use storage::{Disk, disk::FaultDisk};
 
 use crate::{

@@ -4,7 +4,7 @@
 use std::task::{Poll, Waker};
 
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use server_common::outbox::{Destination, Purpose};
+use server_common::{Destination, Purpose};
 
 use crate::node::TestNode;
 

@@ -14,7 +14,7 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch, Uuid},
 };
-use server_common::{outbox::Destination, request::Peer, response::ResponseAction};
+use server_common::{Destination, Peer, ResponseAction};
 use storage::disk::Disk;
 
 use crate::{

@@ -14,7 +14,7 @@ use protocol::{
         produce::ProduceRequest,
     },
 };
-use server_common::response::ResponseAction;
+use server_common::ResponseAction;
 
 use crate::{
     batches::{batch, values},

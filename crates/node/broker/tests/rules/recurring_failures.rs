@@ -10,7 +10,7 @@ use protocol::{
     status::{FailedOperation, RecurringFailure},
     types::Now,
 };
-use server_common::request::REGISTRY_CLIENT_ID;
+use server_common::REGISTRY_CLIENT_ID;
 use storage::disk::FaultRule;
 
 use crate::{

@@ -20,7 +20,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Now, Offset, Str, Timestamp, Uuid},
 };
 use quorum::{Formatter, InitialVoters};
-use server_common::random::Random;
+use server_common::Random;
 
 /// When a node starts for the first time.
 pub(crate) const START: Now = Now { mono: Monotonic(0), wall: Timestamp(1_700_000_000_000) };

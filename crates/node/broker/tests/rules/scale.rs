@@ -9,7 +9,7 @@ use protocol::{
     api::{Api, request_frame},
     sorted::{SortedMap, SortedSet},
 };
-use server_common::request::SERVED_APIS;
+use server_common::SERVED_APIS;
 
 use self::{meter::Work, node::MeteredNode};
 use crate::{

@@ -21,7 +21,7 @@ use protocol::{
     records::{BatchBuilder, Compression},
     types::{Offset, ProducerEpoch, ProducerId},
 };
-use server_common::outbox::{NodeApiVersions, OutgoingRequest, RawResponse};
+use server_common::{NodeApiVersions, OutgoingRequest, RawResponse};
 use storage::Disk;
 
 use crate::{

@@ -9,7 +9,7 @@ use metadata::{
 use protocol::types::{Now, Offset, Timestamp};
 use replica_manager::{FetchIsolation, Partition};
 use replication::share_partition::Limits;
-use server_common::metadata_cache::MetadataCache;
+use server_common::MetadataCache;
 
 /// The effective configs of a share group.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use protocol::types::Monotonic;
 use replication::share_partition::{Write, delivery::ARCHIVED};
-use server_common::{logging::truncate, request::LogLimit};
+use server_common::{LogLimit, logging::truncate};
 
 use super::share_partition::LeaderSharePartition;
 

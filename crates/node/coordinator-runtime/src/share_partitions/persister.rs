@@ -22,9 +22,8 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset, Str},
 };
 use server_common::{
-    auto_topic_creation::AutoTopicCreationManager,
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    response::{PendingResult, Promise},
+    AutoTopicCreationManager, Destination, NoResponse, Outbox, PendingResponse, PendingResult, Promise, Purpose,
+    RawResponse,
 };
 
 use super::{SharePartitionManager, share_partition::LeaderSharePartition};

@@ -14,7 +14,7 @@ use protocol::{
 };
 use replica_manager::{FetchIsolation, Partition, ReadError, ReadRequest};
 use replication::share_partition::{Acknowledgement, Acquired, LogBatch, SharePartition, Wanted, Write, WriteNumber};
-use server_common::response::{PendingResult, Promise, promise};
+use server_common::{PendingResult, Promise, promise};
 use storage::{
     disk::{FileRange, read_exact},
     txn_index::AbortedTxn,

@@ -12,7 +12,7 @@ use coordinator::{
 };
 use metadata::topic_name::SHARE_GROUP_STATE;
 use protocol::types::{Monotonic, Now, Offset, Str};
-use server_common::response::{DelayedOperation, PendingResult, Reply};
+use server_common::{DelayedOperation, PendingResult, Reply};
 
 use super::{SharePartitionManager, persister::PersisterContext};
 use crate::{gather::Gather, group_coordinator::GroupCoordinatorService, runtime::CoordinatorEffect};

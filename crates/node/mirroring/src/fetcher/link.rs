@@ -26,10 +26,7 @@ use replication::{
     },
     mirror::{Append, Need, Query},
 };
-use server_common::{
-    outbox::{RawResponse, SourceId},
-    throttle::TokenBucket,
-};
+use server_common::{RawResponse, SourceId, TokenBucket};
 
 use super::{
     Context, Key,

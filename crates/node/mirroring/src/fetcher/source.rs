@@ -10,7 +10,7 @@ use protocol::{
     types::{BrokerId, Monotonic},
 };
 use replica_manager::MirrorTerm;
-use server_common::throttle::TokenBucket;
+use server_common::TokenBucket;
 
 use super::{
     Context, Key, Tracked,

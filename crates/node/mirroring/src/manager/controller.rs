@@ -16,11 +16,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::Str,
 };
-use server_common::{
-    logging::truncate,
-    outbox::{NoResponse, RawResponse},
-    request_slot::RequestSlot,
-};
+use server_common::{NoResponse, RawResponse, RequestSlot, logging::truncate};
 
 use super::{MirrorContext, fault};
 

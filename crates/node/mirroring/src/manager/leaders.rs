@@ -9,7 +9,7 @@ use protocol::{
     status::{MirrorPartitionStatus, MirrorStatus, Sections, StatusReport, legacy},
     types::{BrokerId, Monotonic},
 };
-use server_common::outbox::{Destination, PendingResponse, Purpose, RawResponse};
+use server_common::{Destination, PendingResponse, Purpose, RawResponse};
 
 use super::MirrorContext;
 

@@ -28,7 +28,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, SyncFault, SyncTask},
     types::{Monotonic, Offset},
 };
-use server_common::response::PendingResult;
+use server_common::PendingResult;
 
 use self::reader::{BrokerReader, SourceOffsets};
 use super::{

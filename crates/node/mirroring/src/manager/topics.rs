@@ -23,8 +23,8 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind, SyncFault, SyncTask},
 };
 use server_common::{
+    RawResponse,
     logging::{STATE, join_bounded, truncate},
-    outbox::RawResponse,
 };
 
 use self::plan::{Local, SourceTopic};

@@ -17,7 +17,7 @@ use protocol::{
     types::Monotonic,
 };
 use raft::{ReplicaKey, Voter, VoterChange};
-use server_common::{controller_channel::ControllerChannel, request_slot::RequestSlot};
+use server_common::{ControllerChannel, RequestSlot};
 
 const LOG_TARGET: &str = "milena_broker::controller::joining";
 

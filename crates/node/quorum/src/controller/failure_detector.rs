@@ -30,11 +30,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, Offset},
 };
-use server_common::{
-    metadata_cache::MetadataCache,
-    outbox::{Destination, NoResponse, Outbox, Purpose},
-    request_slot::RequestSlot,
-};
+use server_common::{Destination, MetadataCache, NoResponse, Outbox, Purpose, RequestSlot};
 
 use super::QuorumController;
 

@@ -20,9 +20,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Now},
 };
 use server_common::{
-    metadata_cache::MetadataCache,
-    metrics::Metrics,
-    response::{BrokenPromise, DelayedOperation, PendingResult, Promise, Reply, promise},
+    BrokenPromise, DelayedOperation, MetadataCache, PendingResult, Promise, Reply, metrics::Metrics, promise,
 };
 
 use super::{NotController, QuorumController};

@@ -10,7 +10,7 @@ use protocol::{
     messages::controller_registration::{self, ControllerRegistrationRequest},
     types::{Monotonic, Uuid},
 };
-use server_common::{controller_channel::ControllerChannel, request_slot::RequestSlot};
+use server_common::{ControllerChannel, RequestSlot};
 
 const LOG_TARGET: &str = "milena_broker::controller::registrar";
 

@@ -15,10 +15,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, OffsetRange, Timestamp},
 };
-use server_common::{
-    outbox::{Destination, NoResponse, Outbox, Purpose, RawResponse},
-    request_slot::RequestSlot,
-};
+use server_common::{Destination, NoResponse, Outbox, Purpose, RawResponse, RequestSlot};
 
 use super::QuorumController;
 

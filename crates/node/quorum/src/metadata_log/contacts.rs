@@ -5,7 +5,7 @@ use std::fmt;
 
 use protocol::{ErrorCode, types::BrokerId};
 use raft::message::Response;
-use server_common::outbox::NoResponse;
+use server_common::NoResponse;
 
 use super::messages::LocalReplica;
 

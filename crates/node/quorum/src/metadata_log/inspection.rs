@@ -13,7 +13,7 @@ use raft::{
     salvage::intact_len,
     start::{DurableState, StartError, StaticVoters, Stored},
 };
-use server_common::metadata_cache::MetadataPosition;
+use server_common::MetadataPosition;
 use storage::{Checkpoint, LogDir, disk::Disk, files, log_dir::RawTail};
 
 use super::{

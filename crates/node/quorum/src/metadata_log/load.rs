@@ -26,11 +26,7 @@ use raft::{
     snapshot::Retention,
     start::{RecoveryReason, StartError, StartMode, Stored, SyncMark, decide_start},
 };
-use server_common::{
-    metadata_cache::{CommittedMetadata, MetadataCache, MetadataPosition},
-    notify::Notify,
-    outbox::Outbox,
-};
+use server_common::{CommittedMetadata, MetadataCache, MetadataPosition, Notify, Outbox};
 use storage::{
     Checkpoint, DiskError, Log, LogConfig, LogDir,
     disk::{Disk, replace_file, salvage_file},

@@ -25,7 +25,7 @@ use raft::{
     Endpoint,
     message::{Answer, Request, Response},
 };
-use server_common::outbox::{Destination, NoResponse, Outbox, PendingResponse, RawResponse};
+use server_common::{Destination, NoResponse, Outbox, PendingResponse, RawResponse};
 
 pub(crate) mod elections;
 pub(crate) mod fetches;

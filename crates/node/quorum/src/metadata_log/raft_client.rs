@@ -17,10 +17,7 @@ use raft::{
     Effect, Input, Snapshot, SnapshotId,
     message::{Answer, Peer, Request, RequestId, Response, Token},
 };
-use server_common::{
-    outbox::{Destination, NoResponse, PendingResponse},
-    response::{PendingResult, promise},
-};
+use server_common::{Destination, NoResponse, PendingResponse, PendingResult, promise};
 use storage::{
     DiskError,
     disk::{FileRange, Open, salvage_file, wait_in_shortage},

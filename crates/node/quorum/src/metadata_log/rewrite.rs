@@ -9,10 +9,7 @@
 
 use protocol::types::{Monotonic, Now, Offset};
 use raft::{Input, QUORUM_STATE_FILE, Rewrite, SnapshotId};
-use server_common::{
-    failures::{Cause, FailureTracker, Operation},
-    metadata_cache::MetadataCache,
-};
+use server_common::{Cause, FailureTracker, MetadataCache, Operation};
 use storage::{
     DiskError,
     disk::{replace_file, wait_in_shortage},

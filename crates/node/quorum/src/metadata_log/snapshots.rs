@@ -12,10 +12,7 @@ use protocol::{
     types::{Now, Offset},
 };
 use raft::{Input, Snapshot, SnapshotId, SnapshotWriter, snapshot::SnapshotFile};
-use server_common::{
-    failures::{Cause, FailureTracker, Operation},
-    metadata_cache::MetadataCache,
-};
+use server_common::{Cause, FailureTracker, MetadataCache, Operation};
 use storage::disk::{DiskError, salvage_file, wait_in_shortage, write_file};
 
 use super::{AppendFailed, Quorum, reads::Corruption};

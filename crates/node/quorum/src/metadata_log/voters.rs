@@ -22,10 +22,7 @@ use protocol::{
     types::{BrokerId, Monotonic, Now, Offset},
 };
 use raft::{Endpoint, ReplicaKey, RollCall, Voter, VoterChange, VoterChangeError, message::Request};
-use server_common::{
-    outbox::{Destination, PendingResponse},
-    response::{BrokenPromise, DelayedOperation, PendingResult, Promise, promise},
-};
+use server_common::{BrokenPromise, DelayedOperation, Destination, PendingResponse, PendingResult, Promise, promise};
 
 use super::{Quorum, Replica, contacts::Contact};
 

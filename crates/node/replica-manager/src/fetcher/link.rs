@@ -28,9 +28,7 @@ use protocol::{
 };
 use replication::follower::{Position, fetch_size::Response, session::FetchSession};
 use server_common::{
-    failures::{Cause, Operation},
-    outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
-    request_slot::RequestSlot,
+    Cause, Destination, NoResponse, Operation, Outbox, PendingResponse, Purpose, RawResponse, RequestSlot,
 };
 use storage::AppendError;
 

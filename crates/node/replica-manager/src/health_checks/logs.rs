@@ -13,7 +13,7 @@ use protocol::{
     types::{Monotonic, Offset, TopicPartition},
     visits,
 };
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 use storage::DiskError;
 
 use super::permissions;

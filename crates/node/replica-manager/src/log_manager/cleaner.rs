@@ -22,11 +22,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Uuid},
 };
-use server_common::{
-    disk_lock::LockTimeout,
-    notify::Notify,
-    throttle::{Step, ThrottleFn, Throttler},
-};
+use server_common::{LockTimeout, Notify, Step, ThrottleFn, Throttler};
 use storage::{Checkpoint, CleanError, CleanJob, CleanLimits};
 
 use crate::{ReplicaManager, log_manager::log_dirs::DataDir, partition::Partition};

@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Uuid};
-use server_common::notify::Notify;
+use server_common::Notify;
 
 /// The directories of partitions, by topic id and partition index.
 type Dirs = SortedMap<(Uuid, i32), Uuid>;

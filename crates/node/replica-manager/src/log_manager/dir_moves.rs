@@ -34,10 +34,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now, Offset, TopicPartition, Uuid},
 };
-use server_common::{
-    notify::Notify,
-    throttle::{Step, Throttler},
-};
+use server_common::{Notify, Step, Throttler};
 use storage::{AppendError, CopyError, FutureLog, OpenError, ReadError, StoppedLog};
 
 use crate::{

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp};
-use server_common::{disk_lock::LockTimeout, notify::Notify};
+use server_common::{LockTimeout, Notify};
 use storage::{Checkpoint, DeletedDir, RetiredSegments, SpaceLevel};
 
 use super::{dirty_partitions::Task, log_dirs::DataDir, sync_queue::SyncQueue, trash::Trash};

@@ -16,10 +16,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Now, Offset, Timestamp},
 };
-use server_common::{
-    disk_lock::LockTimeout,
-    outbox::{Destination, Outbox, PendingResponse, Purpose},
-};
+use server_common::{Destination, LockTimeout, Outbox, PendingResponse, Purpose};
 
 use crate::{ReplicaManager, partition::Partition};
 

@@ -26,7 +26,7 @@ use protocol::{
     types::{LeaderEpoch, Now, Offset, Timestamp, TopicPartition, Uuid},
 };
 use replication::{lost_end::Resolution, remote_log::PartitionKey};
-use server_common::metadata_cache::MetadataCache;
+use server_common::MetadataCache;
 use storage::{Log, LogConfig, OpenError, OpenWarning};
 
 use crate::{

@@ -40,10 +40,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Monotonic, TopicPartition, Uuid},
 };
-use server_common::{
-    failures::{Cause, FailureTracker, Operation},
-    random::Random,
-};
+use server_common::{Cause, FailureTracker, Operation, Random};
 use storage::{
     Assigned, Checkpoint, DeletedDir, Disk, DiskError, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties,
     SpaceLevel, SpaceStatus,

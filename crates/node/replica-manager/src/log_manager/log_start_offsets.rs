@@ -14,10 +14,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use protocol::ErrorCode;
-use server_common::{
-    notify::Notify,
-    response::{PendingResult, Promise, promise},
-};
+use server_common::{Notify, PendingResult, Promise, promise};
 use storage::{Checkpoint, disk::wait_in_shortage};
 
 use crate::{

@@ -22,7 +22,7 @@ use protocol::{
     types::{Monotonic, Now, Uuid},
 };
 use replication::remote_log::PartitionKey;
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 
 use super::{dir_queues::DirQueues, dirty_partitions::Task};
 use crate::{ReplicaManager, partition::Partition};

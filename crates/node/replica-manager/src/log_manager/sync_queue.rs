@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use parking_lot::Mutex;
-use server_common::notify::Notify;
+use server_common::Notify;
 
 use crate::partition::Partition;
 

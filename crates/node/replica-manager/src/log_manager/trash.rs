@@ -9,7 +9,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Now},
 };
-use server_common::notify::Notify;
+use server_common::Notify;
 use storage::{DeletedDir, RetiredSegments};
 
 const LOG_TARGET: &str = "milena_broker::replicas::trash";

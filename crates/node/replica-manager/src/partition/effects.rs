@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use protocol::{ErrorCode, types::Offset};
-use server_common::response::Promise;
+use server_common::Promise;
 
 use super::FetchWaiter;
 

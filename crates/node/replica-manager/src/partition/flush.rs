@@ -9,7 +9,7 @@
 use std::sync::atomic::Ordering;
 
 use protocol::types::{Now, Offset};
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 use storage::{AppendError, DiskError, SmallSync, SyncJob, SyncScope};
 
 use super::{OpenPartition, Partition, PartitionEffects};

@@ -17,10 +17,7 @@ use replication::{
     },
     leader::Leader,
 };
-use server_common::{
-    disk_lock::LockTimeout,
-    response::{PendingResult, promise},
-};
+use server_common::{LockTimeout, PendingResult, promise};
 use storage::{AppendOrigin, VerificationGuard};
 
 use super::{AppendError, CommitPromise, Partition, PartitionEffects, ReadError, ReadInfo, ReadRequest, Role, State};

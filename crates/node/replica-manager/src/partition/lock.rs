@@ -2,7 +2,7 @@
 //!
 //! The lock is held while a log is written or recovered, which can take any time. The threads that send heartbeats and
 //! that sync the journal serve all partitions, so they leave their changes with one that is
-//! [stalled](server_common::disk_lock). The next holder of the lock applies them first. So the delay is invisible,
+//! [stalled](server_common::DiskLock). The next holder of the lock applies them first. So the delay is invisible,
 //! except that their side effects wait for [`ReplicaManager::catch_up`](crate::ReplicaManager).
 //!
 //! The guard of the lock is also the one place that tells [periodic tasks](crate::log_manager::dirty_partitions) about
@@ -14,7 +14,7 @@ use std::{
 };
 
 use parking_lot::{MappedMutexGuard, MutexGuard};
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 
 use super::{OpenPartition, Partition, PartitionEffects, PartitionState, State};
 use crate::log_manager::log_dirs::Stall;

@@ -12,7 +12,7 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset},
 };
 use replication::mirror::{Append, Local};
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 
 use super::{FetchIsolation, MirrorReadiness, OpenPartition, Partition, PartitionEffects, ReadRequest, Role};
 

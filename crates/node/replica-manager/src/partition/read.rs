@@ -11,7 +11,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Offset, Timestamp},
 };
 use replication::fetch_session::Slot;
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 use storage::{
     Scrub, TimestampOffset, WalkError,
     disk::{FileRange, read_exact},

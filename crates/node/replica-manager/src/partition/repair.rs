@@ -83,15 +83,13 @@ impl Partition {
     #[must_use]
     pub fn awaits_repair(&self) -> bool {
         self.is_open()
-            && self
-                .try_lock_log(server_common::disk_lock::LockTimeout::Long)
-                .is_some_and(|inner| inner.repair.has_failed_read)
+            && self.try_lock_log(server_common::LockTimeout::Long).is_some_and(|inner| inner.repair.has_failed_read)
     }
 
     /// The follower that should take over from this leader, if one has run into an irreparable hole since the last
     /// call. A follower in the ISR or ELR has all committed records, so the hole has none.
     pub(crate) fn take_blocked_follower(&self) -> Option<BrokerId> {
-        let mut inner = self.is_open().then(|| self.try_lock_log(server_common::disk_lock::LockTimeout::Short))??;
+        let mut inner = self.is_open().then(|| self.try_lock_log(server_common::LockTimeout::Short))??;
         let (follower, offset) = inner.repair.blocked_follower.take()?;
         (inner.state.is_leader && inner.state.may_elect(follower) && offset >= inner.role.high_watermark())
             .then_some(follower)

@@ -9,7 +9,7 @@ use protocol::{
     types::{LeaderEpoch, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{PartitionKey, Retention, Segment};
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
 use super::{AppendError, OpenPartition, Partition, PartitionConfig, PartitionEffects, ReadError, Role};

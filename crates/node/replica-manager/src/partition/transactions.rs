@@ -13,7 +13,7 @@ use protocol::{
     stored::{control::EndTxnMarker, prefixed},
     types::{LeaderEpoch, Now, Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp},
 };
-use server_common::response::{PendingResult, promise};
+use server_common::{PendingResult, promise};
 use storage::{AppendOrigin, VerificationGuard};
 
 use super::{AppendError, OpenPartition, Partition, PartitionEffects};

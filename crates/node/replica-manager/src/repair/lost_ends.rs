@@ -18,7 +18,7 @@ use replication::{
     lost_end::{Leadership, ReplicaView, Report, Resolution, Withdrawal},
     remote_log::PartitionKey,
 };
-use server_common::{disk_lock::LockTimeout, metadata_cache::MetadataCache};
+use server_common::{LockTimeout, MetadataCache};
 use storage::LostEnd;
 
 use crate::{ReplicaManager, partition::Partition};

@@ -10,7 +10,7 @@ use protocol::{
     status::ScrubStatus,
     types::{Monotonic, Now, Offset},
 };
-use server_common::{metrics::Counter, throttle::Throttler};
+use server_common::{Throttler, metrics::Counter};
 use storage::{LogDir, ScrubCursor, files};
 
 use crate::{ReplicaManager, partition::Partition};

@@ -8,7 +8,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Offset},
 };
 use replication::repair::{Compaction, Epochs, Response, Source};
-use server_common::outbox::{Destination, PendingResponse, Purpose};
+use server_common::{Destination, PendingResponse, Purpose};
 use storage::{AbortEvidence, epochs::EpochCheck, txn_index::AbortedTxn};
 
 use super::Context;

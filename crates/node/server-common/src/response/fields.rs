@@ -12,7 +12,7 @@ use protocol::{
 use super::{RequestInfo, ResponseFrame};
 
 /// How often each error is in a response.
-pub type ErrorCounts = Vec<(ErrorCode, u64)>;
+pub(crate) type ErrorCounts = Vec<(ErrorCode, u64)>;
 
 /// Adds the errors in a response, or in a part of one.
 pub(super) fn count_errors(value: &dyn Reflect, errors: &mut ErrorCounts) {

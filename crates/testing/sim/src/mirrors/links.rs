@@ -10,7 +10,7 @@ use protocol::{
     sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind},
 };
-use server_common::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId};
+use server_common::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId};
 
 use super::{A, B, Event, MS, Regions, SECOND, Side, other};
 use crate::settings::pick;

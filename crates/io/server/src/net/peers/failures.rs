@@ -7,7 +7,7 @@ use protocol::{
     status::{ConnectCause, ConnectStage, PeerFailure},
     types::{BrokerId, Monotonic},
 };
-use server_common::outbox::{Destination, Purpose};
+use server_common::{Destination, Purpose};
 
 use crate::net::certificates::listener_of;
 

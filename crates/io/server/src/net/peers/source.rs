@@ -21,9 +21,7 @@ use protocol::{
     types::Monotonic,
 };
 use security::Credentials;
-use server_common::outbox::{
-    Destination, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId,
-};
+use server_common::{Destination, NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId};
 use tokio::{
     io::AsyncWriteExt,
     net::TcpStream,

@@ -89,7 +89,7 @@ fn waiting_for_a_lock_adds_threads_only_after_a_standstill() {
         }
         assert_eq!(state.threads, 2, "after {} checks", state.watch.standstill);
         drop(state);
-        server_common::notify::Notify::default().pause(Duration::from_millis(1));
+        server_common::Notify::default().pause(Duration::from_millis(1));
     }
     let (mut other, _task) = echo(&pool, || ());
     other.write_all(b"x").unwrap();

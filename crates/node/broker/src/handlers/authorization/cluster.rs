@@ -44,7 +44,7 @@ use protocol::{
         update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse},
     },
 };
-use server_common::response::EncodedList;
+use server_common::EncodedList;
 
 use super::{Authorization, AuthorizationContext, Authorize, open, whole};
 

@@ -36,7 +36,7 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch, Offset, Str, Uuid},
 };
-use server_common::request::Permissions;
+use server_common::Permissions;
 
 use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused, whole};
 

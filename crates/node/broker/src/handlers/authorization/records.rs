@@ -23,7 +23,7 @@ use protocol::{
     },
     types::{BrokerId, Offset},
 };
-use server_common::response::{Throttled, WithFileRanges};
+use server_common::{Throttled, WithFileRanges};
 
 use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused};
 

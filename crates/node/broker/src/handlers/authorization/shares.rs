@@ -28,7 +28,7 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, Uuid},
 };
-use server_common::response::WithFileRanges;
+use server_common::WithFileRanges;
 
 use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused};
 

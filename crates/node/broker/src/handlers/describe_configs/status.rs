@@ -14,7 +14,7 @@ use protocol::{
     },
     types::{BrokerId, Monotonic, TopicPartition},
 };
-use server_common::client_quotas::Usage;
+use server_common::Usage;
 
 use crate::node::Node;
 

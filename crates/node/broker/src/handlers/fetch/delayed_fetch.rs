@@ -23,10 +23,7 @@ use replica_manager::{
 };
 use replication::fetch_session::{FetchPartition, SentPartitionState, Session, Slot, TopicKey};
 use server_common::{
-    disk_lock::{self, LockTimeout},
-    metrics::Metrics,
-    request::Permissions,
-    response::{BrokenPromise, DelayedOperation, WithFileRanges},
+    BrokenPromise, DelayedOperation, LockTimeout, Permissions, STALLED_RETRY_MS, WithFileRanges, metrics::Metrics,
 };
 use storage::{disk::FileRange, txn_index::AbortedTxn};
 
@@ -352,7 +349,7 @@ impl FetchOperation {
             read_results.results.push(result);
         }
         if read_results.is_any_stalled() {
-            read_results.respond_by = Some(now.plus_ms(disk_lock::STALLED_RETRY_MS));
+            read_results.respond_by = Some(now.plus_ms(STALLED_RETRY_MS));
         }
         replicas.download_remote(downloads, remote_budget, now);
         if !read_results.can_complete(self) {

@@ -16,7 +16,7 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use replica_manager::{Partition, PartitionConfig};
-use server_common::response::{PendingResult, ResponseBudget, promise};
+use server_common::{PendingResult, ResponseBudget, promise};
 
 use super::{AppendInfo, ProduceError, ResponseBuilder, ResponseIndex};
 use crate::node::{Node, Schemas};

@@ -17,10 +17,7 @@ use protocol::{
     types::{Monotonic, Now, ProducerEpoch, ProducerId},
 };
 use replica_manager::{Partition, ReplicaManager};
-use server_common::{
-    metrics::Metrics,
-    response::{BrokenPromise, PendingResult, ResponseBudget},
-};
+use server_common::{BrokenPromise, PendingResult, ResponseBudget, metrics::Metrics};
 use storage::VerificationGuard;
 
 use super::{

@@ -16,10 +16,7 @@ use protocol::{
     api::{self, Request},
 };
 use server_common::{
-    notify::Notify,
-    outbox::{Destination, NoResponse, NodeApiVersions, RawResponse},
-    request::Peer,
-    response::{DelayedResponse, ResponseAction, ResponseFrame},
+    DelayedResponse, Destination, NoResponse, NodeApiVersions, Notify, Peer, RawResponse, ResponseAction, ResponseFrame,
 };
 
 use super::{Cluster, Member, port};

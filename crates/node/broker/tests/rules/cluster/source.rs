@@ -5,7 +5,7 @@ use protocol::{
     api::{self, APIS, ApiKey},
     messages::api_versions::{ApiVersion, ApiVersionsResponse},
 };
-use server_common::outbox::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse};
+use server_common::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse};
 
 use super::{Cluster, is_agreed};
 

@@ -100,7 +100,7 @@ fn only_a_node_acting_for_itself_is_exempt_from_quotas() {
         (|_| NodeClaim::default(), false),
     ];
     for (number, (claim, is_exempt)) in claims.into_iter().enumerate() {
-        for client_id in [None, Some(server_common::request::REGISTRY_CLIENT_ID)] {
+        for client_id in [None, Some(server_common::REGISTRY_CLIENT_ID)] {
             let mut door = Door::new(&[]);
             door.node.topic("t", 1, &[]);
             quotas::set(&door.node, "user", "producer_byte_rate", 1000.0);

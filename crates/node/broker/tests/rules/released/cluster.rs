@@ -21,7 +21,7 @@ use security::{
     login::{Login, Next},
     sasl::scram::Hash,
 };
-use server_common::{request::Peer, response::ResponseAction};
+use server_common::{Peer, ResponseAction};
 
 use super::{LATER, counted, unpacked, unpacked_in};
 use crate::{

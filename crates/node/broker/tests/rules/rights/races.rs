@@ -22,10 +22,7 @@ use protocol::{
     schema::Kind,
     types::{Now, Uuid},
 };
-use server_common::{
-    request::{FORWARDED_APIS, Peer, Principal, SERVED_APIS},
-    response::ResponseAction,
-};
+use server_common::{FORWARDED_APIS, Peer, Principal, ResponseAction, SERVED_APIS};
 
 use super::{
     messages,

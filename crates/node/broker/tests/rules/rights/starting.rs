@@ -13,10 +13,7 @@ use protocol::{
     messages::create_acls::{AclCreation, CreateAclsRequest},
     types::Uuid,
 };
-use server_common::{
-    request::{Peer, Principal},
-    response::ResponseAction,
-};
+use server_common::{Peer, Principal, ResponseAction};
 
 use super::{
     ALLOW, AUTHORIZER, LITERAL,

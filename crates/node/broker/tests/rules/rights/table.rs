@@ -11,7 +11,7 @@ use protocol::{
     schema::MessageSchema,
     types::Uuid,
 };
-use server_common::request::{ListenerType, SERVED_APIS};
+use server_common::{ListenerType, SERVED_APIS};
 
 use super::{ALLOW, AUTHORIZER, LITERAL, messages};
 use crate::node::{Got, TestNode};

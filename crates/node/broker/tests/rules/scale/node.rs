@@ -20,10 +20,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Timestamp, Uuid},
 };
-use server_common::{
-    request::{Peer, Principal, is_served},
-    response::{ResponseAction, ResponseFrame},
-};
+use server_common::{Peer, Principal, ResponseAction, ResponseFrame, is_served};
 use storage::Disk;
 
 use super::meter::{MeteredDisk, Work};

@@ -11,7 +11,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Timestamp, Uuid},
 };
 use replication::mirror::{Need, Query};
-use server_common::outbox::RawResponse;
+use server_common::RawResponse;
 
 use super::{Key, Link, Shared, messages, take_partition, unreachable};
 use crate::source_client::{SourceRequest, decode, rejected};

@@ -21,7 +21,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::{BrokerId, Offset, Str},
 };
-use server_common::outbox::RawResponse;
+use server_common::RawResponse;
 
 use crate::{
     manager::{MirrorContext, fault, fault_of, rounds::Scope},

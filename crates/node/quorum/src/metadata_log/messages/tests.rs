@@ -10,7 +10,7 @@ use raft::{
     ReplicaKey, SnapshotId, Voter,
     message::{Fetch, FetchSnapshot, Vote},
 };
-use server_common::outbox::NodeApiVersions;
+use server_common::NodeApiVersions;
 
 use super::*;
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use protocol::types::{Now, Timestamp};
-use server_common::disk_lock::LockTimeout;
+use server_common::LockTimeout;
 use storage::{Cleanable, SpaceLevel};
 
 use super::{Key, LogCleaner, TooLarge, usable_bytes};

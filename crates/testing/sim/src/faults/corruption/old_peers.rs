@@ -7,7 +7,7 @@ use protocol::{
     messages::fetch::FetchRequest,
     types::Offset,
 };
-use server_common::outbox::{Destination, Purpose};
+use server_common::{Destination, Purpose};
 
 use crate::world::World;
 
