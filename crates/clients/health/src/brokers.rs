@@ -139,7 +139,7 @@ impl Brokers {
     }
 
     /// Asks brokers for their log directories. This also shows which brokers cannot be reached from here.
-    pub async fn look_at(&mut self, admin: &Admin, ids: impl IntoIterator<Item = BrokerId>) {
+    pub(crate) async fn look_at(&mut self, admin: &Admin, ids: impl IntoIterator<Item = BrokerId>) {
         self.describe_dirs(admin, ids, None, response_timeout(admin)).await;
     }
 
@@ -283,8 +283,7 @@ impl Brokers {
     }
 
     /// Whether a broker cannot open its log of a partition, and does not try again by itself.
-    #[must_use]
-    pub fn has_failed_log(&self, id: BrokerId, topic: &str, partition: i32) -> bool {
+    pub(crate) fn has_failed_log(&self, id: BrokerId, topic: &str, partition: i32) -> bool {
         self.offline_logs(topic, partition).contains(&id)
             && !self.waiting_logs.contains_key(&(id, TopicPartition::new(topic, partition)))
     }
@@ -347,7 +346,7 @@ impl Brokers {
     }
 
     /// `None` if the broker is up, or if the cluster does not report when it was fenced.
-    pub fn downtime(&self, id: BrokerId) -> Option<Downtime> {
+    pub(crate) fn downtime(&self, id: BrokerId) -> Option<Downtime> {
         Some(Downtime {
             ms: self.down_ms.get(&id)?.unsigned_abs(),
             is_exact: self.last_heard.contains(&id),
@@ -356,7 +355,7 @@ impl Brokers {
     }
 
     /// Whether a broker has answered that none of its log directories takes new partitions.
-    pub fn is_cordoned(&self, id: BrokerId) -> bool {
+    pub(crate) fn is_cordoned(&self, id: BrokerId) -> bool {
         let mut working = self.dirs(id).iter().filter(|dir| dir.error.is_none()).peekable();
         working.peek().is_some() && working.all(|dir| dir.is_cordoned)
     }

@@ -105,7 +105,7 @@ impl Brokers {
     }
 
     /// The log directory that also has the metadata log of a broker. No request describes any other directory.
-    pub fn metadata_dir(&self, id: BrokerId) -> Option<&LogDir> {
+    pub(crate) fn metadata_dir(&self, id: BrokerId) -> Option<&LogDir> {
         let path = Path::new(self.limits.get(&id)?.metadata_dir.as_ref()?);
         // The config may be a relative path.
         self.dirs(id).iter().find(|dir| path.starts_with(&dir.path) || Path::new(&dir.path).ends_with(path))

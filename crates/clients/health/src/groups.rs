@@ -57,8 +57,7 @@ pub struct Group {
 }
 
 impl Group {
-    #[must_use]
-    pub fn is_share(&self) -> bool {
+    pub(crate) fn is_share(&self) -> bool {
         self.kind.eq_ignore_ascii_case("share")
     }
 

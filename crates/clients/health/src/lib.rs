@@ -73,7 +73,7 @@ pub use wait::{check_stop, wait_until_healthy};
 pub const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
 
 /// How far behind a group has to be, and how long a transaction has to be open, to count as a problem.
-pub const OVERDUE: Duration = Duration::from_secs(10 * 60);
+const OVERDUE: Duration = Duration::from_secs(10 * 60);
 
 /// A cluster at one moment, and what is wrong with it.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ pub mod acls;
 pub mod certificates;
 pub mod clients;
 pub mod connections;
-pub mod disk_space;
+pub(crate) mod disk_space;
 pub mod disks;
 mod kind;
 pub mod layout;
@@ -25,7 +25,7 @@ pub mod quotas;
 mod racks;
 pub mod remote_storage;
 pub mod replication;
-pub mod root_cause;
+pub(crate) mod root_cause;
 
 pub use kind::{Kind, Severity};
 pub use mirrors::can_fix;

@@ -37,8 +37,7 @@ impl Verdict {
     }
 
     /// Also counts the brokers that have not checked all their logs, which is worth waiting for.
-    #[must_use]
-    pub fn once_logs_are_checked(mut self, report: &ClusterReport) -> Self {
+    pub(crate) fn once_logs_are_checked(mut self, report: &ClusterReport) -> Self {
         let unchecked = |id| Missing::new(Some(id), Fact::LogFaults, MissingReason::LogsUnchecked);
         self.missing.extend(report.checking_logs().into_iter().map(unchecked));
         self

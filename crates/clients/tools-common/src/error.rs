@@ -225,8 +225,7 @@ impl Error {
         self.0.resource.as_ref()
     }
 
-    #[must_use]
-    pub fn may_have_applied(&self) -> bool {
+    pub(crate) fn may_have_applied(&self) -> bool {
         self.0.may_have_applied || matches!(&self.0.source, Source::Registry(error) if error.may_have_applied)
     }
 

@@ -45,7 +45,7 @@ pub struct AlterPartitionManager(Mutex<State>);
 
 impl AlterPartitionManager {
     /// Notes that these partitions have proposals.
-    pub fn propose(&self, partitions: Vec<Arc<Partition>>) {
+    pub(crate) fn propose(&self, partitions: Vec<Arc<Partition>>) {
         let partitions = partitions.into_iter().map(|partition| ((partition.topic_id(), partition.index()), partition));
         self.0.lock().proposing.extend(partitions);
     }

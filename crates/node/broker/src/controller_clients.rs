@@ -68,8 +68,7 @@ impl ControllerClients {
     }
 
     /// When to call [`step`](Self::step) again if nothing else happens first.
-    #[must_use]
-    pub fn poll_timeout(&self) -> Option<Monotonic> {
+    pub(crate) fn poll_timeout(&self) -> Option<Monotonic> {
         let retries = [
             self.producer_ids.retry_at(),
             self.assignments.retry_at(),

@@ -153,8 +153,7 @@ impl BrokerLifecycleManager {
     }
 
     /// The id of this process, sent with its registration.
-    #[must_use]
-    pub fn incarnation(&self) -> Uuid {
+    pub(crate) fn incarnation(&self) -> Uuid {
         self.introduction.incarnation_id
     }
 
@@ -170,8 +169,7 @@ impl BrokerLifecycleManager {
     }
 
     /// Whether the controller allows this broker to lead partitions.
-    #[must_use]
-    pub fn is_unfenced(&self) -> bool {
+    pub(crate) fn is_unfenced(&self) -> bool {
         !self.state.lock().is_fenced
     }
 
@@ -190,8 +188,7 @@ impl BrokerLifecycleManager {
     /// Until when this broker cannot be sure that it still leads its partitions. Its session may have ended because the
     /// process was paused or cut off, and it has yet to read the metadata since then. The doubt is temporary: without a
     /// controller, brokers keep serving.
-    #[must_use]
-    pub fn in_doubt_until(&self, now: Monotonic) -> Option<Monotonic> {
+    pub(crate) fn in_doubt_until(&self, now: Monotonic) -> Option<Monotonic> {
         let session = &mut self.state.lock().session;
         session.update(now);
         Some(session.in_doubt_until).filter(|until| now < *until)
@@ -237,7 +234,7 @@ impl BrokerLifecycleManager {
     }
 
     /// Sends a heartbeat at once to report failed log directories.
-    pub fn directories_failed(&self, failed: Vec<Uuid>, now: Monotonic) {
+    pub(crate) fn directories_failed(&self, failed: Vec<Uuid>, now: Monotonic) {
         let mut state = self.state.lock();
         if state.failed_dirs != failed {
             (state.failed_dirs, state.due) = (failed, now);

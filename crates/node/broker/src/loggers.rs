@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
 
-pub const ROOT: &str = "root";
+pub(crate) const ROOT: &str = "root";
 
 /// At DEBUG, this has a line for each request.
 pub const REQUEST_LOGGER: &str = "kafka.request.logger";
@@ -145,8 +145,7 @@ impl Loggers {
     }
 
     /// Each logger with its level.
-    #[must_use]
-    pub fn levels(&self) -> Vec<(&'static str, &'static str)> {
+    pub(crate) fn levels(&self) -> Vec<(&'static str, &'static str)> {
         let set = self.set.lock();
         let level = |(name, targets): (&'static str, &[&str])| {
             let own = set.iter().find(|(known, _)| *known == name).map(|(_, level)| *level);

@@ -314,8 +314,7 @@ impl Node {
     }
 
     /// Whether there are share groups in this cluster: `share.version` is at least 1.
-    #[must_use]
-    pub fn has_share_groups(&self) -> bool {
+    pub(crate) fn has_share_groups(&self) -> bool {
         self.image().features.level("share.version") > 0
     }
 
@@ -341,8 +340,7 @@ impl Node {
     }
 
     /// Whether other brokers show this one all transactions. One that it does not see would look as if it hung.
-    #[must_use]
-    pub fn sees_all_transactions(&self) -> bool {
+    pub(crate) fn sees_all_transactions(&self) -> bool {
         let Some(authorizer) = &self.clients.authorizer else { return true };
         let to = Destination::Broker { id: self.broker_id, purpose: Purpose::HangingTransactions };
         self.clients.logins.credentials(to).is_ok_and(|own| {

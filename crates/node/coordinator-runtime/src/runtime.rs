@@ -202,8 +202,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     }
 
     /// Sets the compression for new records.
-    #[must_use]
-    pub fn writing(self, compression: Compression) -> Self {
+    pub(crate) fn writing(self, compression: Compression) -> Self {
         Self { compression, ..self }
     }
 
@@ -340,7 +339,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
 
     /// For facts that a coordinator can rediscover after a crash. Their records are synced with the next request, or
     /// within a second. Only a refusal is answered at once. Timers that the request makes due run at once, too.
-    pub fn note_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
+    pub(crate) fn note_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
         self.ask_with(partition, request, None, SyncPolicy::WithTheNext, None, now)
     }
 

@@ -65,8 +65,7 @@ impl SourceClient {
     }
 
     /// Whether `config` has the same servers, credentials and cluster ID.
-    #[must_use]
-    pub fn serves(&self, config: &MirrorConfig) -> bool {
+    pub(crate) fn serves(&self, config: &MirrorConfig) -> bool {
         let own = &self.config;
         (&own.bootstrap_servers, &own.security, &own.source_cluster_id)
             == (&config.bootstrap_servers, &config.security, &config.source_cluster_id)
@@ -164,7 +163,7 @@ impl SourceClient {
     }
 
     /// Closes a connection that is no longer needed.
-    pub fn disconnect(&mut self, target: Target) {
+    pub(crate) fn disconnect(&mut self, target: Target) {
         self.connections.remove(&target);
     }
 }

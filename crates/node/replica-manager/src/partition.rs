@@ -350,7 +350,7 @@ impl Partition {
     }
 
     /// Takes the partition offline, because its directory failed. Requests that wait are answered with an error.
-    pub fn go_offline(&self) -> PartitionEffects {
+    pub(crate) fn go_offline(&self) -> PartitionEffects {
         let mark = |this: &Self| {
             this.is_open.store(false, Ordering::Release);
             this.offline.store(true, Ordering::Release);

@@ -77,8 +77,7 @@ impl ReplicaManager {
     }
 
     /// Notes the bytes that a follower has fetched, and returns until when it has to pause.
-    #[must_use]
-    pub fn record_fetched_bytes(&self, partition: &Partition, bytes: u64, now: Monotonic) -> Option<Monotonic> {
+    pub(crate) fn record_fetched_bytes(&self, partition: &Partition, bytes: u64, now: Monotonic) -> Option<Monotonic> {
         let until = self.throttles.fetched.copied(bytes, self.follower_rate(partition)?, now);
         until.filter(|_| !partition.is_in_sync(self.metadata_cache.broker_id()) && partition.lag() != Some(0))
     }

@@ -232,8 +232,7 @@ impl MetadataCache {
     }
 
     /// A number that grows when the quotas change; 0 while there are none. Ask this before taking the image.
-    #[must_use]
-    pub fn quotas_epoch(&self) -> u64 {
+    pub(crate) fn quotas_epoch(&self) -> u64 {
         self.quotas_epoch.load(Ordering::Acquire)
     }
 

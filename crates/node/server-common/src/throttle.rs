@@ -51,7 +51,7 @@ impl TokenBucket {
     }
 
     /// Takes 1 if it has that.
-    pub fn try_take(&mut self, rate: f64, burst: f64, now: Monotonic) -> bool {
+    pub(crate) fn try_take(&mut self, rate: f64, burst: f64, now: Monotonic) -> bool {
         let has_one = self.fill(rate, burst, now) >= 1.0;
         self.take(u8::from(has_one).into());
         has_one

@@ -78,8 +78,7 @@ impl ClientProblem {
         }
     }
 
-    #[must_use]
-    pub fn severity(&self) -> Severity {
+    pub(crate) fn severity(&self) -> Severity {
         match self {
             Self::TransactionOpen { .. }
             | Self::Lagging { .. }
@@ -94,8 +93,7 @@ impl ClientProblem {
         }
     }
 
-    #[must_use]
-    pub fn since(&self) -> Option<Timestamp> {
+    pub(crate) fn since(&self) -> Option<Timestamp> {
         match self {
             Self::TransactionOpen { started, .. } => Some(*started),
             _ => None,

@@ -46,7 +46,7 @@ impl ClusterSnapshot {
     ///
     /// # Errors
     /// The node does not exist, ACLs may hide some of its topics, or an essential request failed.
-    pub async fn for_stop(admin: &Admin, node: BrokerId) -> Result<Self, Error> {
+    pub(crate) async fn for_stop(admin: &Admin, node: BrokerId) -> Result<Self, Error> {
         collect(admin, node).await.requires([
             RequiredAcl::cluster(Describe),
             RequiredAcl::cluster(DescribeConfigs),

@@ -71,7 +71,7 @@ impl Node {
     }
 
     /// Gives up the leadership of the metadata quorum, if this node has it. The node may stand for election again.
-    pub fn resign(&self, now: Now) {
+    pub(crate) fn resign(&self, now: Now) {
         self.quorum.resign(now);
         self.follow_quorum(now);
     }

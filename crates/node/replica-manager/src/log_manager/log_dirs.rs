@@ -120,7 +120,7 @@ impl DataDir {
     }
 
     /// Counts a partition that has left.
-    pub fn remove_partition(&self) {
+    pub(crate) fn remove_partition(&self) {
         self.partitions.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -169,7 +169,7 @@ impl DataDir {
     }
 
     /// Renames the directory of a partition that belongs to no topic.
-    pub fn set_aside(&self, partition: &TopicPartition, unique: Uuid) {
+    pub(crate) fn set_aside(&self, partition: &TopicPartition, unique: Uuid) {
         match self.log_dir.set_aside(partition, unique) {
             Ok(to) => {
                 tracing::warn!(
@@ -394,8 +394,7 @@ impl LogDirs {
     }
 
     /// The directories that have failed since the last call.
-    #[must_use]
-    pub fn take_failed(&self) -> Vec<Arc<DataDir>> {
+    pub(crate) fn take_failed(&self) -> Vec<Arc<DataDir>> {
         let failed = self.all().filter(|dir| dir.is_offline() && !dir.is_given_up.swap(true, Ordering::AcqRel));
         failed.cloned().collect()
     }
@@ -490,7 +489,7 @@ impl LogDirs {
     /// [`LogDirError::Twice`]: nothing shows which of two logs is the right one.
     ///
     /// Source: Kafka `LogManager.loadLog`.
-    pub fn settle_doubles(
+    pub(crate) fn settle_doubles(
         &self,
         assigned: impl Fn(&TopicPartition) -> Option<Assigned>,
         mut unique: impl FnMut() -> Uuid,

@@ -75,8 +75,7 @@ impl OpenPartition {
 impl Partition {
     /// How much of the log could be compacted, and when time alone may change that. `None` if the topic is not
     /// compacted, or the log cannot be compacted now.
-    #[must_use]
-    pub fn cleanable(&self, now: Now) -> Option<(Cleanable, Option<Timestamp>)> {
+    pub(crate) fn cleanable(&self, now: Now) -> Option<(Cleanable, Option<Timestamp>)> {
         let mut guard = self.lock_log();
         let inner = guard.without_scheduling();
         if !self.apply_retention_policy(inner, now.mono).compacts() {
@@ -101,8 +100,7 @@ impl Partition {
     ///
     /// # Arguments
     /// - `is_in_doubt`: replicas may have left the ISR without this node's knowledge.
-    #[must_use]
-    pub fn clean_job(&self, now: Now, limits: CleanLimits, is_in_doubt: bool) -> Option<CleanJob> {
+    pub(crate) fn clean_job(&self, now: Now, limits: CleanLimits, is_in_doubt: bool) -> Option<CleanJob> {
         let mut inner = self.lock_log();
         if !self.apply_retention_policy(&mut inner, now.mono).compacts() {
             return None;
@@ -125,7 +123,7 @@ impl Partition {
     /// # Returns
     /// The segments to remove, and whether the compaction can go on. It cannot if the log has changed meanwhile, or
     /// failed.
-    pub fn install(&self, group: CleanedGroup) -> (Option<RetiredSegments>, bool) {
+    pub(crate) fn install(&self, group: CleanedGroup) -> (Option<RetiredSegments>, bool) {
         let installed = self.lock_log().log.install(group);
         self.swap(installed)
     }
@@ -148,7 +146,7 @@ impl Partition {
     }
 
     /// Ends a compaction that is complete.
-    pub fn clean_done(&self, job: CleanJob) -> Cleaned {
+    pub(crate) fn clean_done(&self, job: CleanJob) -> Cleaned {
         let mut inner = self.lock_log();
         let cleaned = inner.log.clean_done(job);
         inner.cleaned.last_from = Some(cleaned.from);
@@ -156,7 +154,7 @@ impl Partition {
     }
 
     /// Ends a compaction that a disk error interrupted.
-    pub fn clean_failed(&self, error: DiskError) -> AppendError {
+    pub(crate) fn clean_failed(&self, error: DiskError) -> AppendError {
         let mut inner = self.lock_log();
         let error = inner.log.clean_failed(&error);
         self.on_append_error(&mut inner, error)

@@ -16,7 +16,7 @@ use crate::log_manager::log_dirs::DataDir;
 
 /// The result of an attempt to replace a log by its copy.
 #[derive(Debug)]
-pub enum Switched {
+pub(crate) enum Switched {
     /// The copy is now the log. The old log's directory is to be removed later.
     Done(Option<DeletedDir>),
     /// Not replaced: the copy lacked new records, or there was an error.
@@ -27,14 +27,14 @@ pub enum Switched {
 
 impl Partition {
     /// Begins a move, and returns the log's settings. The log is not compacted until the move ends.
-    pub fn begin_move(&self) -> LogConfig {
+    pub(crate) fn begin_move(&self) -> LogConfig {
         let mut inner = self.lock_log();
         inner.log.begin_move();
         *inner.log.config()
     }
 
     /// Ends a move that was given up, and asks for a sync.
-    pub fn end_move(&self) -> PartitionEffects {
+    pub(crate) fn end_move(&self) -> PartitionEffects {
         self.lock_log().log.end_move();
         PartitionEffects::sync()
     }
@@ -43,12 +43,12 @@ impl Partition {
     ///
     /// # Errors
     /// The log cannot be read.
-    pub fn copy_step(&self, future: &mut FutureLog, bytes_max: u32) -> Result<CopyStep, ReadError> {
+    pub(crate) fn copy_step(&self, future: &mut FutureLog, bytes_max: u32) -> Result<CopyStep, ReadError> {
         self.lock_log().log.copy_step(future, bytes_max)
     }
 
     /// Replaces the log by a copy that has everything. Waits for the disk. Always asks for a sync.
-    pub fn switch(&self, mut future: FutureLog, to: &Arc<DataDir>, now: Now) -> (Switched, PartitionEffects) {
+    pub(crate) fn switch(&self, mut future: FutureLog, to: &Arc<DataDir>, now: Now) -> (Switched, PartitionEffects) {
         let prepared = self.lock_log().log.prepare_switch(&mut future, now.wall);
         let settled =
             prepared.and_then(|is_ready| if is_ready { Ok(future.settle().map(|()| true)?) } else { Ok(false) });

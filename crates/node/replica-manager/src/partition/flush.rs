@@ -17,8 +17,7 @@ use crate::log_manager::dirty_partitions::Task;
 
 impl Partition {
     /// Whether records need a sync before they count.
-    #[must_use]
-    pub fn wants_sync(&self) -> bool {
+    pub(crate) fn wants_sync(&self) -> bool {
         self.lock_log().role.wants_sync()
     }
 

@@ -73,8 +73,7 @@ impl PartitionState {
     }
 
     /// The replicas without the leader.
-    #[must_use]
-    pub fn followers(&self) -> Vec<BrokerId> {
+    pub(crate) fn followers(&self) -> Vec<BrokerId> {
         self.replicas.iter().copied().filter(|&replica| Some(replica) != self.leader).collect()
     }
 
@@ -280,8 +279,7 @@ impl Partition {
     }
 
     /// Whether producers with acks=all wait for a follower, because it is in sync or about to be.
-    #[must_use]
-    pub fn waits_for(&self, follower: BrokerId) -> bool {
+    pub(crate) fn waits_for(&self, follower: BrokerId) -> bool {
         match &mut *self.lock() {
             State::Open(inner) => inner.role.leader().is_some_and(|leader| leader.isr().waits_for(follower)),
             State::Pending(..) | State::Failed => false,
@@ -289,8 +287,7 @@ impl Partition {
     }
 
     /// Whether a reassignment adds a replica.
-    #[must_use]
-    pub fn is_added(&self, replica: BrokerId) -> bool {
+    pub(crate) fn is_added(&self, replica: BrokerId) -> bool {
         self.with_assigned_state(|term| term.adding.contains(&replica))
     }
 
