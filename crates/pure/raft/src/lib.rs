@@ -15,7 +15,7 @@
 //! - [`start`]: whether a replica may start and vote with what its disk has.
 //! - [`salvage`]: which batches of a log are intact.
 //! - [`message`]: the messages between replicas.
-//! - [`election`]: `quorum-state`, which a voter must never forget.
+//! - [`quorum_state`]: `quorum-state`, which a voter must never forget.
 //! - [`voters`]: the voters, and the KRaftVoters record.
 //! - [`control`]: the control records of the log and its snapshots, at every offset.
 //! - [`snapshot`]: checkpoint files, their names, content and retention.
@@ -27,9 +27,9 @@
 //! Source: Kafka `KafkaRaftClient`, `QuorumState`; KIP-595, KIP-630 (snapshots), KIP-853 (dynamic voters).
 
 pub mod control;
-pub mod election;
 pub mod format;
 pub mod message;
+pub mod quorum_state;
 pub mod raft;
 pub mod salvage;
 pub mod snapshot;
@@ -44,7 +44,7 @@ mod unapplied;
 
 pub use batches::fitting;
 pub use control::{ControlState, LoadError, LogEnd};
-pub use election::{ElectionState, QUORUM_STATE_FILE, QuorumStateError};
+pub use quorum_state::{ElectionState, QUORUM_STATE_FILE, QuorumStateError};
 pub use raft::{
     Config, Effect, Input, Loss, NotCommitted, ProposeError, Raft, Rewrite, RollCall, Timers, VoterChange,
     VoterChangeError,

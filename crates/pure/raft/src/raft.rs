@@ -55,9 +55,9 @@ use protocol::{
 use crate::{
     batches::{self, Place},
     control::ControlState,
-    election::ElectionState,
     lines::Lines,
     message::{Peer, Request},
+    quorum_state::ElectionState,
     role::{Follower, Leader, Nominee, Role},
     snapshot::{SnapshotId, SnapshotWriter},
     voters::{Endpoint, KRAFT_VERSIONS, ReplicaKey, Voter, VoterSet},
@@ -65,6 +65,7 @@ use crate::{
 
 mod changing;
 mod describe;
+mod election;
 mod error;
 mod exchange;
 mod following;
@@ -74,7 +75,6 @@ mod recovering;
 mod repairing;
 mod rewriting;
 mod step;
-mod votes;
 
 pub use changing::{RollCall, VoterChange, VoterChangeError};
 pub use error::{NotCommitted, ProposeError};

@@ -201,7 +201,7 @@ impl Quorum {
         while let Some(effect) = effects.pop_front() {
             let done = match effect {
                 Effect::PersistQuorumState(text) => {
-                    let text = raft::election::with_checksum(&text);
+                    let text = raft::quorum_state::with_checksum(&text);
                     let persisted = self.persist(exchange, &text);
                     exchange.election = Some(text.into_bytes());
                     persisted.map_err(|error| AppendFailed::broken(&error))

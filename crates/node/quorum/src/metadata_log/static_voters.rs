@@ -79,7 +79,7 @@ impl Configured {
     /// Writes down the voters of this start, and removes the confirmation, so that it permits no later change.
     pub(super) fn write(&self, disk: &dyn Disk, voters: &VoterSet) {
         let written = self.outdated.map_or(Ok(()), |election| {
-            let text = raft::election::with_checksum(&election.to_text(0, voters));
+            let text = raft::quorum_state::with_checksum(&election.to_text(0, voters));
             replace_file(disk, &self.dir.join(QUORUM_STATE_FILE), text.as_bytes())
         });
         let file = self.dir.join(files::VOTERS);
