@@ -41,8 +41,6 @@ const CATCHES_UP_MS: u64 = 3000;
 /// that only after this many refusals in a row.
 const QUIET_REFUSALS: u32 = 2;
 
-const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(RETRY_MS, 64 * RETRY_MS);
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Joining,
@@ -98,8 +96,8 @@ struct State {
     told: Offset,
     /// Whether the last request found no controller. Then no timer runs: the next `step` tries again.
     has_nobody: bool,
-    /// Failed requests in a row.
-    failures: u32,
+    /// Moves `due` after a failure. The slot cannot own that time, because it is also the heartbeat schedule.
+    backoff: ExponentialBackoff,
     /// Whether the last request got no response at all.
     is_unheard: bool,
     refusal: Option<ErrorCode>,
@@ -142,7 +140,7 @@ impl BrokerLifecycleManager {
             due: begun,
             told: Offset::NONE,
             has_nobody: false,
-            failures: 0,
+            backoff: ExponentialBackoff::new(RETRY_MS, 64 * RETRY_MS),
             is_unheard: false,
             refusal: None,
             heard_at: begun,
@@ -218,7 +216,7 @@ impl BrokerLifecycleManager {
                 state.stage = if state.epoch < 0 { Stage::Gone } else { Stage::Leaving };
                 state.leaves_since = now;
             }
-            if state.failures == 0 {
+            if state.backoff.failures() == 0 {
                 // Leaving mostly takes milliseconds. If it takes longer, ask less often: the controller has other work,
                 // too.
                 let waited_ms = now.since(state.leaves_since).as_millis() as u64;
@@ -339,7 +337,8 @@ impl BrokerLifecycleManager {
         let before = state.refusal;
         state.refusal = heard.ok().filter(|code| *code != ErrorCode::NONE);
         if heard == Ok(ErrorCode::NONE) {
-            (state.failures, state.heard_at) = (0, now);
+            state.backoff.reset();
+            state.heard_at = now;
             state.session.ends = state.asked_at.plus_ms(self.session_ms);
             return;
         }
@@ -361,7 +360,7 @@ impl BrokerLifecycleManager {
             }
             // After a crash, the controller first makes sure that the old process is dead.
             Ok(ErrorCode::DUPLICATE_BROKER_REGISTRATION) => {
-                if state.failures == QUIET_REFUSALS {
+                if state.backoff.failures() == QUIET_REFUSALS {
                     tracing::warn!(
                         target: LOG_TARGET,
                         "another process is registered with this broker's node.id and may still be running; waiting \
@@ -370,7 +369,7 @@ impl BrokerLifecycleManager {
                 }
             }
             // While a cluster starts, its controllers have yet to elect one of them.
-            Ok(ErrorCode::NOT_CONTROLLER) if state.failures != QUIET_REFUSALS => {}
+            Ok(ErrorCode::NOT_CONTROLLER) if state.backoff.failures() != QUIET_REFUSALS => {}
             Ok(code) => {
                 tracing::warn!(
                     target: LOG_TARGET, %code,
@@ -382,10 +381,10 @@ impl BrokerLifecycleManager {
             }
             Err(_) => {}
         }
+        let backoff_ms = state.backoff.next_ms();
         // Someone waits for a broker that is leaving, so do not back off.
-        let delay_ms = if state.stage == Stage::Leaving { RETRY_MS } else { BACKOFF.delay_ms(state.failures) };
+        let delay_ms = if state.stage == Stage::Leaving { RETRY_MS } else { backoff_ms };
         state.due = now.plus_ms(delay_ms.min(self.interval_ms));
-        state.failures += 1;
     }
 }
 

@@ -88,6 +88,16 @@ impl<T> RequestSlot<T> {
         self.retry_at = Some(now.plus_ms(self.backoff.next_ms()));
     }
 
+    /// Like [`back_off`](Self::back_off), for a delay that depends on a dynamic config or on the kind of failure.
+    pub fn back_off_until(&mut self, at: Monotonic) {
+        self.retry_at = Some(at);
+    }
+
+    /// Allows the next request at once.
+    pub fn end_backoff(&mut self) {
+        self.retry_at = None;
+    }
+
     /// Records the result of a request, backs off after a failure, and reports rejections to `failures`. Returns the
     /// error if it differs from the last one, so that the caller logs each cause once.
     pub fn record(

@@ -47,6 +47,7 @@
 use std::ops::Range;
 
 use protocol::{
+    backoff::ExponentialBackoff,
     bugs,
     records::RecordBatch,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Timestamp},
@@ -573,7 +574,8 @@ impl Raft {
         let mut timeout = self.config.timers.election_timeout_ms.max(1);
         if self.log.next_offset() == Offset::ZERO {
             // The first election may end in a split vote. Each retry waits twice as long, up to the normal timeout.
-            timeout = timeout.min(FIRST_ELECTION_MS << self.election.epoch.0.clamp(0, 10));
+            let failures = self.election.epoch.0.clamp(0, 10).unsigned_abs();
+            timeout = ExponentialBackoff::new(FIRST_ELECTION_MS, timeout).delay_ms(failures);
         }
         // A single voter competes with no other candidate.
         let more = if self.is_sole_voter() { 0 } else { self.draw(timeout) };

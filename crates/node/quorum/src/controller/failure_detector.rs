@@ -74,29 +74,20 @@ struct Known {
     has_answered: bool,
     opinion: Opinion,
     probe: RequestSlot,
-    ask_at: Monotonic,
-    backoff: ExponentialBackoff,
     /// Whether another process wants to register in its place.
     is_claimed: bool,
 }
 
 impl Known {
-    fn new(epoch: i64, address: (String, u16), now: Monotonic) -> Self {
-        Self {
-            epoch,
-            address,
-            has_answered: false,
-            opinion: Opinion::Lives,
-            probe: RequestSlot::default(),
-            ask_at: now,
-            backoff: UNKNOWN_BACKOFF,
-            is_claimed: false,
-        }
+    fn new(epoch: i64, address: (String, u16)) -> Self {
+        let probe = RequestSlot::new(UNKNOWN_BACKOFF);
+        Self { epoch, address, has_answered: false, opinion: Opinion::Lives, probe, is_claimed: false }
     }
 
     fn suspect(&mut self, now: Monotonic) {
         if self.has_answered && self.opinion == Opinion::Lives {
-            (self.opinion, self.ask_at) = (Opinion::Suspected { since: now, refusals: 0 }, now);
+            self.opinion = Opinion::Suspected { since: now, refusals: 0 };
+            self.probe.back_off_until(now);
         }
     }
 
@@ -104,7 +95,8 @@ impl Known {
     fn claim(&mut self, now: Monotonic) {
         self.is_claimed = true;
         if self.opinion == Opinion::Lives {
-            (self.opinion, self.ask_at) = (Opinion::Suspected { since: now, refusals: 0 }, now);
+            self.opinion = Opinion::Suspected { since: now, refusals: 0 };
+            self.probe.back_off_until(now);
         }
     }
 
@@ -124,8 +116,10 @@ impl Known {
 
     /// Takes the result of the last question.
     fn hear(&mut self, answer: Result<(), NoResponse>, now: Monotonic) {
-        let delay_ms = self.backoff.next_ms();
-        self.ask_at = now.plus_ms(if self.has_answered || self.is_claimed { AGAIN_MS } else { delay_ms });
+        self.probe.back_off(now);
+        if self.has_answered || self.is_claimed {
+            self.probe.back_off_until(now.plus_ms(AGAIN_MS));
+        }
         let answers = !matches!(
             answer,
             Err(NoResponse::Refused
@@ -165,7 +159,7 @@ impl State {
     }
 
     /// Adds brokers that were unfenced, and forgets those that are no longer active.
-    fn follow(&mut self, own: BrokerId, listener: &str, image: &Image, now: Monotonic) {
+    fn follow(&mut self, own: BrokerId, listener: &str, image: &Image) {
         self.brokers.retain(|id, known| {
             let broker = image.cluster.broker(*id).filter(|broker| broker.epoch == known.epoch);
             let broker = broker.filter(|broker| broker.is_active() || known.is_claimed);
@@ -174,7 +168,7 @@ impl State {
         self.heard_from.retain(|id, _| image.cluster.broker(*id).is_some());
         for (id, broker) in image.cluster.brokers.iter().filter(|(id, _)| **id != own) {
             if let Some(address) = address(broker, listener).filter(|_| broker.is_active()) {
-                self.brokers.entry(*id).or_insert_with(|| Known::new(broker.epoch, address, now));
+                self.brokers.entry(*id).or_insert_with(|| Known::new(broker.epoch, address));
             }
         }
     }
@@ -227,9 +221,7 @@ impl FailureDetector {
 
     /// When the next question or the deadline of an answer is due.
     pub fn due(&self) -> Option<Monotonic> {
-        let state = self.state.lock();
-        let known = state.brokers.values().filter(|known| known.probe.is_in_flight() || known.is_in_question());
-        known.map(|known| known.probe.next_deadline(false).unwrap_or(known.ask_at)).min()
+        self.state.lock().brokers.values().filter_map(|known| known.probe.next_deadline(known.is_in_question())).min()
     }
 }
 
@@ -241,7 +233,7 @@ impl QuorumController {
         let (is_active, mut refusing, mut vacated) = (self.is_active(), Vec::new(), Vec::new());
         let mut state = self.failure_detector.state.lock();
         if std::mem::replace(&mut state.seen, mark.end) != mark.end {
-            state.follow(metadata_cache.broker_id(), &self.failure_detector.listener, &image, now.mono);
+            state.follow(metadata_cache.broker_id(), &self.failure_detector.listener, &image);
         }
         let becomes_active = state.note_active(is_active);
         // If no broker is well, this machine itself may be cut off.
@@ -266,7 +258,7 @@ impl QuorumController {
                     _ => {}
                 }
             }
-            if !known.probe.is_in_flight() && known.is_in_question() && known.ask_at <= now.mono {
+            if known.is_in_question() && known.probe.is_ready(now.mono) {
                 let question = ApiVersionsRequest {
                     client_software_name: "milena".into(),
                     client_software_version: env!("CARGO_PKG_VERSION").into(),
@@ -274,7 +266,7 @@ impl QuorumController {
                 };
                 let destination = Destination::Broker { id, purpose: Purpose::Liveness };
                 let mut asked = outbox.send(destination, question, now.mono.plus_ms(ANSWER_MS));
-                known.ask_at = now.mono.plus_ms(AGAIN_MS);
+                known.probe.back_off_until(now.mono.plus_ms(AGAIN_MS));
                 // Poll once, so that the answer wakes the caller.
                 if asked.poll(now.mono, &waker).is_pending() {
                     known.probe.send(asked, ());
@@ -300,7 +292,7 @@ impl QuorumController {
             return;
         }
         if let Some(address) = address(former, &self.failure_detector.listener) {
-            let known = state.brokers.entry(id).or_insert_with(|| Known::new(former.epoch, address, now));
+            let known = state.brokers.entry(id).or_insert_with(|| Known::new(former.epoch, address));
             known.claim(now);
             self.quorum.wake();
         }
@@ -325,7 +317,7 @@ mod tests {
 
     /// A broker that answered after it was unfenced, or not.
     fn known(has_answered: bool) -> Known {
-        Known { has_answered, ..Known::new(1, ("b2".to_owned(), 9092), at(0)) }
+        Known { has_answered, ..Known::new(1, ("b2".to_owned(), 9092)) }
     }
 
     /// What the controller thinks of a suspected broker after these answers.
@@ -352,7 +344,7 @@ mod tests {
         assert_eq!(after(known(false), &[refused; 5]), Opinion::Lives);
         let mut known = known(false);
         known.hear(refused, at(0));
-        assert!(known.is_in_question() && known.ask_at == at(50), "it is asked again");
+        assert!(known.is_in_question() && known.probe.next_deadline(true) == Some(at(50)), "it is asked again");
         known.hear(Ok(()), at(50));
         assert!(known.is_well() && !known.is_in_question());
     }

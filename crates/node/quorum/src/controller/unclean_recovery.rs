@@ -11,6 +11,7 @@ use metadata::{
 };
 use protocol::{
     ErrorCode,
+    backoff::ExponentialBackoff,
     messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
     sorted::SortedMap,
     types::{BrokerId, Monotonic, Now, OffsetRange, Timestamp},
@@ -38,7 +39,7 @@ const LATEST: Timestamp = Timestamp(-1);
 type Named = Vec<(Question, Arc<str>)>;
 
 /// The progress of the questions to one broker.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Inquiry {
     /// The request in progress, with the broker epoch in which it was sent.
     slot: RequestSlot<(i64, Named)>,
@@ -48,15 +49,18 @@ struct Inquiry {
     is_done: bool,
     /// Whether it has left some of them unanswered since the first page.
     is_incomplete: bool,
-    /// When to ask again for what was not answered.
-    retry_at: Option<Monotonic>,
 }
 
 impl Inquiry {
+    fn new() -> Self {
+        let slot = RequestSlot::new(ExponentialBackoff::fixed(RETRY_MS));
+        Self { slot, after: None, is_done: false, is_incomplete: false }
+    }
+
     /// After the last page, plans another round if an earlier one was not answered.
     fn end_page(&mut self, now: Monotonic) {
         if self.is_done && self.is_incomplete {
-            self.retry_at = Some(now.plus_ms(RETRY_MS));
+            self.slot.back_off(now);
         }
     }
 }
@@ -77,7 +81,8 @@ impl Inquiries {
             let Some((answer, (epoch, partitions))) = inquiry.slot.poll(now, waker) else { continue };
             let (ends, unknown) = answer.and_then(|answer| ends(&answer, &partitions)).unwrap_or_default();
             if ends.len() < partitions.len() || ends.iter().any(|(_, end)| end.is_none()) {
-                (inquiry.is_incomplete, inquiry.retry_at) = (true, Some(now.plus_ms(RETRY_MS)));
+                inquiry.is_incomplete = true;
+                inquiry.slot.back_off(now);
             }
             controller.note_log_ends(id, epoch, &ends);
             controller.note_unknown_logs(id, epoch, &unknown);
@@ -94,14 +99,14 @@ impl Inquiries {
         let cluster = &controller.image().cluster;
         self.brokers.retain(|id, _| cluster.is_active(*id));
         for broker in cluster.brokers.values().filter(|broker| broker.is_active()) {
-            let inquiry = self.brokers.entry(broker.id).or_default();
-            if is_new || inquiry.retry_at.is_some_and(|at| at <= now) && inquiry.is_done {
+            let inquiry = self.brokers.entry(broker.id).or_insert_with(Inquiry::new);
+            if is_new || inquiry.is_done && inquiry.is_incomplete && inquiry.slot.is_ready(now) {
                 (inquiry.after, inquiry.is_done, inquiry.is_incomplete) = (None, false, false);
             }
-            if inquiry.slot.is_in_flight() || inquiry.is_done || inquiry.retry_at.is_some_and(|at| now < at) {
+            if inquiry.is_done || !inquiry.slot.is_ready(now) {
                 continue;
             }
-            inquiry.retry_at = None;
+            inquiry.slot.end_backoff();
             let partitions = controller.logs_to_compare(broker.id, inquiry.after, LOGS_MAX);
             inquiry.is_done = partitions.len() < LOGS_MAX;
             let Some((last, _)) = partitions.last() else {
@@ -115,15 +120,15 @@ impl Inquiries {
             if asked.poll(now, waker).is_pending() {
                 inquiry.slot.send(asked, (broker.epoch, partitions));
             } else {
-                (inquiry.after, inquiry.is_done, inquiry.retry_at) = (None, true, Some(now.plus_ms(RETRY_MS)));
+                (inquiry.after, inquiry.is_done, inquiry.is_incomplete) = (None, true, true);
+                inquiry.slot.back_off(now);
             }
         }
     }
 
     /// When to go on, if no response arrives earlier.
     fn due(&self) -> Option<Monotonic> {
-        let due = |inquiry: &Inquiry| inquiry.slot.next_deadline(false).or(inquiry.retry_at);
-        self.brokers.values().filter_map(due).min()
+        self.brokers.values().filter_map(|inquiry| inquiry.slot.next_deadline(true)).min()
     }
 }
 

@@ -124,9 +124,8 @@ pub(super) struct Link {
     lost: SortedMap<Key, Position>,
     /// Partitions that have to begin behind what is only in the remote store.
     moved: SortedMap<Key, Moved>,
+    /// Backs off after the leader did not respond, or rejected a request.
     slot: RequestSlot<Request>,
-    /// Until when to send nothing, after the leader did not answer or refused a request.
-    rests_until: Option<Monotonic>,
     /// Whether the leader refused the last request as a whole.
     is_refused: bool,
     /// Whether the leader did not answer the last request.
@@ -158,7 +157,6 @@ impl Link {
             lost: SortedMap::new(),
             moved: SortedMap::new(),
             slot: RequestSlot::default(),
-            rests_until: None,
             is_refused: false,
             is_silent: false,
             fetches: 0,
@@ -183,7 +181,7 @@ impl Link {
             match partition {
                 Some(partition) => {
                     self.partitions.insert(key, partition);
-                    self.rests_until = None;
+                    self.slot.end_backoff();
                 }
                 None => {
                     self.partitions.remove(&key);
@@ -198,13 +196,9 @@ impl Link {
             while let Some((answer, request)) = self.slot.poll(around.now.mono, around.waker) {
                 self.take(request, answer, around);
             }
-            if self.slot.is_in_flight() {
-                return self.slot.next_deadline(false);
+            if !self.slot.is_ready(around.now.mono) {
+                return self.slot.next_deadline(true);
             }
-            if let Some(until) = self.rests_until.filter(|until| *until > around.now.mono) {
-                return Some(until);
-            }
-            self.rests_until = None;
             if let Err(due) = self.ask_next(around) {
                 return due;
             }
@@ -337,7 +331,7 @@ impl Link {
             }
             self.session.lost();
             self.sizing = None;
-            self.rests_until = Some(around.settings.after_error(around.now.mono));
+            self.slot.back_off_until(around.settings.after_error(around.now.mono));
         }
     }
 
@@ -360,7 +354,7 @@ impl Link {
             );
             // A single refusal is normal, for example after a restart of the leader.
             if std::mem::replace(&mut self.is_refused, true) {
-                self.rests_until = Some(around.settings.after_error(around.now.mono));
+                self.slot.back_off_until(around.settings.after_error(around.now.mono));
             }
             return Ok(());
         }
