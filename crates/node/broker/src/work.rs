@@ -82,12 +82,20 @@ pub struct Work {
     /// How many workers do it once the node is up. Depends on the configuration.
     workers: fn(&Node) -> usize,
     /// Creates the worker with this index.
-    pub new: fn(usize) -> Box<dyn Worker>,
+    pub new: NewWorker,
     /// Wakes the worker with this index. Workers that take from the same queue share one, and have adjacent indexes.
-    pub notify: fn(&Node, usize) -> &Notify,
+    pub notify: WorkerNotify,
 }
 
+type NewWorker = fn(usize) -> Box<dyn Worker>;
+type WorkerNotify = fn(&Node, usize) -> &Notify;
+
 impl Work {
+    /// Work for exactly one worker.
+    const fn single(name: &'static str, new: NewWorker, notify: WorkerNotify) -> Self {
+        Self { name, workers: |_| 1, new, notify }
+    }
+
     /// How many workers there should be now. The driver asks again when [`Node::workers_changed`] wakes it, and now and
     /// then.
     #[must_use]
@@ -112,68 +120,23 @@ impl fmt::Debug for Work {
 /// All background work.
 pub const LIST: &[Work] = &[
     // Runs Raft, syncs the metadata log, and sends heartbeats. Never waits for `metadata` or the controller.
-    Work {
-        name: "raft",
-        workers: |_| 1,
-        new: |_| Box::<raft::RaftDriver>::default(),
-        notify: |node, _| node.quorum.notify(),
-    },
+    Work::single("raft", |_| Box::<raft::RaftDriver>::default(), |node, _| node.quorum.notify()),
     // Publishes and applies committed metadata, answers requests that waited for it, and runs the controller's timers.
-    Work {
-        name: "metadata",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(Node::follow_metadata)),
-        notify: |node, _| &node.publisher.notify,
-    },
+    Work::single("metadata", |_| Box::new(Plain(Node::follow_metadata)), |node, _| &node.publisher.notify),
     // Runs the coordinators' timers. Never waits for a disk.
-    Work {
-        name: "timer",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(tick)),
-        notify: |node, _| &node.coordinators.notifiers.timers,
-    },
+    Work::single("timer", |_| Box::new(Plain(tick)), |node, _| &node.coordinators.notifiers.timers),
     // Loads the partitions of coordinators, and opens logs that had no space earlier.
-    Work {
-        name: "loader",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(load)),
-        notify: |node, _| &node.coordinators.notifiers.loading,
-    },
+    Work::single("loader", |_| Box::new(Plain(load)), |node, _| &node.coordinators.notifiers.loading),
     // Answers this node's requests to itself.
-    Work {
-        name: "errands",
-        workers: |_| 1,
-        new: |_| Box::<LoopbackWorker>::default(),
-        notify: |node, _| &node.loopback_requests,
-    },
+    Work::single("errands", |_| Box::<LoopbackWorker>::default(), |node, _| &node.loopback_requests),
     // Asks transaction coordinators whether transactions are open.
-    Work {
-        name: "verifier",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(verify)),
-        notify: |node, _| &node.coordinators.verifier.notify,
-    },
+    Work::single("verifier", |_| Box::new(Plain(verify)), |node, _| &node.coordinators.verifier.notify),
     // Sends the markers that end transactions.
-    Work {
-        name: "markers",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(mark)),
-        notify: |node, _| &node.coordinators.transactions.markers.notify,
-    },
+    Work::single("markers", |_| Box::new(Plain(mark)), |node, _| &node.coordinators.transactions.markers.notify),
     // Finds transactions that no coordinator will ever end.
-    Work {
-        name: "hanging",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(search)),
-        notify: |node, _| &node.coordinators.hanging_transactions.notify,
-    },
+    Work::single("hanging", |_| Box::new(Plain(search)), |node, _| &node.coordinators.hanging_transactions.notify),
     // Runs share groups' lock timers, reads and writes their stored state, and handles the coordinators' effects.
-    Work {
-        name: "shares",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(shares)),
-        notify: |node, _| &node.coordinators.share_partitions.notify,
-    },
+    Work::single("shares", |_| Box::new(Plain(shares)), |node, _| &node.coordinators.share_partitions.notify),
     // Checks the free space of a log directory, applies retention and `flush.ms`, and writes checkpoints.
     Work {
         name: "log-dir",
@@ -182,14 +145,9 @@ pub const LIST: &[Work] = &[
         notify: |node, _| &node.stopping,
     },
     // Takes replicas offline if their directories fail or fill up, and brings them back.
-    Work { name: "logs", workers: |_| 1, new: |_| Box::<logs::Logs>::default(), notify: |node, _| &node.stopping },
+    Work::single("logs", |_| Box::<logs::Logs>::default(), |node, _| &node.stopping),
     // Writes snapshots of the metadata, and repairs corrupt metadata files.
-    Work {
-        name: "snapshots",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(snapshot)),
-        notify: |node, _| node.quorum.snapshots(),
-    },
+    Work::single("snapshots", |_| Box::new(Plain(snapshot)), |node, _| node.quorum.snapshots()),
     // Deletes files that were kept while clients still read them.
     Work {
         name: "trash",
@@ -227,14 +185,9 @@ pub const LIST: &[Work] = &[
         notify: |node, index| node.replicas.log_starts.notify(index),
     },
     // Reports to the controller which log directories partitions are in.
-    Work {
-        name: "places",
-        workers: |_| 1,
-        new: |_| Box::new(Plain(tell_places)),
-        notify: |node, _| &node.replicas.dir_assignments.notify,
-    },
+    Work::single("places", |_| Box::new(Plain(tell_places)), |node, _| &node.replicas.dir_assignments.notify),
     // Proposes to remove followers that lag for too long from the ISR.
-    Work { name: "isr", workers: |_| 1, new: |_| Box::<Lag>::default(), notify: |node, _| &node.stopping },
+    Work::single("isr", |_| Box::<Lag>::default(), |node, _| &node.stopping),
     // Fetches from the leaders of partitions.
     Work {
         name: "fetcher",
@@ -313,14 +266,9 @@ pub const LIST: &[Work] = &[
         notify: |node, _| &node.remote.opening,
     },
     // Fills the holes of logs from other replicas and the remote store, and rebuilds index files.
-    Work {
-        name: "repair",
-        workers: |_| 1,
-        new: |_| Box::<Repairer>::default(),
-        notify: |node, _| &node.replicas.repairs.notify,
-    },
+    Work::single("repair", |_| Box::<Repairer>::default(), |node, _| &node.replicas.repairs.notify),
     // Reads the logs slowly, and verifies every checksum.
-    Work { name: "scrubber", workers: |_| 1, new: |_| Box::new(Plain(scrub)), notify: |node, _| &node.stopping },
+    Work::single("scrubber", |_| Box::new(Plain(scrub)), |node, _| &node.stopping),
     // Does the same for the segments that only the remote store has.
     Work {
         name: "remote-scrubber",
@@ -331,26 +279,11 @@ pub const LIST: &[Work] = &[
     // Opens the logs after a start. The first worker logs the progress.
     Work { name: "opener", workers: log_loading::workers, new: log_loading::worker, notify: |node, _| &node.stopping },
     // Finds log directories that were deleted or are inaccessible, and restores a deleted `meta.properties`.
-    Work {
-        name: "dir-check",
-        workers: |_| 1,
-        new: |_| checks::worker(DirectoryChecker::check),
-        notify: |node, _| &node.stopping,
-    },
+    Work::single("dir-check", |_| checks::worker(DirectoryChecker::check), |node, _| &node.stopping),
     // Finds logs whose files were deleted or are inaccessible.
-    Work {
-        name: "log-check",
-        workers: |_| 1,
-        new: |_| checks::worker(LogChecker::check),
-        notify: |node, _| &node.stopping,
-    },
+    Work::single("log-check", |_| checks::worker(LogChecker::check), |node, _| &node.stopping),
     // Finds in-sync followers that have stopped fetching.
-    Work {
-        name: "follower-check",
-        workers: |_| 1,
-        new: |_| checks::worker(FollowerChecker::check),
-        notify: |node, _| &node.stopping,
-    },
+    Work::single("follower-check", |_| checks::worker(FollowerChecker::check), |node, _| &node.stopping),
 ];
 
 fn follow_copies(node: &Node, now: Now) -> Step {
