@@ -3,8 +3,6 @@
 //! Every method sends one request to the node that can answer it (the controller, a coordinator or a leader), and
 //! repeats it while the answer is "not yet". If a response covers several things, it has a separate result for each.
 
-use std::fmt;
-
 use protocol::{ErrorCode, types::Str};
 
 use crate::cluster::{Cluster, ClusterError, owned};
@@ -50,7 +48,8 @@ pub use voters::Endpoint;
 const CHANGE_TIMEOUT_MS: i32 = 30_000;
 
 /// A broker has refused a part of a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{} ({code})", describe_refusal(*.code, .message))]
 pub struct Refusal {
     /// The error code.
     pub code: ErrorCode,
@@ -68,20 +67,15 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let message = match (self.code, self.message.trim_end_matches('.')) {
-            // The brokers' own messages repeat the name, or describe the server.
-            (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, _) => "the topic or partition does not exist",
-            (ErrorCode::TOPIC_ALREADY_EXISTS, _) => "the topic already exists",
-            (code, "") => code.message(),
-            (_, message) => message,
-        };
-        write!(f, "{message} ({})", self.code)
+fn describe_refusal(code: ErrorCode, message: &str) -> &str {
+    match (code, message.trim_end_matches('.')) {
+        // The brokers' own messages repeat the name, or describe the server.
+        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, _) => "the topic or partition does not exist",
+        (ErrorCode::TOPIC_ALREADY_EXISTS, _) => "the topic already exists",
+        (_, "") => code.message(),
+        (_, message) => message,
     }
 }
-
-impl std::error::Error for Refusal {}
 
 /// Why a request failed.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -43,21 +43,31 @@ const OF_KUBERNETES: [&str; 2] =
     ["io.strimzi.kafka.KubernetesConfigMapConfigProvider", "io.strimzi.kafka.KubernetesSecretConfigProvider"];
 
 /// Why a value cannot be resolved. It never contains a value.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ResolveError {
     /// A reference names a provider whose class is none of Kafka's.
+    #[error(fmt = fmt_unsupported_class)]
     Class { provider: String, class: String },
     /// `allowlist.pattern` is no regular expression.
+    #[error("{PROVIDERS}.{provider}.param.allowlist.pattern is invalid: {reason}")]
     Pattern { provider: String, reason: String },
     /// There is no such provider. The text may be a password that only looks like a reference, so it is left out.
+    #[error(
+        "the value contains a ${{PROVIDER:…}} reference to a provider that is not listed in {PROVIDERS} in the \
+         node's config file"
+    )]
     NoProvider,
     /// A reference has no value, and has run on into other text, which is left out.
+    #[error("a reference could not be resolved and appears to be missing its closing }}")]
     Unclosed,
     /// The references name nothing, and an empty value would let more clients in.
+    #[error("{EMPTY}")]
     Empty,
     /// A provider has no value for a reference.
+    #[error("{reference}: {problem}")]
     Value { reference: String, problem: Problem },
     /// The config in which that happened.
+    #[error("{config}: {error}")]
     In { config: String, error: Box<Self> },
 }
 
@@ -85,41 +95,22 @@ pub enum Problem {
     NoVariable(String),
 }
 
-impl fmt::Display for ResolveError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Class { provider, class } if OF_KUBERNETES.contains(&class.as_str()) => write!(
-                f,
-                "Milena does not support plugins, so {provider} cannot query Kubernetes for \
-                 ${{{provider}:NAMESPACE/NAME:KEY}}. Mount each Secret or ConfigMap as the directory NAMESPACE/NAME in \
-                 the working directory, and set {PROVIDERS}.{provider}.class={KAFKA}DirectoryConfigProvider; on a \
-                 node, you can set it with --override"
-            ),
-            Self::Class { provider, class } => write!(
-                f,
-                "{PROVIDERS}.{provider}.class is '{class}', but Milena does not support plugins; use \
-                 FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider from \
-                 org.apache.kafka.common.config.provider"
-            ),
-            Self::Pattern { provider, reason } => {
-                write!(f, "{PROVIDERS}.{provider}.param.allowlist.pattern is invalid: {reason}")
-            }
-            Self::NoProvider => {
-                write!(
-                    f,
-                    "the value contains a ${{PROVIDER:…}} reference to a provider that is not listed in {PROVIDERS} in \
-                     the node's config file"
-                )
-            }
-            Self::Empty => f.write_str(EMPTY),
-            Self::Unclosed => f.write_str("a reference could not be resolved and appears to be missing its closing }"),
-            Self::Value { reference, problem } => write!(f, "{reference}: {problem}"),
-            Self::In { config, error } => write!(f, "{config}: {error}"),
-        }
+fn fmt_unsupported_class(provider: &str, class: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if OF_KUBERNETES.contains(&class) {
+        return write!(
+            f,
+            "Milena does not support plugins, so {provider} cannot query Kubernetes for \
+             ${{{provider}:NAMESPACE/NAME:KEY}}. Mount each Secret or ConfigMap as the directory NAMESPACE/NAME in \
+             the working directory, and set {PROVIDERS}.{provider}.class={KAFKA}DirectoryConfigProvider; on a \
+             node, you can set it with --override"
+        );
     }
+    write!(
+        f,
+        "{PROVIDERS}.{provider}.class is '{class}', but Milena does not support plugins; use FileConfigProvider, \
+         DirectoryConfigProvider or EnvVarConfigProvider from org.apache.kafka.common.config.provider"
+    )
 }
-
-impl std::error::Error for ResolveError {}
 
 impl From<io::Error> for Problem {
     fn from(error: io::Error) -> Self {

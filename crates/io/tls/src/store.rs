@@ -40,133 +40,110 @@ pub(crate) struct KeyEntry {
 }
 
 /// What is wrong with a store.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// It has more bytes or entries than it may.
+    #[error("the file is larger than 4 MiB or has more than 1000 entries")]
     TooLarge,
     /// It is none of the formats, or damaged.
+    #[error("the file is corrupt or is neither JKS nor PKCS#12")]
     Format,
     /// It is PEM, but configured as another type.
+    #[error("the file is PEM; set the store type to PEM")]
     IsPem,
     /// It is JKS or PKCS#12, but configured as PEM.
+    #[error("the file is JKS or PKCS#12, not PEM; set the store type to PKCS12, which reads both")]
     IsNotPem,
     /// A single certificate in binary form.
+    #[error("the file is a DER certificate; convert it to PEM with: openssl x509 -inform DER")]
     IsDerCertificate,
     /// A single key in binary form.
+    #[error("the file is a DER private key; convert it to PEM with: openssl pkey -inform DER")]
     IsDerKey,
     /// A config that takes PEM has the name of a file. This other config takes one.
+    #[error(
+        "expected inline PEM, not a file name; put all of the PEM data in one file and specify it in {} instead{}",
+        .0, key_file_hint(.0)
+    )]
     IsFileName(&'static str),
     /// JCEKS with a key that is not for TLS.
+    #[error(
+        "the file contains a secret key, which only Java can read; convert it with: keytool -importkeystore \
+         -srcstoretype JCEKS -deststoretype PKCS12"
+    )]
     SecretKey,
     /// The text is no PEM, or a part of it is missing.
+    #[error("the PEM data is malformed")]
     Pem,
     /// There is neither a blank nor a line break after BEGIN.
+    #[error("put a space or a line break after each -----BEGIN …-----")]
     PemInOneWord,
     /// The password does not decrypt it.
+    #[error("the password is incorrect or the file is corrupt")]
     Password,
     /// The password decrypts the store, but not the key.
+    #[error("the private key password is incorrect; set ssl.key.password")]
     KeyPassword,
     /// Its certificates are encrypted, and no password is configured.
+    #[error("the certificates are encrypted; set the store password")]
     NeedsPassword,
     /// It is encrypted in a way that is not known here.
+    #[error("the file uses unsupported encryption; convert it with: keytool -importkeystore -deststoretype PKCS12")]
     Cipher,
     /// The same for a key in PEM.
+    #[error(
+        "the private key uses unsupported encryption; convert it with: openssl pkcs8 -topk8 -v2 aes256 -provider \
+         default -provider legacy"
+    )]
     KeyCipher,
     /// Decrypting it would take too long.
+    #[error("the password is hashed with more than 5000000 iterations; recreate the file with fewer iterations")]
     Rounds,
+    #[error("no certificate found")]
     NoCertificate,
     /// There are certificates, but Java would not trust them.
+    #[error(
+        "Java trusts none of the certificates, because the file was not created by keytool; import each with: \
+         keytool -importcert"
+    )]
     NoneTrusted,
+    #[error("no private key found")]
     NoKey,
     /// The only file of a key store in PEM has no key.
+    #[error("no private key found; if the key is in a separate file, set {KEY_FILE}")]
     KeyElsewhere,
+    #[error("multiple private keys found; keep only one")]
     SeveralKeys,
     /// A certificate is no X.509, or damaged.
+    #[error("a certificate cannot be parsed")]
     Certificate,
     /// A chain whose next certificate is not the issuer of the one before.
+    #[error("each certificate must be followed by its issuer's certificate")]
     Order,
     /// The private key is damaged.
+    #[error("the private key is corrupt")]
     Key,
     /// A key in none of PKCS#8, PKCS#1 and SEC 1, or with the encryption that OpenSSL has for the last two.
+    #[error("the private key uses a legacy format; convert it with: openssl pkcs8 -topk8 -nocrypt")]
     OldKeyFormat,
     /// The key has a password, but none is configured.
+    #[error("the private key is encrypted; set ssl.key.password")]
     EncryptedKey,
     /// A password is configured, but the key has none.
+    #[error("the private key is not encrypted; remove ssl.key.password")]
     UnencryptedKey,
     /// The algorithm or size of the key cannot be used.
+    #[error("the private key is {0}; use RSA with 2048, 3072 or 4096 bits, EC with P-256, P-384 or P-521, or Ed25519")]
     UnusableKey(String),
     /// The key is not that of the certificate.
+    #[error("the private key does not match the first certificate")]
     OtherKey,
 }
 
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::TooLarge => "the file is larger than 4 MiB or has more than 1000 entries",
-            Self::Format => "the file is corrupt or is neither JKS nor PKCS#12",
-            Self::IsPem => "the file is PEM; set the store type to PEM",
-            Self::IsNotPem => "the file is JKS or PKCS#12, not PEM; set the store type to PKCS12, which reads both",
-            Self::IsDerCertificate => "the file is a DER certificate; convert it to PEM with: openssl x509 -inform DER",
-            Self::IsDerKey => "the file is a DER private key; convert it to PEM with: openssl pkey -inform DER",
-            Self::IsFileName(other) => {
-                write!(
-                    f,
-                    "expected inline PEM, not a file name; put all of the PEM data in one file and specify it in \
-                     {other} instead"
-                )?;
-                let is_key_store = *other == "ssl.keystore.location";
-                return if is_key_store {
-                    write!(f, ". If the key is in a separate file, set {KEY_FILE}")
-                } else {
-                    Ok(())
-                };
-            }
-            Self::SecretKey => {
-                "the file contains a secret key, which only Java can read; convert it with: keytool -importkeystore \
-                 -srcstoretype JCEKS -deststoretype PKCS12"
-            }
-            Self::Pem => "the PEM data is malformed",
-            Self::PemInOneWord => "put a space or a line break after each -----BEGIN …-----",
-            Self::Password => "the password is incorrect or the file is corrupt",
-            Self::KeyPassword => "the private key password is incorrect; set ssl.key.password",
-            Self::NeedsPassword => "the certificates are encrypted; set the store password",
-            Self::Cipher => {
-                "the file uses unsupported encryption; convert it with: keytool -importkeystore -deststoretype PKCS12"
-            }
-            Self::KeyCipher => {
-                "the private key uses unsupported encryption; convert it with: openssl pkcs8 -topk8 -v2 aes256 \
-                 -provider default -provider legacy"
-            }
-            Self::Rounds => {
-                "the password is hashed with more than 5000000 iterations; recreate the file with fewer iterations"
-            }
-            Self::NoCertificate => "no certificate found",
-            Self::NoneTrusted => {
-                "Java trusts none of the certificates, because the file was not created by keytool; import each with: \
-                 keytool -importcert"
-            }
-            Self::NoKey => "no private key found",
-            Self::KeyElsewhere => {
-                return write!(f, "no private key found; if the key is in a separate file, set {KEY_FILE}");
-            }
-            Self::SeveralKeys => "multiple private keys found; keep only one",
-            Self::Certificate => "a certificate cannot be parsed",
-            Self::Order => "each certificate must be followed by its issuer's certificate",
-            Self::Key => "the private key is corrupt",
-            Self::OldKeyFormat => {
-                "the private key uses a legacy format; convert it with: openssl pkcs8 -topk8 -nocrypt"
-            }
-            Self::EncryptedKey => "the private key is encrypted; set ssl.key.password",
-            Self::UnencryptedKey => "the private key is not encrypted; remove ssl.key.password",
-            Self::UnusableKey(what) => {
-                return write!(
-                    f,
-                    "the private key is {what}; use RSA with 2048, 3072 or 4096 bits, EC with P-256, P-384 or \
-                     P-521, or Ed25519"
-                );
-            }
-            Self::OtherKey => "the private key does not match the first certificate",
-        })
+fn key_file_hint(config: &str) -> String {
+    match config {
+        "ssl.keystore.location" => format!(". If the key is in a separate file, set {KEY_FILE}"),
+        _ => String::new(),
     }
 }
 

@@ -8,8 +8,6 @@
 //!
 //! Source: KIP-421; Kafka `DynamicBrokerConfig.processReconfiguration`.
 
-use std::fmt;
-
 use security::{Mechanism, jaas::Module};
 
 use super::{
@@ -33,19 +31,14 @@ pub struct Resolved {
 }
 
 /// A config whose references could not be resolved.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{name}: {reason}")]
 pub struct Unresolved {
     /// Its name, with the prefix of its listener.
     pub name: String,
     /// Whether it keeps the value that it had before.
     pub is_kept: bool,
     reason: String,
-}
-
-impl fmt::Display for Unresolved {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.name, self.reason)
-    }
 }
 
 /// Lets only the file count for the listeners of controllers.

@@ -20,14 +20,9 @@ pub const PARTITIONS: &str = "partitions";
 pub const REPLICATION_FACTOR: &str = "replication.factor";
 
 /// A topic breaks a rule. The text says which.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct Violation(String);
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 /// Such as `partitions=..64`. Both ends belong to it.
 #[derive(Debug)]

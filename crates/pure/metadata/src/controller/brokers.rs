@@ -14,8 +14,6 @@
 //!
 //! Source: KIP-631, KIP-966; Kafka `ClusterControlManager`, `BrokerHeartbeatManager`, `ReplicationControlManager`.
 
-use std::fmt;
-
 use protocol::{
     ErrorCode, bugs,
     messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
@@ -129,7 +127,11 @@ impl RegisterBrokerError {
 }
 
 /// The broker is not registered with this epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "broker {id} is {}",
+    .registered.map_or("not registered".to_owned(), |own| format!("registered with epoch {own}, not {epoch}"))
+)]
 pub struct StaleBrokerEpoch {
     /// The broker.
     pub id: BrokerId,
@@ -146,18 +148,6 @@ impl StaleBrokerEpoch {
         ErrorCode::STALE_BROKER_EPOCH
     }
 }
-
-impl fmt::Display for StaleBrokerEpoch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { id, epoch, registered } = self;
-        match registered {
-            Some(registered) => write!(f, "broker {id} is registered with epoch {registered}, not {epoch}"),
-            None => write!(f, "broker {id} is not registered"),
-        }
-    }
-}
-
-impl std::error::Error for StaleBrokerEpoch {}
 
 /// The state of a broker in the picture above.
 #[derive(Clone, Copy, PartialEq, Eq)]

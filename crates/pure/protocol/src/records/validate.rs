@@ -97,11 +97,13 @@ pub struct ValidatedBatch<'a> {
 }
 
 /// Why a record, and with it the whole batch, is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// The topic is compacted and the record has no key.
+    #[error("a compacted topic requires a record key")]
     NoKey,
     /// The timestamp is outside `earliest..=latest`.
+    #[error("the timestamp {timestamp} is outside the allowed range {earliest} to {latest}")]
     Timestamp {
         /// The timestamp of the record.
         timestamp: Timestamp,
@@ -111,8 +113,10 @@ pub enum Rejection {
         latest: Timestamp,
     },
     /// The producer set LogAppendTime, which only the leader may do.
+    #[error("producers must not set the timestamp type to LogAppendTime")]
     LogAppendTime,
     /// The key or value has no schema id, or one that is not the topic's.
+    #[error(fmt = fmt_schema_id)]
     SchemaId { is_key: bool, id: Option<super::schema_ids::SchemaId> },
 }
 
@@ -243,27 +247,13 @@ fn fmt_rejected(records: &[RejectedRecord], f: &mut fmt::Formatter<'_>) -> fmt::
     Ok(())
 }
 
-impl fmt::Display for Rejection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoKey => f.write_str("a compacted topic requires a record key"),
-            Self::Timestamp { timestamp, earliest, latest } => {
-                write!(f, "the timestamp {timestamp} is outside the allowed range {earliest} to {latest}")
-            }
-            Self::LogAppendTime => f.write_str("producers must not set the timestamp type to LogAppendTime"),
-            Self::SchemaId { is_key, id } => {
-                let part = if *is_key { "key" } else { "value" };
-                match id {
-                    Some(id) => write!(
-                        f,
-                        "the {part} has schema ID {id}, which is not registered under any subject of this topic"
-                    )?,
-                    None => write!(f, "the {part} has no schema ID")?,
-                }
-                write!(f, " (confluent.{part}.schema.validation=true)")
-            }
-        }
-    }
+fn fmt_schema_id(is_key: &bool, id: &Option<super::schema_ids::SchemaId>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let part = if *is_key { "key" } else { "value" };
+    match id {
+        Some(id) => write!(f, "the {part} has schema ID {id}, which is not registered under any subject of this topic"),
+        None => write!(f, "the {part} has no schema ID"),
+    }?;
+    write!(f, " (confluent.{part}.schema.validation=true)")
 }
 
 /// Checks the records of one partition in a Produce request, and returns the batch to write.
