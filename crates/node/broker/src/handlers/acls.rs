@@ -21,7 +21,6 @@ use crate::node::Node;
 
 const DISABLED: &str = "this broker has no authorizer, so there are no ACLs";
 
-/// Answers DescribeAcls.
 pub(crate) fn describe(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -63,7 +62,6 @@ pub(crate) fn describe(
         .into()
 }
 
-/// Answers CreateAcls.
 pub(crate) fn create(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -76,7 +74,6 @@ pub(crate) fn create(
     }
 }
 
-/// Answers DeleteAcls.
 pub(crate) fn delete(
     node: &Node,
     cx: &RequestContext<'_>,

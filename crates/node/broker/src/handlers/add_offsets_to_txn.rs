@@ -22,7 +22,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers AddOffsetsToTxn.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

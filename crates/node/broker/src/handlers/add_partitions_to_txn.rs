@@ -35,7 +35,6 @@ struct Asked {
     unknown: SortedSet<(usize, i32)>,
 }
 
-/// Answers AddPartitionsToTxn.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

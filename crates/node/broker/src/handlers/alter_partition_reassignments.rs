@@ -15,7 +15,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers AlterPartitionReassignments.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -36,7 +36,6 @@ use storage::LogDir;
 
 use crate::node::Node;
 
-/// Answers AlterReplicaLogDirs.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -23,7 +23,6 @@ use server_common::{Reply, RequestContext, SERVED_APIS, is_served, served_versio
 
 use crate::node::Node;
 
-/// Answers ApiVersions.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

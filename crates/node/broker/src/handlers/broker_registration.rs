@@ -12,7 +12,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers BrokerRegistration.
 pub(crate) fn handle(
     node: &Node,
     _: &RequestContext<'_>,

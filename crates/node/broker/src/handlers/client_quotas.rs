@@ -27,7 +27,6 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
-/// Answers DescribeClientQuotas.
 pub(crate) fn describe(
     node: &Node,
     _: &RequestContext<'_>,
@@ -87,7 +86,6 @@ fn check(components: &[ComponentData<'_>]) -> Result<(), (ErrorCode, &'static st
     }
 }
 
-/// Answers AlterClientQuotas.
 pub(crate) fn alter(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -13,7 +13,6 @@ use server_common::{Reply, RequestContext};
 use super::consumer_group_heartbeat::are_offered;
 use crate::node::Node;
 
-/// Answers ConsumerGroupDescribe.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -19,7 +19,6 @@ pub(super) fn are_offered(node: &Node) -> bool {
     node.config.groups.has_consumer_groups && node.metadata_cache.image().features.level("group.version") > 0
 }
 
-/// Answers ConsumerGroupHeartbeat.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

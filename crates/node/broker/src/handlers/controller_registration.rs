@@ -10,7 +10,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers ControllerRegistration.
 pub(crate) fn handle(
     node: &Node,
     _: &RequestContext<'_>,

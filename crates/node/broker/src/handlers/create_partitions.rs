@@ -13,7 +13,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers CreatePartitions.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -16,7 +16,6 @@ use server_common::{REGISTRY_CLIENT_ID, Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers CreateTopics.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -119,7 +119,6 @@ fn fields(expiry: Expiry) -> (ErrorCode, Timestamp) {
     expiry.map_or_else(|error| (error, Timestamp::NONE), |expiry| (ErrorCode::NONE, expiry))
 }
 
-/// Answers RenewDelegationToken.
 pub(crate) fn renew(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -132,7 +131,6 @@ pub(crate) fn renew(
     })
 }
 
-/// Answers ExpireDelegationToken.
 pub(crate) fn expire(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -35,7 +35,6 @@ use server_common::{
 
 use crate::node::Node;
 
-/// Answers DeleteRecords.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

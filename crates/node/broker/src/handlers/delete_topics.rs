@@ -20,7 +20,6 @@ use crate::node::Node;
 /// From this version on clients know TOPIC_DELETION_DISABLED.
 pub(super) const DISABLED_SINCE: i16 = 3;
 
-/// Answers DeleteTopics.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -23,7 +23,6 @@ use crate::node::Node;
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// Answers DescribeCluster.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

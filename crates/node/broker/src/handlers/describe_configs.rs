@@ -30,7 +30,6 @@ use crate::node::Node;
 
 mod status;
 
-/// Answers DescribeConfigs.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

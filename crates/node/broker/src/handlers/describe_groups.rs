@@ -12,7 +12,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers DescribeGroups.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

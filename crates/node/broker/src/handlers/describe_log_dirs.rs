@@ -25,7 +25,6 @@ use crate::node::Node;
 /// By directory and topic.
 type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>;
 
-/// Answers DescribeLogDirs.
 pub(crate) fn handle(
     node: &Node,
     _: &RequestContext<'_>,

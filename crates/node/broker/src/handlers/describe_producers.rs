@@ -13,7 +13,6 @@ use server_common::{Reply, RequestContext, ResponseBudget};
 
 use crate::node::Node;
 
-/// Answers DescribeProducers.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

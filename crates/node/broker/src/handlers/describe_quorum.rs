@@ -16,7 +16,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers DescribeQuorum.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -25,7 +25,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers DescribeTopicPartitions.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

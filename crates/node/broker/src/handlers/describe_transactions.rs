@@ -14,7 +14,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers DescribeTransactions.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -13,7 +13,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers ElectLeaders.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

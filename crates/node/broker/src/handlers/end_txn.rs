@@ -19,7 +19,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers EndTxn.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -48,7 +48,6 @@ mod delayed_fetch;
 
 use delayed_fetch::{DelayedFetch, FetchOperation, Response, SessionKind};
 
-/// Answers Fetch.
 pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Response> {
     let (replica, broker_epoch) = if cx.version() >= 15 {
         (request.replica_state.replica_id, request.replica_state.replica_epoch)

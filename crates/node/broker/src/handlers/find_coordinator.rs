@@ -28,7 +28,6 @@ const SHARE: i8 = 2;
 /// The version from which on share coordinators are found.
 const SHARE_SINCE: i16 = 6;
 
-/// Answers FindCoordinator.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -29,7 +29,6 @@ pub(super) fn refused(error_code: ErrorCode) -> InitProducerIdResponse {
     InitProducerIdResponse { error_code, producer_epoch: ProducerEpoch::NONE, ..InitProducerIdResponse::default() }
 }
 
-/// Answers InitProducerId.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

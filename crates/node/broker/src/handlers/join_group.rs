@@ -12,7 +12,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers JoinGroup.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -20,7 +20,6 @@ const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
-/// Answers ListConfigResources.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

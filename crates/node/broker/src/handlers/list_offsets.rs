@@ -56,7 +56,6 @@ const DEBUGGING: BrokerId = BrokerId(-2);
 /// A request with no more time than this waits only a moment for a stalled partition.
 const HURRY_MS: i32 = 10_000;
 
-/// Answers ListOffsets.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -24,7 +24,6 @@ use crate::node::Node;
 /// States that Kafka has only in memory. They are valid filters, but match no transaction.
 const NEVER_SEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
-/// Answers ListTransactions.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -45,7 +45,6 @@ use crate::node::Node;
 /// How long an answer waits for new topics.
 const NEW_TOPICS_MS: u64 = 1000;
 
-/// Answers Metadata.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -19,7 +19,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers OffsetFetch.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

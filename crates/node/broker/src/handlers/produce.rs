@@ -71,7 +71,6 @@ use transaction_verification::{TransactionVerification, UnverifiedBatch, Verific
 
 type Response = Throttled<ProduceResponse<'static>>;
 
-/// Answers Produce.
 pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceRequest<'_>, now: Now) -> Reply<Response> {
     let params = ProduceParams {
         version: cx.version(),

@@ -107,7 +107,6 @@ fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpo
     Ok((voter, endpoint))
 }
 
-/// Answers AddRaftVoter.
 pub(crate) fn add(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -137,7 +136,6 @@ pub(crate) fn add(
     })
 }
 
-/// Answers RemoveRaftVoter.
 pub(crate) fn remove(
     node: &Node,
     cx: &RequestContext<'_>,

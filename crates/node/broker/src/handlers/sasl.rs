@@ -13,7 +13,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers SaslHandshake.
 pub(crate) fn handshake(
     _: &Node,
     _: &RequestContext<'_>,
@@ -23,7 +22,6 @@ pub(crate) fn handshake(
     SaslHandshakeResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE, ..SaslHandshakeResponse::default() }.into()
 }
 
-/// Answers SaslAuthenticate.
 pub(crate) fn authenticate(
     _: &Node,
     _: &RequestContext<'_>,

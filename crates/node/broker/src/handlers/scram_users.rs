@@ -20,7 +20,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers DescribeUserScramCredentials.
 pub(crate) fn describe(
     node: &Node,
     _: &RequestContext<'_>,
@@ -77,7 +76,6 @@ pub(crate) fn describe(
     DescribeUserScramCredentialsResponse { results, error_message: None, ..Default::default() }.into()
 }
 
-/// Answers AlterUserScramCredentials.
 pub(crate) fn alter(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -133,7 +133,6 @@ fn is_valid(said: &[Acknowledgement], renews: bool) -> bool {
     })
 }
 
-/// Answers ShareAcknowledge.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

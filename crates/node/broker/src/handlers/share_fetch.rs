@@ -52,7 +52,6 @@ fn failed(error_code: ErrorCode, message: Option<&'static str>) -> Answer {
     WithFileRanges { message, ranges: Vec::new() }
 }
 
-/// Answers ShareFetch.
 pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRequest<'_>, now: Now) -> Reply<Answer> {
     let member = match member(node, request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(member) => member,

@@ -49,7 +49,6 @@ use crate::node::Node;
 /// How long another broker has to say where its logs end.
 const ANSWER_MS: u64 = 10_000;
 
-/// Answers DescribeShareGroupOffsets.
 pub(crate) fn describe(
     node: &Node,
     _: &RequestContext<'_>,
@@ -251,7 +250,6 @@ fn check_group(node: &Node, id: &Str<'_>) -> Result<(), ErrorCode> {
     }
 }
 
-/// Answers AlterShareGroupOffsets.
 pub(crate) fn alter(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -339,7 +337,6 @@ fn offsets_deleted<'a>(group: &Str<'_>, topics: impl Iterator<Item = &'a (Arc<st
     topics.map(|(name, _)| change().old_value(format!("offsets in {name}"))).collect()
 }
 
-/// Answers DeleteShareGroupOffsets.
 pub(crate) fn delete(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -55,7 +55,6 @@ fn ask<R: Send + 'static>(
     })
 }
 
-/// Answers InitializeShareGroupState.
 pub(crate) fn initialize(
     node: &Node,
     _: &RequestContext<'_>,
@@ -81,7 +80,6 @@ pub(crate) fn initialize(
     })
 }
 
-/// Answers ReadShareGroupState.
 pub(crate) fn read(
     node: &Node,
     _: &RequestContext<'_>,
@@ -115,7 +113,6 @@ pub(crate) fn read(
     })
 }
 
-/// Answers WriteShareGroupState.
 pub(crate) fn write(
     node: &Node,
     _: &RequestContext<'_>,
@@ -150,7 +147,6 @@ pub(crate) fn write(
     })
 }
 
-/// Answers DeleteShareGroupState.
 pub(crate) fn delete(
     node: &Node,
     _: &RequestContext<'_>,
@@ -175,7 +171,6 @@ pub(crate) fn delete(
     })
 }
 
-/// Answers ReadShareGroupStateSummary.
 pub(crate) fn summary(
     node: &Node,
     _: &RequestContext<'_>,

@@ -12,7 +12,6 @@ use server_common::{Reply, RequestContext};
 use super::streams_group_heartbeat::are_offered;
 use crate::node::Node;
 
-/// Answers StreamsGroupDescribe.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

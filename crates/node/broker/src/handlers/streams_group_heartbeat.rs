@@ -23,7 +23,6 @@ pub(super) fn are_offered(node: &Node) -> bool {
     node.config.groups.has_streams_groups && node.metadata_cache.image().features.level("streams.version") > 0
 }
 
-/// Answers StreamsGroupHeartbeat.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

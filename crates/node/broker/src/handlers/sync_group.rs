@@ -11,7 +11,6 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Answers SyncGroup.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -56,7 +56,6 @@ fn is_early(instance: &ClientInstance, wanted: &EffectiveSubscription, now: Mono
     instance.heard_at.is_some_and(|at| now.plus_ms(SLACK_MS) < at.plus_ms(wanted.interval_ms.unsigned_abs().into()))
 }
 
-/// Answers GetTelemetrySubscriptions.
 pub(crate) fn subscriptions(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -93,7 +92,6 @@ pub(crate) fn without_null(body: &[u8]) -> Option<Vec<u8>> {
     (rest == [0, 0]).then(|| [before, &[1, 0]].concat())
 }
 
-/// Answers PushTelemetry.
 pub(crate) fn push(
     node: &Node,
     cx: &RequestContext<'_>,

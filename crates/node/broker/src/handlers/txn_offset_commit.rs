@@ -41,7 +41,6 @@ const ABORTABLE_SINCE: i16 = 4;
 /// From this version on, clients know COORDINATOR_LOAD_IN_PROGRESS.
 const LOADING_SINCE: i16 = 2;
 
-/// Answers TxnOffsetCommit.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -32,7 +32,6 @@ type Response = Decision<UpdateFeaturesResponse<'static>>;
 /// The upgrade type of a request that only raises levels.
 const UPGRADE: i8 = 1;
 
-/// Answers UpdateFeatures.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

@@ -35,7 +35,6 @@ use crate::node::Node;
 /// How long a marker may take to be committed. Kafka's `request.timeout.ms`.
 const TIMEOUT_MS: u64 = 30_000;
 
-/// Answers WriteTxnMarkers.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,
