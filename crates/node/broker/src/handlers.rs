@@ -63,6 +63,16 @@ fn for_producers(code: ErrorCode, knows_fenced: bool) -> ErrorCode {
     if code == ErrorCode::PRODUCER_FENCED && !knows_fenced { ErrorCode::INVALID_PRODUCER_EPOCH } else { code }
 }
 
+/// A closure that unwraps the group coordinator's response to one kind of request.
+macro_rules! expect_response {
+    ($kind:ident) => {
+        |response| match response {
+            coordinator::group::Response::$kind(response) => response,
+            other => unreachable!("a {} was answered with {other:?}", stringify!($kind)),
+        }
+    };
+}
+
 pub(crate) mod acls;
 pub(crate) mod add_offsets_to_txn;
 pub(crate) mod add_partitions_to_txn;

@@ -119,19 +119,18 @@ impl GroupCoordinatorService {
         gather::mapped(self.ticket(client, group, body, now), answer)
     }
 
-    /// The same for a request whose changes the log names with their `audit`.
+    /// The same for a request whose changes appear in the audit log.
     pub fn submit_audited<R: Send + 'static>(
         &self,
-        audit: &AuditContext,
-        client: GroupClient<'_>,
+        cx: &RequestContext<'_>,
         group: &Str<'_>,
         body: Body<'_>,
         now: Now,
         answer: impl FnOnce(Response) -> R + Send + 'static,
     ) -> Reply<R> {
-        let ticket =
-            self.with_caller(client, |caller| self.runtime.submit_audited(audit, group, Request { caller, body }, now));
-        gather::mapped(ticket, answer)
+        let audit = cx.audit_context();
+        let submit = |caller: Caller<'_>| self.runtime.submit_audited(&audit, group, Request { caller, body }, now);
+        gather::mapped(self.with_caller(cx.into(), submit), answer)
     }
 
     /// Asks the coordinator of `group`. The ticket may be answered already.

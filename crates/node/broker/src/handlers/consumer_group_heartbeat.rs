@@ -4,7 +4,7 @@
 //! The rules are the coordinator's: [`coordinator::group`]. As in Kafka, the feature `group.version` and the config
 //! `group.coordinator.rebalance.protocols` can turn these groups off.
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     ErrorCode,
     messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse},
@@ -30,10 +30,11 @@ pub(crate) fn handle(
         return ConsumerGroupHeartbeatResponse { error_code, ..ConsumerGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.coordinators.groups.submit(cx.into(), &group, Body::ConsumerGroupHeartbeat(request), now, |response| {
-        match response {
-            Response::ConsumerGroupHeartbeat(response) => response,
-            other => unreachable!("a ConsumerGroupHeartbeat was answered with {other:?}"),
-        }
-    })
+    node.coordinators.groups.submit(
+        cx.into(),
+        &group,
+        Body::ConsumerGroupHeartbeat(request),
+        now,
+        expect_response!(ConsumerGroupHeartbeat),
+    )
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use coordinator::{
-    group::{Body, Response, ShareBody, ShareResponse},
+    group::{Body, ShareBody, ShareResponse},
     share_state,
 };
 use coordinator_runtime::{Gather, all};
@@ -55,12 +55,9 @@ fn delete(node: &Node, id: &Str<'_>, audit: AuditContext, now: Now) -> Reply<Res
             if !error.is_none() {
                 return Reply::Now(refused(id, error));
             }
-            groups.submit_internal(Some(&audit), &id, Body::DeleteGroups(vec![id.clone()]), now).map(|response| {
-                match response {
-                    Response::DeleteGroups(results) => results,
-                    other => unreachable!("a DeleteGroups was answered with {other:?}"),
-                }
-            })
+            groups
+                .submit_internal(Some(&audit), &id, Body::DeleteGroups(vec![id.clone()]), now)
+                .map(expect_response!(DeleteGroups))
         })
     })
 }

@@ -2,7 +2,7 @@
 //!
 //! The rules are the coordinator's: [`coordinator::group`].
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     messages::heartbeat::{HeartbeatRequest, HeartbeatResponse},
     types::Now,
@@ -18,8 +18,5 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<HeartbeatResponse> {
     let group = request.group_id.clone();
-    node.coordinators.groups.submit(cx.into(), &group, Body::Heartbeat(request), now, |response| match response {
-        Response::Heartbeat(response) => response,
-        other => unreachable!("a Heartbeat was answered with {other:?}"),
-    })
+    node.coordinators.groups.submit(cx.into(), &group, Body::Heartbeat(request), now, expect_response!(Heartbeat))
 }

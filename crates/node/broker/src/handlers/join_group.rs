@@ -3,7 +3,7 @@
 //!
 //! The rules are the coordinator's: [`coordinator::group`].
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     messages::join_group::{JoinGroupRequest, JoinGroupResponse},
     types::Now,
@@ -19,8 +19,5 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<JoinGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.coordinators.groups.submit(cx.into(), &group, Body::JoinGroup(request), now, |response| match response {
-        Response::JoinGroup(response) => response,
-        other => unreachable!("a JoinGroup was answered with {other:?}"),
-    })
+    node.coordinators.groups.submit(cx.into(), &group, Body::JoinGroup(request), now, expect_response!(JoinGroup))
 }

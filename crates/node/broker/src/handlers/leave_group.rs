@@ -2,7 +2,7 @@
 //!
 //! The rules are the coordinator's: [`coordinator::group`].
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse},
     types::Now,
@@ -18,15 +18,5 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<LeaveGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.coordinators.groups.submit_audited(
-        &cx.audit_context(),
-        cx.into(),
-        &group,
-        Body::LeaveGroup(request),
-        now,
-        |response| match response {
-            Response::LeaveGroup(response) => response,
-            other => unreachable!("a LeaveGroup was answered with {other:?}"),
-        },
-    )
+    node.coordinators.groups.submit_audited(cx, &group, Body::LeaveGroup(request), now, expect_response!(LeaveGroup))
 }

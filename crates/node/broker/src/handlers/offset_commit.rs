@@ -2,7 +2,7 @@
 //!
 //! The rules are the coordinator's: [`coordinator::group`].
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse},
     types::Now,
@@ -18,20 +18,10 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<OffsetCommitResponse<'static>> {
     let group = request.group_id.clone();
-    let answer = |response| match response {
-        Response::OffsetCommit(response) => response,
-        other => unreachable!("a OffsetCommit was answered with {other:?}"),
-    };
+    let answer = expect_response!(OffsetCommit);
     // The log never names the commits of members.
     if request.generation_id_or_member_epoch >= 0 {
         return node.coordinators.groups.submit(cx.into(), &group, Body::OffsetCommit(request), now, answer);
     }
-    node.coordinators.groups.submit_audited(
-        &cx.audit_context(),
-        cx.into(),
-        &group,
-        Body::OffsetCommit(request),
-        now,
-        answer,
-    )
+    node.coordinators.groups.submit_audited(cx, &group, Body::OffsetCommit(request), now, answer)
 }

@@ -2,7 +2,7 @@
 //!
 //! The rules are the coordinator's: [`coordinator::group`].
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse},
     types::Now,
@@ -19,14 +19,10 @@ pub(crate) fn handle(
 ) -> Reply<OffsetDeleteResponse<'static>> {
     let group = request.group_id.clone();
     node.coordinators.groups.submit_audited(
-        &cx.audit_context(),
-        cx.into(),
+        cx,
         &group,
         Body::OffsetDelete(request),
         now,
-        |response| match response {
-            Response::OffsetDelete(response) => response,
-            other => unreachable!("a OffsetDelete was answered with {other:?}"),
-        },
+        expect_response!(OffsetDelete),
     )
 }

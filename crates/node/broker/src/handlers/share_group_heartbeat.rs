@@ -2,7 +2,7 @@
 //!
 //! With `share.version` 0 there are no share groups, and the answer is UNSUPPORTED_VERSION.
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     ErrorCode,
     messages::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse},
@@ -23,10 +23,11 @@ pub(crate) fn handle(
         return ShareGroupHeartbeatResponse { error_code, ..ShareGroupHeartbeatResponse::default() }.into();
     }
     let group = request.group_id.clone();
-    node.coordinators.groups.submit(cx.into(), &group, Body::ShareGroupHeartbeat(request), now, |response| {
-        match response {
-            Response::ShareGroupHeartbeat(response) => response,
-            other => unreachable!("a ShareGroupHeartbeat was answered with {other:?}"),
-        }
-    })
+    node.coordinators.groups.submit(
+        cx.into(),
+        &group,
+        Body::ShareGroupHeartbeat(request),
+        now,
+        expect_response!(ShareGroupHeartbeat),
+    )
 }

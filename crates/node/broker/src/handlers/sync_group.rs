@@ -2,7 +2,7 @@
 //!
 //! The rules are the coordinator's: [`coordinator::group`].
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use protocol::{
     messages::sync_group::{SyncGroupRequest, SyncGroupResponse},
     types::Now,
@@ -18,8 +18,5 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<SyncGroupResponse<'static>> {
     let group = request.group_id.clone();
-    node.coordinators.groups.submit(cx.into(), &group, Body::SyncGroup(request), now, |response| match response {
-        Response::SyncGroup(response) => response,
-        other => unreachable!("a SyncGroup was answered with {other:?}"),
-    })
+    node.coordinators.groups.submit(cx.into(), &group, Body::SyncGroup(request), now, expect_response!(SyncGroup))
 }
