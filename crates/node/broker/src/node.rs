@@ -28,7 +28,7 @@ use replica_manager::{LogDirs, Partition, PartitionEffects, ReplicaManager};
 use security::node_key::{NodeIdentity, NodeKey};
 use server_common::{
     Authorizer, ClientMetricsManager, ClientQuotaManager, Destination, MetadataCache, Notify, Outbox, OutdatedClients,
-    Principal, Promise, Purpose, Random, ResponseBudget, metrics::Metrics,
+    Principal, Promise, Purpose, Random, ResponseBudget, logging::AuditContext, metrics::Metrics,
 };
 use storage::{Disk, DiskError, LogDirError};
 use tiered_storage::RemoteLogManager;
@@ -350,9 +350,10 @@ impl Node {
         })
     }
 
-    /// Calls `f` with the broker's and the cluster's configs, from which topics inherit.
-    pub fn with_layers<R>(&self, image: &Image, f: impl FnOnce(BrokerLayers<'_>) -> R) -> R {
-        f(self.metadata_cache.config_layers(image))
+    /// Has a missing topic created. Without `audit`, this broker itself needs the topic. Returns whether a request will
+    /// be sent to the controller.
+    pub(crate) fn auto_create_topic(&self, image: &Image, name: &str, audit: Option<AuditContext>) -> bool {
+        self.controller_clients.auto_topic_creation.request_topic(self.metadata_cache.config_layers(image), name, audit)
     }
 }
 

@@ -423,8 +423,7 @@ impl Worker for Lag {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
         if self.due <= now.mono {
             node.look_at_followers(now);
-            let image = node.image();
-            let lag_max_ms = node.metadata_cache.config_layers(&image).long("replica.lag.time.max.ms");
+            let lag_max_ms = node.metadata_cache.long_config("replica.lag.time.max.ms");
             self.due = now.mono.plus_ms((u64::try_from(lag_max_ms).unwrap_or(0) / 4).max(1));
         }
         Step::SleepUntil(self.due)

@@ -160,8 +160,7 @@ impl TransactionVerifier {
     ) -> PendingResult<VerificationResults> {
         let (promise, ticket) = promise();
         let again_ms = if question.adds_partitions {
-            let image = metadata_cache.image();
-            let again_ms = metadata_cache.config_layers(&image).int("add.partitions.to.txn.retry.backoff.max.ms");
+            let again_ms = metadata_cache.int_config("add.partitions.to.txn.retry.backoff.max.ms");
             u64::try_from(again_ms).unwrap_or(0)
         } else {
             0
@@ -185,7 +184,6 @@ impl TransactionVerifier {
     /// When to call it again if `notify` does not wake the worker first.
     pub fn step(&self, metadata_cache: &MetadataCache, outbox: &Outbox, now: Monotonic) -> Option<Monotonic> {
         let waker = Waker::from(Arc::clone(&self.notify));
-        let image = metadata_cache.image();
         let state = &mut *self.state.lock();
         while let Some((_, waiting)) = state.again.pop_front_if(|(at, _)| *at <= now) {
             state.add(metadata_cache, waiting);
@@ -196,7 +194,7 @@ impl TransactionVerifier {
             talk.ask(broker, outbox, now);
             again.extend(talk.hear(now, &waker));
             if !again.is_empty() {
-                let backoff_ms = metadata_cache.config_layers(&image).int("add.partitions.to.txn.retry.backoff.ms");
+                let backoff_ms = metadata_cache.int_config("add.partitions.to.txn.retry.backoff.ms");
                 let again_at = now.plus_ms(u64::try_from(backoff_ms).unwrap_or(0));
                 state.again.extend(again.into_iter().map(|waiting| (again_at, waiting)));
             }

@@ -232,8 +232,7 @@ impl ReplicaManager {
     /// How many threads open the logs of one directory.
     #[must_use]
     pub fn recovery_threads(&self) -> usize {
-        let image = self.metadata_cache.image();
-        let threads = self.metadata_cache.config_layers(&image).int("num.recovery.threads.per.data.dir");
+        let threads = self.metadata_cache.int_config("num.recovery.threads.per.data.dir");
         usize::try_from(threads).unwrap_or(1).max(1)
     }
 

@@ -50,7 +50,7 @@ pub(crate) struct ReplicationQuotas {
 
 impl ReplicaManager {
     fn limit(&self, name: &str) -> i64 {
-        self.metadata_cache.config_layers(&self.metadata_cache.image()).long(name)
+        self.metadata_cache.long_config(name)
     }
 
     /// Until when a follower has to wait for records of a throttled partition that this node leads.

@@ -255,6 +255,18 @@ impl MetadataCache {
         image.configs.broker_layers(self.node_id, &self.file)
     }
 
+    /// The current value of one of this node's `int` configs.
+    #[must_use]
+    pub fn int_config(&self, name: &str) -> i32 {
+        self.config_layers(&self.image()).int(name)
+    }
+
+    /// The same for a `long` config.
+    #[must_use]
+    pub fn long_config(&self, name: &str) -> i64 {
+        self.config_layers(&self.image()).long(name)
+    }
+
     /// The limits on connections to this listener. They can be changed while the node runs, except for the listener of
     /// a controller: a limit that keeps the voters apart could never be changed back.
     #[must_use]

@@ -189,8 +189,7 @@ impl RemoteLogManager {
         if let Some(limit) = limit {
             copier.quota.spend(size, limit, now.mono);
         }
-        let reserve =
-            replicas.metadata_cache.config_layers(&replicas.metadata_cache.image()).long("milena.disk.reserve.bytes");
+        let reserve = replicas.metadata_cache.long_config("milena.disk.reserve.bytes");
         let reserve = u64::try_from(reserve).unwrap_or(0);
         let room = copier.bytes.saturating_add(reserve);
         drop(copier);

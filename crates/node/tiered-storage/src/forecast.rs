@@ -76,10 +76,7 @@ impl RemoteLogManager {
         let kept = self.activity.failure().map(|_| kept(replicas));
         let room = |id: &Uuid| {
             let (free, total) = replicas.dirs.online().find(|dir| dir.id == *id)?.disk_bytes();
-            let reserve = replicas
-                .metadata_cache
-                .config_layers(&replicas.metadata_cache.image())
-                .long("milena.disk.reserve.bytes");
+            let reserve = replicas.metadata_cache.long_config("milena.disk.reserve.bytes");
             (free >= 0).then(|| (free - reserve.min(total / 32)).max(0) as f64)
         };
         let rooms: SortedMap<Uuid, f64> = kept.iter().flatten().filter_map(|(id, _)| Some((*id, room(id)?))).collect();

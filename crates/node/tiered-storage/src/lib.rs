@@ -208,24 +208,20 @@ impl RemoteLogManager {
 
     /// How often to look for segments to copy and for copies to delete.
     fn interval_ms(&self, replicas: &ReplicaManager) -> u64 {
-        let image = replicas.metadata_cache.image();
-        u64::try_from(replicas.metadata_cache.config_layers(&image).long("remote.log.manager.task.interval.ms"))
-            .unwrap_or(1)
+        u64::try_from(replicas.metadata_cache.long_config("remote.log.manager.task.interval.ms")).unwrap_or(1)
     }
 
     /// How many workers there are of a kind, by the config that says it. Without a store, there is nothing to do.
     #[must_use]
     pub fn threads(&self, replicas: &ReplicaManager, config: &str) -> usize {
-        let image = replicas.metadata_cache.image();
-        let threads = usize::try_from(replicas.metadata_cache.config_layers(&image).int(config)).unwrap_or(1);
+        let threads = usize::try_from(replicas.metadata_cache.int_config(config)).unwrap_or(1);
         if self.store.is_some() { threads } else { 0 }
     }
 
     /// How long a fetch waits for a copy.
     #[must_use]
     pub fn wait_ms(&self, replicas: &ReplicaManager) -> u64 {
-        let image = replicas.metadata_cache.image();
-        u64::try_from(replicas.metadata_cache.config_layers(&image).int("remote.fetch.max.wait.ms")).unwrap_or(0)
+        u64::try_from(replicas.metadata_cache.int_config("remote.fetch.max.wait.ms")).unwrap_or(0)
     }
 
     /// What there should be in the store.

@@ -89,7 +89,7 @@ fn min_isr(layers: BrokerLayers<'_>, overrides: &Overrides) -> MinIsr {
 /// Writes all metrics of partitions and brokers.
 pub(super) fn write(node: &Node, per_partition: bool, out: &mut Writer) {
     let image = node.image();
-    let partitions = node.with_layers(&image, |layers| Partitions::of(&image, layers, node.broker_id));
+    let partitions = Partitions::of(&image, node.metadata_cache.config_layers(&image), node.broker_id);
     let fenced = image.cluster.brokers.values().filter(|broker| broker.fenced).count();
     let active = image.cluster.brokers.len() - fenced;
     let of_broker = [

@@ -30,11 +30,7 @@ pub(crate) fn handle(
 ) -> Reply<AddOffsetsToTxnResponse> {
     let image = node.image();
     let Some(topic) = image.topics.by_name(CONSUMER_OFFSETS) else {
-        node.controller_clients.auto_topic_creation.request_topic(
-            node.metadata_cache.config_layers(&image),
-            CONSUMER_OFFSETS,
-            None,
-        );
+        node.auto_create_topic(&image, CONSUMER_OFFSETS, None);
         let error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
         return AddOffsetsToTxnResponse { error_code, ..AddOffsetsToTxnResponse::default() }.into();
     };

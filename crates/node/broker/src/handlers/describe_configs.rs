@@ -104,6 +104,7 @@ fn entries(
         let set = image.configs.get(&ConfigResource::new(kind, &*name));
         set.map(|configs| Overrides::clone(configs)).unwrap_or_default()
     };
+    let layers = node.metadata_cache.config_layers(&image);
     match ResourceType::from_code(resource.resource_type) {
         Some(kind @ ResourceType::Topic) => {
             if topic_name::check(&name).is_err() {
@@ -112,14 +113,12 @@ fn entries(
             if image.topics.by_name(&name).is_none() {
                 return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ""));
             }
-            Ok(node.with_layers(&image, |layers| describe::describe_topic(layers, &overrides(kind))))
+            Ok(describe::describe_topic(layers, &overrides(kind)))
         }
         Some(kind @ ResourceType::Broker) if name.is_empty() => {
             Ok(describe::describe_cluster_default(&overrides(kind)))
         }
-        Some(ResourceType::Broker) if *name == *node.broker_id.to_string() => {
-            Ok(node.with_layers(&image, describe::describe_broker))
-        }
+        Some(ResourceType::Broker) if *name == *node.broker_id.to_string() => Ok(describe::describe_broker(layers)),
         Some(ResourceType::Broker) => Err((
             ErrorCode::INVALID_REQUEST,
             "the resource name must be this broker's ID, or empty for the cluster-wide defaults",
@@ -127,9 +126,7 @@ fn entries(
         Some(ResourceType::Group) if name.is_empty() => {
             Err((ErrorCode::INVALID_REQUEST, "the group name must not be empty"))
         }
-        Some(kind @ ResourceType::Group) => {
-            Ok(node.with_layers(&image, |layers| describe::describe_group(layers, &overrides(kind))))
-        }
+        Some(kind @ ResourceType::Group) => Ok(describe::describe_group(layers, &overrides(kind))),
         Some(ResourceType::ClientMetrics) if name.is_empty() => {
             Err((ErrorCode::INVALID_REQUEST, "the subscription name must not be empty"))
         }

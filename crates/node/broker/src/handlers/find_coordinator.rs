@@ -73,11 +73,7 @@ fn find(node: &Node, cx: &RequestContext<'_>, key_type: i8, key: &Str<'_>) -> Co
     };
     let image = node.image();
     let Some(topic) = image.topics.by_name(name) else {
-        node.controller_clients.auto_topic_creation.request_topic(
-            node.metadata_cache.config_layers(&image),
-            name,
-            None,
-        );
+        node.auto_create_topic(&image, name, None);
         return failed(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the coordinator's internal topic is being created");
     };
     let leader = i32::try_from(topic.partitions.len())

@@ -83,7 +83,7 @@ pub(crate) fn handle(
         return response.into();
     }
     let timeout_ms = match request.timeout_ms {
-        ..=0 => node.metadata_cache.config_layers(&node.image()).long("remote.list.offsets.request.timeout.ms"),
+        ..=0 => node.metadata_cache.long_config("remote.list.offsets.request.timeout.ms"),
         asked => asked.into(),
     };
     let mut asked = SortedMap::new();

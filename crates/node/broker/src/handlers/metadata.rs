@@ -105,11 +105,7 @@ pub(crate) fn handle(
                     && text != topic_name::REMOTE_LOG_METADATA
                     && image.topics.colliding_with(&text).is_none()
                     && node.controller_clients.auto_topic_creation.reserved.mirror_of(&image, &text).is_none()
-                    && node.controller_clients.auto_topic_creation.request_topic(
-                        node.metadata_cache.config_layers(&image),
-                        &text,
-                        Some(cx.audit_context()),
-                    )
+                    && node.auto_create_topic(&image, &text, Some(cx.audit_context()))
                 {
                     new.insert(text.into_owned());
                 }

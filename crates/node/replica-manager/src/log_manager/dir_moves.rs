@@ -271,10 +271,7 @@ impl LogDirMover {
 /// How many bytes all moves together may copy in a second. This can change while they run.
 #[must_use]
 pub(crate) fn bytes_per_second(replicas: &ReplicaManager) -> i64 {
-    replicas
-        .metadata_cache
-        .config_layers(&replicas.metadata_cache.image())
-        .long("replica.alter.log.dirs.io.max.bytes.per.second")
+    replicas.metadata_cache.long_config("replica.alter.log.dirs.io.max.bytes.per.second")
 }
 
 /// The move that a worker has taken.

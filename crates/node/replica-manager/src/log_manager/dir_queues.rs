@@ -119,8 +119,7 @@ impl ReplicaManager {
             return;
         }
         let Some(before) = dir.space.begin_look(now) else { return };
-        let image = self.metadata_cache.image();
-        let reserve = self.metadata_cache.config_layers(&image).long("milena.disk.reserve.bytes");
+        let reserve = self.metadata_cache.long_config("milena.disk.reserve.bytes");
         match dir.log_dir.look_at_space(u64::try_from(reserve).unwrap_or(0)) {
             Ok(status) => dir.space.looked(before, status, dir.log_dir.path()),
             Err(error) => dir.space.could_not_look(&error),
