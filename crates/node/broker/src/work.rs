@@ -341,14 +341,8 @@ fn search(node: &Node, now: Now) -> Step {
     if !node.sees_all_transactions() {
         return Step::Idle;
     }
-    let (replicas, after_crash) = (&node.replicas, node.runs_after_crash);
-    Step::SleepUntil(node.coordinators.hanging_transactions.step(
-        replicas,
-        &node.metadata_cache,
-        &node.outbox,
-        after_crash,
-        now.mono,
-    ))
+    let (hanging, after_crash) = (&node.coordinators.hanging_transactions, node.runs_after_crash);
+    Step::SleepUntil(hanging.step(&node.replicas, &node.metadata_cache, &node.outbox, after_crash, now.mono))
 }
 
 fn snapshot(node: &Node, now: Now) -> Step {

@@ -91,10 +91,8 @@ impl<T> Largest<T> {
 /// The lag of groups in `partitions`. If there are too many, only the largest are included.
 fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
     let mut has_offsets = false;
-    node.coordinators
-        .groups
-        .runtime
-        .for_each_loaded(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
+    let groups = &node.coordinators.groups.runtime;
+    groups.for_each_loaded(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
     if !has_offsets || partitions.is_empty() {
         return Vec::new();
     }

@@ -176,16 +176,12 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         let connections = all.entry(Arc::clone(&peer.listener)).or_default();
         (connections.open, connections.opened) = (connections.open + 1, connections.opened + 1);
     }
+    let requires_authentication = shared.node.clients.logins.requires_authentication(&peer.listener);
     let mut connection = Connection {
         socket,
         tls,
         crl_version: lists_seen,
-        authenticator: shared
-            .node
-            .clients
-            .logins
-            .requires_authentication(&peer.listener)
-            .then(|| Box::new(Authenticator::new(active))),
+        authenticator: requires_authentication.then(|| Box::new(Authenticator::new(active))),
         peer,
         shared: Arc::clone(&shared),
         buffer: Buffer::default(),
@@ -371,11 +367,8 @@ impl Connection {
 
     /// Whether the client has closed the connection during a long mute, and no longer wants what it has sent.
     fn has_given_up(&self, cx: &Context<'_>, now: Monotonic) -> io::Result<bool> {
-        let is_long = self
-            .pipeline
-            .muted_until()
-            .max(self.throttled_until)
-            .is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
+        let muted_until = self.pipeline.muted_until().max(self.throttled_until);
+        let is_long = muted_until.is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
         let is_hopeless = self.throttled_until.is_some_and(|until| until > now.plus_ms(THROTTLE_MS_MAX));
         if !is_long || !self.pipeline.is_empty() || self.has_acks_zero_records() && !is_hopeless {
             return Ok(false);
@@ -555,11 +548,7 @@ impl Connection {
                 return Poll::Ready(Err(CloseReason::Closed("the client did not authenticate within 30 seconds")));
             }
             if deadline <= now.mono {
-                return if self.pipeline.is_empty() {
-                    Poll::Ready(Err(CloseReason::Idle))
-                } else {
-                    Poll::Ready(Ok(()))
-                };
+                return Poll::Ready(if self.pipeline.is_empty() { Err(CloseReason::Idle) } else { Ok(()) });
             }
             if self.timer_deadline.is_none_or(|armed| armed > deadline) {
                 self.timer.as_mut().reset(tokio::time::Instant::now() + deadline.since(now.mono));

@@ -497,12 +497,8 @@ impl Link {
         let write = async move {
             // The last idle thread has to watch the other connections.
             if own.wake_idle_thread() {
-                replica_manager::fetcher_step_once(
-                    &node.replicas,
-                    &node.outbox,
-                    node.controller_clients.lifecycle.epoch(),
-                    clock.now(),
-                );
+                let epoch = node.controller_clients.lifecycle.epoch();
+                replica_manager::fetcher_step_once(&node.replicas, &node.outbox, epoch, clock.now());
             } else {
                 node.replicas.fetchers.notify.notify_one();
             }

@@ -24,12 +24,8 @@ pub(super) fn check(
     now: Now,
 ) -> Result<(), &'static str> {
     let reject = |peer: &Peer, reason: &str| {
-        node.clients.logins.failed(
-            peer,
-            "node claim",
-            &format!("a connection claims to come from a node, but {reason}"),
-            now,
-        );
+        let reason = format!("a connection claims to come from a node, but {reason}");
+        node.clients.logins.failed(peer, "node claim", &reason, now);
         Err(AUTHENTICATION_FAILED_REASON)
     };
     if let Origin::Unknown = peer.origin {

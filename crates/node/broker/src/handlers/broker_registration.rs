@@ -23,9 +23,6 @@ pub(crate) fn handle(
         return BrokerRegistrationResponse { error_code, ..BrokerRegistrationResponse::default() }.into();
     }
     node.controller.notice_claim(&request, &node.image(), now.mono);
-    node.controller.answer_for(
-        &request,
-        DecisionReason::Registers { previous_epoch: request.previous_broker_epoch },
-        now,
-    )
+    let reason = DecisionReason::Registers { previous_epoch: request.previous_broker_epoch };
+    node.controller.answer_for(&request, reason, now)
 }

@@ -85,12 +85,10 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceReque
     let superseded = superseded_batches(&request.topic_data);
     builder.response.responses.reserve_exact(request.topic_data.len());
     for (t, topic) in request.topic_data.iter().enumerate() {
-        let key = if params.version >= 13 {
-            TopicKey::Id(topic.topic_id)
-        } else {
-            TopicKey::Name(topic.name.to_text().into())
+        let (key, name) = match params.version {
+            13.. => (TopicKey::Id(topic.topic_id), Str::EMPTY),
+            _ => (TopicKey::Name(topic.name.to_text().into()), topic.name.clone().into_owned()),
         };
-        let name = if params.version >= 13 { Str::EMPTY } else { topic.name.clone().into_owned() };
         let partition_responses = Vec::with_capacity(topic.partition_data.len());
         let response = TopicProduceResponse { name, topic_id: topic.topic_id, partition_responses };
         builder.response.responses.push(response);

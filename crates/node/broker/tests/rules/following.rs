@@ -123,6 +123,13 @@ fn watermarks(cluster: &Cluster, at: usize) -> (Offset, Offset) {
     (partition.high_watermark(), partition.log_start())
 }
 
+/// Moves a replica to leader epoch 9, which no other node knows.
+fn enter_unknown_epoch(partition: &Partition) {
+    let known = partition.current_state().expect("it is open");
+    let partition_epoch = known.partition_epoch + 1;
+    _ = partition.apply_state(PartitionState { epoch: LeaderEpoch(9), partition_epoch, ..known });
+}
+
 #[test]
 fn only_who_looks_for_a_fault_may_ask_a_follower_where_its_log_ends() {
     let mut cluster = replicated(&[]);
@@ -229,12 +236,7 @@ pub(crate) fn follower() -> (Cluster, Arc<Partition>) {
 fn follower_with(settings: &[(&'static str, &'static str)]) -> (Cluster, Arc<Partition>) {
     let cluster = replicated(settings);
     let partition = replica(&cluster, 2);
-    let known = partition.current_state().expect("it is open");
-    _ = partition.apply_state(PartitionState {
-        epoch: LeaderEpoch(9),
-        partition_epoch: known.partition_epoch + 1,
-        ..known
-    });
+    enter_unknown_epoch(&partition);
     (cluster, partition)
 }
 
@@ -337,13 +339,8 @@ pub(crate) fn a_follower_that_fails_in_one_partition_goes_on_in_the_others() {
     let topic = cluster.node(2).replicas.topics.by_name(TOPIC).expect("it has the topic");
     let [failing, good] = [0, 1].map(|index| Arc::clone(topic.partition(index).expect("it has a replica")));
     assert!(failing.open() && good.open());
-    let known = failing.current_state().expect("it is open");
     // Its leader has never heard of such an epoch, and refuses it.
-    _ = failing.apply_state(PartitionState {
-        epoch: LeaderEpoch(9),
-        partition_epoch: known.partition_epoch + 1,
-        ..known
-    });
+    enter_unknown_epoch(&failing);
     assert_eq!(produce(&mut cluster, 0, 1, &["refused"]), ErrorCode::NONE);
     (0..100).for_each(|_| cluster.step());
     let request = produce_request(1, &[(TOPIC, 1, batch(&["followed"]))]);
@@ -509,13 +506,8 @@ fn a_follower_that_gets_more_during_a_sync_is_synced_again_at_once() {
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &[("milena.durability", "power-loss")]);
     let partition = replica(&cluster, 2);
-    let known = partition.current_state().expect("it is open");
     // A leader that nobody knows, so that nothing happens but what this test does.
-    _ = partition.apply_state(PartitionState {
-        epoch: LeaderEpoch(9),
-        partition_epoch: known.partition_epoch + 1,
-        ..known
-    });
+    enter_unknown_epoch(&partition);
     let fetched = |offset| {
         let mut records = batch(&["value"]);
         patch_placement(&mut records, Offset(offset), LeaderEpoch(9));

@@ -61,18 +61,12 @@ impl PartitionEffects {
 
 impl std::fmt::Debug for PartitionEffects {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self {
-            needs_sync: sync,
-            high_watermark,
-            fetches_to_wake: woken,
-            produces_to_complete: answered,
-            proposes_isr: proposes,
-            ..
-        } = self;
-        let (woken, answered) = (woken.len(), answered.len());
+        let Self { needs_sync: sync, high_watermark, proposes_isr: proposes, .. } = self;
+        let (woken, answered) = (self.fetches_to_wake.len(), self.produces_to_complete.len());
         write!(
             f,
-            "PartitionEffects(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, proposes: {proposes})"
+            "PartitionEffects(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, \
+             proposes: {proposes})"
         )
     }
 }

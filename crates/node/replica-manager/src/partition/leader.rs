@@ -125,7 +125,7 @@ impl Partition {
         let end = inner.log.end();
         let moved = leader.on_append(end, now.mono);
         let (log_start, high_watermark) = (inner.log.start(), leader.high_watermark());
-        let committed = if acks == -1 && appended.offsets.end > high_watermark {
+        let commit_status = if acks == -1 && appended.offsets.end > high_watermark {
             let (promise, ticket) = promise();
             // A retry also waits for later records in the log: the leader keeps its waiters in the order of offsets.
             leader.wait_for_commit(end, promise);
@@ -149,13 +149,7 @@ impl Partition {
             None if batch.header.attributes.timestamp_type() == TimestampType::LogAppendTime => now.wall,
             None => Timestamp::NONE,
         };
-        Ok(LeaderAppendInfo {
-            base_offset: appended.offsets.start,
-            log_append_time,
-            log_start,
-            commit_status: committed,
-            effects,
-        })
+        Ok(LeaderAppendInfo { base_offset: appended.offsets.start, log_append_time, log_start, commit_status, effects })
     }
 
     /// Writes a batch that this node built itself, as the leader in `epoch`, and asks for a sync. The first batch of a
@@ -216,11 +210,10 @@ impl Partition {
         inner.note_cleaned(fetched.replica, request.cleaned_offset);
         let effects = PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(high_watermark_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
-        let (needs_another_fetch, cleaned_by_all) = (inner.needs_another_fetch(request), inner.min_cleaned_offset());
         let read = ReadInfo {
             high_watermark: inner.role.high_watermark(),
-            needs_another_fetch,
-            min_cleaned_offset: cleaned_by_all,
+            needs_another_fetch: inner.needs_another_fetch(request),
+            min_cleaned_offset: inner.min_cleaned_offset(),
             ..read
         };
         drop(inner);

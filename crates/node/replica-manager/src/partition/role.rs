@@ -149,16 +149,14 @@ impl OpenPartition {
     /// Collects the side effects of a change to the role: requests whose records are now committed, and the high
     /// watermark if it `is_moved`.
     pub(super) fn collect_effects(&mut self, is_moved: bool) -> PartitionEffects {
-        let answered = match &mut self.role {
+        let produces_to_complete = match &mut self.role {
             Role::Leader(leader) => std::iter::from_fn(|| leader.pop_done()).map(|promise| (promise, Ok(()))).collect(),
             Role::Follower { .. } => Vec::new(),
         };
-        let high_watermark = is_moved.then(|| self.role.high_watermark());
-        let woken = if is_moved { self.waiters.on_commit() } else { Vec::new() };
         PartitionEffects {
-            high_watermark,
-            fetches_to_wake: woken,
-            produces_to_complete: answered,
+            high_watermark: is_moved.then(|| self.role.high_watermark()),
+            fetches_to_wake: if is_moved { self.waiters.on_commit() } else { Vec::new() },
+            produces_to_complete,
             ..PartitionEffects::default()
         }
     }
@@ -189,13 +187,9 @@ impl OpenPartition {
                 return PartitionEffects::default();
             }
             let high_watermark = self.role.high_watermark();
-            let answered = self.role.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            let effects = self.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             self.role = Role::Follower { high_watermark };
-            return PartitionEffects {
-                produces_to_complete: answered,
-                fetches_to_wake: self.waiters.take_all(),
-                ..PartitionEffects::default()
-            };
+            return effects;
         }
         if is_new_epoch && !bugs::on("epoch-begins-with-first-record") {
             self.log.begin_epoch(self.state.epoch);
