@@ -22,7 +22,7 @@ mod last_start;
 mod machine;
 mod needs;
 mod old_data;
-mod rights;
+mod permissions;
 mod scram_users;
 mod translation;
 mod volumes;

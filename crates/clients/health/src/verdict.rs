@@ -50,7 +50,7 @@ impl Verdict {
 
     /// Whether only the user's rights are in the way, so that waiting does not help.
     #[must_use]
-    pub fn lacks_only_rights(&self) -> bool {
+    pub fn lacks_only_permissions(&self) -> bool {
         self.problems.is_empty() && !self.missing.is_empty() && self.missing.iter().all(|one| one.is_denied)
     }
 }

@@ -34,7 +34,7 @@ pub async fn wait_until_healthy(
         let attempt = Instant::now();
         let result = verdict(&options, ignored, overdue).await;
         let is_final = match &result {
-            Ok(verdict) => verdict.is_healthy() || verdict.lacks_only_rights(),
+            Ok(verdict) => verdict.is_healthy() || verdict.lacks_only_permissions(),
             Err(error) => is_authentication_failure(error),
         };
         let left = timeout.saturating_sub(started.elapsed());

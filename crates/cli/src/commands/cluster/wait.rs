@@ -57,7 +57,7 @@ pub(super) async fn run(context: &mut Context, wait: &Wait) -> Result<()> {
     } else {
         print_problems(&mut context.out, &verdict.problems, &verdict.missing, &options)?;
     }
-    if verdict.lacks_only_rights() {
+    if verdict.lacks_only_permissions() {
         bail!("cannot determine whether the cluster is healthy, because this user is not authorized to see all of it");
     }
     if !verdict.is_healthy() {

@@ -1,4 +1,4 @@
-//! `milena dev --secure`: a node with TLS, logins and rights, and a file for each client.
+//! `milena dev --secure`: a node with TLS, logins and permissions, and a file for each client.
 //!
 //! ```text
 //! milena-data/
@@ -136,7 +136,7 @@ impl Secure {
         })
     }
 
-    /// Adds TLS, logins and rights to the configs of a node.
+    /// Adds TLS, logins and permissions to the configs of a node.
     pub(super) fn set(&self, file: &mut Properties) {
         for name in ["listeners", "advertised.listeners"] {
             if let Some(listeners) = file.get(name).map(|text| text.replace("PLAINTEXT://", "SASL_SSL://")) {

@@ -136,10 +136,10 @@ impl web::Node for HttpUsers {
         let Ok(node) = self.connector.node() else { return caller.limited(|_, _| false) };
         let Some(authorizer) = &node.clients.authorizer else { return caller };
         let client = peer(SocketAddr::new(from, 0)).with_principal(principal.clone());
-        let rights = Permissions::new(authorizer, node.image(), &client, "SchemaRegistry", self.clock.mono());
+        let permissions = Permissions::new(authorizer, node.image(), &client, "SchemaRegistry", self.clock.mono());
         // A change can wait for its turn, and must not use a permission that was revoked meanwhile.
         let (connector, clock) = (self.connector.clone(), self.clock);
-        let current = move || Some(rights.refreshed(connector.node().ok()?.image(), clock.mono()));
+        let current = move || Some(permissions.refreshed(connector.node().ok()?.image(), clock.mono()));
         let for_subjects = current.clone();
         caller
             .limited(move |right, topic| {

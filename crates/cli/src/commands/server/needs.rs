@@ -16,7 +16,7 @@ use rustix::{fs::Access, io::Errno};
 use super::{
     check::Findings,
     machine,
-    rights::{self, Use},
+    permissions::{self, Use},
 };
 use crate::failure::Listed;
 
@@ -77,7 +77,7 @@ impl Needs {
         self.dirs.extend(config.all_log_dirs().into_iter().map(PathBuf::from));
     }
 
-    /// Adds the advice to the last of these messages that is about rights, and to each about a read-only directory.
+    /// Adds the advice to the last of these messages that is about permissions, and to each about a read-only directory.
     pub(super) fn advise<'a>(&self, messages: impl IntoIterator<Item = &'a mut String>) {
         let (mut named, mut last) = (BTreeSet::<PathBuf>::new(), None);
         for message in messages {
@@ -97,7 +97,7 @@ impl Needs {
         named.retain(|path| !self.dirs.iter().any(|dir| path.starts_with(dir) || dir.starts_with(path)));
         let files = self.files.union(&named).flat_map(|file| uses_of_file(file));
         let uses: Vec<Use> = files.chain(self.dirs.iter().flat_map(|dir| uses_of_dir(dir))).collect();
-        if let Some(advice) = rights::advice(&uses) {
+        if let Some(advice) = permissions::advice(&uses) {
             // An error with several lines may go on after this one.
             let line = message.lines().rfind(|line| is_denial(line)).unwrap_or_default();
             let end = message.rfind(line).map_or(message.len(), |start| start + line.len());

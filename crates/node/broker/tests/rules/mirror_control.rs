@@ -15,7 +15,7 @@ use protocol::{
 };
 use server_common::{Destination, NoResponse, Peer, Principal, REGISTRY_CLIENT_ID};
 
-use crate::{logged::logged, node::TestNode, requests::CLUSTER, rights::AUTHORIZER};
+use crate::{logged::logged, node::TestNode, permissions::AUTHORIZER, requests::CLUSTER};
 
 const TOPIC: i8 = 2;
 /// The resource type of the cluster in ACLs, and of brokers in configs.

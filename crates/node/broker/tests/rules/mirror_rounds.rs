@@ -20,8 +20,8 @@ use protocol::{
 use crate::{
     batches::batch,
     cluster::{Cluster, is_agreed},
+    permissions::AUTHORIZER,
     requests::{only_produced, produce_request, set_configs},
-    rights::AUTHORIZER,
     transaction_failover::patiently,
 };
 

@@ -14,8 +14,8 @@ use server_common::SERVED_APIS;
 use self::{meter::Work, node::MeteredNode};
 use crate::{
     batches::{batch, sequenced},
+    permissions::table::paragraphs,
     requests::produce_request,
-    rights::table::paragraphs,
 };
 
 mod churn;

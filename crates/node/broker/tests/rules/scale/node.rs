@@ -25,8 +25,8 @@ use storage::Disk;
 
 use super::meter::{MeteredDisk, Work};
 use crate::{
+    permissions::{AUTHORIZER, table},
     requests::{CLUSTER, DIR, START, config, decode_frame, format_dirs},
-    rights::{AUTHORIZER, table},
 };
 
 const SETTINGS: &[(&str, &str)] = &[

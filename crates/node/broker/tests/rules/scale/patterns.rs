@@ -4,7 +4,7 @@ use protocol::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
 
 use crate::{
     node::TestNode,
-    rights::table::{self, api, ask},
+    permissions::table::{self, api, ask},
 };
 
 /// The topics in the group's target assignment after a heartbeat of `sender`, which is `user[@host][ pattern]`.

@@ -118,7 +118,7 @@ fn what_is_refused_is_not_written_and_the_rest_is() {
 }
 
 #[test]
-fn a_session_ends_nothing_but_its_rights_do() {
+fn a_session_ends_nothing_but_its_permissions_do() {
     let mut node = node();
     node.ask(9, &produce_request(1, &[("orders", 0, batch(&["a"]))]));
     allow(&mut node, "ann", READ, "orders");

@@ -34,7 +34,7 @@ struct Story {
 struct Answer {
     /// Whether a new user gets the permissions.
     is_new: bool,
-    rights: Vec<&'static str>,
+    permissions: Vec<&'static str>,
     expected: Vec<(RangeInclusive<i16>, &'static str)>,
 }
 
@@ -53,9 +53,9 @@ fn answer(line: &'static str) -> Answer {
         let in_some = said.strip_suffix(')').and_then(|said| said.rsplit_once(" ("));
         in_some.and_then(|(said, versions)| Some((range(versions)?, said))).unwrap_or((0..=i16::MAX, said))
     });
-    let (is_new, rights) = who.strip_prefix("or ").map_or((false, who), |rights| (true, rights));
-    let rights = rights.split(", ").filter(|right| *right != "nobody");
-    Answer { is_new, rights: rights.collect(), expected: expected.collect() }
+    let (is_new, permissions) = who.strip_prefix("or ").map_or((false, who), |permissions| (true, permissions));
+    let permissions = permissions.split(", ").filter(|permission| *permission != "nobody");
+    Answer { is_new, permissions: permissions.collect(), expected: expected.collect() }
 }
 
 fn story(paragraph: &'static str) -> Story {
@@ -228,7 +228,7 @@ impl Stage {
                     ask(&self.node, api(word()), word().parse().expect("a version"), word());
                 }
                 let user = own("user-%");
-                answer.rights.iter().for_each(|right| allow(&self.node, &user, &own(right)));
+                answer.permissions.iter().for_each(|permission| allow(&self.node, &user, &own(permission)));
                 self.node.log_in(&user);
                 let got = ask(&self.node, story.api, version, &own(story.request));
                 let expected = answer.expected.iter().find(|(versions, _)| versions.contains(&version));
@@ -236,8 +236,9 @@ impl Stage {
                 let mut sorted = expected.split(", ").collect::<Vec<_>>();
                 sorted.sort_unstable();
                 if sorted.join(", ") != got {
-                    let (on, rights) = (if self.is_controller { " on a controller" } else { "" }, &answer.rights);
-                    wrong.push(format!("{name} {version}{on}, {rights:?}: {got}, and not {expected}"));
+                    let (on, permissions) =
+                        (if self.is_controller { " on a controller" } else { "" }, &answer.permissions);
+                    wrong.push(format!("{name} {version}{on}, {permissions:?}: {got}, and not {expected}"));
                 }
                 let without = if answer.is_new { answers.first() } else { answers.last() };
                 has_effect[at] |= without != Some(&got);
@@ -245,7 +246,7 @@ impl Stage {
             }
         }
         for (answer, _) in story.answers.iter().zip(has_effect).filter(|(_, has_effect)| !has_effect) {
-            wrong.push(format!("{name} {:?}: {:?} changes nothing", story.versions, answer.rights));
+            wrong.push(format!("{name} {:?}: {:?} changes nothing", story.versions, answer.permissions));
         }
     }
 }
